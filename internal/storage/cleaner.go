@@ -39,7 +39,7 @@ import (
 // Compaction works on sealed segments below an offset that the caller knows to be committed. It runs concurrently with
 // the writer and readers.
 
-// keyMapBytes is the size of the map.
+// keyMapBytes is the largest size of the map. That is enough for 1.25 million keys.
 const keyMapBytes = 32 << 20
 
 // Compaction pauses after each piece of compactionPiece bytes. On average, it uses 1/compactionShare of all cores, but
@@ -266,7 +266,9 @@ func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error
 	w := newScanner(file, 0, s.size.Load())
 	defer w.close()
 	now := c.log.dir.runtime.Now
-	pauses := max(float64(compactionShare)/float64(runtime.GOMAXPROCS(0))-1, 0) // in proportion to the work
+	// The pauses are proportional to the work. GOMAXPROCS would be the wrong measure: a node sets it higher than the
+	// number of cores.
+	pauses := max(float64(compactionShare)/float64(runtime.NumCPU())-1, 0)
 	began, bytes := now(), 0
 	return w.each(func(_ int64, b record.Batch) error {
 		if bytes += len(b); bytes >= compactionPiece {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/record"
@@ -88,13 +89,39 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 	}
 }
 
+// Each run of compaction rewrites the whole log. So the map must use all of its memory before it ends a run.
+func TestOffsetMapUsesAllOfItsMemory(t *testing.T) {
+	const slots = 1000
+	m, err := newOffsetMap(math.MaxInt64, slots*offsetSlotSize)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.free()
+	key := func(i int64) []byte { return binary.BigEndian.AppendUint64(nil, uint64(i)) }
+	var keys int64
+	for m.put(key(keys), keys) {
+		keys++
+	}
+	if keys != slots*9/10 {
+		t.Errorf("the map holds %d keys, want %d", keys, slots*9/10)
+	}
+	for i := range keys {
+		if got := m.latest(key(i)); got != i {
+			t.Fatalf("key %d has the offset %d", i, got)
+		}
+	}
+	if got := m.latest(key(keys)); got != -1 {
+		t.Errorf("the key that did not fit has the offset %d", got)
+	}
+}
+
 // Compaction must not rewrite the log again and again if it cannot get past a batch.
 func TestCompactionReportsBatchWithTooManyKeys(t *testing.T) {
 	o := smallSegments()
 	o.Compact, o.Delete = true, false
 	rt, _, _, l := newLog(t, o)
 	builder := record.NewBuilder(record.DefaultBatchOptions())
-	for i := range uint32(1 << 20) {
+	for i := range uint32(keyMapBytes / offsetSlotSize) {
 		builder.Add(1, binary.BigEndian.AppendUint32(nil, i), nil)
 	}
 	mustAppend(t, l, 0, builder.Build())

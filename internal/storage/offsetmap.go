@@ -28,10 +28,9 @@ const offsetSlotSize = 24
 // newOffsetMap returns a map with space for the given number of keys, or for as many as fit into maxBytes.
 // The caller must call free when it no longer uses the map.
 func newOffsetMap(keys int64, maxBytes int) (*offsetMap, error) {
-	size := 16
-	for int64(size)*9/10 <= keys && size*2*offsetSlotSize <= maxBytes {
-		size *= 2
-	}
+	// Lookups are fastest while at most half of the slots are in use.
+	maxSlots := int64(maxBytes / offsetSlotSize)
+	size := int(max(min(2*min(keys, maxSlots), maxSlots), 16))
 	bytes, free, err := memory.OffHeap(size * offsetSlotSize)
 	if err != nil {
 		return nil, fmt.Errorf("allocate memory for the keys of a log: %w", err)
@@ -43,8 +42,10 @@ func newOffsetMap(keys int64, maxBytes int) (*offsetMap, error) {
 func (m *offsetMap) slot(key []byte) (s *offsetSlot, high, low uint64) {
 	sum := sha256.Sum256(key)
 	high, low = binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])
-	mask := uint64(len(m.slots) - 1)
-	for i := high & mask; ; i = (i + 1) & mask {
+	for i := high % uint64(len(m.slots)); ; i++ {
+		if i == uint64(len(m.slots)) {
+			i = 0
+		}
 		s = &m.slots[i]
 		if s.offset == 0 || s.high == high && s.low == low {
 			return s, high, low
