@@ -21,7 +21,7 @@ import (
 type securing struct {
 	State string        `json:"state"` // restart, invite, ready or secure
 	Nodes []invitedNode `json:"nodes,omitempty"`
-	// Clients have used the cluster without a login in the last anonymousPeriod.
+	// Clients lists the clients that have used the cluster without a login in the last anonymousPeriod.
 	Clients []admin.AnonymousClient `json:"clients,omitempty"`
 	More    bool                    `json:"more_clients,omitempty"` // there were more clients than the nodes remember
 	dir     string                  // the data directory of the node to restart
@@ -39,7 +39,8 @@ func clusterSecure(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:   "secure",
 		Short: "Make an open cluster secure while clients use it",
-		Long: `Prepare the next step to a cluster with TLS and logins, and say what to do. Run the command again after each step:
+		Long: `Switch a cluster to TLS and logins, one step at a time. Each run prepares the
+next step and tells you what to do. Run the command again after each step:
 
   1. It creates the keys of the cluster and the user admin. Restart the node.
   2. It prints a command for each of the other nodes, which you also restart.
@@ -117,8 +118,8 @@ func (s *session) prepareNode(result *securing, invitation string) error {
 	return nil
 }
 
-// checkListeners returns an error if a node has a listener with another name than PLAINTEXT. Only listeners with this name
-// can accept connections both with and without TLS, and the node would not start with its keys if it had others.
+// checkListeners returns an error if a node has a listener that is not named PLAINTEXT. Only PLAINTEXT listeners can
+// accept connections both with and without TLS. With any other listener, the node would not start once it has keys.
 func (s *session) checkListeners(node int32) error {
 	configs, err := s.admin.Configs(s.ctx, admin.BrokerResource(node))
 	if err != nil {
@@ -166,7 +167,8 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 	}
 	open := openAddresses(s.ctx, addresses)
 	if admin := result.conn.SASL.User; finish && admin != daemon.AdminUser {
-		return fmt.Errorf("this command is connected as %s: use the settings of the user %s, in the directory secrets of a node", admin, daemon.AdminUser)
+		return fmt.Errorf("this command is connected as %s: "+
+			"use the settings for user %s from a node's secrets directory", admin, daemon.AdminUser)
 	}
 	switch {
 	case len(result.Nodes) > 0 && finish:
@@ -211,7 +213,7 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 		// With the old credentials, an attacker could also create delegation tokens, until the nodes close the connection.
 		time.Sleep(time.Second)
 		if err := s.admin.EndTokens(s.ctx, daemon.AdminUser); err != nil {
-			return fmt.Errorf("end the delegation tokens of the admin: %w; run this command again", err)
+			return fmt.Errorf("expire the admin's delegation tokens: %w; run this command again", err)
 		}
 	}
 	return nil

@@ -92,8 +92,8 @@ func (d *Daemon) dialAs(c gateway.Client) admin.Dial {
 // serveGateway serves the gateway to clients with the same logins and permissions as on the Kafka port.
 func (d *Daemon) serveGateway(w http.ResponseWriter, r *http.Request) {
 	conn, secure := r.Context().Value(httpConnKey{}).(*httpConn)
-	// Check accepts all GET requests, because pages of other sites cannot read the answers. But such pages could use up the streams of
-	// the user, so Check gets a request with the method POST.
+	// Check accepts all GET requests, because pages of other sites cannot read the answers. But such pages could still
+	// use up the user's streams, so check every request as if it were a POST.
 	strict := r.WithContext(r.Context())
 	strict.Method = http.MethodPost
 	if err := otherSites.Check(strict); err != nil {
@@ -183,7 +183,7 @@ func (o *otherGateway) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.response(r), nil
 }
 
-// headerOf returns the header of a forwarded request or response. In pairs, each name is followed by its value.
+// headerOf returns the header of a forwarded request or response. The slice alternates names and values.
 func headerOf(pairs []string) http.Header {
 	header := http.Header{}
 	for pair := range slices.Chunk(pairs, 2) {

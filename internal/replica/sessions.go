@@ -328,8 +328,8 @@ func (s *fetchSessions) create(r *FetchRequest) int32 {
 	return session.id
 }
 
-// removeAbandoned removes the sessions that followers have lost, for example with their connection. Followers use their current
-// sessions all the time. The caller holds s.mu.
+// removeAbandoned removes the sessions that followers no longer use, for example after a broken connection. Followers
+// fetch continuously, so an idle session is an abandoned one. The caller holds s.mu.
 func (s *fetchSessions) removeAbandoned() {
 	now := s.rt.Now()
 	for _, session := range s.byID { // any order

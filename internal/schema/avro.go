@@ -70,7 +70,7 @@ func validAvroName(name string) bool {
 
 var avroPrimitives = []string{"null", "boolean", "int", "long", "float", "double", "bytes", "string"}
 
-// avroSchema implements the interface rules.
+// avroSchema implements the rules interface.
 type avroSchema struct {
 	root     *avroType
 	defaults defaults
@@ -264,7 +264,7 @@ func (s *avroSchema) parseFields(t *avroType, v *value) error {
 			return fmt.Errorf("invalid name %q of a field in record %q", name, t.name)
 		}
 		if seen[name] {
-			return fmt.Errorf("record %q has two fields %q", t.name, name)
+			return fmt.Errorf("record %q has two fields named %q", t.name, name)
 		}
 		seen[name] = true
 		inner := f.get("type")

@@ -30,7 +30,7 @@ func (j *journal) grow() {
 }
 
 // fillSlowly fills a new file from the position at, and adds it to the journal. It pauses after each piece. Without
-// pauses, the disk would be busy for so long that clients notice it. If rounds of the flusher already lack space in the
+// pauses, the disk would be busy for so long that clients notice it. If the flusher has already run out of space in the
 // journal, fillSlowly writes larger pieces without pauses, so that the file is ready soon.
 func (j *journal) fillSlowly(file *journalFile, at int64) {
 	j.mu.Lock()
@@ -65,7 +65,7 @@ func (j *journal) endGrowth(err error) {
 	j.growing = false
 }
 
-// addSmallFile creates a small file at once, even if the journal has its largest size or the disk has little space.
+// addSmallFile creates a small file at once, even if the journal is at its maximum size or disk space is low.
 func (j *journal) addSmallFile() error {
 	file, err := j.createFile(true)
 	if err != nil {
@@ -80,7 +80,7 @@ func (j *journal) addSmallFile() error {
 	return j.addFile(file)
 }
 
-// createFile creates a file without content. It returns nil if the journal has its largest size or the disk has too
+// createFile creates a file without content. It returns nil if the journal is at its maximum size or the disk has too
 // little space. If the parameter now is true, createFile ignores these limits, and creates a small file.
 func (j *journal) createFile(now bool) (*journalFile, error) {
 	j.mu.Lock()
@@ -115,7 +115,7 @@ func (j *journal) discard(f *journalFile) {
 }
 
 // fill writes zeros to the file, so that later writes change no metadata of the file system. It writes and syncs up to
-// piece bytes from the position at, and returns the position of the next ones.
+// piece bytes from the position at, and returns the position at which to continue.
 func (f *journalFile) fill(at, piece int64) (next int64, err error) {
 	piece = min(piece, f.size-at)
 	if _, err := f.file.WriteAt(zeros[:piece], at); err != nil {
@@ -153,8 +153,8 @@ func (j *journal) add(file *journalFile) {
 	j.grow() // the journal needs a spare file when this one is full
 }
 
-// planFile chooses the name and size of the next file. The size is not positive if the journal has its largest size or
-// the disk has too little space. The caller holds mu.
+// planFile chooses the name and size of the next file. The size is not positive if the journal is at its maximum size
+// or the disk has too little space. The caller holds mu.
 func (j *journal) planFile() (name string, size int64, err error) {
 	size = j.firstSize
 	if all := append(j.files(), j.spare...); len(all) > 1 {

@@ -32,7 +32,12 @@ func sourcePlugin(version string) *connect.Plugin {
 			{Name: "poll.interval.ms", Type: connect.IntOption, Default: "5000", Importance: "HIGH", Group: mode, Doc: "How often to look for new rows."},
 			{Name: "table.poll.interval.ms", Type: connect.LongOption, Default: "60000", Group: tables, Doc: "How often to look for new tables."},
 			{Name: "batch.max.rows", Type: connect.IntOption, Default: "1000", Importance: "LOW", Group: mode, Doc: "The largest number of rows to write at a time.", Check: atLeastOne},
-			{Name: "numeric.mapping", Default: "none", Allowed: []string{"none", "precision_only", "best_fit", "best_fit_eager_double"}, Importance: "LOW", Group: tables, Doc: "Whether decimal numbers become integers or floating-point numbers if these have enough digits: never (none), only whole numbers (precision_only), or all (best_fit). With best_fit_eager_double, numbers with too many digits become floating-point numbers, too."},
+			{Name: "numeric.mapping", Default: "none", Importance: "LOW", Group: tables,
+				Allowed: []string{"none", "precision_only", "best_fit", "best_fit_eager_double"},
+				Doc: "How to convert decimal columns with up to 18 digits: none keeps them as decimals, " +
+					"precision_only converts whole numbers to integers, and best_fit also converts the rest to " +
+					"floating-point numbers. With best_fit_eager_double, columns with more digits become " +
+					"floating-point numbers, too."},
 		}),
 	}
 }

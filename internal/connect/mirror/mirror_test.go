@@ -46,7 +46,7 @@ func createTopic(t *testing.T, b broker, name string, partitions int32, configs 
 	}
 }
 
-// record returns a record that says where it is in its topic.
+// record returns a record whose key contains its partition and its number i.
 func record(topic string, partition int32, i int) *kgo.Record {
 	r := &kgo.Record{Topic: topic, Partition: partition, Key: fmt.Appendf(nil, "%d-%d", partition, i), Value: fmt.Appendf(nil, "value %d", i), Timestamp: time.UnixMilli(1_700_000_000_000 + int64(i)),
 		Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{0, byte(i)}}, {Key: "null"}}}
@@ -59,7 +59,7 @@ func record(topic string, partition int32, i int) *kgo.Record {
 	return r
 }
 
-// produce writes records to each partition of a topic. Their numbers are at least from, and less than to.
+// produce writes the records with numbers in [from, to) to each partition of a topic.
 func produce(t *testing.T, b broker, topic string, partitions int32, from, to int) {
 	t.Helper()
 	for p := range partitions {
@@ -82,7 +82,7 @@ func produceTo(t *testing.T, b broker, topic string, partition int32, from, to i
 	}
 }
 
-// text returns everything of a record that has to be the same on both clusters.
+// text returns the parts of a record that must be the same on both clusters.
 func text(r *kgo.Record) string {
 	var headers []string
 	for _, h := range r.Headers {
@@ -93,7 +93,7 @@ func text(r *kgo.Record) string {
 	return fmt.Sprintf("%d %s %q %v %v %v", r.Partition, r.Key, r.Value, r.Value == nil, r.Timestamp.UnixMilli(), headers)
 }
 
-// consume reads a topic until it has got a number of different records. It returns how often each of them arrived.
+// consume reads a topic until it has seen count distinct records. It returns how often each of them arrived.
 func consume(t *testing.T, c *kgo.Client, count int) map[string]int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -113,7 +113,7 @@ func fromStart(topic string) []kgo.Opt {
 	return []kgo.Opt{kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted())}
 }
 
-// wantOnce checks that each partition of a topic contains the records with the numbers below to, each of them once.
+// wantOnce checks that each partition of a topic contains every record with a number in [0, to) exactly once.
 func wantOnce(t *testing.T, b broker, topic string, partitions int32, to int) {
 	t.Helper()
 	found := consume(t, client(t, b, fromStart(topic)...), int(partitions)*to)

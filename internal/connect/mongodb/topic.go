@@ -18,7 +18,8 @@ type topics struct {
 	expressions               []topicExpression
 }
 
-// topicExpression has the topic for all collections whose whole name matches an expression. The name of the topic can contain variables.
+// topicExpression maps all collections whose full name matches a regular expression to a topic. The topic name can
+// contain variables.
 type topicExpression struct {
 	collections *regexp.Regexp
 	topic       string
@@ -36,7 +37,7 @@ func newTopics(config connect.Config) (*topics, error) {
 	for _, p := range pairs {
 		name, ok := p.Value.(string)
 		if !ok {
-			return nil, fmt.Errorf("the topic for %s is not a text", p.Key)
+			return nil, fmt.Errorf("the topic for %s is not a string", p.Key)
 		}
 		if expression, ok := strings.CutPrefix(p.Key, "/"); ok {
 			compiled, err := regexp.Compile("^(?:" + expression + ")$")

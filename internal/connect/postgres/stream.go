@@ -18,21 +18,21 @@ import (
 //
 // The database sends a transaction when it is committed. So changes do not arrive in the order in which they are in the log,
 // and a single number cannot say which ones the connector has written. Commits do arrive in order. The position therefore
-// contains the place of the last commit. If the connector has written only a part of the next transaction, the position also
-// contains the id of the transaction, the place of the last written change, and the number of written changes at that place:
-// one entry of the log can contain many rows.
+// contains the LSN of the last commit. If the connector has written only a part of the next transaction, the position
+// also contains the id of the transaction, the LSN of the last written change, and the number of written changes at
+// that LSN: one entry of the log can contain many rows.
 
 // progress is a position in the log.
 type progress struct {
 	commit pglogrepl.LSN // the connector has written all transactions up to this commit
 	xid    uint32        // the next transaction, if the connector has written a part of it
-	change pglogrepl.LSN // the place of the last written change of this transaction
-	count  int64         // the number of written changes at this place
+	change pglogrepl.LSN // the LSN of the last written change of this transaction
+	count  int64         // the number of written changes at this LSN
 }
 
 func progressOf(position map[string]any) progress {
 	number := func(name string) int64 { n, _ := position[name].(int64); return n }
-	if position["lsn_proc"] == nil { // the position after a snapshot, which has all transactions before this place
+	if position["lsn_proc"] == nil { // the position after a snapshot, which includes all transactions before this LSN
 		return progress{commit: pglogrepl.LSN(max(number("lsn")-1, 0))}
 	}
 	return progress{pglogrepl.LSN(number("lsn_commit")), uint32(number("txId")), pglogrepl.LSN(number("lsn")), max(number("lsn_events_processed"), 1)}
@@ -50,7 +50,7 @@ type stream struct {
 	source  *source
 	resume  progress // the stored position at which the connector has started
 	now     progress // the position of the current change
-	reached progress // what the connector has written; later than the field now while the database repeats changes
+	reached progress // what the connector has written; ahead of s.now while the database resends changes
 	tables  map[uint32]*table
 
 	transaction *pglogrepl.BeginMessage // nil between two transactions
@@ -61,7 +61,7 @@ type stream struct {
 	reported            time.Time
 }
 
-// reportInterval is the time between two messages that tell the database how far the connector is.
+// reportInterval is the time between two messages that report the connector's progress to the database.
 const reportInterval = 5 * time.Second
 
 // follow begins to read the log.
@@ -116,8 +116,9 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	return batch.Take(), nil
 }
 
-// report tells the database how far the connector is. Without reports, the database closes the connection after a minute
-// (wal_sender_timeout). Until the end of the first transaction, s.confirmed is 0, which does not move the replication slot.
+// report sends the connector's progress to the database. Without reports, the database closes the connection after a
+// minute (wal_sender_timeout). Until the end of the first transaction, s.confirmed is 0, which does not move the
+// replication slot.
 func (s *stream) report(ctx context.Context) error {
 	s.reported = time.Now()
 	return pglogrepl.SendStandbyStatusUpdate(ctx, s.source.replication, pglogrepl.StandbyStatusUpdate{WALWritePosition: s.confirmed})
@@ -273,9 +274,9 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 	return nil
 }
 
-// allowNulls returns the table for some rows. A row can be from before a column was changed to NOT NULL, which the catalog already shows.
-// If the row has NULL there, allowNulls replaces the table by one in which the column is optional, because converters reject the row
-// otherwise.
+// allowNulls returns a table definition that fits the given rows. The catalog may show a column as NOT NULL although a
+// row predates that constraint. If the row has NULL there, allowNulls replaces the table with one in which the column
+// is optional, because converters would otherwise reject the row.
 func (s *stream) allowNulls(ctx context.Context, relation uint32, rows []*pglogrepl.TupleData) (*table, error) {
 	t := s.tables[relation]
 	found := false
@@ -296,8 +297,8 @@ func (s *stream) allowNulls(ctx context.Context, relation uint32, rows []*pglogr
 	return t, err
 }
 
-// tuple returns a function for table.row that returns the texts of a row. It returns false for large values that an update has not changed,
-// because the database does not send them.
+// tuple returns a function for table.row that returns each column of a row as text. It returns false for large values
+// that an update has not changed, because the database does not send them.
 func tuple(row *pglogrepl.TupleData) func(int) ([]byte, bool) {
 	return func(i int) ([]byte, bool) {
 		switch c := row.Columns[i]; c.DataType {

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// rowGroup is the size of the values at which a row group is complete. Until then, the values are in memory in compressed form.
+	// rowGroup is how many bytes of values fill a row group. Until it is full, they stay in memory, compressed.
 	rowGroup = 16 << 20
 	// columnBatch is the number of records whose values are given to the library together.
 	columnBatch = 64
@@ -31,7 +31,7 @@ const (
 	fileMemory, columnMemory = 32 << 10, 20 << 10
 )
 
-// parquetCodec returns the ending of a file's name, and the codec.
+// parquetCodec returns the file extension and the codec for a compression type.
 func parquetCodec(name string) (string, compress.Codec) {
 	switch name {
 	case "snappy":

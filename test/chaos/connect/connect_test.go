@@ -235,7 +235,8 @@ func compare(t *testing.T, database *connecttest.Postgres, table string) {
 	rows := func(table string) string {
 		return "SELECT jsonb_strip_nulls(to_jsonb(t)) FROM " + table + " t"
 	}
-	difference := fmt.Sprintf("(SELECT 'missing', * FROM (%[1]s EXCEPT %[2]s) a LIMIT 5) UNION ALL (SELECT 'too much', * FROM (%[2]s EXCEPT %[1]s) b LIMIT 5)", rows("public."+table), rows("copy."+table))
+	difference := fmt.Sprintf("(SELECT 'missing', * FROM (%[1]s EXCEPT %[2]s) a LIMIT 5) UNION ALL "+
+		"(SELECT 'extra', * FROM (%[2]s EXCEPT %[1]s) b LIMIT 5)", rows("public."+table), rows("copy."+table))
 	var found []string
 	var err error
 	for until := time.Now().Add(3 * time.Minute); time.Now().Before(until); time.Sleep(time.Second) {
