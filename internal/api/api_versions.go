@@ -11,11 +11,11 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// clientSoftware matches valid names and versions of clients (KIP-511).
+// clientSoftware matches valid client software names and versions (KIP-511).
 var clientSoftware = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
 // handleAPIVersions returns the supported APIs and features (KIP-35, KIP-511, KIP-584). Since v5, a client can name the
-// node that it expects at this address. If this is a different node, the client has to rebootstrap (KIP-1242).
+// node it expects at this address. If it has reached a different node, the client must rebootstrap (KIP-1242).
 func handleAPIVersions(a *API, r *request) {
 	req := r.body.(*kmsg.ApiVersionsRequest)
 	resp := kmsg.NewPtrApiVersionsResponse()
@@ -71,8 +71,8 @@ func (a *API) features(resp *kmsg.ApiVersionsResponse, version int16) {
 	})
 }
 
-// unsupportedAPIVersions answers an unknown version of ApiVersions. The response has version 0, which every client
-// understands, and lists the versions that the client can use instead.
+// unsupportedAPIVersions answers an ApiVersions request with an unsupported version. The response uses version 0, which
+// every client understands, and lists the versions that the client can use instead.
 func unsupportedAPIVersions(a *API, h wire.Header, slot server.Slot) {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = kafka.UnsupportedVersion.Code()
@@ -80,11 +80,11 @@ func unsupportedAPIVersions(a *API, h wire.Header, slot server.Slot) {
 	slot.Send(wire.AppendResponse(slot.Buffer(), h.Correlation, resp), nil)
 }
 
-// GroupVersion is the feature that enables the consumer protocol (KIP-848) from level 1.
+// GroupVersion is the feature that enables the consumer protocol (KIP-848) at level 1 and above.
 const GroupVersion = "group.version"
 
-// SupportedFeatures returns the feature levels that this version supports. transaction.version 2 makes clients use the
-// protocol of KIP-890.
+// SupportedFeatures returns the feature levels that this release supports. At level 2 of transaction.version, clients
+// use the KIP-890 protocol.
 func SupportedFeatures() []metadata.FeatureRange {
 	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33}, {Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},

@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// AuditEvent is an entry of the audit log. It never contains passwords, keys, tokens or the values of configs.
+// AuditEvent is an audit log entry. It never contains passwords, keys, tokens or config values.
 type AuditEvent struct {
 	Type      AuditType `json:"-"`
 	Subject   string    `json:"-"` // such as "Topic/words"
@@ -23,20 +23,20 @@ type AuditEvent struct {
 	Operation string    `json:"operation,omitempty"`
 	Granted   bool      `json:"granted"`
 	Reason    string    `json:"reason,omitempty"`
-	Change    any       `json:"change,omitempty"` // what a request has changed
+	Change    any       `json:"change,omitempty"` // what the request changed
 }
 
 // AuditType is the type of an AuditEvent.
 type AuditType string
 
 const (
-	AuditAuthentication AuditType = "authentication" // a client could not authenticate
+	AuditAuthentication AuditType = "authentication" // a client failed to authenticate
 	AuditAuthorization  AuditType = "authorization"  // a client lacked a permission
-	AuditChange         AuditType = "change"         // a request has changed the cluster
+	AuditChange         AuditType = "change"         // a request changed the cluster
 	AuditSecurity       AuditType = "security"       // invitations, certificates, and the audit log itself
 )
 
-// audit passes an event of a client to the audit log, if there is one.
+// audit records a client event in the audit log, if there is one.
 func (s *session) audit(e AuditEvent) {
 	if s.api.Audit != nil {
 		e.Principal, e.Address, e.Listener = s.principal.String(), s.peer.RemoteHost, s.peer.Listener
@@ -44,7 +44,7 @@ func (s *session) audit(e AuditEvent) {
 	}
 }
 
-// auditChange reports a request to the audit log if it has changed something.
+// auditChange records the request in the audit log if it changed anything.
 func (r *request) auditChange(resp kmsg.Response) {
 	key := r.body.Key()
 	if row := r.session.api.rows[key]; row.callers == nodes || row.cluster == auth.Describe || hasError(resp, kafka.NotController) {
@@ -63,8 +63,8 @@ func (r *request) auditChange(resp kmsg.Response) {
 	r.session.audit(AuditEvent{Type: AuditChange, Subject: "Cluster/" + auth.ClusterName, API: wire.Name(key), Granted: true, Change: audited(request, &left)})
 }
 
-// countErrors returns the number of parts in a response, and how many of them have failed. A part is an element with its own
-// error code, such as a topic. If a response or an element as a whole has failed, it counts as one part.
+// countErrors returns the number of parts in a response and how many of them failed. A part is an element with its own
+// error code, such as a topic. A response or element that failed as a whole counts as one part.
 func countErrors(v reflect.Value) (parts, failed int) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -98,7 +98,7 @@ func countErrors(v reflect.Value) (parts, failed int) {
 	return parts, failed
 }
 
-// withAudit returns the request with a reply that also reports the change to the audit log.
+// withAudit returns a copy of r whose reply method also records the change in the audit log.
 func (r *request) withAudit() *request {
 	audited := *r
 	audited.intercept = func(resp kmsg.Response) {
@@ -109,13 +109,13 @@ func (r *request) withAudit() *request {
 }
 
 const (
-	// maxAuditedValues and maxAuditedText limit how much of a request the audit log contains.
+	// maxAuditedValues and maxAuditedText limit how much of a request is recorded in the audit log.
 	maxAuditedValues = 100
 	maxAuditedText   = 256
 )
 
-// auditedFields are the fields of requests that the audit log contains. All others may hold secrets, such as Value in the
-// requests for configs, or SaltedPassword.
+// auditedFields is the allowlist of request fields for the audit log. Other fields may hold secrets, such as
+// SaltedPassword or the Value field of config requests.
 var auditedFields = map[string]bool{
 	"Topic": true, "TopicNames": true, "Name": true, "ResourceName": true, "Principal": true, "Host": true, "Group": true, "Groups": true, "Feature": true,
 	"BrokerID": true, "VoterID": true, "ResourceType": true, "ResourcePatternType": true, "Operation": true, "Op": true, "PermissionType": true,
@@ -123,8 +123,8 @@ var auditedFields = map[string]bool{
 	"Mechanism": true, "PrincipalType": true, "PrincipalName": true, "OwnerPrincipalType": true, "OwnerPrincipalName": true,
 }
 
-// audited returns the fields of a request that the audit log may contain, but at most as many values as left says. It
-// subtracts their number from left.
+// audited returns the request fields that may appear in the audit log. It includes at most *left values, and decrements
+// *left for each.
 func audited(v reflect.Value, left *int) any {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -167,7 +167,7 @@ func holdsStructs(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct
 }
 
-// AuditText limits the length of text from clients.
+// AuditText truncates client-supplied text for the audit log.
 func AuditText(text string) string {
 	if len(text) <= maxAuditedText {
 		return text

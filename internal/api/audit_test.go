@@ -30,7 +30,7 @@ func TestAuditRecognizesFailedChanges(t *testing.T) {
 		{&kmsg.UpdateFeaturesResponse{ErrorCode: failed}, true}, {&kmsg.UpdateFeaturesResponse{}, false},
 	} {
 		if parts, wrong := countErrors(reflect.ValueOf(c.resp)); (parts > 0 && parts == wrong) != c.wrong {
-			t.Errorf("%+v: %d of %d parts have failed", c.resp, wrong, parts)
+			t.Errorf("%+v: %d of %d parts failed", c.resp, wrong, parts)
 		}
 	}
 }

@@ -13,23 +13,23 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// With an authorizer, clients may only do what ACLs allow. If an API needs one operation on the cluster, its row in
-// table.go names that operation, and row.serve checks it before the handler runs. All other handlers ask request.may
-// for each resource. Without an authorizer, clients may do everything.
+// With an authorizer, clients may do only what the ACLs allow. If an API requires a single cluster operation, its row
+// in table.go names that operation, and row.serve checks it before the handler runs. All other handlers call
+// request.may for each resource. Without an authorizer, everything is allowed.
 
-// may reports whether the client may do an operation on a resource. If no ACL allows the operation, may also counts a refusal
-// and adds it to the audit log, even if the client may do it because authorizer.mode is "observe".
+// may reports whether the client may perform an operation on a resource. If no ACL allows the operation, it also counts
+// a refusal and records it in the audit log, even if the operation goes ahead because authorizer.mode is "observe".
 func (s *session) may(o auth.Operation, resource auth.ResourceType, name string) bool {
 	return s.allowed(o, resource, name) || s.refuse(o, resource, name)
 }
 
-// allowed reports whether the ACLs allow the client an operation on a resource.
+// allowed reports whether the ACLs allow the client to perform an operation on a resource.
 func (s *session) allowed(o auth.Operation, resource auth.ResourceType, name string) bool {
 	return s.api.Authorizer == nil || s.api.Authorizer().Authorize(s.identity(), o, resource, name)
 }
 
-// sees is like may, but does not count refusals. Handlers use it to leave something out of a list, or if the client needs
-// only one of several permissions.
+// sees is like may, but does not count refusals. Handlers use it to filter lists, and when the client needs only one of
+// several permissions.
 func (r *request) sees(o auth.Operation, resource auth.ResourceType, name string) bool {
 	return r.session.allowed(o, resource, name) || r.session.api.observes()
 }
@@ -38,8 +38,8 @@ func (s *session) identity() auth.Client {
 	return auth.Client{Principal: s.principal, Address: s.address}
 }
 
-// mayActAsNode reports whether the client may use the APIs between nodes. Without an authorizer, these are open on
-// listeners without authentication, where nodes cannot prove who they are. An invited node can only join, because
+// mayActAsNode reports whether the client may use the inter-node APIs. Without an authorizer, those APIs are open on
+// unauthenticated listeners, where nodes cannot prove their identity. An invited node can only join, because
 // invitedSession refuses everything else.
 func (s *session) mayActAsNode() bool {
 	if s.api.Authorizer == nil && !s.peer.TLS && s.peer.User == "" {
@@ -49,8 +49,8 @@ func (s *session) mayActAsNode() bool {
 		s.api.Authorizer != nil && s.allowed(auth.ClusterAction, auth.Cluster, auth.ClusterName)
 }
 
-// MayUse reports whether a client of another protocol, such as HTTP, may do an operation on a resource. If quiet, it does
-// not count a refusal, as for the elements of a list.
+// MayUse reports whether a client of another protocol, such as HTTP, may perform an operation on a resource. If quiet
+// is true, refusals are not counted, which is useful when filtering a list.
 func (a *API) MayUse(peer server.Peer, o auth.Operation, resource auth.ResourceType, name string, quiet bool) bool {
 	s := session{api: a}
 	s.identify(peer)
@@ -71,18 +71,18 @@ func (r *request) may(o auth.Operation, resource auth.ResourceType, name string)
 	return r.session.may(o, resource, name)
 }
 
-// maxUsedTopics limits the memory that mayUse needs for a connection.
+// maxUsedTopics limits the size of mayUse's per-connection cache.
 const maxUsedTopics = 1024
 
-// mayUse is like may for a topic, with the id of the topic or zero if there is none. It remembers the answer until the
-// ACLs change, because clients use the same topics in each request for records. Only Produce and Fetch may call it, while the
-// request is dispatched: no lock guards the answers.
+// mayUse is like may for a topic. id is the topic id, or zero if there is none. The decision is cached until the ACLs
+// change, because clients name the same topics in every produce or fetch request. The cache is not guarded by a lock,
+// so only Produce and Fetch may call mayUse, and only while the request is being dispatched.
 func (s *session) mayUse(o auth.Operation, name string, id kafka.TopicID) bool {
 	if s.api.Authorizer == nil {
 		return true
 	}
 	a := s.api.Authorizer()
-	version := a.Version() // before the decision, which may already use newer ACLs
+	version := a.Version() // read first, because the decision below may see newer ACLs
 	if operations, known := s.topics[id]; known && s.aclVersion == version {
 		return operations&(1<<o) != 0 || s.refuse(o, auth.Topic, name)
 	}
@@ -99,13 +99,13 @@ func (s *session) mayUse(o auth.Operation, name string, id kafka.TopicID) bool {
 // MayRead implements replica.Access.
 func (s *session) MayRead(topic string, id kafka.TopicID) bool { return s.mayUse(auth.Read, topic, id) }
 
-// mayUseCluster reports whether the client may do an operation on the cluster.
+// mayUseCluster reports whether the client may perform an operation on the cluster.
 func (r *request) mayUseCluster(o auth.Operation) bool {
 	return r.may(o, auth.Cluster, auth.ClusterName)
 }
 
-// serve handles a request if the client may do the operation on the cluster that the API needs, and refuses it
-// otherwise. For APIs between nodes, session.Request has checked that.
+// serve handles a request if the client is allowed the cluster operation that the API requires, and refuses it
+// otherwise. For inter-node APIs, session.Request has already made this check.
 func (row *row) serve(a *API, r *request) {
 	if a.Audit != nil && (row.controller || row.changes) {
 		r = r.withAudit()
@@ -115,8 +115,8 @@ func (row *row) serve(a *API, r *request) {
 	}
 }
 
-// refused answers a request with an error for the whole request, unless the client may do an operation on a resource. It
-// returns true if it has answered.
+// refused checks whether the client may perform an operation on a resource. If not, it replies with a top-level error
+// and returns true.
 func (r *request) refused(o auth.Operation, resource auth.ResourceType, name string) bool {
 	if r.may(o, resource, name) {
 		return false
@@ -125,13 +125,13 @@ func (r *request) refused(o auth.Operation, resource auth.ResourceType, name str
 	return true
 }
 
-// notAuthorized contains the error for each type of resource.
+// notAuthorized maps each resource type to its authorization error.
 var notAuthorized = map[auth.ResourceType]kafka.ErrorCode{
 	auth.Topic: kafka.TopicAuthorizationFailed, auth.Group: kafka.GroupAuthorizationFailed, auth.Cluster: kafka.ClusterAuthorizationFailed,
 	auth.TransactionalID: kafka.TransactionalIDAuthorizationFailed,
 }
 
-// permitted returns the elements of a list that the client may use, and calls refuse for each of the others.
+// permitted returns the elements of a list that the client may use, and calls refuse for each remaining element.
 func permitted[T any](a *API, all []T, may func(*T) bool, refuse func(*T)) []T {
 	if a.Authorizer == nil || all == nil {
 		return all
@@ -147,8 +147,8 @@ func permitted[T any](a *API, all []T, may func(*T) bool, refuse func(*T)) []T {
 	return kept
 }
 
-// repeats returns a function that reports whether an element has the same key as another one. Handlers pass such elements to
-// the controller without checking permissions, because the controller refuses duplicates in any case.
+// repeats returns a function that reports whether an element shares its key with another element. Handlers pass such
+// elements to the controller without checking permissions, because the controller rejects duplicates anyway.
 func repeats[T any, K comparable](a *API, all []T, key func(*T) K) func(*T) bool {
 	times := map[K]int{}
 	if a.Authorizer != nil {
@@ -159,7 +159,7 @@ func repeats[T any, K comparable](a *API, all []T, key func(*T) K) func(*T) bool
 	return func(t *T) bool { return times[key(t)] > 1 }
 }
 
-// checkTopic returns an error if the client may not do an operation on a topic. byID reports whether the request
+// checkTopic returns an error if the client may not perform an operation on a topic. byID reports whether the request
 // identifies topics by id.
 func (r *request) checkTopic(o auth.Operation, byID bool, name string, id kafka.TopicID) kafka.ErrorCode {
 	if byID {
@@ -175,8 +175,8 @@ func (r *request) checkTopic(o auth.Operation, byID bool, name string, id kafka.
 	return kafka.None
 }
 
-// partition returns this node's replica of a partition, or the error for the client if there is none, or if the client
-// may not do the operation.
+// partition returns this node's replica of a partition, or an error code if there is no such replica or the client may
+// not perform the operation.
 func (r *request) partition(o auth.Operation, topic string, number int32) (*replica.Partition, kafka.ErrorCode) {
 	if !r.may(o, auth.Topic, topic) {
 		return nil, kafka.TopicAuthorizationFailed
@@ -184,7 +184,7 @@ func (r *request) partition(o auth.Operation, topic string, number int32) (*repl
 	return r.session.api.partition(topic, number)
 }
 
-// authorizedOperations returns the operations that the client may do on a resource, as a bit field (KIP-430).
+// authorizedOperations returns the operations that the client may perform on a resource, as a bit field (KIP-430).
 func (r *request) authorizedOperations(resource auth.ResourceType, name string) int32 {
 	if r.session.api.Authorizer == nil || r.session.api.observes() {
 		return auth.AllOperationsOn(resource)
@@ -192,7 +192,8 @@ func (r *request) authorizedOperations(resource auth.ResourceType, name string) 
 	return r.session.api.Authorizer().AuthorizedOperations(r.session.identity(), resource, name)
 }
 
-// clusterOperations returns the operations that the client may do on the cluster, or 0 if it may not describe it.
+// clusterOperations returns the operations that the client may perform on the cluster, or 0 if the client may not
+// describe the cluster.
 func (r *request) clusterOperations() int32 {
 	if !r.sees(auth.Describe, auth.Cluster, auth.ClusterName) {
 		return 0
@@ -200,7 +201,7 @@ func (r *request) clusterOperations() int32 {
 	return r.authorizedOperations(auth.Cluster, auth.ClusterName)
 }
 
-// refusal returns a response with an error for the whole request, in the fields in which Kafka returns it.
+// refusal returns a response that fails the whole request, with the error in the same fields that Kafka uses.
 func refusal(body kmsg.Request, code kafka.ErrorCode) kmsg.Response {
 	resp, text := body.ResponseKind(), message(fmt.Sprintf("the client is not authorized to send %s requests", wire.Name(body.Key())))
 	switch req := body.(type) {

@@ -6,9 +6,9 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleBrokerRequest handles the requests of brokers to the active controller: registrations, heartbeats, producer ids
-// and replica directories (KIP-500). The session stores the id of a broker that registers or sends heartbeats. When the
-// connection ends, Closed reports that this broker may have failed.
+// handleBrokerRequest handles the requests that brokers send to the active controller: registration, heartbeats,
+// producer id allocation and replica directory assignment (KIP-500). When a broker registers or sends a heartbeat, the
+// session records its id, so that Closed can report the broker as possibly failed when the connection ends.
 func handleBrokerRequest(a *API, r *request) {
 	switch req := r.body.(type) {
 	case *kmsg.BrokerRegistrationRequest:

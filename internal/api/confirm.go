@@ -4,9 +4,9 @@ import "github.com/gregorhq/gregor/internal/kafka"
 
 // confirmFinal calls ask to get a response from the transaction coordinator on this node, and passes it to reply.
 //
-// After some errors, a producer gives up. Such an error may be wrong if another node has become the coordinator and this
-// node does not know it yet. So confirmFinal first waits until the metadata is current, and calls ask again. If there is
-// another coordinator, the second response contains NOT_COORDINATOR. If the metadata does not become current in time,
+// Some errors are fatal to a producer. Such an error may be spurious if the coordinator has moved and this node does
+// not know it yet. In that case, confirmFinal waits until the metadata is up to date and calls ask again. If the
+// coordinator has moved, the second response contains NOT_COORDINATOR. If the metadata does not catch up in time,
 // confirmFinal itself replaces the error with NOT_COORDINATOR.
 //
 // codes must call its second argument with a pointer to each error code in the response.
@@ -33,7 +33,7 @@ func confirmFinal[Response any](a *API, ask func(func(Response)), codes func(Res
 	})
 }
 
-// endsTransaction reports whether a producer gives up its transaction after an error.
+// endsTransaction reports whether the error makes a producer abandon its transaction.
 func endsTransaction(code int16) bool {
 	switch kafka.ErrorCode(code) {
 	case kafka.ProducerFenced, kafka.InvalidProducerEpoch, kafka.InvalidProducerIDMapping, kafka.InvalidTxnState, kafka.TransactionAbortable:

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleConsumerGroupDescribe describes groups of the consumer protocol with their members (KIP-848).
+// handleConsumerGroupDescribe describes consumer-protocol groups and their members (KIP-848).
 func handleConsumerGroupDescribe(a *API, r *request) {
 	req := r.body.(*kmsg.ConsumerGroupDescribeRequest)
 	req.Groups = distinct(req.Groups, func(name *string) string { return *name })
@@ -36,7 +36,7 @@ func handleConsumerGroupDescribe(a *API, r *request) {
 			}
 		}
 		resp.Groups = append(resp.Groups, refused...)
-		a.build(size, func() { r.reply(resp) }) // the coordinator should not wait until a large response is encoded
+		a.build(size, func() { r.reply(resp) }) // don't block the coordinator on encoding a large response
 	})
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// handleConsumerGroupHeartbeat joins a group of the consumer protocol, keeps a member alive, or leaves (KIP-848).
+// handleConsumerGroupHeartbeat lets a member join, stay in or leave a consumer-protocol group (KIP-848).
 func handleConsumerGroupHeartbeat(a *API, r *request) {
 	req := r.body.(*kmsg.ConsumerGroupHeartbeatRequest)
 	if r.refused(auth.Read, auth.Group, req.Group) {

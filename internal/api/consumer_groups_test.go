@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// joinConsumerGroup joins the group g with the consumer protocol. It waits until the coordinator is ready.
+// joinConsumerGroup joins group g using the consumer protocol. It waits until the coordinator is ready.
 func (p *peer) joinConsumerGroup() *kmsg.ConsumerGroupHeartbeatResponse {
 	p.t.Helper()
 	find := kmsg.NewPtrFindCoordinatorRequest()
@@ -22,7 +22,7 @@ func (p *peer) joinConsumerGroup() *kmsg.ConsumerGroupHeartbeatResponse {
 	for {
 		resp := p.call(req).(*kmsg.ConsumerGroupHeartbeatResponse)
 		switch kafka.ErrorCode(resp.ErrorCode) {
-		case kafka.CoordinatorLoadInProgress, kafka.NotCoordinator: // the deadline of the connection limits the retries
+		case kafka.CoordinatorLoadInProgress, kafka.NotCoordinator: // the connection deadline bounds the retries
 			time.Sleep(time.Millisecond)
 		default:
 			return resp

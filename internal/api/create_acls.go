@@ -6,7 +6,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// noAuthorizer is Kafka's message for changes of ACLs without an authorizer.
+// noAuthorizer is Kafka's error message for ACL changes when no authorizer is configured.
 const noAuthorizer = "No Authorizer is configured."
 
 // handleCreateACLs creates ACLs. Without an authorizer, it refuses them, because they would have no effect.

@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// handleCreateDelegationToken creates a token with which clients can log in as the owner (KIP-48). With permission, a
-// client can create tokens for other users (KIP-373).
+// handleCreateDelegationToken creates a token that lets clients log in as its owner (KIP-48). Given the right
+// permission, a client can create tokens for other users (KIP-373).
 func handleCreateDelegationToken(a *API, r *request) {
 	req, resp := r.body.(*kmsg.CreateDelegationTokenRequest), kmsg.NewPtrCreateDelegationTokenResponse()
 	token := metadata.DelegationToken{Owner: r.session.principal, Requester: r.session.principal}
@@ -41,15 +41,15 @@ func handleCreateDelegationToken(a *API, r *request) {
 	a.Controller.CreateToken(token, period(req.MaxLifetimeMillis), answer)
 }
 
-// period converts a number of milliseconds that a client has chosen. It limits the number to a century, because a
-// time.Duration could overflow. All negative numbers mean the same, and become -1 ms.
+// period converts a client-supplied number of milliseconds to a duration, capped at a century to avoid overflow. All
+// negative values are equivalent and become -1 ms.
 func period(ms int64) time.Duration {
 	const century = 100 * 365 * 24 * time.Hour
 	return time.Duration(min(max(ms, -1), century.Milliseconds())) * time.Millisecond
 }
 
-// mayUseTokens reports whether the client may use the APIs for delegation tokens: it must have authenticated, but not
-// with such a token. If another node has forwarded the request, that node has checked this.
+// mayUseTokens reports whether the client may use the delegation token APIs: it must have authenticated, but not with
+// such a token. For a forwarded request, the forwarding node has already made this check.
 func (s *session) mayUseTokens() bool {
 	return s.forwarded || s.peer.User != "" && (s.login == nil || s.login.proved.Load().token == "")
 }

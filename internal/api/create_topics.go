@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleCreateTopics creates topics. The token of the request ensures that the topics are created only once, even if the
-// request reaches two controllers.
+// handleCreateTopics creates topics. The request's idempotency token ensures that the topics are created only once,
+// even if the request reaches two controllers.
 func handleCreateTopics(a *API, r *request) {
 	req := *r.body.(*kmsg.CreateTopicsRequest)
 	var refused []kmsg.CreateTopicsResponseTopic

@@ -11,9 +11,9 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// An isolated leader may lack records that a newer leader has committed. So it cannot know whether an offset is out
-// of range, or which batches a producer has written. OFFSET_OUT_OF_RANGE and OUT_OF_ORDER_SEQUENCE_NUMBER would make
-// clients start over or give up.
+// An isolated leader may be missing records that a newer leader has committed, so it cannot know whether an offset is
+// out of range, or which batches a producer has written. OFFSET_OUT_OF_RANGE and OUT_OF_ORDER_SEQUENCE_NUMBER would
+// make clients start over or give up.
 func TestIsolatedLeaderReturnsNoFinalErrors(t *testing.T) {
 	t.Parallel()
 	cluster := gregortest.StartCluster(t, 3)
@@ -30,7 +30,7 @@ func TestIsolatedLeaderReturnsNoFinalErrors(t *testing.T) {
 		quorum := connect(t, cluster.Brokers[0]).call(request).(*kmsg.DescribeQuorumResponse)
 		return len(quorum.Topics) == 1 && len(quorum.Topics[0].Partitions[0].CurrentVoters) == 3
 	})
-	for leader := range int32(3) { // one of them is also the active controller
+	for leader := range int32(3) { // one of these leaders is also the active controller
 		create := kmsg.NewPtrCreateTopicsRequest()
 		create.Version, create.TimeoutMillis = 7, 5000
 		topic := kmsg.NewCreateTopicsRequestTopic()

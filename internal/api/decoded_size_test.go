@@ -11,17 +11,17 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// TestDecodedRequestsAreLimited checks that a decoded request is at most maxDecodedRatio times as large as its frame. In
-// Kafka, a small request could use up all memory by announcing a long array (CVE-2026-111108), or with many tags
+// TestDecodedRequestsAreLimited checks that a decoded request is at most maxDecodedRatio times as large as its frame.
+// In Kafka, a small request could exhaust memory by declaring a huge array (CVE-2026-111108) or by carrying many tags
 // (CVE-2026-111115).
 func TestDecodedRequestsAreLimited(t *testing.T) {
-	// The decoder allocates an array if the rest of the frame has at least one byte for each element.
+	// The decoder allocates an array if the rest of the frame holds at least one byte per element.
 	var check func(api string, r reflect.Type)
 	check = func(api string, r reflect.Type) {
 		for i := range r.NumField() {
 			if element := r.Field(i).Type; element.Kind() == reflect.Slice && element.Elem().Kind() == reflect.Struct {
 				if size := element.Elem().Size(); size > maxDecodedRatio {
-					t.Errorf("%s: an element of %s has %d bytes", api, r.Field(i).Name, size)
+					t.Errorf("%s: an element of %s takes %d bytes", api, r.Field(i).Name, size)
 				}
 				check(api, element.Elem())
 			}
@@ -46,6 +46,6 @@ func TestDecodedRequestsAreLimited(t *testing.T) {
 	}
 	// A growing map also leaves garbage behind.
 	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 2*maxDecodedRatio*uint64(len(body)) {
-		t.Errorf("decoding %d bytes has allocated %d bytes", len(body), allocated)
+		t.Errorf("decoding %d bytes allocated %d bytes", len(body), allocated)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/replica"
 )
 
-// handleDeleteRecords deletes records before an offset (KIP-107). It responds when every replica that is live or may be
-// elected has deleted them, or when the timeout of the request has passed.
+// handleDeleteRecords deletes records before an offset (KIP-107). It responds once every live or electable replica has
+// deleted them, or when the request times out.
 func handleDeleteRecords(a *API, r *request) {
 	req := r.body.(*kmsg.DeleteRecordsRequest)
 	resp := kmsg.NewPtrDeleteRecordsResponse()

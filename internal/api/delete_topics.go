@@ -14,7 +14,7 @@ func handleDeleteTopics(a *API, r *request) {
 		r.reply(refuseDeleteTopics(req))
 		return
 	}
-	// Only super users may delete the topic with the audit log. Delete on the cluster is not enough for it.
+	// Only super users may delete the audit topic. The Delete permission on the cluster is not sufficient.
 	audit := a.Layers(a.Image(), "").String("audit.topic")
 	a.Controller.DeleteTopics(req, func(topic string) (describe, remove bool) {
 		if topic != audit && r.sees(auth.Delete, auth.Cluster, auth.ClusterName) {
@@ -29,7 +29,7 @@ func refuseDeleteTopics(req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsRespons
 	refuse := func(name *string, id kafka.TopicID) {
 		t := kmsg.NewDeleteTopicsResponseTopic()
 		t.Topic, t.TopicID, t.ErrorCode = name, id, kafka.TopicDeletionDisabled.Code()
-		if req.Version < 3 { // these clients do not know the code
+		if req.Version < 3 { // older clients do not know TOPIC_DELETION_DISABLED
 			t.ErrorCode = kafka.InvalidRequest.Code()
 		}
 		resp.Topics = append(resp.Topics, t)

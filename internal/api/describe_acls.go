@@ -7,11 +7,12 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// describedACLBytes estimates the memory for an ACL without its strings, in the decoded and the encoded response together.
+// describedACLBytes is the estimated memory per ACL, excluding its strings. It covers both the response struct and its
+// encoding.
 const describedACLBytes = 200
 
-// handleDescribeACLs lists the ACLs that match a filter. Without an authorizer, it answers like a Kafka broker without
-// one. Tools such as MirrorMaker 2 expect that.
+// handleDescribeACLs lists the ACLs that match a filter. Without an authorizer, it returns SECURITY_DISABLED as Kafka
+// does, which tools such as MirrorMaker 2 rely on.
 func handleDescribeACLs(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeACLsRequest)
 	f := auth.Filter{Type: auth.ResourceType(req.ResourceType), Pattern: auth.PatternType(req.ResourcePatternType), Name: req.ResourceName,
@@ -48,8 +49,7 @@ func handleDescribeACLs(a *API, r *request) {
 	})
 }
 
-// describeACL adds an ACL to the response. ACLs with the same resource pattern come one after another, and share an
-// entry.
+// describeACL adds an ACL to the response. ACLs with the same resource pattern are adjacent and share an entry.
 func describeACL(resp *kmsg.DescribeACLsResponse, acl *auth.ACL) {
 	kind, pattern := kmsg.ACLResourceType(acl.Type), kmsg.ACLResourcePatternType(acl.Pattern)
 	last := len(resp.Resources) - 1

@@ -9,8 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleDescribeClientQuotas answers that there are no quotas, because clients cannot set any. Kafka's kafka-configs needs
-// this answer to show users.
+// handleDescribeClientQuotas always reports no quotas, because clients cannot set any. The kafka-configs tool needs
+// this API to describe users.
 func handleDescribeClientQuotas(_ *API, r *request) {
 	req := r.body.(*kmsg.DescribeClientQuotasRequest)
 	resp := kmsg.NewPtrDescribeClientQuotasResponse()
@@ -21,26 +21,26 @@ func handleDescribeClientQuotas(_ *API, r *request) {
 	r.reply(resp)
 }
 
-// checkQuotaFilter returns an error if a filter for quotas is not valid.
+// checkQuotaFilter returns an error if a quota filter is invalid.
 func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) (code kafka.ErrorCode, text string) {
 	var types []string
 	for _, c := range components {
 		switch {
 		case c.EntityType == "":
-			return kafka.InvalidRequest, "an entity type is empty"
+			return kafka.InvalidRequest, "empty entity type"
 		case slices.Contains(types, c.EntityType):
-			return kafka.InvalidRequest, fmt.Sprintf("the filter contains the entity type %s more than once", c.EntityType)
+			return kafka.InvalidRequest, fmt.Sprintf("the filter contains entity type %s more than once", c.EntityType)
 		case !slices.Contains([]string{"user", "client-id", "ip"}, c.EntityType):
 			return kafka.UnsupportedVersion, fmt.Sprintf("unknown entity type %.40q", c.EntityType)
 		case c.MatchType < 0 || c.MatchType > 2:
 			return kafka.InvalidRequest, fmt.Sprintf("unknown match type %d", c.MatchType)
 		case (c.MatchType == kmsg.QuotasMatchTypeExact) != (c.Match != nil):
-			return kafka.InvalidRequest, "an exact match needs a name, and other match types must not have one"
+			return kafka.InvalidRequest, "a name is required for an exact match and not allowed for other match types"
 		}
 		types = append(types, c.EntityType)
 	}
 	if len(types) > 1 && slices.Contains(types, "ip") {
-		return kafka.InvalidRequest, "the entity type ip cannot be combined with others"
+		return kafka.InvalidRequest, "entity type ip cannot be combined with other entity types"
 	}
 	return kafka.None, ""
 }

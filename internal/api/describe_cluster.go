@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// The endpoint types of KIP-919. All listeners of Gregor have the type endpointBrokers.
+// The endpoint types of KIP-919. All Gregor listeners are of type endpointBrokers.
 const (
 	endpointBrokers     = 1
 	endpointControllers = 2
@@ -30,7 +30,7 @@ func handleDescribeCluster(a *API, r *request) {
 	}
 	image := a.Image()
 	resp.ClusterID = image.ClusterID()
-	resp.ControllerID = int32(a.Node) // every broker forwards requests for the controller
+	resp.ControllerID = int32(a.Node) // any broker can forward requests to the controller
 	for _, e := range a.liveBrokers(image, r.session.peer) {
 		b := kmsg.NewDescribeClusterResponseBroker()
 		b.NodeID, b.Host, b.Port, b.Rack = int32(e.Node), e.Host, e.Port, message(e.Rack)

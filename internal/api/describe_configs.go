@@ -16,7 +16,7 @@ import (
 // brokerLoggerResource is the resource type of a broker's loggers (KIP-412).
 const brokerLoggerResource = 8
 
-// handleDescribeConfigs returns configs with the sources of their values (KIP-133, KIP-226, KIP-569).
+// handleDescribeConfigs returns configs along with the source of each value (KIP-133, KIP-226, KIP-569).
 func handleDescribeConfigs(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeConfigsRequest)
 	req.Resources = distinct(req.Resources, func(c *kmsg.DescribeConfigsRequestResource) configResource {
@@ -52,12 +52,12 @@ type configResource struct {
 	name string
 }
 
-// checkConfigs returns an error if the client may not do an operation on the configs of a resource.
+// checkConfigs returns an error if the client may not perform an operation on a resource's configs.
 func (r *request) checkConfigs(o auth.Operation, kind kmsg.ConfigResourceType, name string) kafka.ErrorCode {
 	resource := auth.Cluster
 	switch int8(kind) {
 	case int8(metadata.RoleResource):
-		// A role can have any permissions, so reading and changing it needs the same permissions as for ACLs.
+		// A role can grant any permission, so reading or changing one requires the same permissions as ACLs do.
 		if name = auth.ClusterName; o == auth.DescribeConfigs {
 			o = auth.Describe
 		} else {
@@ -78,7 +78,7 @@ func (r *request) checkConfigs(o auth.Operation, kind kmsg.ConfigResourceType, n
 	return kafka.None
 }
 
-// refusedConfigs returns the error code for a client that may not use the configs of a resource.
+// refusedConfigs returns the error code for a client that may not access a resource's configs.
 func refusedConfigs(kind kmsg.ConfigResourceType) int16 {
 	resource := auth.Cluster
 	switch int8(kind) {
@@ -90,8 +90,8 @@ func refusedConfigs(kind kmsg.ConfigResourceType) int16 {
 	return notAuthorized[resource].Code()
 }
 
-// changes returns the operation that a client needs to change some configs. A client that can change authorizer.mode can
-// turn off all checks of permissions, so this key needs the same operation as ACLs.
+// changes returns the operation required to change the given configs. Changing authorizer.mode can disable all
+// permission checks, so that key requires the same operation as changing ACLs.
 func changes[T any](configs []T, key func(*T) string) auth.Operation {
 	for i := range configs {
 		if key(&configs[i]) == authorizerMode {
@@ -205,7 +205,7 @@ func (d *describer) topic() (describedConfigs, kafka.ErrorCode, string) {
 	var all describedConfigs
 	for _, k := range config.TopicKeys() {
 		if values := layers.Values(k, true); d.wants(k.Name) && d.listed(k, values) {
-			first := "" // the broker key that provides the default of the topic key
+			first := "" // the broker key that supplies the topic key's default
 			if len(k.Synonyms) > 0 {
 				first = k.Synonyms[0].Name
 			}
@@ -239,7 +239,7 @@ func (d *describer) broker() (describedConfigs, kafka.ErrorCode, string) {
 	return append(all, d.unusedKeys(defaults, config.FromDefaultBroker, own)...), kafka.None, ""
 }
 
-// listed reports whether a response contains a key. Some keys are only described if they are set.
+// listed reports whether a key appears in the response. Some keys appear only when they are set.
 func (d *describer) listed(k *config.Key, values []config.Value) bool {
 	return !k.Unlisted || values[0].Source != config.FromDefault
 }
@@ -308,9 +308,9 @@ func (d *describer) setOnly(kind metadata.ResourceType, name string, source conf
 	return all
 }
 
-// entry describes a key and its values. The parameter first is the name of the key's first synonym, which for a broker
-// key is the key itself. As in Kafka, the response lists the default of another synonym only if a value is set for brokers.
-// Each synonym has its value in its own unit: log.retention.hours in hours, although log.retention.ms is in milliseconds.
+// entry describes a key and its values. The parameter first names the key's first synonym, which for a broker key is
+// the key itself. As in Kafka, the defaults of other synonyms are listed only if a broker-level value is set. Each
+// synonym's value is in its own unit: log.retention.hours is in hours, whereas log.retention.ms is in milliseconds.
 func (d *describer) entry(k *config.Key, values []config.Value, first string, readOnly bool) kmsg.DescribeConfigsResponseResourceConfig {
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
 	c.Name, c.ReadOnly, c.IsSensitive = k.Name, readOnly, k.Sensitive()
@@ -318,7 +318,7 @@ func (d *describer) entry(k *config.Key, values []config.Value, first string, re
 	c.Source, c.ConfigType = kmsg.ConfigSource(values[0].Source), kmsg.ConfigType(k.Type)
 	c.IsDefault = values[0].Source == config.FromDefault
 	if d.req.IncludeSynonyms {
-		onBrokers := 0 // values that are set for brokers
+		onBrokers := 0 // number of broker-level values
 		for _, v := range values {
 			if v.Source != config.FromTopic && v.Source != config.FromDefault {
 				onBrokers++

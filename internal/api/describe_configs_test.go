@@ -8,8 +8,8 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// Gregor does not let clients set configs of client metrics, so the test adds one to the metadata.
-func TestDescribeConfigsOfClientMetrics(t *testing.T) {
+// Gregor does not let clients set client metrics configs, so the test adds one directly to the metadata.
+func TestDescribeClientMetricsConfigs(t *testing.T) {
 	value := "5000"
 	batch, err := metadata.Codec{Base: func() int64 { return -1 }}.Encode([]metadata.Record{&metadata.ConfigRecord{
 		Resource: metadata.Resource{Type: metadata.ClientMetricsResource, Name: "m"}, Key: "interval.ms", Value: &value,

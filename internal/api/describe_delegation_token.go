@@ -9,11 +9,11 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// describedTokenBytes estimates the memory for a delegation token without its names, in the decoded and the encoded
-// response together.
+// describedTokenBytes is the estimated memory per delegation token, excluding its principal names. It covers both the
+// response struct and its encoding.
 const describedTokenBytes = 600
 
-// handleDescribeDelegationToken lists the delegation tokens that the client may see, with their passwords.
+// handleDescribeDelegationToken lists the delegation tokens that the client may see, including their passwords.
 func handleDescribeDelegationToken(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeDelegationTokenRequest)
 	owners := map[auth.Principal]bool{}

@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleDescribeGroups describes groups with their members.
+// handleDescribeGroups describes groups and their members.
 func handleDescribeGroups(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeGroupsRequest)
 	req.Groups = distinct(req.Groups, func(name *string) string { return *name })
@@ -28,6 +28,6 @@ func handleDescribeGroups(a *API, r *request) {
 			}
 		}
 		resp.Groups = append(resp.Groups, refused...)
-		a.build(size, func() { r.reply(resp) }) // the coordinator should not wait until a large response is encoded
+		a.build(size, func() { r.reply(resp) }) // don't block the coordinator on encoding a large response
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/replica"
 )
 
-// handleDescribeLogDirs returns the sizes of the logs and of the disk (KIP-113, KIP-827, KIP-1066).
+// handleDescribeLogDirs returns log sizes and disk usage (KIP-113, KIP-827, KIP-1066).
 func handleDescribeLogDirs(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeLogDirsRequest)
 	resp := kmsg.NewPtrDescribeLogDirsResponse()

@@ -12,10 +12,10 @@ import (
 // unknownPartition is Kafka's message for UNKNOWN_TOPIC_OR_PARTITION.
 const unknownPartition = "This server does not host this topic-partition."
 
-// describedProducerBytes estimates the memory for the description of a producer while it is built and sent.
+// describedProducerBytes is the estimated memory per producer while the response is built and sent.
 const describedProducerBytes = 300
 
-// handleDescribeProducers returns the idempotent producers that partitions remember (KIP-664).
+// handleDescribeProducers returns the idempotent producers known to each requested partition (KIP-664).
 func handleDescribeProducers(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeProducersRequest)
 	size, seen := int64(0), map[kafka.TopicPartition]bool{}

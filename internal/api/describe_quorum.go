@@ -16,11 +16,11 @@ type QuorumState struct {
 	Voters, Observers []QuorumReplica
 }
 
-// QuorumReplica is a voter or an observer of the quorum.
+// QuorumReplica is a quorum voter or observer.
 type QuorumReplica struct {
 	Node      kafka.NodeID
 	Directory [16]byte
-	LogEnd    int64     // -1 if this node does not know it, because it is not the leader
+	LogEnd    int64     // -1 if unknown because this node is not the leader
 	Heard     time.Time // when the last message from this replica arrived; zero if none has
 }
 

@@ -10,7 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// handleDescribeTopicPartitions describes topics page by page, with their eligible leader replicas (KIP-966).
+// handleDescribeTopicPartitions describes topics one page at a time, including their eligible leader replicas
+// (KIP-966).
 func handleDescribeTopicPartitions(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeTopicPartitionsRequest)
 	image := a.Image()
@@ -71,7 +72,7 @@ func (a *API) answerDescribeTopicPartitions(r *request, req *kmsg.DescribeTopicP
 	r.reply(resp)
 }
 
-// validCursor reports whether the request has no cursor, or one that belongs to its topics.
+// validCursor reports whether the request has no cursor, or a cursor that points into one of the requested topics.
 func validCursor(req *kmsg.DescribeTopicPartitionsRequest) bool {
 	if req.Cursor == nil {
 		return true
@@ -80,8 +81,8 @@ func validCursor(req *kmsg.DescribeTopicPartitionsRequest) bool {
 		slices.ContainsFunc(req.Topics, func(t kmsg.DescribeTopicPartitionsRequestTopic) bool { return t.Topic == req.Cursor.Topic }))
 }
 
-// topicsToDescribe returns the names of the topics in the request, or of all topics if it names none. They are sorted,
-// and start at the cursor.
+// topicsToDescribe returns the names of the topics in the request, or of all topics if it names none. The names are
+// sorted and start at the cursor.
 func topicsToDescribe(image *metadata.Image, req *kmsg.DescribeTopicPartitionsRequest) []string {
 	var names []string
 	if len(req.Topics) == 0 {
@@ -107,8 +108,8 @@ func cursorAt(topic string, partition int32) *kmsg.DescribeTopicPartitionsRespon
 	return &cursor
 }
 
-// describeTopic describes a limited number of partitions, beginning with the given one. next is the partition after
-// them, or -1 if there is none.
+// describeTopic describes up to limit partitions, starting at partition number first. The result next is the number of
+// the following partition, or -1 if there is none.
 func (r *request) describeTopic(image *metadata.Image, name string, first int32, limit int) (topic kmsg.DescribeTopicPartitionsResponseTopic, next int32) {
 	topic = kmsg.NewDescribeTopicPartitionsResponseTopic()
 	topic.Topic, topic.AuthorizedOperations = kmsg.StringPtr(name), r.authorizedOperations(auth.Topic, name)

@@ -9,8 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleDescribeTransactions returns the state of transactional ids (KIP-664), with the topics that the client may
-// describe.
+// handleDescribeTransactions returns the state of transactional ids (KIP-664). It includes only the topics that the
+// client may describe.
 func handleDescribeTransactions(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeTransactionsRequest)
 	req.TransactionalIDs = distinct(req.TransactionalIDs, func(id *string) string { return *id })
@@ -30,6 +30,6 @@ func handleDescribeTransactions(a *API, r *request) {
 			})
 		}
 		resp.TransactionStates = append(resp.TransactionStates, refused...)
-		a.build(size, func() { r.reply(resp) }) // the coordinator should not wait until a large response is encoded
+		a.build(size, func() { r.reply(resp) }) // don't block the coordinator on encoding a large response
 	})
 }

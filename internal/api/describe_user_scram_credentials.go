@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// handleDescribeUserScramCredentials lists users with the mechanisms that they can log in with (KIP-554).
+// handleDescribeUserScramCredentials lists users and the mechanisms they can log in with (KIP-554).
 func handleDescribeUserScramCredentials(a *API, r *request) {
 	req, image := r.body.(*kmsg.DescribeUserSCRAMCredentialsRequest), a.Image()
 	size := describedUsersSize(req, image)
@@ -18,8 +18,8 @@ func handleDescribeUserScramCredentials(a *API, r *request) {
 	}
 }
 
-// describedUserBytes estimates the memory for a user with two credentials or an error, in the decoded and the encoded
-// response together.
+// describedUserBytes is the estimated memory per user, assuming two credentials or an error. It covers both the
+// response struct and its encoding.
 const describedUserBytes = 600
 
 // describedUsersSize estimates the size of the response. A request that names no users asks for all of them.

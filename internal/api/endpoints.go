@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// endpoint returns the address of a node for the given client, on the listener that the client uses. ok is false if the
-// node is not registered or has no such listener.
+// endpoint returns a node's address on the listener that the given client is using. ok is false if the node is not
+// registered or has no such listener.
 func (a *API) endpoint(image *metadata.Image, peer server.Peer, id kafka.NodeID) (e wire.Endpoint, ok bool) {
 	b := image.Broker(id)
 	if b == nil {
@@ -32,7 +32,7 @@ func (a *API) endpoint(image *metadata.Image, peer server.Peer, id kafka.NodeID)
 }
 
 // liveBrokers returns the brokers that clients can reach, sorted by id. It includes this node even if the node is
-// fenced, and returns only this node if it finds no broker.
+// fenced, and falls back to this node alone if it finds no brokers.
 func (a *API) liveBrokers(image *metadata.Image, peer server.Peer) []wire.Endpoint {
 	var live []wire.Endpoint
 	image.Brokers(func(b *metadata.Broker) bool {
@@ -62,7 +62,7 @@ func addEndpoint(list []wire.Endpoint, e wire.Endpoint) []wire.Endpoint {
 // not change.
 func bytesAsString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// nodeIDs converts node ids to the type of the protocol.
+// nodeIDs converts node ids to their wire type.
 func nodeIDs(ids []kafka.NodeID) []int32 {
 	out := make([]int32, len(ids))
 	for i, id := range ids {

@@ -6,7 +6,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleExpireDelegationToken changes when a delegation token expires, or removes the token.
+// handleExpireDelegationToken changes a delegation token's expiry time or removes the token.
 func handleExpireDelegationToken(a *API, r *request) {
 	req, resp := r.body.(*kmsg.ExpireDelegationTokenRequest), kmsg.NewPtrExpireDelegationTokenResponse()
 	answer := func(end int64, code kafka.ErrorCode) {

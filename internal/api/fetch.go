@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// handleFetch reads record batches, for consumers and for followers (KIP-74, KIP-227, KIP-516).
+// handleFetch reads record batches for consumers and followers (KIP-74, KIP-227, KIP-516).
 func handleFetch(a *API, r *request) {
 	req := r.body.(*kmsg.FetchRequest)
 	follower, code := a.follower(req)
@@ -47,7 +47,7 @@ func handleFetch(a *API, r *request) {
 }
 
 // follower returns the follower that sent a request, or nil for a consumer. Only a broker with a current registration
-// may read records that are not committed.
+// may read uncommitted records.
 func (a *API) follower(req *kmsg.FetchRequest) (*replica.Follower, kafka.ErrorCode) {
 	id, epoch := kafka.NodeID(req.ReplicaID), int64(-1)
 	if req.Version >= 15 {
@@ -98,8 +98,9 @@ func durableTag(tags *kmsg.Tags) int64 {
 	return durable
 }
 
-// refuseFetch sends an error for the whole request. Versions before 7 have no field for it, so every partition gets the
-// error. As in Kafka, an unauthorized follower gets TOPIC_AUTHORIZATION_FAILED for every partition in all versions.
+// refuseFetch fails the whole request. Versions before 7 have no top-level error code, so the error is set on every
+// partition instead. As in Kafka, an unauthorized follower gets TOPIC_AUTHORIZATION_FAILED for every partition in all
+// versions.
 func refuseFetch(r *request, req *kmsg.FetchRequest, code kafka.ErrorCode) {
 	resp := kmsg.NewPtrFetchResponse()
 	resp.ErrorCode = code.Code()
@@ -156,8 +157,8 @@ func sameTopic(resp *replica.FetchResponse, i, j int) bool {
 	return a.ID == b.ID && a.Topic == b.Topic
 }
 
-// adaptResult replaces errors and fields that a version of Fetch does not have. If the result names a new leader, adaptResult
-// adds the leader's address to endpoints.
+// adaptResult replaces errors and fields that the given Fetch version does not support. If the result names a new
+// leader, adaptResult adds the leader's address to endpoints.
 func (a *API) adaptResult(r *request, version int16, result *wire.FetchResult, endpoints *[]wire.Endpoint) {
 	if result.Error == kafka.KafkaStorageError && version <= 5 {
 		result.Error = kafka.NotLeaderOrFollower

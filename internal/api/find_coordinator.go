@@ -15,7 +15,7 @@ import (
 )
 
 // handleFindCoordinator returns the node that coordinates a group or a transactional id (KIP-699). The first request
-// creates the topic with the coordinator's state.
+// creates the coordinator's state topic.
 func handleFindCoordinator(a *API, r *request) {
 	req := r.body.(*kmsg.FindCoordinatorRequest)
 	topic := config.CoordinatorTopic(req.CoordinatorType)
@@ -25,16 +25,16 @@ func handleFindCoordinator(a *API, r *request) {
 	}
 	mayFind := func(key string) bool { return r.checkCoordinator(req.CoordinatorType, key) == kafka.None }
 	if topic == nil || a.Image().Topic(topic.Name) != nil || !slices.ContainsFunc(keys, mayFind) {
-		// If the response named a coordinator that has just died, the client would wait before it asks again.
+		// If the response named a coordinator that has just died, the client would wait before retrying.
 		a.Liveness.Settled(func() { r.reply(a.coordinators(r, req)) })
 		return
 	}
 	a.ensureInternalTopic(r.session.peer, topic, func() { r.reply(a.coordinators(r, req)) })
 }
 
-// ensureInternalTopic makes the active controller create an internal topic unless it exists, and calls done when this
-// node knows the topic, or the creation has failed. If the active controller is on another node, a FindCoordinator
-// request makes that node create the topic.
+// ensureInternalTopic asks the active controller to create an internal topic if it does not exist. It calls done once
+// the topic is in this node's metadata or creation has failed. If the active controller is on another node, a
+// FindCoordinator request makes that node create the topic.
 func (a *API) ensureInternalTopic(peer server.Peer, topic *config.InternalTopic, done func()) {
 	request := kmsg.NewPtrFindCoordinatorRequest()
 	request.Version, request.CoordinatorType = 3, topic.Coordinator
@@ -100,7 +100,7 @@ func (a *API) coordinator(r *request, req *kmsg.FindCoordinatorRequest, key stri
 	return c
 }
 
-// checkCoordinator returns an error if the client may not know the coordinator of a group or a transactional id.
+// checkCoordinator returns an error if the client may not look up the coordinator for a group or transactional id.
 func (r *request) checkCoordinator(coordinatorType int8, key string) kafka.ErrorCode {
 	resource := auth.Group
 	if coordinatorType == config.TransactionCoordinator {

@@ -15,14 +15,14 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// Clients may send requests for the controller to any node. A node without the active controller forwards them
-// unchanged, and passes the responses back. Clients never see NOT_CONTROLLER, and need not know the controller.
+// Clients may send controller requests to any node. A node that does not host the active controller forwards them
+// unchanged and relays the responses. Clients never see NOT_CONTROLLER and do not need to know where the controller is.
 
-// forwardTimeout is the longest time for which a request waits for an active controller. The request itself, or its row
-// in the table, may set a shorter one.
+// forwardTimeout is the maximum time a request waits for an active controller. The request itself, or its row in the
+// table, may set a shorter timeout.
 const forwardTimeout = 30 * time.Second
 
-// passToController makes the active controller handle a request.
+// passToController routes a request to the active controller.
 func (a *API) passToController(r *request, row *row) {
 	if r.session.forwarded {
 		a.serveForwarded(r, row)
@@ -51,7 +51,7 @@ func (a *API) passToController(r *request, row *row) {
 		remote, ok := resp.(*wire.ForwardResponse)
 		switch {
 		case ok && remote.ErrorCode != kafka.None.Code():
-			a.refuseForController(r, row, kafka.ErrorCode(remote.ErrorCode), "the node with the active controller has an older version, which does not support this request")
+			a.refuseForController(r, row, kafka.ErrorCode(remote.ErrorCode), "the active controller is running an older version that does not support this request")
 			return
 		case ok:
 			r.slot.Send(append(r.slot.Buffer(), remote.Frame...), nil)
@@ -65,8 +65,8 @@ func (a *API) passToController(r *request, row *row) {
 	})
 }
 
-// serveForwarded carries out a request that another node has sent here. If this node's controller is no longer the
-// active one, the other node looks for the new one.
+// serveForwarded handles a request forwarded by another node. If this node's controller is no longer active, the
+// forwarding node looks for the new active controller.
 func (a *API) serveForwarded(r *request, row *row) {
 	local := *r
 	local.intercept = func(resp kmsg.Response) {
@@ -81,8 +81,8 @@ func (a *API) serveForwarded(r *request, row *row) {
 
 // refuseForController answers a request that the active controller has not handled. To get a response of the right
 // type, it passes the request to this node's controller. That controller is not active, so its response contains the
-// error NOT_CONTROLLER, which refuseForController replaces with code. DescribeQuorum is an exception: the response
-// contains what this node knows about the quorum.
+// error NOT_CONTROLLER, which refuseForController replaces with code. DescribeQuorum is an exception: its response
+// contains whatever this node knows about the quorum.
 func (a *API) refuseForController(r *request, row *row, code kafka.ErrorCode, text string) {
 	local := *r
 	local.intercept = func(resp kmsg.Response) {
@@ -93,7 +93,7 @@ func (a *API) refuseForController(r *request, row *row, code kafka.ErrorCode, te
 }
 
 // forward sends a client's request to the active controller, and calls answered with the response or an error. local
-// handles the request if the active controller is on this node. The principal is empty for requests of this node itself.
+// handles the request if the active controller is on this node. The principal is empty for this node's own requests.
 func (a *API) forward(peer server.Peer, principal string, frame []byte, token [16]byte, timeout time.Duration, local func(func(kmsg.Response, error)), answered func(kmsg.Response, error)) {
 	a.ActiveController.Forward(controller.Forward{
 		Request: wire.ForwardRequest{Listener: peer.Listener, RemoteHost: peer.RemoteHost, Frame: frame, Token: token, Principal: principal},
@@ -101,16 +101,16 @@ func (a *API) forward(peer server.Peer, principal string, frame []byte, token [1
 	}, answered)
 }
 
-// askController makes the active controller handle a request of this node, as if the client peer had sent it. local
-// handles it if the active controller is on this node. done is called even after an error.
+// askController sends one of this node's own requests to the active controller, as if it came from peer. If the active
+// controller is on this node, askController calls local instead. It calls done even if the request fails.
 func (a *API) askController(peer server.Peer, request kmsg.Request, local func(done func()), done func()) {
 	a.forward(peer, "", wire.AppendRequest(nil, 0, "", request)[4:], [16]byte{}, forwardTimeout, func(answered func(kmsg.Response, error)) {
 		local(func() { answered(nil, nil) })
 	}, func(kmsg.Response, error) { done() })
 }
 
-// handleForward carries out a request that a client has sent to another node. The request is dispatched like those of
-// this node's clients, but in a session that does not forward.
+// handleForward handles a request that a client sent to another node. The request is dispatched like any local client's
+// request, but in a session that never forwards it again.
 func handleForward(a *API, r *request) {
 	req := r.body.(*wire.ForwardRequest)
 	refuse := func(code kafka.ErrorCode) { r.reply(&wire.ForwardResponse{ErrorCode: code.Code()}) }
@@ -127,7 +127,7 @@ func handleForward(a *API, r *request) {
 	s := &session{api: a, peer: server.Peer{Listener: req.Listener, RemoteHost: req.RemoteHost}, records: a.Replicas.NewConnection(),
 		principal: r.session.principal, forwarded: true, token: req.Token}
 	s.address, _ = netip.ParseAddr(req.RemoteHost)
-	if req.Principal != "" { // otherwise, the request comes from the other node itself
+	if req.Principal != "" { // empty for the forwarding node's own requests
 		if s.principal, err = auth.ParsePrincipal(req.Principal); err != nil {
 			refuse(kafka.InvalidRequest)
 			return
@@ -138,8 +138,8 @@ func handleForward(a *API, r *request) {
 			refuse(kafka.NotController)
 			return
 		}
-		// The other node waits until it has applied the change that the response reports. The response contains the
-		// committed offset, because this node may still be starting, and may not have applied the change itself.
+		// The forwarding node waits until it has applied the change that the response reports. Send the committed
+		// offset, because this node may still be starting and may not have applied the change itself.
 		r.reply(&wire.ForwardResponse{Offset: a.CommittedOffset(), Frame: frame})
 	}}
 	if err := s.Request(req.Frame, slot); err != nil {
@@ -147,7 +147,7 @@ func handleForward(a *API, r *request) {
 	}
 }
 
-// forwardedSlot takes the response to a forwarded request. The frame is nil if the request has no response.
+// forwardedSlot receives the response to a forwarded request. The frame is nil if the request has no response.
 type forwardedSlot struct{ answered func(frame []byte) }
 
 func (s *forwardedSlot) Buffer() []byte                           { return nil }
@@ -157,8 +157,8 @@ func (s *forwardedSlot) Exempt()                                  {}
 func (s *forwardedSlot) Skip()                                    { s.answered(nil) }
 func (s *forwardedSlot) Abort()                                   { s.answered(nil) }
 
-// errorsIn calls visit for each error code in a response of the controller, even if it is NONE. visit can change the code and
-// its message. If the response has no field for a message, the changed message is lost.
+// errorsIn calls visit for each error code in a controller response, even if it is NONE. visit can change the code and
+// its message. If the response has no message field, a changed message is discarded.
 func errorsIn(resp kmsg.Response, visit func(code *int16, text **string)) {
 	none := new(string)
 	switch r := resp.(type) {

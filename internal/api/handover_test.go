@@ -14,7 +14,7 @@ import (
 )
 
 // A NOT_LEADER_OR_FOLLOWER response names the new leader (KIP-951), and clients immediately send the request there. If
-// it named the old leader, they would wait. The test moves the leader while produce requests are in flight.
+// it named the old leader, they would wait. The test moves leadership while produce requests are in flight.
 func TestProducePointsToNewLeader(t *testing.T) {
 	t.Parallel()
 	cluster := gregortest.StartCluster(t, 2)
@@ -37,7 +37,7 @@ func TestProducePointsToNewLeader(t *testing.T) {
 				return first.Partitions[0].Leader, first.Partitions[0].LeaderEpoch
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("the brokers return different metadata: %+v and %+v", first, second)
+				t.Fatalf("the brokers returned different metadata: %+v and %+v", first, second)
 			}
 		}
 	}
@@ -97,7 +97,7 @@ func (p *peer) expectPointer(request *kmsg.ProduceRequest, correlation, from, ep
 		return 0
 	case kafka.NotLeaderOrFollower:
 		if part.CurrentLeader.LeaderEpoch <= epoch {
-			p.t.Fatalf("broker %d, the leader of epoch %d, returned the leader %+v", from, epoch, part.CurrentLeader)
+			p.t.Fatalf("broker %d, the leader of epoch %d, returned leader %+v", from, epoch, part.CurrentLeader)
 		}
 		return 1
 	}

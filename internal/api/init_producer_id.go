@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleInitProducerID returns an id for an idempotent producer (KIP-98, KIP-360). For transactional producers, the
-// transaction coordinator does that.
+// handleInitProducerID returns an id for an idempotent producer (KIP-98, KIP-360). Requests from transactional
+// producers go to the transaction coordinator.
 func handleInitProducerID(a *API, r *request) {
 	req := r.body.(*kmsg.InitProducerIDRequest)
 	if req.TransactionalID != nil {
@@ -31,8 +31,8 @@ func handleInitProducerID(a *API, r *request) {
 	case (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		resp.ErrorCode = kafka.InvalidRequest.Code()
 	default:
-		// After some errors, a producer sends its old id to get a higher epoch. It gets a new id instead, which serves the
-		// same purpose.
+		// After some errors, a producer sends its old id to have its epoch bumped. It gets a new id instead, which
+		// serves the same purpose.
 		a.Producers.Next(func(id int64, err error) {
 			if err != nil {
 				// A Java producer without a transactional id logs a NullPointerException after

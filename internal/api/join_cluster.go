@@ -20,7 +20,7 @@ func handleJoinCluster(a *API, r *request) {
 	switch {
 	case r.session.principal.Type == auth.InvitationType:
 		if strconv.FormatUint(req.RaftID, 10) != r.session.principal.Name {
-			r.reply(&wire.JoinClusterResponse{ErrorCode: kafka.InvalidRequest.Code(), Message: "the invitation is for a node with another raft id"})
+			r.reply(&wire.JoinClusterResponse{ErrorCode: kafka.InvalidRequest.Code(), Message: "the invitation is for a node with a different raft id"})
 			return
 		}
 		a.relayJoin(r, req, true)
@@ -31,14 +31,14 @@ func handleJoinCluster(a *API, r *request) {
 	}
 }
 
-const noController = "the cluster has no active controller at the moment"
+const noController = "the cluster currently has no active controller"
 
-// relayJoin passes a request to the active controller. If the new node has an invitation, the response also contains the
-// secrets of the cluster.
+// relayJoin passes a request to the active controller. If the new node has an invitation, the response also contains
+// the cluster's secrets.
 func (a *API) relayJoin(r *request, req *wire.JoinClusterRequest, invited bool) {
 	relayed := *req
 	if relayed.Relayed = true; !invited {
-		relayed.CertificateRequest, relayed.Revoke = nil, false // only a node with an invitation may set these
+		relayed.CertificateRequest, relayed.Revoke = nil, false // only a node with an invitation may set these fields
 	}
 	a.ActiveController.Call(&relayed, func(response kmsg.Response, err error) {
 		resp, ok := response.(*wire.JoinClusterResponse)
@@ -58,7 +58,7 @@ func (a *API) relayJoin(r *request, req *wire.JoinClusterRequest, invited bool) 
 			if resp.Secrets, err = a.Admit(auth.NodeIdentity{Cluster: resp.Cluster, Node: kafka.NodeID(resp.Node)}, req); err != nil {
 				resp = &wire.JoinClusterResponse{ErrorCode: kafka.InvalidRequest.Code(), Message: err.Error()}
 			} else {
-				r.session.audit(AuditEvent{Type: AuditSecurity, Subject: fmt.Sprint("Node/", resp.Node), Granted: true, Reason: "a node has used an invitation"})
+				r.session.audit(AuditEvent{Type: AuditSecurity, Subject: fmt.Sprint("Node/", resp.Node), Granted: true, Reason: "a node used an invitation"})
 			}
 		}
 		r.reply(resp)

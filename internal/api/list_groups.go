@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// handleListGroups lists the groups that this node coordinates, and that the client may describe.
+// handleListGroups lists the groups that this node coordinates and that the client may describe.
 func handleListGroups(a *API, r *request) {
 	size := a.Groups.ListGroupsSize()
 	if !r.reserve(size) {
@@ -18,6 +18,6 @@ func handleListGroups(a *API, r *request) {
 		if !r.sees(auth.Describe, auth.Cluster, auth.ClusterName) {
 			resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !r.sees(auth.Describe, auth.Group, g.Group) })
 		}
-		a.build(size, func() { r.reply(resp) }) // the coordinator should not wait until a large response is encoded
+		a.build(size, func() { r.reply(resp) }) // don't block the coordinator on encoding a large response
 	})
 }

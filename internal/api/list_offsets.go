@@ -8,7 +8,8 @@ import (
 	"github.com/gregorhq/gregor/internal/replica"
 )
 
-// handleListOffsets finds offsets by timestamp, and the start and end of logs (KIP-79, KIP-734, KIP-405, KIP-1005).
+// handleListOffsets looks up offsets by timestamp, as well as log start and end offsets (KIP-79, KIP-734, KIP-405,
+// KIP-1005).
 func handleListOffsets(_ *API, r *request) {
 	req := r.body.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
@@ -59,7 +60,7 @@ func (r *request) listOffset(req *kmsg.ListOffsetsRequest, topic string, want *k
 	return part
 }
 
-// knownTimestamp reports whether a version supports a timestamp. Special timestamps are negative.
+// knownTimestamp reports whether the given request version supports the timestamp. Special timestamps are negative.
 func knownTimestamp(version int16, timestamp int64) bool {
 	switch timestamp {
 	case replica.LatestTimestamp, replica.EarliestTimestamp:
@@ -76,7 +77,7 @@ func knownTimestamp(version int16, timestamp int64) bool {
 	return timestamp >= 0
 }
 
-// partition returns this node's replica of a partition, or the error for the client if this node has none.
+// partition returns this node's replica of a partition, or an error code if this node does not host one.
 func (a *API) partition(topic string, number int32) (*replica.Partition, kafka.ErrorCode) {
 	t := a.Replicas.TopicNamed(topic)
 	if t == nil || number < 0 || int(number) >= t.Count() {

@@ -6,8 +6,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleListPartitionReassignments lists the replicas that are being moved (KIP-455). A controller that does not know
-// yet that it has been replaced would return old data, so a majority must first confirm that it is the active one.
+// handleListPartitionReassignments lists the replicas that are being moved (KIP-455). A controller that has been
+// replaced but does not know it yet would return stale data, so a majority must first confirm that it is still active.
 func handleListPartitionReassignments(a *API, r *request) {
 	a.ActiveController.ConfirmLocal(func(active bool) {
 		if !active {

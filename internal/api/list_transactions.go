@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// handleListTransactions lists the transactional ids that this node coordinates, and that the client may describe
+// handleListTransactions lists the transactional ids that this node coordinates and that the client may describe
 // (KIP-664).
 func handleListTransactions(a *API, r *request) {
 	size := a.Transactions.ListTransactionsSize()
@@ -19,6 +19,6 @@ func handleListTransactions(a *API, r *request) {
 		resp.TransactionStates = slices.DeleteFunc(resp.TransactionStates, func(t kmsg.ListTransactionsResponseTransactionState) bool {
 			return !r.sees(auth.Describe, auth.TransactionalID, t.TransactionalID)
 		})
-		a.build(size, func() { r.reply(resp) }) // the coordinator should not wait until a large response is encoded
+		a.build(size, func() { r.reply(resp) }) // don't block the coordinator on encoding a large response
 	})
 }

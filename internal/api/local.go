@@ -8,9 +8,9 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// Call handles a request that this node sends to itself, without encoding it. It calls the function answered exactly
-// once, later and from any goroutine, with the response or an error. The request must not be one for the controller,
-// because Call does not forward it.
+// Call handles a request that this node sends to itself, without encoding it. The answered callback runs exactly once,
+// asynchronously and on an arbitrary goroutine, with the response or an error. Call does not forward requests, so it
+// must not be used for controller requests.
 func (a *API) Call(body kmsg.Request, answered func(kmsg.Response, error)) {
 	a.local.Do(func() {
 		row := a.rows[body.Key()]

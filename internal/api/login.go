@@ -19,30 +19,30 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// LoginOptions configures the logins of a listener.
+// LoginOptions configures authentication on a listener.
 type LoginOptions struct {
 	Mechanisms []string // the SASL mechanisms that clients may use
-	// CheckPassword calls check and returns after it. Because a check keeps a processor busy for some milliseconds,
-	// CheckPassword may first wait until other checks have finished.
+	// CheckPassword runs check and returns once it has finished. A check takes a few milliseconds of CPU time, so
+	// CheckPassword may first wait for other checks to finish.
 	CheckPassword func(check func())
-	// CheckToken verifies a token of an OAuth provider. It returns the user name, and the time at which the token
-	// expires. It may wait for new keys of the provider.
+	// CheckToken verifies an OAuth token and returns the user name and the token's expiry time. It may block while the
+	// provider's keys are refreshed.
 	CheckToken func(token string) (user string, end time.Time, err error)
-	// Lifetimes contains, by mechanism, how long a login is valid. A mechanism without an entry has no limit.
+	// Lifetimes maps each mechanism to how long its logins stay valid. Mechanisms without an entry have no limit.
 	Lifetimes map[string]time.Duration
 	// Nonce returns random bytes that clients cannot predict.
 	Nonce func() [auth.NonceSize]byte
 }
 
-// SASL mechanisms with which the client sends its password, or a token of an OAuth provider.
+// SASL mechanisms in which the client sends its password or an OAuth token.
 const (
 	plainMechanism  = "PLAIN"
 	bearerMechanism = "OAUTHBEARER"
 )
 
-// Login is the login of one connection with SASL. The client may send ApiVersions first. It then chooses a mechanism
-// with SaslHandshake, and exchanges messages of this mechanism with the node. After version 0 of SaslHandshake, such a
-// message is a frame without a header. Otherwise, it is in a SaslAuthenticate request (KIP-152).
+// Login is the SASL authentication state of one connection. The client may send ApiVersions first. It then selects a
+// mechanism with SaslHandshake and exchanges that mechanism's messages with the node. After SaslHandshake v0, each
+// message is a raw frame with no header. With later versions, it is wrapped in a SaslAuthenticate request (KIP-152).
 type Login struct {
 	api     *API
 	peer    server.Peer
@@ -50,15 +50,15 @@ type Login struct {
 
 	negotiated bool // the client has sent ApiVersions in a supported version
 	mechanism  string
-	raw        bool             // messages of the mechanism have no header
-	scram      *auth.ScramLogin // set between the two messages of the client
+	raw        bool             // SASL messages are raw frames with no header
+	scram      *auth.ScramLogin // set between the client's two messages
 	claimed    claim            // the claim that scram verifies
-	refused    error            // why the token of OAUTHBEARER is invalid; the login fails with the next message
+	refused    error            // why the OAUTHBEARER token is invalid; the login fails on the next message
 
 	user   string                // set when the client has logged in
-	end    time.Time             // of the login; zero for none
-	proved atomic.Pointer[claim] // the claim with which the client has logged in; nil until then
-	// before is the first login of the connection; nil if this is the first one.
+	end    time.Time             // when the login expires; zero for never
+	proved atomic.Pointer[claim] // the claim that the client logged in with; nil until then
+	// before is the connection's first login, or nil if this is the first.
 	before *Login
 }
 
@@ -67,10 +67,10 @@ type claim struct {
 	user       string
 	credential *metadata.UserCredential // nil for all kinds of tokens
 	token      string                   // the id of a delegation token; "" for none
-	end        time.Time                // of the token; zero for none
+	end        time.Time                // when the token expires; zero for never
 }
 
-// holds reports whether the metadata still contains the credential or the delegation token of the claim.
+// holds reports whether the metadata still contains the claim's credential or delegation token.
 func (c *claim) holds(i *metadata.Image) bool {
 	if c.token != "" {
 		return i.Token(c.token) != nil
@@ -78,7 +78,7 @@ func (c *claim) holds(i *metadata.Image) bool {
 	return c.credential == nil || slices.ContainsFunc(i.Credentials(c.user), func(other *metadata.UserCredential) bool { return *other == *c.credential })
 }
 
-// NewLogin returns the login of a new connection.
+// NewLogin returns a Login for a new connection.
 func (a *API) NewLogin(peer server.Peer, options *LoginOptions) *Login {
 	return &Login{api: a, peer: peer, options: options}
 }
@@ -97,12 +97,13 @@ func (l *Login) Revoked() bool {
 	return proved != nil && !proved.holds(l.api.Image())
 }
 
-// checkAgain returns an error if the client is already logged in, and now claims to be another user or uses another way
-// to log in. It must be called before a password is checked. Otherwise, a client with a login could try out passwords of
-// other users, or of the owner of its delegation token, without the delay after a failed login.
+// checkAgain returns an error if a client that is already logged in re-authenticates as a different user or by a
+// different method. It must be called before any password is checked. Otherwise, an authenticated client could guess
+// the passwords of other users, or of its delegation token's owner, without incurring the delay that follows a failed
+// login.
 func (l *Login) checkAgain(c claim) error {
 	if l.before != nil && (l.before.user != c.user || l.before.mechanism != l.mechanism || (l.before.proved.Load().token == "") != (c.token == "")) {
-		return errors.New("the client is already logged in as another user, or in another way")
+		return errors.New("the client is already logged in as a different user or by a different method")
 	}
 	return nil
 }
@@ -112,8 +113,8 @@ func (l *Login) succeed(c claim) error {
 	if err := l.checkAgain(c); err != nil {
 		return err
 	}
-	if c.user == auth.Anonymous.Name { // often a super user, so that nodes can connect without a login
-		return fmt.Errorf("the user name %s is for clients that do not log in", c.user)
+	if c.user == auth.Anonymous.Name { // often a super user, so that nodes can connect without logging in
+		return fmt.Errorf("the user name %s is reserved for clients that do not log in", c.user)
 	}
 	l.proved.Store(&c)
 	if l.Revoked() { // the user or token may have been removed since the login began
@@ -129,7 +130,7 @@ func (l *Login) succeed(c claim) error {
 	return nil
 }
 
-// again returns a new login for an open connection, with which the client extends its session (KIP-368).
+// again returns a new Login for re-authenticating an open connection, which extends the client's session (KIP-368).
 func (l *Login) again() *Login {
 	next := l.api.NewLogin(l.peer, l.options)
 	next.before = l
@@ -187,8 +188,8 @@ func (l *Login) request(frame []byte) (response []byte, err error) {
 	return wire.AppendResponse(nil, h.Correlation, resp), err
 }
 
-// Password checks the password of a client that logs in with another protocol than Kafka's. All errors except ErrNotReady
-// mean that the login has failed.
+// Password checks the password of a client that logs in over a non-Kafka protocol. Any error other than ErrNotReady
+// means that the login failed.
 func (l *Login) Password(user, password string) error {
 	if l.api.Serving != nil && !l.api.Serving() {
 		return server.ErrNotReady
@@ -200,7 +201,7 @@ func (l *Login) Password(user, password string) error {
 	return nil
 }
 
-// apiVersions answers ApiVersions like a connection that is logged in.
+// apiVersions answers ApiVersions just as an authenticated session would.
 func (l *Login) apiVersions(frame []byte) (response []byte, err error) {
 	s := l.api.Open(l.peer)
 	defer s.Closed()
@@ -237,22 +238,22 @@ func (l *Login) authenticate(req *kmsg.SASLAuthenticateRequest) (resp *kmsg.SASL
 	return resp, l.failed(err)
 }
 
-// failed reports a failed login to the audit log. It returns the error for the log of the node.
+// failed records a failed login in the audit log and returns an error for the node's own log.
 func (l *Login) failed(err error) error {
-	if l.refused == nil { // otherwise, bearer has reported it
+	if l.refused == nil { // otherwise, l.bearer has already recorded it
 		l.audit(err)
 	}
 	return fmt.Errorf("login with %s failed: %w", l.mechanism, err)
 }
 
-// audit reports a failed login to the audit log, if there is one.
+// audit records a failed login in the audit log, if there is one.
 func (l *Login) audit(err error) {
 	if l.api.Audit != nil {
 		l.api.Audit(AuditEvent{Type: AuditAuthentication, Subject: "Login", Address: l.peer.RemoteHost, Listener: l.peer.Listener, Operation: l.mechanism, Reason: AuditText(err.Error())})
 	}
 }
 
-// token handles a message of the mechanism. When the client has logged in, it sets the user name.
+// token handles one SASL message. It sets l.user once the client has logged in.
 func (l *Login) token(token []byte) (response []byte, err error) {
 	switch l.mechanism {
 	case plainMechanism:
@@ -306,8 +307,8 @@ func (l *Login) plain(message []byte) error {
 	return l.succeed(claim{user: user, credential: found})
 }
 
-// bearer handles a message of OAUTHBEARER (RFC 7628). If the token is invalid, the response says so, and the login fails
-// when the client has confirmed this.
+// bearer handles an OAUTHBEARER message (RFC 7628). If the token is invalid, the response says so, and the login fails
+// once the client acknowledges that response.
 func (l *Login) bearer(message []byte) (response []byte, err error) {
 	if l.refused != nil {
 		return nil, l.refused
@@ -325,14 +326,14 @@ func (l *Login) bearer(message []byte) (response []byte, err error) {
 	}
 	if err != nil {
 		l.refused = err
-		l.audit(err) // do not wait for the confirmation, because some clients do not send it
+		l.audit(err) // do not wait for the acknowledgment, because some clients never send it
 		return []byte(`{"status":"invalid_token"}`), nil
 	}
 	return nil, nil
 }
 
-// delegated returns the claim of a client with a delegation token, and the credential for the password of the token. If
-// the token does not exist or has expired, no password matches.
+// delegated returns the claim of a client that presents a delegation token, and the credential for the token's
+// password. If the token does not exist or has expired, no password matches.
 func (l *Login) delegated(text string, m auth.Mechanism) (c claim, credential auth.Credential) {
 	t := l.api.Image().Token(auth.ParseTokenID(text))
 	if t == nil || t.End <= l.api.Runtime.Now().UnixMilli() || len(l.api.TokenSecret) == 0 {
@@ -342,8 +343,7 @@ func (l *Login) delegated(text string, m auth.Mechanism) (c claim, credential au
 	return claim{user: t.Owner.Name, token: t.ID, end: time.UnixMilli(t.End)}, credential
 }
 
-// find returns the credential for one of the mechanisms, or nil if there is none. If there are several, the order of
-// mechanisms decides.
+// find returns the credential for one of the mechanisms, or nil if there is none. Earlier mechanisms take precedence.
 func find(all []*metadata.UserCredential, mechanisms ...auth.Mechanism) *metadata.UserCredential {
 	for _, m := range mechanisms {
 		for _, c := range all {
@@ -355,8 +355,9 @@ func find(all []*metadata.UserCredential, mechanisms ...auth.Mechanism) *metadat
 	return nil
 }
 
-// credential converts a credential that find has returned for the mechanisms. For nil, it returns one that no password
-// matches. It looks like the one of an existing user, so that clients cannot find out which users exist.
+// credential converts c, the result of calling find with the same mechanisms, to an auth.Credential. If c is nil, it
+// returns a decoy that no password matches. The decoy resembles an existing user's credential, so that clients cannot
+// discover which users exist.
 func (l *Login) credential(c *metadata.UserCredential, user string, mechanisms ...auth.Mechanism) auth.Credential {
 	if c == nil {
 		image, m, saltSize, iterations := l.api.Image(), mechanisms[0], auth.SaltSize, auth.DefaultIterations

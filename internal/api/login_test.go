@@ -18,8 +18,8 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// FuzzLogin checks that no sequence of requests logs in a client that has neither a password nor a token. Each frame of the
-// input has a prefix of two bytes with its size.
+// FuzzLogin checks that no sequence of requests logs in a client that has neither a password nor a token. Each frame in
+// the input is prefixed with a two-byte length.
 func FuzzLogin(f *testing.F) {
 	world := sim.New(1)
 	a := api.New(api.Options{Runtime: world, Node: 1, Image: metadata.Empty, Replicas: replica.New(replica.Options{Runtime: world, Node: 1}), TokenSecret: auth.TokenSecret("secret")})
@@ -64,7 +64,7 @@ func FuzzLogin(f *testing.F) {
 			size := min(int(binary.BigEndian.Uint16(data)), len(data)-2)
 			response, done, err := login.Request(bytes.Clone(data[2 : 2+size]))
 			if done {
-				t.Fatalf("the client has logged in, and received %q", response)
+				t.Fatalf("the client logged in and received %q", response)
 			}
 			if err != nil {
 				return

@@ -1,29 +1,30 @@
 package api
 
-// A small frame can become a large request or response: a topic name of one byte takes 40 bytes when it is decoded,
-// and the response describes the topic in hundreds of bytes. The size of frames is therefore limited. Large requests
-// are decoded one at a time, and large responses are built one at a time: this limits their memory, and leaves
-// processors for other clients.
+// A small frame can become a large request or response: a one-byte topic name takes 40 bytes once decoded, and the
+// response needs hundreds of bytes to describe the topic. Frame sizes are therefore limited. Large requests are decoded
+// one at a time, and large responses are built one at a time. This bounds their memory use and leaves CPU time for
+// other clients.
 const (
-	// decodedRatio is the size of a typical decoded request, relative to its frame. A frame full of empty strings is 25
-	// times as large when decoded, and a frame full of tags 100 times (maxDecodedRatio).
+	// decodedRatio is the size of a typical decoded request, relative to its frame. A frame full of empty strings grows
+	// 25-fold when decoded, and a frame full of tags 100-fold (maxDecodedRatio).
 	decodedRatio    = 8
 	maxDecodedRatio = 100
-	// largeRequest is the frame size from which a request may need a lot of memory.
+	// largeRequest is the frame size above which a request may need a lot of memory.
 	largeRequest = 32 << 10
-	// singleRequest is the frame size from which requests are decoded and dispatched one at a time. Requests of this size
-	// can name a hundred topics. If many clients sent them at once, the requests of other clients would have to wait.
+	// singleRequest is the frame size at which requests start being decoded and dispatched one at a time. Requests of
+	// this size can name a hundred topics. If many clients sent them at once, other clients' requests would have to
+	// wait.
 	singleRequest = 1 << 10
-	// A frame may have up to maxFrame bytes on a large machine and minMaxFrame on a small one. This does not apply to
-	// Produce or to requests of other nodes.
+	// The frame size limit ranges from minMaxFrame on a small machine to maxFrame on a large one. It does not apply to
+	// Produce or to requests from other nodes.
 	maxFrame    = 16 << 20
 	minMaxFrame = 1 << 20
-	// largeResponse is the estimated size from which responses are built one at a time.
+	// largeResponse is the estimated size at which responses start being built one at a time.
 	largeResponse = 64 << 10
 )
 
-// decodedSize returns about how many bytes a request uses while it waits for its response. It treats a large request
-// like a frame full of empty strings.
+// decodedSize estimates how many bytes a request uses while it waits for its response. It treats a large request like a
+// frame full of empty strings.
 func decodedSize(frame []byte) int64 {
 	if len(frame) > largeRequest {
 		return int64(len(frame)) * maxDecodedRatio / 4
@@ -39,8 +40,8 @@ func (a *API) frameLimit() int {
 	return int(min(max(2*a.Memory.Limit()/maxDecodedRatio, minMaxFrame), maxFrame))
 }
 
-// reserve counts memory for a response of about size bytes, unless it is small. It waits while memory is short. If that
-// takes too long, it closes the connection and returns false.
+// reserve accounts for the memory needed by a response of about size bytes, unless the response is small. It blocks
+// while memory is low. If that takes too long, it closes the connection and returns false.
 func (r *request) reserve(size int64) bool {
 	if size >= largeResponse && !r.slot.Reserve(size) {
 		r.slot.Abort()
@@ -49,7 +50,7 @@ func (r *request) reserve(size int64) bool {
 	return true
 }
 
-// build runs f, which builds and sends a response of about size bytes. If the response is large, f runs later, when all
+// build runs f, which builds and sends a response of about size bytes. If the response is large, f runs later, once all
 // earlier large responses have been built.
 func (a *API) build(size int64, f func()) {
 	if size < largeResponse {
@@ -59,7 +60,7 @@ func (a *API) build(size int64, f func()) {
 	}
 }
 
-// distinct returns the elements whose key has not occurred before. It modifies its argument.
+// distinct removes elements with duplicate keys in place, keeping the first of each, and returns the shortened slice.
 func distinct[T any, K comparable](all []T, key func(*T) K) []T {
 	if len(all) < 2 {
 		return all

@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// repeats is how often each request below contains the same topic, group or partition.
+// repeats is how many times each request below contains the same topic, group or partition.
 const repeats = 100_000
 
 func TestRepeatedNamesAreAnsweredOnce(t *testing.T) {

@@ -39,14 +39,14 @@ func handleMetadata(a *API, r *request) {
 	a.Liveness.Settled(answer)
 }
 
-// topicReference is how a request identifies a topic: by name or id.
+// topicReference is how a request identifies a topic: by name or by id.
 type topicReference struct {
 	name string
 	id   kafka.TopicID
 }
 
-// missesTopic reports whether the request names a topic that this node does not know. It may have just been created
-// through another node.
+// missesTopic reports whether the request names a topic that this node does not know. The topic may have just been
+// created through another node.
 func (r *request) missesTopic(req *kmsg.MetadataRequest) bool {
 	image := r.session.api.Image()
 	return slices.ContainsFunc(req.Topics, func(t kmsg.MetadataRequestTopic) bool {
@@ -60,8 +60,8 @@ func (r *request) missesTopic(req *kmsg.MetadataRequest) bool {
 func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest) {
 	missing := a.toCreate(req)
 	// As in Kafka, the response is sent before the missing topics are created. It contains UNKNOWN_TOPIC_OR_PARTITION
-	// for them, and clients retry. So a client that checks whether a topic was deleted gets the right answer, even if
-	// it allows auto-creation.
+	// for them, and clients retry. This way, a client that checks whether a topic was deleted gets the right answer,
+	// even if it allows auto-creation.
 	resp := a.metadata(r, req)
 	if a.Authorizer != nil && len(missing) > 0 {
 		missing = r.refuseCreation(resp, missing)
@@ -70,8 +70,8 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest) {
 	a.autoCreate(r.session.peer, missing)
 }
 
-// refuseCreation returns the missing topics that the client may create. For the others, it sets the error in the
-// response to TOPIC_AUTHORIZATION_FAILED.
+// refuseCreation returns the missing topics that the client may create. For the rest, it sets the error in the response
+// to TOPIC_AUTHORIZATION_FAILED.
 func (r *request) refuseCreation(resp *kmsg.MetadataResponse, missing []string) []string {
 	refused, mayCreate := map[string]bool{}, r.mayCreate()
 	missing = slices.DeleteFunc(missing, func(name string) bool {
@@ -106,7 +106,7 @@ func wantsAllTopics(req *kmsg.MetadataRequest) bool {
 	return req.Topics == nil || req.Version == 0 && len(req.Topics) == 0
 }
 
-// findTopic returns the topic that a request names or identifies, or nil.
+// findTopic returns the topic that a request refers to by name or id, or nil.
 func findTopic(image *metadata.Image, want *kmsg.MetadataRequestTopic) *metadata.Topic {
 	switch {
 	case want.TopicID != [16]byte{}:
@@ -143,8 +143,7 @@ func answerInvalidMetadata(r *request, req *kmsg.MetadataRequest, code kafka.Err
 
 // toCreate returns the topics in the request that do not exist and may be created.
 func (a *API) toCreate(req *kmsg.MetadataRequest) []string {
-	// Versions before 4 always allow auto-creation. They do not have the field AllowAutoTopicCreation, so it is false
-	// here.
+	// Versions before 4 always allow auto-creation. They lack the AllowAutoTopicCreation field, so it is false here.
 	if req.Version >= 4 && !req.AllowAutoTopicCreation || !a.Layers(a.Image(), "").Bool("auto.create.topics.enable") {
 		return nil
 	}
@@ -159,7 +158,7 @@ func (a *API) toCreate(req *kmsg.MetadataRequest) []string {
 	return slices.Compact(names)
 }
 
-// autoCreate starts the creation of topics. It does not wait, because clients retry until the topics exist.
+// autoCreate starts creating topics. It does not wait, because clients retry until the topics exist.
 func (a *API) autoCreate(peer server.Peer, names []string) {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version, create.TimeoutMillis = 7, int32(forwardTimeout.Milliseconds())
@@ -185,13 +184,13 @@ func (a *API) autoCreate(peer server.Peer, names []string) {
 	}
 }
 
-// nameSet is a set of names for concurrent use.
+// nameSet is a set of names that is safe for concurrent use.
 type nameSet struct {
 	mu    sync.Mutex
 	names map[string]bool
 }
 
-// add adds a name, and reports whether it is new.
+// add adds a name and reports whether it is new.
 func (s *nameSet) add(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -222,7 +221,7 @@ func (a *API) metadata(r *request, req *kmsg.MetadataRequest) *kmsg.MetadataResp
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	resp.ClusterID = kmsg.StringPtr(image.ClusterID())
-	// Every broker takes requests for the controller and forwards them.
+	// Every broker accepts controller requests and forwards them.
 	resp.ControllerID = int32(a.Node)
 	if req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = r.clusterOperations()
@@ -243,7 +242,7 @@ func (a *API) metadata(r *request, req *kmsg.MetadataRequest) *kmsg.MetadataResp
 	return resp
 }
 
-// namedTopic describes a topic that the request names or identifies.
+// namedTopic describes a topic that the request refers to by name or id.
 func (r *request) namedTopic(image *metadata.Image, want *kmsg.MetadataRequestTopic, req *kmsg.MetadataRequest) kmsg.MetadataResponseTopic {
 	found := findTopic(image, want)
 	missing := kafka.UnknownTopicOrPartition
@@ -272,7 +271,8 @@ func (r *request) namedTopic(image *metadata.Image, want *kmsg.MetadataRequestTo
 	return topic
 }
 
-// refusedTopic returns what a client sees of a topic that it may not describe, whether the topic exists or not.
+// refusedTopic returns the response entry for a topic that the client may not describe. The entry is the same whether
+// or not the topic exists.
 func refusedTopic(want *kmsg.MetadataRequestTopic) kmsg.MetadataResponseTopic {
 	topic := kmsg.NewMetadataResponseTopic()
 	topic.ErrorCode, topic.TopicID = kafka.TopicAuthorizationFailed.Code(), want.TopicID

@@ -17,7 +17,7 @@ func apiVersions(version int16) *kmsg.ApiVersionsRequest {
 	return req
 }
 
-func TestUnknownVersionOfApiVersions(t *testing.T) {
+func TestUnsupportedApiVersionsVersion(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	for _, version := range []int16{6, 99} {
 		p.next++
@@ -60,7 +60,7 @@ func TestAdvertisedVersions(t *testing.T) {
 		}
 		for key, r := range map[int16][2]int16{0: {0, 13}, 1: {4, 18}, 3: {0, 13}, 10: {0, 6}, 11: {0, 9}, 17: {0, 1}, 18: {0, 5}, 29: {1, 3}, 42: {0, 3}} {
 			if ranges[key] != r {
-				t.Errorf("version %d advertises %v of %s, want %v", version, ranges[key], kmsg.NameForKey(key), r)
+				t.Errorf("version %d advertises %v for %s, want %v", version, ranges[key], kmsg.NameForKey(key), r)
 			}
 		}
 		for _, absent := range []int16{4, 49, 71, 76, 88} {

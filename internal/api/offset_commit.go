@@ -7,11 +7,11 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleOffsetCommit stores the offsets of a group.
+// handleOffsetCommit commits a group's offsets.
 func handleOffsetCommit(a *API, r *request) {
 	req := r.body.(*kmsg.OffsetCommitRequest)
 	mayCommit, refused := r.refuseCommits(req)
-	if !mayCommit { // do not call the coordinator: it would treat the request as a heartbeat of the member
+	if !mayCommit { // do not call the coordinator: it would treat the request as a heartbeat from the member
 		resp := kmsg.NewPtrOffsetCommitResponse()
 		resp.Topics = refused
 		r.reply(resp)
@@ -23,8 +23,8 @@ func handleOffsetCommit(a *API, r *request) {
 	})
 }
 
-// refuseCommits removes topics from the request if the client may not commit their offsets, and returns the response for
-// them. mayCommit reports whether the client may use the group.
+// refuseCommits removes topics from the request if the client may not commit their offsets, and returns the response
+// entries for those topics. mayCommit reports whether the client may use the group.
 func (r *request) refuseCommits(req *kmsg.OffsetCommitRequest) (mayCommit bool, refused []kmsg.OffsetCommitResponseTopic) {
 	code := kafka.None
 	mayCommit = r.may(auth.Read, auth.Group, req.Group)

@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleOffsetDelete deletes offsets of a group (KIP-496).
+// handleOffsetDelete deletes a group's committed offsets (KIP-496).
 func handleOffsetDelete(a *API, r *request) {
 	req := r.body.(*kmsg.OffsetDeleteRequest)
 	if r.refused(auth.Delete, auth.Group, req.Group) {

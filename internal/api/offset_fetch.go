@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleOffsetFetch reads the offsets of groups.
+// handleOffsetFetch returns the committed offsets of one or more groups.
 func handleOffsetFetch(a *API, r *request) {
 	req := r.body.(*kmsg.OffsetFetchRequest)
 	req.Groups = distinct(req.Groups, func(g *kmsg.OffsetFetchRequestGroup) string { return g.Group })
@@ -26,6 +26,6 @@ func handleOffsetFetch(a *API, r *request) {
 		}
 	}
 	a.Groups.OffsetFetch(req, access, func(resp *kmsg.OffsetFetchResponse) {
-		a.build(size, func() { r.reply(resp) }) // the coordinator should not wait until a large response is encoded
+		a.build(size, func() { r.reply(resp) }) // don't block the coordinator on encoding a large response
 	})
 }

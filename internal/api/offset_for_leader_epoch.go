@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleOffsetForLeaderEpoch returns the end offset of a leader epoch. Clients use it to find out that a log was
-// truncated (KIP-320).
+// handleOffsetForLeaderEpoch returns the end offset of a leader epoch. Clients use it to detect log truncation
+// (KIP-320).
 func handleOffsetForLeaderEpoch(_ *API, r *request) {
 	req := r.body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()

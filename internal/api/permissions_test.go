@@ -27,23 +27,23 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// apiPermission describes what clients need for an API, or for some of its requests.
+// apiPermission describes the permissions required for an API, or for some of its requests.
 type apiPermission struct {
 	key  kmsg.Key
-	what string // the requests that this entry is for; empty for all requests of the API
+	what string // the requests that this entry covers; empty for all of the API's requests
 	// needs lists permissions in the order in which the broker checks them, separated by commas. If one is missing, the
-	// client gets the error for its type of resource. Of permissions that are separated by "or", one is enough.
+	// client gets the error for that resource type. Permissions separated by "or" are alternatives.
 	needs string
 	// lists is the name of a list in the response that omits what the client may not see. It is empty if the response
 	// contains errors instead.
 	lists string
-	// edit changes a request that fill has filled. It makes sure that a permitted request changes nothing that the test
-	// uses.
+	// edit adjusts a request after fill has populated it, so that a permitted request changes nothing that the test
+	// relies on.
 	edit func(kmsg.Request)
 }
 
-// apiPermissions lists what clients need for each API. TestPermissions compares it with the answers of a broker, and
-// TestPermissionsAreDocumented compares it with docs/permissions.md.
+// apiPermissions lists the permissions required for each API. TestPermissions compares it with a broker's responses,
+// and TestPermissionsAreDocumented compares it with docs/permissions.md.
 var apiPermissions = []apiPermission{
 	{key: kmsg.Produce, needs: "Write Topic", edit: func(r kmsg.Request) {
 		r.(*kmsg.ProduceRequest).Acks = -1
@@ -51,7 +51,7 @@ var apiPermissions = []apiPermission{
 	}},
 	{key: kmsg.Fetch, needs: "Read Topic"},
 	{key: kmsg.ListOffsets, needs: "Describe Topic"},
-	{key: kmsg.Metadata, what: "topics that the request names", needs: "Describe Topic", edit: func(r kmsg.Request) {
+	{key: kmsg.Metadata, what: "named topics", needs: "Describe Topic", edit: func(r kmsg.Request) {
 		r.(*kmsg.MetadataRequest).Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("t")}}
 	}},
 	{key: kmsg.Metadata, what: "all topics", needs: "Describe Topic", lists: "Topics", edit: func(r kmsg.Request) { r.(*kmsg.MetadataRequest).Topics = nil }},
@@ -60,7 +60,7 @@ var apiPermissions = []apiPermission{
 		r.(*kmsg.MetadataRequest).AllowAutoTopicCreation = true
 	}},
 	{key: kmsg.OffsetCommit, needs: "Read Group, Read Topic"},
-	{key: kmsg.OffsetFetch, what: "topics that the request names", needs: "Describe Group, Describe Topic"},
+	{key: kmsg.OffsetFetch, what: "named topics", needs: "Describe Group, Describe Topic"},
 	{key: kmsg.OffsetFetch, what: "all topics", needs: "Describe Group, Describe Topic", lists: "Topics", edit: func(r kmsg.Request) {
 		req := r.(*kmsg.OffsetFetchRequest)
 		req.Version, req.Topics = max(req.Version, 2), nil
@@ -129,11 +129,11 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.ConsumerGroupHeartbeat, needs: "Read Group, Describe Topic", edit: func(r kmsg.Request) { r.(*kmsg.ConsumerGroupHeartbeatRequest).MemberEpoch = 5 }},
 	{key: kmsg.ConsumerGroupDescribe, needs: "Describe Group"},
 	{key: kmsg.ListConfigResources, needs: "DescribeConfigs Cluster"},
-	{key: kmsg.DescribeTopicPartitions, what: "topics that the request names", needs: "Describe Topic", edit: func(r kmsg.Request) { r.(*kmsg.DescribeTopicPartitionsRequest).Cursor = nil }},
+	{key: kmsg.DescribeTopicPartitions, what: "named topics", needs: "Describe Topic", edit: func(r kmsg.Request) { r.(*kmsg.DescribeTopicPartitionsRequest).Cursor = nil }},
 	{key: kmsg.DescribeTopicPartitions, what: "all topics", needs: "Describe Topic", lists: "Topics", edit: func(r kmsg.Request) {
 		*r.(*kmsg.DescribeTopicPartitionsRequest) = kmsg.NewDescribeTopicPartitionsRequest()
 	}},
-	{key: kmsg.CreateDelegationToken, what: "for the user itself"},
+	{key: kmsg.CreateDelegationToken, what: "for the calling user"},
 	{key: kmsg.CreateDelegationToken, what: "for another user", needs: "CreateTokens User", edit: func(r kmsg.Request) {
 		req := r.(*kmsg.CreateDelegationTokenRequest)
 		req.Version, req.OwnerPrincipalType, req.OwnerPrincipalName, req.Renewers = 3, kmsg.StringPtr("User"), kmsg.StringPtr("bob"), nil
@@ -152,21 +152,21 @@ var apiPermissions = []apiPermission{
 
 const permissionsPage = "../../docs/permissions.md"
 
-// TestPermissionsAreDocumented compares docs/permissions.md with apiPermissions. "go test ./internal/api -run Documented
-// -update" writes the page.
+// TestPermissionsAreDocumented compares docs/permissions.md with apiPermissions. "go test ./internal/api -run
+// Documented -update" writes the page.
 func TestPermissionsAreDocumented(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(`# Permissions
 
-With an [authorizer](operations/acls.md), clients need the permissions below, as in Kafka. A request that names several
-topics or groups needs them for each one. If a permission is missing, the response contains the error, or omits what the
-client may not see.
+With an [authorizer](operations/acls.md), clients need the permissions below, as in Kafka. A request that names
+several topics or groups needs the permissions for each of them. If a permission is missing, the response contains the
+error shown, or omits what the client may not see.
 
-- *Describe* is also allowed by Read, Write, Delete and Alter, and *DescribeConfigs* by AlterConfigs.
+- *Describe* is implied by Read, Write, Delete and Alter, and *DescribeConfigs* by AlterConfigs.
 - *Produce* also needs Write TransactionalId if the records belong to a transaction.
 - *ConsumerGroupDescribe* also needs Describe Topic for all topics that are assigned to members. *DescribeTransactions*
   omits the topics that the client may not describe.
-- *ClusterAction* is only for nodes and super users. An ACL for it has no effect.
+- *ClusterAction* is reserved for nodes and super users. Granting it in an ACL has no effect.
 
 | API | request | permissions | if one is missing |
 |--|--|--|--|
@@ -199,7 +199,7 @@ client may not see.
 	}
 }
 
-// missingTopics counts the topics that the broker creates automatically, so that each gets a new name.
+// missingTopics counts the topics that the broker auto-creates, so that each gets a unique name.
 var missingTopics atomic.Int32
 
 func findCoordinator(r kmsg.Request, kind int8, key string) {
@@ -221,8 +221,8 @@ func configsOf(r kmsg.Request, kind kmsg.ConfigResourceType, name string) {
 	}
 }
 
-// fill makes a request refer to partition 0 of the topic t, to the group g and to the transactional id x. Each list gets
-// one element. All other fields keep their defaults.
+// fill makes a request refer to partition 0 of topic t, group g and transactional id x. Each list gets one element. All
+// other fields keep their defaults.
 func fill(v reflect.Value, topic kafka.TopicID) {
 	for i := range v.NumField() {
 		field := v.Field(i)
@@ -255,8 +255,8 @@ func fill(v reflect.Value, topic kafka.TopicID) {
 	}
 }
 
-// inspect returns the errors in a response that are about permissions, and the total length of the lists in fields with
-// the given name.
+// inspect returns the authorization errors in a response, and the total length of the lists in fields with the given
+// name.
 func inspect(v reflect.Value, list string) (codes []kafka.ErrorCode, length int) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -290,14 +290,14 @@ var notAuthorized = []kafka.ErrorCode{kafka.TopicAuthorizationFailed, kafka.Grou
 // grants are ACLs for one user, such as "Read Topic". With the prefix "DENY ", they deny the operation.
 type grants []string
 
-// allow decides like Kafka whether the user may do an operation on a type of resource, such as "Read Topic".
+// allow reports whether Kafka's rules let the user perform an operation on a resource type, such as "Read Topic".
 func (g grants) allow(permission string) bool {
 	operation, resource, _ := strings.Cut(permission, " ")
 	has := func(operations ...string) bool {
 		return slices.ContainsFunc(operations, func(o string) bool { return slices.Contains(g, o+" "+resource) })
 	}
 	switch {
-	case has("DENY "+operation, "DENY All") || operation == "ClusterAction": // only nodes may do ClusterAction
+	case has("DENY "+operation, "DENY All") || operation == "ClusterAction": // only nodes may perform ClusterAction
 		return false
 	case operation == "Describe" && has("Read", "Write", "Delete", "Alter"), operation == "DescribeConfigs" && has("AlterConfigs"):
 		return true
@@ -305,7 +305,7 @@ func (g grants) allow(permission string) bool {
 	return has(operation, "All")
 }
 
-// missing returns the first permission in a list that the user lacks, and whether it is the last one of the list. It
+// missing returns the first permission in a list that the user lacks, and whether it is the last in the list. It
 // returns "" if there is none.
 func (g grants) missing(needs string) (permission string, last bool) {
 	if needs == "" {
@@ -320,15 +320,15 @@ func (g grants) missing(needs string) (permission string, last bool) {
 	return "", false
 }
 
-// errorFor returns the error if a permission is missing.
+// errorFor returns the error code for a missing permission.
 func errorFor(permission string) kafka.ErrorCode {
 	_, resource, _ := strings.Cut(strings.Split(permission, " or ")[0], " ")
 	return map[string]kafka.ErrorCode{"Topic": kafka.TopicAuthorizationFailed, "Group": kafka.GroupAuthorizationFailed,
 		"Cluster": kafka.ClusterAuthorizationFailed, "TransactionalId": kafka.TransactionalIDAuthorizationFailed, "User": kafka.DelegationTokenAuthorizationFailed}[resource]
 }
 
-// allGrants returns the sets of ACLs to test: none, each single one, and for each API all that it needs, also with one
-// of them denied.
+// allGrants returns the sets of ACLs to test: the empty set, each ACL on its own, each API's full set of required ACLs,
+// and that full set with each ACL denied in turn.
 func allGrants() (all []grants) {
 	all = append(all, grants{})
 	for _, single := range []string{"All Topic", "Read Topic", "Write Topic", "Create Topic", "Describe Topic", "Delete Topic", "Alter Topic", "DescribeConfigs Topic", "AlterConfigs Topic",
@@ -355,7 +355,7 @@ func allGrants() (all []grants) {
 	return all
 }
 
-// setACLs replaces all ACLs with the given ones for the user alice.
+// setACLs replaces all ACLs with the given grants for user alice.
 func setACLs(t *testing.T, admin *peer, g grants) {
 	t.Helper()
 	remove := kmsg.NewPtrDeleteACLsRequest()
@@ -377,8 +377,8 @@ func setACLs(t *testing.T, admin *peer, g grants) {
 	}
 }
 
-// startAuthorized starts a broker with an authorizer and the topic "audit" for its audit log. It returns a connection of a
-// super user, and one of the user alice.
+// startAuthorized starts a broker with an authorizer and an audit log in topic "audit". It returns one connection for a
+// super user and one for user alice.
 func startAuthorized(t *testing.T) (admin, alice *peer) {
 	t.Helper()
 	d, err := daemon.Start(t.Context(), daemon.Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "off", Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})), Static: config.Static{
@@ -393,7 +393,7 @@ func startAuthorized(t *testing.T) (admin, alice *peer) {
 	return admin, alice
 }
 
-// TestPermissions sends requests of each API in its lowest and highest version, for each set of ACLs.
+// TestPermissions calls each API at its lowest and highest version under each set of ACLs.
 func TestPermissions(t *testing.T) {
 	admin, alice := startAuthorized(t)
 	topic := admin.createTopic("t", 1)
@@ -465,8 +465,8 @@ func TestPermissions(t *testing.T) {
 	}
 }
 
-// In the consumer protocol, the broker itself finds the topics that match a regular expression. It must find only topics
-// that the member may describe.
+// In the consumer protocol, the broker itself finds the topics that match a regular expression. It must find only
+// topics that the member may describe.
 func TestRegularExpressionsMatchOnlyPermittedTopics(t *testing.T) {
 	admin, alice := startAuthorized(t)
 	visible := admin.createTopic("t", 1)
@@ -535,7 +535,7 @@ func dial(t *testing.T, address net.Addr) *peer {
 	return &peer{t: t, conn: c}
 }
 
-// logIn creates a user, and logs in as this user on the second connection.
+// logIn creates a user and logs client in as that user.
 func logIn(t *testing.T, admin, client *peer, user string) {
 	t.Helper()
 	create := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
@@ -568,7 +568,7 @@ func retry(t *testing.T, try func() kafka.ErrorCode) {
 	}
 }
 
-// TestRefusedRequestsDoNotChangeTransactions sends requests with the transactional id of another client. None of them may
+// TestRefusedRequestsDoNotChangeTransactions sends requests with another client's transactional id. None of them may
 // begin a transaction: it would time out, and the other client would get an error.
 func TestRefusedRequestsDoNotChangeTransactions(t *testing.T) {
 	admin, alice := startAuthorized(t)
@@ -592,7 +592,7 @@ func TestRefusedRequestsDoNotChangeTransactions(t *testing.T) {
 	add, commit, offsets := kmsg.NewPtrAddPartitionsToTxnRequest(), kmsg.NewPtrTxnOffsetCommitRequest(), kmsg.NewPtrOffsetFetchRequest()
 	add.Version, add.TransactionalID, add.ProducerID, add.ProducerEpoch = 3, "x", producer.ProducerID, producer.ProducerEpoch
 	offsets.Version, offsets.Group = 7, "g"
-	retry(t, func() kafka.ErrorCode { // the coordinator of the group may still be starting
+	retry(t, func() kafka.ErrorCode { // the group coordinator may still be starting
 		return kafka.ErrorCode(admin.call(offsets).(*kmsg.OffsetFetchResponse).ErrorCode)
 	})
 	commit.Version = 5
@@ -606,7 +606,7 @@ func TestRefusedRequestsDoNotChangeTransactions(t *testing.T) {
 	}
 }
 
-// TestAuditTopicCannotBeDeleted checks that a permission for all topics is not enough.
+// TestAuditTopicCannotBeDeleted checks that permission on all topics is not enough to delete the audit topic.
 func TestAuditTopicCannotBeDeleted(t *testing.T) {
 	admin, alice := startAuthorized(t)
 	admin.createTopic("t", 1)
@@ -625,7 +625,7 @@ func TestAuditTopicCannotBeDeleted(t *testing.T) {
 }
 
 // TestPlaceholdersInConfigsAreText sends configs with a placeholder. In Kafka, clients without any permission could use
-// placeholders to read the files of a broker (CVE-2026-112375).
+// placeholders to read a broker's files (CVE-2026-112375).
 func TestPlaceholdersInConfigsAreText(t *testing.T) {
 	const placeholder = "${file:/etc/passwd:root}"
 	_, alice := startAuthorized(t)
@@ -642,8 +642,8 @@ func TestPlaceholdersInConfigsAreText(t *testing.T) {
 	}
 }
 
-// TestTransactionalRecordsNeedPermission sends records of a transaction without the permission for its transactional id. In
-// Kafka, a request without that id once got around the check (CVE-2018-17196).
+// TestTransactionalRecordsNeedPermission sends transactional records without permission on the transactional id. In
+// Kafka, a request that omitted the id used to bypass the check (CVE-2018-17196).
 func TestTransactionalRecordsNeedPermission(t *testing.T) {
 	admin, alice := startAuthorized(t)
 	topic := admin.createTopic("t", 1)

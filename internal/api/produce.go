@@ -30,7 +30,7 @@ type produceRequest struct {
 	endpoints   []wire.Endpoint
 	delayed     bool // see mustDelay
 	confirmed   bool // see mustConfirm
-	// transactional is set if the client may not write to the topic of a batch that belongs to a transaction.
+	// transactional is set if a transactional batch targets a topic that the client may not write to.
 	transactional bool
 }
 
@@ -50,8 +50,8 @@ func newProduceRequest() *produceRequest {
 	return r
 }
 
-// produce stages the batches of a produce request. They are appended when all requests that have arrived on the
-// connection are staged.
+// produce stages the batches of a produce request. They are appended once all requests received so far on the
+// connection have been staged.
 func (s *session) produce(h wire.Header, slot server.Slot) error {
 	parsed, err := wire.ParseProduce(h.Version, h.Body)
 	if err != nil {
@@ -93,8 +93,8 @@ func (s *session) produce(h wire.Header, slot server.Slot) error {
 	return nil
 }
 
-// intern returns a transactional id as a string. A producer sends the same one with every request, so intern reuses the
-// last string instead of allocating a new one.
+// intern returns a transactional id as a string. A producer sends the same id with every request, so intern reuses the
+// previous string instead of allocating a new one.
 func (s *session) intern(transactionalID []byte) string {
 	if string(transactionalID) != s.transactionalID {
 		s.transactionalID = string(transactionalID)
@@ -128,8 +128,8 @@ func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopi
 	r.topics[place].partitions = count
 }
 
-// mayWrite reports whether the client may write to a topic, which is nil if it does not exist. It also returns true if
-// the request identifies a missing topic by id: the client then gets UNKNOWN_TOPIC_ID.
+// mayWrite reports whether the client may write to topic, which is nil if the topic does not exist. It also returns
+// true if the request identifies a missing topic by id: the client then gets UNKNOWN_TOPIC_ID.
 func (r *produceRequest) mayWrite(topic *replica.Topic, named wire.ProduceTopic) bool {
 	switch {
 	case topic != nil:
@@ -140,12 +140,12 @@ func (r *produceRequest) mayWrite(topic *replica.Topic, named wire.ProduceTopic)
 	return r.session.may(auth.Write, auth.Topic, string(named.Name))
 }
 
-// refuseMissing refuses a batch for a partition that this node does not have.
+// refuseMissing refuses a batch for a partition that this node does not host.
 func (r *produceRequest) refuseMissing(place int, number int32, records []byte, code kafka.ErrorCode) {
 	r.session.records.RefuseMissing(&r.Produce, place, r.topics[place].TopicRef, number, records, code)
 }
 
-// addTopic keeps the name of a topic for the response, and returns its index.
+// addTopic saves a topic's name for the response and returns the topic's index.
 func (r *produceRequest) addTopic(named wire.ProduceTopic) int {
 	if len(r.topics) < cap(r.topics) {
 		r.topics = r.topics[:len(r.topics)+1]
@@ -171,8 +171,8 @@ func (r *produceRequest) find(named wire.ProduceTopic) (*replica.Topic, kafka.Er
 	return nil, kafka.UnknownTopicOrPartition
 }
 
-// stagePartition stages the batch for one partition. If the request has several errors, the client gets the same one as
-// from Kafka.
+// stagePartition stages the batch for one partition. If the request has several errors, the client gets the one that
+// Kafka would return.
 func (r *produceRequest) stagePartition(place int, topic *replica.Topic, number int32, records []byte, readOnly bool, now int64) {
 	p := topic.Partition(number)
 	switch {
@@ -199,12 +199,12 @@ func (r *produceRequest) stagePartition(place int, topic *replica.Topic, number 
 	}
 }
 
-// redirectDelay is the delay of a response that redirects the client to the new leader.
+// redirectDelay is how long to delay a response that redirects the client to the new leader.
 const redirectDelay = 20 * time.Millisecond
 
 // mustDelay reports whether the response has to wait for redirectDelay. The new leader may learn about the election a
-// moment later than this node. If the client is faster than that, the new leader refuses the request as well, and the
-// client waits ten times as long. After the delay, mustDelay returns false.
+// moment later than this node. If the client gets there first, the new leader also refuses the request, and the client
+// backs off for ten times as long. After the delay, mustDelay returns false.
 func (r *produceRequest) mustDelay() bool {
 	redirects := false
 	for i := range r.Batches {
@@ -214,9 +214,9 @@ func (r *produceRequest) mustDelay() bool {
 	return r.delayed
 }
 
-// mustConfirm reports whether the metadata quorum has to confirm first that this node still leads. A leader that was cut
-// off from the cluster lacks the batches that a producer has since sent to the new leader. It would refuse the next batch
-// with a permanent error, after which librdkafka gives up.
+// mustConfirm reports whether the metadata quorum must first confirm that this node is still the leader. A leader that
+// is cut off from the cluster is missing the batches that a producer has since sent to the new leader. It would refuse
+// the next batch with a permanent error, after which librdkafka gives up.
 func (r *produceRequest) mustConfirm() bool {
 	if r.confirmed {
 		return false
@@ -229,13 +229,13 @@ func (r *produceRequest) mustConfirm() bool {
 	return false
 }
 
-// isFinal reports whether an error is permanent, because the producer's state contradicts the log's.
+// isFinal reports whether an error is permanent because the producer's state contradicts the log's.
 func isFinal(code kafka.ErrorCode) bool {
 	return code == kafka.OutOfOrderSequenceNumber || code == kafka.InvalidProducerEpoch
 }
 
-// confirm continues with the response after the metadata barrier. A permanent error may be wrong if the barrier has
-// failed (upToDate is false), or if the leader epoch has changed since the log refused the batch. The client then gets
+// confirm resumes the response after the metadata barrier. A permanent error may be spurious if the barrier failed
+// (upToDate is false), or if the leader epoch has changed since the log refused the batch. The client then gets
 // NOT_LEADER_OR_FOLLOWER and retries.
 func (r *produceRequest) confirm(upToDate bool) {
 	r.confirmed = true
@@ -247,7 +247,7 @@ func (r *produceRequest) confirm(upToDate bool) {
 	r.answer()
 }
 
-// answer is called when every batch of the request has its result.
+// answer is called once every batch in the request has a result.
 func (r *produceRequest) answer() {
 	if r.Acks == 0 {
 		r.answerNothing()
@@ -280,8 +280,8 @@ func (r *produceRequest) answer() {
 	slot.Send(b, nil)
 }
 
-// answerNothing ends a request with acks=0, which has no response. After an error it closes the connection, so that
-// the client refreshes its metadata.
+// answerNothing completes a request with acks=0, which has no response. After an error it closes the connection, so
+// that the client refreshes its metadata.
 func (r *produceRequest) answerNothing() {
 	failed := false
 	for i := range r.Batches {
@@ -317,9 +317,9 @@ func (r *produceRequest) fill(s *replica.Staged) {
 	}
 }
 
-// pointToLeader adds the current leader to the result (KIP-951). It uses the image of the replica manager. While the
-// node applies a change, API.Image returns the previous image, which may still name the old leader. A client that is
-// sent to the old leader again would wait for a quarter of a second.
+// pointToLeader adds the current leader to the result (KIP-951). It uses the replica manager's image. While the node
+// applies a change, API.Image returns the previous image, which may still name the old leader. A client that is
+// redirected back to the old leader would back off for a quarter of a second.
 func (r *produceRequest) pointToLeader(s *replica.Staged) {
 	image := r.api.Replicas.Image()
 	t := &r.topics[s.Topic]

@@ -33,7 +33,7 @@ func TestEveryVersionOfFetchReads(t *testing.T) {
 	batch := batchOf(record.DefaultBatchOptions(), "a", "b", "c")
 	p.produce("t", 0, bytes.Clone(batch))
 	for version := int16(4); version <= 18; version++ {
-		part := p.fetch(fetchFrom(version, "t", id, 0, 1)) // within the batch: the response has the whole batch
+		part := p.fetch(fetchFrom(version, "t", id, 0, 1)) // mid-batch offset: the response contains the whole batch
 		if part.ErrorCode != 0 || part.HighWatermark != 3 || part.LastStableOffset != 3 || len(part.RecordBatches) != len(batch) {
 			t.Fatalf("version %d: %+v", version, part)
 		}
@@ -48,7 +48,7 @@ func TestEveryVersionOfFetchReads(t *testing.T) {
 	committed := fetchFrom(11, "t", id, 0, 0)
 	committed.IsolationLevel = 1
 	if part := p.fetch(committed); part.AbortedTransactions == nil {
-		t.Fatal("the response to read_committed has no list of aborted transactions")
+		t.Fatal("the read_committed response has no list of aborted transactions")
 	}
 }
 
@@ -86,7 +86,7 @@ func (p *peer) deleteRecords(topic string, before int64) kmsg.DeleteRecordsRespo
 	return p.call(request).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0]
 }
 
-// A client that names the leader epoch of its last record learns where its log differs from the leader's (KIP-595). An
+// A client that sends the leader epoch of its last record learns where its log diverges from the leader's (KIP-595). An
 // epoch that the leader does not know is out of range, even if the log is empty.
 func TestFetchComparesLastFetchedEpoch(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
@@ -155,7 +155,7 @@ func TestFetchWaitsForMinBytes(t *testing.T) {
 	want(t, "an error returns immediately", p.fetch(unknown).ErrorCode, kafka.UnknownTopicOrPartition)
 }
 
-func TestLeaderEpochOfClientIsChecked(t *testing.T) {
+func TestClientLeaderEpochIsChecked(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	p.createTopic("t", 1)
 	metadata := kmsg.NewPtrMetadataRequest()
@@ -166,7 +166,7 @@ func TestLeaderEpochOfClientIsChecked(t *testing.T) {
 		req.Topics[0].Partitions[0].CurrentLeaderEpoch = e
 		want(t, "fetch", p.fetch(req).ErrorCode, code)
 	}
-	p.broker.Restart() // increases the epoch
+	p.broker.Restart() // bumps the epoch
 	p = connect(t, p.broker)
 	req = fetchFrom(16, "t", kafka.TopicID{}, 0, 0)
 	req.Topics[0].TopicID = p.topicID("t")
@@ -212,7 +212,7 @@ func TestInvalidBatchErrors(t *testing.T) {
 			got := p.produce(c.topic, 0, c.records)
 			want(t, name, got.ErrorCode, c.code)
 			if c.code != kafka.None && got.BaseOffset != -1 {
-				t.Fatalf("an error has base offset %d", got.BaseOffset)
+				t.Fatalf("a failed batch has base offset %d", got.BaseOffset)
 			}
 		})
 	}
@@ -315,8 +315,8 @@ func TestCompressionTypeRecompresses(t *testing.T) {
 	}
 }
 
-// A producer sends three batches. The first and the third one arrive before the topic exists, and the second one
-// afterwards. The broker must refuse the second one until the producer has sent the first one again.
+// A producer sends three batches. The first and third arrive before the topic exists, and the second arrives
+// afterwards. The broker must refuse the second until the producer has resent the first.
 func TestBatchBeforeTopicExistsBlocksLaterOnes(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	send := func(producer kafka.Producer, sequence int32) int16 {
@@ -328,7 +328,7 @@ func TestBatchBeforeTopicExistsBlocksLaterOnes(t *testing.T) {
 	want(t, "the first", send(one, 0), kafka.UnknownTopicOrPartition)
 	want(t, "the third", send(one, 2), kafka.UnknownTopicOrPartition)
 	p.createTopic("later", 1)
-	want(t, "another producer's", send(other, 5), kafka.None)
+	want(t, "another producer's batch", send(other, 5), kafka.None)
 	want(t, "the second", send(one, 1), kafka.NotLeaderOrFollower)
 	for sequence := range int32(3) {
 		want(t, "all in order", send(one, sequence), kafka.None)

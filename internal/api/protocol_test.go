@@ -40,14 +40,14 @@ func TestProtocolIsDocumented(t *testing.T) {
 //go:embed testdata/kafka-4.4.tsv
 var kafkaAPIs string
 
-// missing explains why Gregor does not have some of Kafka's APIs.
+// missing explains why Gregor does not implement some of Kafka's APIs.
 var missing = []struct {
 	keys []int16
 	why  string
 }{
 	{[]int16{34}, "A node has only one log directory."},
-	{[]int16{49}, "Gregor has no quotas for clients. DescribeClientQuotas says so."},
-	{[]int16{71, 72}, "Kafka has these APIs only with a plugin that receives the metrics."},
+	{[]int16{49}, "Gregor has no client quotas. DescribeClientQuotas returns an empty list."},
+	{[]int16{71, 72}, "Kafka offers these APIs only if a metrics receiver plugin is installed."},
 	{[]int16{76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92}, "Gregor has no share groups."},
 	{[]int16{88, 89, 93}, "Gregor has no streams groups. Kafka Streams works with the classic protocol."},
 	{[]int16{94}, "Each controller is also a broker, so UnregisterBroker is enough."},
@@ -57,11 +57,11 @@ func describeProtocol(t *testing.T) string {
 	var b strings.Builder
 	b.WriteString(`# Kafka protocol
 
-Gregor serves the protocol of Apache Kafka 4.4. This page lists all APIs for clients, with the versions that Kafka and
-Gregor advertise. Clients may send requests for the controller to any node, which forwards them. As in Kafka, clients
+Gregor implements the Apache Kafka 4.4 protocol. This page lists all client APIs, with the versions that Kafka and
+Gregor advertise. Clients may send controller requests to any node, which forwards them. As in Kafka, clients
 must send requests for a partition to its leader, and requests for a group or a transactional id to its coordinator.
-[permissions.md](permissions.md) lists the permissions that clients need. The column *quota* names the client quota that
-applies in Kafka. Gregor has none. The APIs for delegation tokens exist only if the node has a
+[permissions.md](permissions.md) lists the permissions that clients need. The *quota* column names the client quota that
+applies in Kafka. Gregor has no client quotas. The delegation token APIs are available only if the node has a
 [secret](operations/passwords.md#delegation-tokens) for them.
 
 | key | API | Kafka | Gregor | handled by | quota |
@@ -152,7 +152,7 @@ func describeDifferences(t *testing.T, b *strings.Builder) {
 			if m[2] != "" {
 				names = append(names, m[3])
 			}
-			apis = strings.ReplaceAll(strings.Join(names, ", "), "AlterPartitionAssignments", "AlterPartitionReassignments") // kmsg has another name
+			apis = strings.ReplaceAll(strings.Join(names, ", "), "AlterPartitionAssignments", "AlterPartitionReassignments") // kmsg uses a different name
 		}
 		text, _ := strconv.Unquote(reason.Value)
 		fmt.Fprintf(b, "- **%s**: %s\n", apis, text)

@@ -13,15 +13,15 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 )
 
-// refusals counts the operations that clients have requested and no ACL allows, so that administrators can find out what a
-// user needs. It only contains resources that clients have named, and not those that were left out of a list.
+// refusals counts requested operations that no ACL allows, so that administrators can find out which permissions a user
+// needs. It covers only resources that clients named explicitly, not those filtered out of a list.
 type refusals struct {
-	max int // the maximum length of recent, to limit the memory
+	max int // the maximum length of recent, to bound memory use
 
 	mu        sync.Mutex
 	all       map[refusedOperation]*list.Element // the elements of recent
-	recent    list.List                          // contains *refusalCount, the latest one first
-	forgotten *refusalCount                      // the last one that was removed; nil for none
+	recent    list.List                          // of *refusalCount, most recent first
+	forgotten *refusalCount                      // the most recently evicted entry, or nil
 }
 
 type refusedOperation struct {
@@ -44,7 +44,7 @@ const (
 	maxRefusedName = 2048
 )
 
-// add counts a refusal. At the limit, it forgets the one that has not occurred for the longest time.
+// add counts a refusal. When the list is full, it evicts the least recently seen entry.
 func (f *refusals) add(r refusedOperation, now time.Time) {
 	if len(r.name)+len(r.principal.Name) > maxRefusedName {
 		return
@@ -69,8 +69,8 @@ func (f *refusals) add(r refusedOperation, now time.Time) {
 	c.last = now
 }
 
-// refuse handles an operation that no ACL allows. It reports whether the client may do it anyway, because authorizer.mode
-// is "observe".
+// refuse handles an operation that no ACL allows. It reports whether the client may perform it anyway because
+// authorizer.mode is "observe".
 func (s *session) refuse(o auth.Operation, resource auth.ResourceType, name string) bool {
 	s.api.refusals.add(refusedOperation{s.principal, o, resource, name}, s.api.Runtime.Now())
 	granted := s.api.observes()
@@ -78,11 +78,11 @@ func (s *session) refuse(o auth.Operation, resource auth.ResourceType, name stri
 	return granted
 }
 
-// withoutLoginInterval is how often a client that has not logged in is counted again.
+// withoutLoginInterval is the minimum time between two counts of the same unauthenticated session.
 const withoutLoginInterval = time.Minute
 
-// countWithoutLogin remembers a client that uses the node without a login, so that administrators can find it before they
-// make all clients log in.
+// countWithoutLogin records an unauthenticated client, so that administrators can find it before they require all
+// clients to log in.
 func (s *session) countWithoutLogin(clientID []byte) {
 	if s.api.Authorizer == nil || s.peer.TLS || s.forwarded || s.principal != auth.Anonymous {
 		return
@@ -94,14 +94,15 @@ func (s *session) countWithoutLogin(clientID []byte) {
 	}
 }
 
-// authorizerMode is the key that decides whether permissions are enforced.
+// authorizerMode is the config key that controls whether permissions are enforced.
 const authorizerMode = "authorizer.mode"
 
-// observes reports whether authorizer.mode is "observe", so that clients may do what no ACL allows. It is called for
-// everything that a list leaves out, so it remembers the answer until the metadata changes.
+// observes reports whether authorizer.mode is "observe", in which case clients may perform operations that no ACL
+// allows. It is called for every item that is filtered out of a list, so it caches the result until the metadata
+// changes.
 func (a *API) observes() bool {
 	image := a.Image()
-	version := (image.Offset() + 2) << 1 // never 0; the lowest bit is for the answer
+	version := (image.Offset() + 2) << 1 // never 0; the lowest bit holds the result
 	if known := a.observed.Load(); known&^1 == version {
 		return known&1 == 1
 	}
@@ -113,7 +114,7 @@ func (a *API) observes() bool {
 	return observes
 }
 
-// refusalsOf returns the list that contains the refusals of a principal.
+// refusalsOf returns the list that contains a principal's refusals.
 func (a *API) refusalsOf(principal string) *refusals {
 	if principal == auth.WithoutLogin {
 		return &a.withoutLogin
@@ -127,7 +128,7 @@ func (f *refusals) count() int {
 	return len(f.all)
 }
 
-// refusals describes a resource of the type auth.RefusalsResource.
+// refusals describes a resource of type auth.RefusalsResource.
 func (d *describer) refusals() (all describedConfigs) {
 	add := func(c *refusalCount, name string) {
 		one := kmsg.NewDescribeConfigsResponseResourceConfig()

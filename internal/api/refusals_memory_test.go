@@ -20,12 +20,12 @@ func TestRefusalsAreLimited(t *testing.T) {
 	}
 	f.add(refusedOperation{auth.Anonymous, auth.Read, auth.Group, strings.Repeat("x", maxRefusedName+1)}, time.Now())
 	if len(f.all) != maxRefusals {
-		t.Errorf("%d refusals are remembered", len(f.all))
+		t.Errorf("%d refusals were kept", len(f.all))
 	}
 	if e := f.all[one(0)]; e == nil || e.Value.(*refusalCount).times != 2*maxRefusals+1 {
 		t.Errorf("the most recent refusal: %+v", e)
 	}
 	if f.all[one(1)] != nil || f.forgotten == nil {
-		t.Error("an old refusal was not forgotten")
+		t.Error("an old refusal was not evicted")
 	}
 }

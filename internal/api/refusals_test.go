@@ -11,7 +11,7 @@ import (
 
 const unknownPartition = "This server does not host this topic-partition."
 
-func TestMetadataReturnsAuthorizedOperationsOfUnknownTopic(t *testing.T) {
+func TestMetadataReturnsAuthorizedOperationsForUnknownTopic(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	request := kmsg.NewPtrMetadataRequest()
 	request.Version, request.IncludeTopicAuthorizedOperations = 9, true
@@ -33,7 +33,7 @@ func TestDescribeProducersExplainsUnknownPartition(t *testing.T) {
 	}
 }
 
-func TestDescribeQuorumOfOtherTopicReturnsNoNodes(t *testing.T) {
+func TestDescribeQuorumForOtherTopicReturnsNoNodes(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	request.Version = 2
@@ -84,7 +84,7 @@ func TestRaftVoterRequestsCheckClusterID(t *testing.T) {
 	want(t, "AddRaftVoter", p.call(add).(*kmsg.AddRaftVoterResponse).ErrorCode, kafka.InconsistentClusterID)
 }
 
-func TestDescribeClusterReturnsEndpointTypeOfListener(t *testing.T) {
+func TestDescribeClusterReturnsListenerEndpointType(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.Version, request.EndpointType = 1, 9

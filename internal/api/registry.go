@@ -5,7 +5,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// handleRegistry passes a request to the schema registry of this node.
+// handleRegistry passes a request to this node's schema registry.
 func handleRegistry(a *API, r *request) {
 	if a.Registry == nil {
 		r.reply(&wire.RegistryResponse{ErrorCode: kafka.UnsupportedVersion.Code()})

@@ -8,8 +8,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleRemoveRaftVoter removes a node from the metadata quorum (KIP-853). Another node takes its place if there is
-// one.
+// handleRemoveRaftVoter removes a node from the metadata quorum (KIP-853). Another node takes its place if one is
+// available.
 func handleRemoveRaftVoter(a *API, r *request) {
 	req := r.body.(*kmsg.RemoveRaftVoterRequest)
 	if id := req.ClusterID; id != nil && *id != a.Image().ClusterID() {

@@ -6,7 +6,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleRenewDelegationToken makes a delegation token expire later, up to its maximum lifetime.
+// handleRenewDelegationToken postpones a delegation token's expiry, up to its maximum lifetime.
 func handleRenewDelegationToken(a *API, r *request) {
 	req, resp := r.body.(*kmsg.RenewDelegationTokenRequest), kmsg.NewPtrRenewDelegationTokenResponse()
 	answer := func(end int64, code kafka.ErrorCode) {

@@ -6,8 +6,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleSaslAuthenticate continues the login that handleSaslHandshake has begun. Without a successful handshake, the
-// request is an error, and the connection stays open.
+// handleSaslAuthenticate continues the login that handleSaslHandshake started. Without a successful handshake, the
+// request fails, but the connection stays open.
 func handleSaslAuthenticate(_ *API, r *request) {
 	s := r.session
 	if s.again == nil {

@@ -6,9 +6,9 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleSaslHandshake lets a client log in again before its login expires (KIP-368). Meanwhile, its other requests work as
-// usual. The type Login handles the first login of a connection. If the listener does not use SASL, or the login does not
-// expire, the client gets an error, and the connection stays open.
+// handleSaslHandshake lets a client re-authenticate before its login expires (KIP-368). Its other requests are served
+// as usual in the meantime. A connection's first login is handled by Login instead. If the listener does not use SASL,
+// or the login does not expire, the client gets an error, but the connection stays open.
 func handleSaslHandshake(_ *API, r *request) {
 	s := r.session
 	if s.login == nil || s.end.IsZero() || r.header.Version == 0 {
@@ -25,5 +25,5 @@ func handleSaslHandshake(_ *API, r *request) {
 	r.reply(resp)
 }
 
-// expire ends the login of the client. The next request closes the connection.
+// expire marks the client's login as expired. The next request closes the connection.
 func (s *session) expire() { s.end = s.api.Runtime.Now() }

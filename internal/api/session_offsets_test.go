@@ -37,8 +37,8 @@ func TestIncrementalFetchReturnsChanges(t *testing.T) {
 		t.Fatalf("got %+v, want the changed partition", got)
 	}
 
-	// An incremental request contains only changed partitions, but fetches all partitions of the session. So this
-	// request, which contains partition 1, is also answered when partition 2 gets a record.
+	// An incremental request contains only changed partitions, but fetches all partitions in the session. This request
+	// lists only partition 1, but it also completes when a record is appended to partition 2.
 	set := kmsg.NewFetchRequestTopic()
 	set.Topic = "t"
 	part := kmsg.NewFetchRequestTopicPartition()
@@ -57,7 +57,7 @@ func TestIncrementalFetchReturnsChanges(t *testing.T) {
 	want(t, "an unknown session", p.call(next).(*kmsg.FetchResponse).ErrorCode, kafka.FetchSessionIDNotFound)
 	ids := fetchFrom(13, "", kafka.TopicID{}, 0, 0)
 	ids.SessionID, ids.SessionEpoch, ids.Topics = full.SessionID, 4, nil
-	want(t, "ids in a session of names", p.call(ids).(*kmsg.FetchResponse).ErrorCode, kafka.FetchSessionTopicIDError)
+	want(t, "topic ids in a name-based session", p.call(ids).(*kmsg.FetchResponse).ErrorCode, kafka.FetchSessionTopicIDError)
 }
 
 func TestForgottenPartitionIsNotFetched(t *testing.T) {
@@ -85,7 +85,7 @@ func TestRecreatedTopicHasNewID(t *testing.T) {
 	waiting.MaxWaitMillis = 15000
 	q := connect(t, p.broker)
 	correlation := q.send(waiting)
-	time.Sleep(20 * time.Millisecond) // usually, the fetch now waits for records; if not, the response is the same
+	time.Sleep(20 * time.Millisecond) // let the fetch start waiting; the response is the same either way
 	p.deleteTopic("t")
 	got := q.receive(waiting, correlation).(*kmsg.FetchResponse).Topics[0].Partitions[0]
 	want(t, "a waiting fetch", got.ErrorCode, kafka.UnknownTopicID)
@@ -192,13 +192,13 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 		t.Fatalf("a future epoch: %+v", got)
 	}
 	req.Topics[0].Partitions[0].CurrentLeaderEpoch = first
-	want(t, "a client of an old epoch", request().ErrorCode, kafka.FencedLeaderEpoch)
+	want(t, "a client with an old epoch", request().ErrorCode, kafka.FencedLeaderEpoch)
 	if got := p.fetch(fetchFrom(12, "t", kafka.TopicID{}, 0, 2)); record.Batch(got.RecordBatches).LeaderEpoch() <= first {
 		t.Fatal("the batch has an old epoch")
 	}
 }
 
-// The response to a fetch without a session has all requested partitions, even those without new records.
+// The response to a fetch without a session includes all requested partitions, even those without new records.
 func TestFetchWithoutSession(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	p.createTopic("t", 3)
@@ -263,7 +263,7 @@ func TestDuplicatePartitionInListOffsets(t *testing.T) {
 	}
 }
 
-// A producer writes the same batch to a topic and, after the topic was deleted and created again, to the new topic. The
+// A producer writes the same batch to a topic and, after the topic is deleted and recreated, to the new topic. The
 // broker must not mistake the second batch for a duplicate.
 func TestDeletedTopicForgetsProducers(t *testing.T) {
 	p := connect(t, gregortest.Start(t))

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// response is a server.Slot that keeps the response.
+// response is a server.Slot that records the response.
 type response struct{ frame []byte }
 
 func (*response) Buffer() []byte                       { return nil }
@@ -25,9 +25,9 @@ func (*response) Skip()                                {}
 func (*response) Abort()                               {}
 func (r *response) Send(frame []byte, _ []wire.Splice) { r.frame = frame }
 
-// While a node starts, the only request of clients that it answers is ApiVersions. The others get ErrNotReady: the
-// server retries them for a while, and then closes the connection. If it closed the connection before the first
-// response, clients would conclude that the listener expects TLS or SASL.
+// While a node is starting, the only client request it answers is ApiVersions. All other requests fail with
+// ErrNotReady: the server retries them for a while, and then closes the connection. If it closed the connection before
+// the first response, clients would conclude that the listener expects TLS or SASL.
 func TestStartingNodeAnswersOnlyApiVersions(t *testing.T) {
 	world, serving := sim.New(1), false
 	a := api.New(api.Options{Runtime: world, Node: 1, Image: metadata.Empty, Replicas: replica.New(replica.Options{Runtime: world, Node: 1}),

@@ -6,7 +6,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// handleSyncGroup returns the assignment of a member, as soon as the group's leader has sent the assignments.
+// handleSyncGroup returns a member's assignment as soon as the group leader has sent the assignments.
 func handleSyncGroup(a *API, r *request) {
 	req := r.body.(*kmsg.SyncGroupRequest)
 	if r.refused(auth.Read, auth.Group, req.Group) {

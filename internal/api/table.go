@@ -17,27 +17,27 @@ type row struct {
 	serves int16
 	handle func(a *API, r *request)
 
-	// callers is set to nodes for APIs that only nodes call. These are not advertised, accept requests of any size, and
-	// work before the node serves clients.
+	// callers is set to nodes for APIs that only nodes call. Such APIs are not advertised, accept requests of any size,
+	// and are available before the node starts serving clients.
 	callers callers
 	// nodesFrom is the first version of an advertised API that is meant for nodes, not for clients; 0 for none. If a
-	// node sends this version or a later one, the request is treated like those of APIs that only nodes call.
+	// node sends this version or a later one, the request is treated like a request to a node-only API.
 	nodesFrom int16
 	// controller marks APIs that the active controller must handle, because they change the cluster's metadata or read
-	// state that only it has. Other nodes forward these requests to it.
+	// state that only the controller holds. Other nodes forward these requests to it.
 	controller bool
-	// changes marks APIs that change something without the controller. The audit log contains their requests, like
-	// those to the controller.
+	// changes marks APIs that make changes without involving the controller. Their requests are recorded in the audit
+	// log, like controller requests.
 	changes bool
-	// timeout is how long a request for the controller waits until there is an active one; 0 for forwardTimeout.
+	// timeout is how long a controller request waits for an active controller; 0 for forwardTimeout.
 	timeout time.Duration
 
-	// tokens marks the APIs for delegation tokens. They exist only on nodes with a secret for tokens.
+	// tokens marks the delegation token APIs. They are available only on nodes that have a token secret.
 	tokens bool
-	// cluster is the operation on the cluster that a client must be allowed to do; 0 if the handler asks request.may
+	// cluster is the cluster operation that a client must be allowed to perform; 0 if the handler calls request.may
 	// instead, or if all clients may use the API.
 	cluster auth.Operation
-	// quota is the client quota that applies in Kafka. It is only documentation: Gregor has no client quotas.
+	// quota is the client quota that applies in Kafka. It is for documentation only: Gregor has no client quotas.
 	quota quota
 }
 
@@ -51,14 +51,14 @@ const (
 type quota string
 
 const (
-	requestQuota  quota = "" // processing time, for all requests of clients
+	requestQuota  quota = "" // processing time, for all client requests
 	produceQuota  quota = "produce"
 	fetchQuota    quota = "fetch"
 	mutationQuota quota = "controller mutation"
 )
 
-// table lists every API that works. The versions are those of Apache Kafka 4.4 on a broker's listener. Clients depend
-// on them: they use whatever is advertised, and some of them look for exact ranges.
+// table lists every supported API. The versions match those that Apache Kafka 4.4 advertises on a broker listener.
+// Clients depend on them: they use whatever is advertised, and some of them look for exact ranges.
 var table = []row{
 	// If the range does not begin at 0, librdkafka before 2.11 concludes that the broker does not support compression
 	// (KAFKA-18659). So versions 0 to 2 of Produce are advertised but not served, as in Kafka. Produce has no handler
@@ -109,7 +109,7 @@ var table = []row{
 	{key: kmsg.DescribeClientQuotas, min: 0, max: 1, handle: handleDescribeClientQuotas, cluster: auth.DescribeConfigs},
 	{key: kmsg.DescribeUserSCRAMCredentials, min: 0, max: 0, handle: handleDescribeUserScramCredentials, cluster: auth.Describe},
 	{key: kmsg.AlterUserSCRAMCredentials, min: 0, max: 0, handle: handleAlterUserScramCredentials, controller: true, cluster: auth.Alter},
-	// An operator should find out soon that the quorum has no leader, so the request does not wait long for one.
+	// An operator should find out quickly that the quorum has no leader, so the request does not wait long for one.
 	{key: kmsg.DescribeQuorum, min: 0, max: 2, handle: handleDescribeQuorum, controller: true, timeout: time.Second, cluster: auth.Describe},
 	{key: kmsg.UpdateFeatures, min: 0, max: 2, handle: handleUpdateFeatures, controller: true, cluster: auth.Alter},
 	{key: kmsg.DescribeCluster, min: 0, max: 2, handle: handleDescribeCluster},
@@ -129,7 +129,7 @@ var table = []row{
 	{key: kmsg.BrokerHeartbeat, min: 0, max: 1, handle: handleBrokerRequest, callers: nodes, cluster: auth.ClusterAction},
 	{key: kmsg.AllocateProducerIDs, min: 0, max: 0, handle: handleBrokerRequest, callers: nodes, cluster: auth.ClusterAction},
 	{key: kmsg.AssignReplicasToDirs, min: 0, max: 0, handle: handleBrokerRequest, callers: nodes, cluster: auth.ClusterAction},
-	// The rest is Gregor's own protocol between nodes (package wire).
+	// The rest is Gregor's own inter-node protocol (package wire).
 	{key: wire.KeyProgress, handle: handleProgress, callers: nodes, cluster: auth.ClusterAction},
 	{key: wire.KeyRaft, handle: handleRaft, callers: nodes, cluster: auth.ClusterAction},
 	{key: wire.KeyFetchMetadata, handle: handleFetchMetadata, callers: nodes, cluster: auth.ClusterAction},

@@ -19,7 +19,7 @@ func TestTableIsConsistent(t *testing.T) {
 			t.Errorf("key %d has no handler", row.key)
 		}
 		if row.callers == nodes && (row.controller || row.cluster != auth.ClusterAction) {
-			t.Errorf("key %d is only for nodes, so it must need ClusterAction and must not be forwarded", row.key)
+			t.Errorf("key %d is node-only, so it must require ClusterAction and must not be forwarded", row.key)
 		}
 	}
 }

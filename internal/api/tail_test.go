@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// A fetch at the end of the log returns as soon as a record is appended, whether the fetch is already waiting or arrives
-// together with the record.
+// A fetch at the end of the log returns as soon as a record is appended, whether the fetch is already waiting or
+// arrives together with the record.
 func TestFetchAtEndReturnsAfterEveryAppend(t *testing.T) {
 	for name, options := range map[string][]gregortest.Option{"memory": nil, "disk": {gregortest.OnDisk(t.TempDir())}} {
 		t.Run(name, func(t *testing.T) {
@@ -24,7 +24,7 @@ func TestFetchAtEndReturnsAfterEveryAppend(t *testing.T) {
 				req.MaxWaitMillis = 15000
 				correlation := p.send(req)
 				if i%3 == 0 {
-					time.Sleep(time.Millisecond) // usually, the fetch now waits for records
+					time.Sleep(time.Millisecond) // give the fetch time to start waiting
 				}
 				producer.produce("t", 0, batchOf(record.DefaultBatchOptions(), "v"))
 				began := time.Now()

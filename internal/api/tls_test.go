@@ -49,7 +49,7 @@ func (*countingSlot) Skip()                                {}
 func (*countingSlot) Abort()                               {}
 func (s *countingSlot) Send(frame []byte, _ []wire.Splice) { s.frame = frame }
 
-// With TLS, a client cannot claim to be a node in order to read records that are not committed, or to use more memory.
+// With TLS, a client cannot claim to be a node in order to read uncommitted records or to use more memory.
 func TestClientsCannotPretendToBeNodes(t *testing.T) {
 	delta := metadata.Empty().Delta()
 	delta.Replay(5, &metadata.RegisterBroker{Broker: metadata.Broker{ID: 2, Epoch: 5}})
@@ -73,6 +73,6 @@ func TestClientsCannotPretendToBeNodes(t *testing.T) {
 		}
 	}
 	if s.follower != nil {
-		t.Error("the client is a follower")
+		t.Error("the client was treated as a follower")
 	}
 }

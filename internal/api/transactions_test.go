@@ -13,8 +13,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// startTransactional starts a broker and connects a client. It also asks for the coordinator of the transactional id
-// "x", because this request creates the topic that coordinators need.
+// startTransactional starts a broker and connects a client. It also asks for the coordinator of transactional id "x",
+// because this request creates the topic that coordinators need.
 func startTransactional(t *testing.T) *peer {
 	p := connect(t, gregortest.Start(t, gregortest.With("transaction.state.log.num.partitions", "2")))
 	find := kmsg.NewPtrFindCoordinatorRequest()
@@ -32,7 +32,7 @@ func (p *peer) initTransactional() *kmsg.InitProducerIDResponse {
 	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, kmsg.StringPtr("x"), 60_000
 	for {
 		resp := p.call(req).(*kmsg.InitProducerIDResponse)
-		if resp.ErrorCode != kafka.CoordinatorLoadInProgress.Code() { // the deadline of the connection limits the retries
+		if resp.ErrorCode != kafka.CoordinatorLoadInProgress.Code() { // the connection deadline bounds the retries
 			return resp
 		}
 	}
@@ -73,8 +73,8 @@ func TestTransactionalProducer(t *testing.T) {
 	}
 }
 
-// TestTransactionStateTopic checks the configs of __transaction_state. Its number of partitions must not change,
-// because it determines the coordinator of each transactional id.
+// TestTransactionStateTopic checks the configs of __transaction_state. Its partition count must not change, because it
+// determines the coordinator of each transactional id.
 func TestTransactionStateTopic(t *testing.T) {
 	p := startTransactional(t)
 	describe := kmsg.NewPtrDescribeConfigsRequest()
@@ -103,7 +103,7 @@ func TestRepeatedPartitionGetsOneMarker(t *testing.T) {
 	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: 1, Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{0, 0, 0}}}}}
 	got := p.call(req).(*kmsg.WriteTxnMarkersResponse).Markers[0].Topics[0].Partitions
 	if len(got) != 1 || got[0].ErrorCode != 0 {
-		t.Errorf("got the results %+v, want one without an error", got)
+		t.Errorf("got results %+v, want one without an error", got)
 	}
 }
 

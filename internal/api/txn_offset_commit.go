@@ -7,12 +7,12 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleTxnOffsetCommit stores offsets that are committed together with a transaction. Since version 5, clients leave it
-// to the broker to add the partition of the offsets to the transaction (KIP-890).
+// handleTxnOffsetCommit stores offsets that are committed as part of a transaction. Since version 5, clients rely on
+// the broker to add the offsets partition to the transaction (KIP-890).
 func handleTxnOffsetCommit(a *API, r *request) {
 	req := r.body.(*kmsg.TxnOffsetCommitRequest)
 	mayCommit, refused := r.refuseTxnCommits(req)
-	if !mayCommit { // do not call the coordinator: it would add the partition of the offsets to the transaction
+	if !mayCommit { // do not call the coordinator: it would add the offsets partition to the transaction
 		resp := kmsg.NewPtrTxnOffsetCommitResponse()
 		resp.Topics = refused
 		r.reply(resp)
@@ -29,7 +29,7 @@ func handleTxnOffsetCommit(a *API, r *request) {
 	})
 }
 
-// refuseTxnCommits is like refuseCommits, but the client also needs the permission for its transactional id.
+// refuseTxnCommits is like refuseCommits, but the client also needs permission on its transactional id.
 func (r *request) refuseTxnCommits(req *kmsg.TxnOffsetCommitRequest) (mayCommit bool, refused []kmsg.TxnOffsetCommitResponseTopic) {
 	mayWrite, mayRead := r.may(auth.Write, auth.TransactionalID, req.TransactionalID), r.may(auth.Read, auth.Group, req.Group)
 	code := kafka.None

@@ -21,7 +21,7 @@ func TestTxnOffsetCommit(t *testing.T) {
 		for {
 			switch code := kafka.ErrorCode(p.call(req).(*kmsg.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode); code {
 			case kafka.NotCoordinator, kafka.CoordinatorLoadInProgress, kafka.CoordinatorNotAvailable:
-				p.call(find) // creates the topic for offsets
+				p.call(find) // creates the offsets topic
 			default:
 				return code
 			}

@@ -13,9 +13,9 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// TestUnknownUsersLookLikeExistingOnes compares a login with a wrong password with logins of users that do not exist. Both
-// must cause the same work and get the same answers. Response times of Kafka once revealed parts of passwords
-// (CVE-2021-38153).
+// TestUnknownUsersLookLikeExistingOnes compares a login that uses a wrong password with logins by nonexistent users.
+// Both must take the same amount of work and produce the same responses. Kafka's response times once leaked parts of
+// passwords (CVE-2021-38153).
 func TestUnknownUsersLookLikeExistingOnes(t *testing.T) {
 	delta := metadata.Empty().Delta()
 	delta.Replay(1, &metadata.LoginSecret{Secret: "secret"})
@@ -55,7 +55,7 @@ func TestUnknownUsersLookLikeExistingOnes(t *testing.T) {
 		known := try(mechanism, "alice")
 		for _, user := range []string{"bob", "eve"} {
 			if unknown := try(mechanism, user); unknown != known {
-				t.Errorf("%s: an unknown user gets %q, and an existing one %q", mechanism, unknown, known)
+				t.Errorf("%s: got %q for an unknown user, but %q for an existing user", mechanism, unknown, known)
 			}
 		}
 	}

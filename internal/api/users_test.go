@@ -67,8 +67,8 @@ func TestUserScramCredentials(t *testing.T) {
 	}
 }
 
-// TestClientQuotas describes quotas like kafka-configs does. Gregor has none, so there must be no entries, and no API to
-// set quotas.
+// TestClientQuotas describes quotas the way kafka-configs does. Gregor has none, so there must be no entries, and no
+// API to set quotas.
 func TestClientQuotas(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	any := func(entity string) kmsg.DescribeClientQuotasRequestComponent {
@@ -97,7 +97,7 @@ func TestClientQuotas(t *testing.T) {
 		describe.Components = c.filter
 		resp := p.call(describe).(*kmsg.DescribeClientQuotasResponse)
 		if got := kafka.ErrorCode(resp.ErrorCode); got != c.want || len(resp.Entries) != 0 || (resp.Entries == nil) != (c.want != kafka.None) {
-			t.Errorf("%s: %v with the entries %v", c.name, got, resp.Entries)
+			t.Errorf("%s: %v with entries %v", c.name, got, resp.Entries)
 		}
 	}
 	for _, api := range p.call(kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse).ApiKeys {

@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// Clients can choose any version in the advertised range, and different clients choose different ones. So the broker
-// must support each of them.
+// Clients can choose any version in the advertised range, and different clients choose different versions, so the
+// broker must support each of them.
 func TestEveryAdvertisedVersionIsAnswered(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	p.createTopic("t", 1)
@@ -86,7 +86,7 @@ func TestAuthorizedOperations(t *testing.T) {
 	}
 	describe := kmsg.NewPtrDescribeClusterRequest()
 	if got := p.call(describe).(*kmsg.DescribeClusterResponse).ClusterAuthorizedOperations; got != -2147483648 {
-		t.Fatalf("got operations without a request for them: %d", got)
+		t.Fatalf("got operations that were not requested: %d", got)
 	}
 	describe.IncludeClusterAuthorizedOperations = true
 	if got := p.call(describe).(*kmsg.DescribeClusterResponse).ClusterAuthorizedOperations; got != cluster {
@@ -115,7 +115,7 @@ func TestOnlyMetadataCreatesTopics(t *testing.T) {
 	}
 }
 
-func TestConfigsOfAnotherBrokerAreRefused(t *testing.T) {
+func TestConfigsForAnotherBrokerAreRefused(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Version = 4

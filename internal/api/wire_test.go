@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// peer is a connection on which a test sends single requests.
+// peer is a connection on which a test sends individual requests.
 type peer struct {
 	t      *testing.T
 	broker *gregortest.Broker
@@ -49,7 +49,7 @@ func (p *peer) send(req kmsg.Request) int32 {
 	return p.next
 }
 
-// frame reads one response frame, without its size.
+// frame reads one response frame, without its size prefix.
 func (p *peer) frame() []byte {
 	p.t.Helper()
 	var size [4]byte

@@ -67,9 +67,9 @@ func (a *API) writeMarker(m *kmsg.WriteTxnMarkersRequestMarker, topic string, nu
 	p.AppendMarker(producer, marker, m.TransactionVersion, done)
 }
 
-// limitMarker returns a callback that passes the group coordinator's result to done. If the coordinator has not called
-// it after replica.MarkerTimeout, done gets REQUEST_TIMED_OUT. The coordinator itself may wait longer until the marker
-// is committed.
+// limitMarker returns a callback that passes the group coordinator's result to done. If the callback is not called
+// within replica.MarkerTimeout, done is called with REQUEST_TIMED_OUT. The coordinator itself may keep waiting for the
+// marker to be committed.
 func (a *API) limitMarker(done func(kafka.ErrorCode)) func(kafka.ErrorCode) {
 	var once sync.Once
 	stop := a.timers.After(replica.MarkerTimeout, func() { once.Do(func() { done(kafka.RequestTimedOut) }) })

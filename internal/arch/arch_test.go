@@ -39,14 +39,14 @@ var layers = [][]string{
 var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate", "abuse", "differential", "upgrade", "examples", "scripts"}
 
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure, so a
-// whole node can run in one goroutine, and a seed determines everything that it does.
+// whole node can run in one goroutine, and a seed determines everything it does.
 var ioPackages = []string{"loop", "vfs", "server", "peer", "streams", "connect", "console", "registry",
 	"daemon", "admin", "browse", "gateway", "cli", "gregortest", "cmd"}
 
 // ioImports are the standard packages that only ioPackages may import.
 var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto/rand", "net/http", "io/ioutil"}
 
-// libraryUsers lists the packages, or single directories of them, that may import a library.
+// libraryUsers lists the packages, or individual subdirectories, that may import a library.
 var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"streams/diskstore"},
 	"go.etcd.io/raft/v3":                {"raft"},
@@ -93,7 +93,7 @@ func sources(t *testing.T) []source {
 		t.Fatal(err)
 	}
 	if len(all) < 10 {
-		t.Fatalf("found only %d Go files: the test looks in the wrong place", len(all))
+		t.Fatalf("found only %d Go files: the test is looking in the wrong place", len(all))
 	}
 	return all
 }
@@ -253,8 +253,8 @@ func checkSelector(t *testing.T, where string, s source, pkg, name string) {
 	}
 }
 
-// TestSecretsAreComparedInConstantTime checks package auth, which compares passwords, keys and tokens. The duration of a
-// comparison that ends at the first difference would reveal parts of them (CVE-2021-38153).
+// TestSecretsAreComparedInConstantTime checks package auth, which compares passwords, keys and tokens. A comparison
+// that stops at the first difference would leak parts of them through its timing (CVE-2021-38153).
 func TestSecretsAreComparedInConstantTime(t *testing.T) {
 	for _, s := range sources(t) {
 		if s.test || s.pkg != "auth" {

@@ -16,8 +16,8 @@ var (
 	link     = regexp.MustCompile(`\]\(([^)#:]+)(#[^)]*)?\)`)
 )
 
-// TestDocumentationRefersToExistingThings finds files and tests that a page mentions although they were renamed or
-// removed.
+// TestDocumentationRefersToExistingThings finds references in the documentation to files and tests that have been
+// renamed or removed.
 func TestDocumentationRefersToExistingThings(t *testing.T) {
 	tests := map[string]bool{}
 	for _, s := range sources(t) {
@@ -79,6 +79,6 @@ func TestDocumentationRefersToExistingThings(t *testing.T) {
 		t.Fatal(err)
 	}
 	if pages < 10 {
-		t.Fatalf("found only %d pages: the test looks in the wrong place", pages)
+		t.Fatalf("found only %d pages: the test is looking in the wrong place", pages)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// Go visits the keys of a map in a different order each time. In a pure package, every range over a map needs a comment
-// that confirms that the order does not matter.
+// Map iteration order is randomized. In a pure package, every range over a map needs a comment confirming that the
+// order does not matter.
 func TestMapRangesInPurePackagesAreMarked(t *testing.T) {
 	byPackage := map[string][]source{}
 	for _, s := range sources(t) {

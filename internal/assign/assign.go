@@ -1,8 +1,8 @@
-// Package assign distributes the partitions of topics among the members of a group. It contains the assignors that the
-// group coordinator runs for the consumer protocol (KIP-848): Range and Uniform.
+// Package assign distributes topic partitions among the members of a group. It contains the assignors that the group
+// coordinator runs for the consumer protocol (KIP-848): Range and Uniform.
 //
 // An assignor is a pure function. Each partition of a subscribed topic gets exactly one owner, which is a member that
-// subscribes to the topic. The same members always lead to the same assignment, whatever their order in the slice.
+// subscribes to the topic. The same members always yield the same assignment, regardless of their order in the slice.
 package assign
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// Topic is a topic with its number of partitions.
+// Topic is a topic and its partition count.
 type Topic struct {
 	ID         kafka.TopicID
 	Partitions int32
@@ -39,17 +39,18 @@ func (p Partition) Compare(other Partition) int {
 type Member struct {
 	ID         string
 	InstanceID string // empty for a dynamic member
-	// Topics are those that the member subscribes to, sorted by id. Members with the same subscription should share the
-	// slice, which makes assignments faster.
+	// Topics lists the topics that the member subscribes to, sorted by id. Members with the same subscription should
+	// share the slice, which makes assignments faster.
 	Topics []Topic
-	// Partitions are those of the previous assignment. They may include partitions that the member can no longer have.
+	// Partitions is the member's previous assignment. It may include partitions that the member is no longer eligible
+	// for.
 	Partitions []Partition
 }
 
-// Assignor returns the partitions of each member, in the order of members. The partitions are sorted.
+// Assignor returns each member's partitions, sorted, in a slice that is parallel to members.
 type Assignor func(members []Member) [][]Partition
 
-// Named returns the assignor that has this name in Kafka, or nil if there is none.
+// Named returns the assignor with the given Kafka name, or nil if there is none.
 func Named(name string) Assignor {
 	switch name {
 	case "range":
@@ -60,10 +61,10 @@ func Named(name string) Assignor {
 	return nil
 }
 
-// Range gives each member a range of consecutive partitions of each topic. If two topics have the same number of
+// Range gives each member a contiguous range of partitions from each topic. If two topics have the same number of
 // partitions and the same subscribers, a member gets the same partitions of both, so that it can join their records.
 //
-// Static members come first. So when dynamic members join or leave, the static ones often keep their partitions.
+// Static members come first, so they often keep their partitions when dynamic members join or leave.
 func Range(members []Member) [][]Partition {
 	p := newPlan(members, func(a, b *Member) int {
 		return cmp.Or(cmp.Compare(min(len(b.InstanceID), 1), min(len(a.InstanceID), 1)),
@@ -95,7 +96,7 @@ type plan struct {
 	order   []int // the members in a fixed order
 	topics  []plannedTopic
 	same    bool  // whether all members subscribe to the same topics
-	load    []int // the number of partitions of each member
+	load    []int // each member's partition count
 }
 
 type plannedTopic struct {

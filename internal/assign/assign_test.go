@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// topics parses a list of topics with their numbers of partitions, such as "a3 b1". The letter is the topic's id.
+// topics parses a list of topics with their partition counts, such as "a3 b1". The letter is the topic's id.
 func topics(text string) []Topic {
 	var all []Topic
 	for _, word := range strings.Fields(text) {
@@ -76,8 +76,8 @@ func TestAssignors(t *testing.T) {
 	}
 }
 
-// randomGroup returns up to eight members with random previous partitions. If the parameter same is true, all members
-// subscribe to all topics. Otherwise, their subscriptions are random, too.
+// randomGroup returns up to eight members with random previous partitions. If same is true, all members subscribe to
+// all topics. Otherwise, their subscriptions are random, too.
 func randomGroup(rng *rand.Rand, same bool) []Member {
 	var all []Topic
 	for i := range 1 + rng.IntN(5) {
@@ -103,8 +103,8 @@ func randomGroup(rng *rand.Rand, same bool) []Member {
 	return members
 }
 
-// loads returns the number of partitions of each member. It checks that each partition of a subscribed topic has
-// exactly one owner, and that the owner subscribes to the topic.
+// loads returns each member's partition count. It checks that each partition of a subscribed topic has exactly one
+// owner, and that the owner subscribes to the topic.
 func loads(t *testing.T, members []Member, assigned [][]Partition) []int {
 	t.Helper()
 	want, got, load := map[Partition]bool{}, map[Partition]bool{}, make([]int, len(members))
@@ -120,7 +120,7 @@ func loads(t *testing.T, members []Member, assigned [][]Partition) []int {
 		load[i] = len(assigned[i])
 		for _, p := range assigned[i] {
 			if got[p] || !slices.ContainsFunc(m.Topics, func(t Topic) bool { return t.ID == p.Topic }) {
-				t.Fatalf("%v has the partition %s", m, show([]Partition{p}))
+				t.Fatalf("%v must not own partition %s", m, show([]Partition{p}))
 			}
 			got[p] = true
 		}
@@ -168,7 +168,7 @@ func TestUniformIsBalancedAndSticky(t *testing.T) {
 			members[i].Partitions = assigned[i]
 		}
 		if !reflect.DeepEqual(Uniform(members), assigned) {
-			t.Fatal("a balanced group changes")
+			t.Fatal("the assignment of a balanced group changed")
 		}
 	}
 }
@@ -185,7 +185,7 @@ func keptBy(members []Member, assigned [][]Partition) (kept int) {
 }
 
 // mostKept returns how many partitions can stay with their owners if the members are balanced. It tries all
-// combinations of members that have one partition more than the others.
+// combinations of members that have one more partition than the others.
 func mostKept(members []Member) (most int) {
 	total, before := 0, make([]int, len(members))
 	for _, topic := range members[0].Topics {
@@ -232,7 +232,7 @@ func TestUniformBalancesDifferentSubscriptions(t *testing.T) {
 	}
 }
 
-// The group coordinator does nothing else during an assignment. So the time to move one partition must be almost
+// The group coordinator does nothing else during an assignment, so the time to move one partition must be almost
 // independent of the number of partitions and members. Otherwise, this test takes minutes.
 func TestUniformBalancesLargeGroup(t *testing.T) {
 	large, small := Topic{kafka.TopicID{'a'}, 100_000}, Topic{kafka.TopicID{'b'}, 1}
@@ -248,6 +248,6 @@ func TestUniformBalancesLargeGroup(t *testing.T) {
 		fewest, most, total = min(fewest, len(partitions)), max(most, len(partitions)), total+len(partitions)
 	}
 	if most-fewest > 1 || total != 100_001 {
-		t.Errorf("the members have %d to %d partitions, %d together", fewest, most, total)
+		t.Errorf("the members have %d to %d partitions, %d in total", fewest, most, total)
 	}
 }

@@ -14,9 +14,9 @@ import (
 // Uniform gives all members about the same number of partitions, and moves as few partitions as possible from one
 // member to another.
 //
-// If all members subscribe to the same topics, their numbers of partitions differ by at most one. Otherwise, that may
-// be impossible. Then the owner of a partition has at most one partition more than any other subscriber of its topic,
-// unless it would take too long to balance the group.
+// If all members subscribe to the same topics, their partition counts differ by at most one. With different
+// subscriptions, that may be impossible. In that case, a partition's owner has at most one more partition than any
+// other subscriber to the topic, unless balancing the group would take too long.
 func Uniform(members []Member) [][]Partition {
 	p := newPlan(members, func(a, b *Member) int { return strings.Compare(a.ID, b.ID) })
 	if p.same {
@@ -29,7 +29,7 @@ func Uniform(members []Member) [][]Partition {
 	return p.result()
 }
 
-// divide assigns the partitions of members with the same subscription.
+// divide assigns the partitions when all members have the same subscription.
 func (p *plan) divide() {
 	total := 0
 	for _, t := range p.topics {
@@ -58,9 +58,8 @@ func (p *plan) divide() {
 	}
 }
 
-// keep assigns partitions to their previous owners. Each member keeps at most limit partitions, but some members may
-// keep limit+1: extra is the maximum number of these members. keep returns how many more members can have limit+1
-// partitions.
+// keep assigns partitions to their previous owners. Each member keeps at most limit partitions, except that up to extra
+// members may keep limit+1. It returns how many more members may still own limit+1 partitions.
 func (p *plan) keep(limit, extra int) int {
 	for _, m := range p.order {
 		for _, partition := range p.members[m].Partitions {
@@ -80,7 +79,7 @@ func (p *plan) keep(limit, extra int) int {
 	return extra
 }
 
-// topicOf returns the topic of a partition, or nil if the member cannot have the partition.
+// topicOf returns the topic of a partition, or nil if the member is not eligible for the partition.
 func (p *plan) topicOf(member int, partition Partition) *plannedTopic {
 	byID := func(t Topic, id kafka.TopicID) int { return bytes.Compare(t.ID[:], id[:]) }
 	if _, subscribes := slices.BinarySearchFunc(p.members[member].Topics, partition.Topic, byID); !subscribes {
@@ -119,7 +118,7 @@ func (p *plan) fill() {
 	}
 }
 
-// maxRounds limits how often balance visits each topic, as in Kafka.
+// maxRounds limits how many times balance visits each topic, as in Kafka.
 const maxRounds = 16
 
 // balance moves partitions from members with many partitions to members with few, until that no longer helps.
@@ -136,7 +135,7 @@ func (p *plan) balance() {
 }
 
 // balanceTopic moves partitions of one topic from the owner with the most partitions to the subscriber with the fewest,
-// as long as the difference is at least two. It reports whether it has moved any.
+// as long as the difference is at least two. It reports whether it moved any.
 func (p *plan) balanceTopic(t *plannedTopic) (moved bool) {
 	owned := map[int][]int{}
 	for number, owner := range t.owners {
@@ -152,8 +151,8 @@ func (p *plan) balanceTopic(t *plannedTopic) (moved bool) {
 		last := len(owned[from]) - 1
 		p.assign(t, owned[from][last], to)
 		moved = true
-		// There is no need to update owned[to]: that member now has at most one partition more than any other
-		// subscriber, and so it gives none away.
+		// There is no need to update owned[to]: that member now has at most one more partition than any other
+		// subscriber, so it will not give any away.
 		owned[from] = owned[from][:last]
 		least.changed(from)
 		least.changed(to)
@@ -164,14 +163,14 @@ func (p *plan) balanceTopic(t *plannedTopic) (moved bool) {
 	return moved
 }
 
-// ranking finds the member with the fewest partitions, or with the most if sign is -1. Among equals, it is the one that
-// comes first in the plan.
+// ranking finds the member with the fewest partitions, or with the most if sign is -1. Ties go to the member that comes
+// first in the plan.
 //
-// It is a heap. When the load of a member changes, it gets another entry, and the old one is skipped later.
+// It is a heap. When a member's load changes, a new entry is pushed, and the stale entry is skipped later.
 type ranking struct {
 	plan    *plan
 	sign    int
-	places  map[int]int // by member
+	places  map[int]int // tie-breaking position of each member
 	entries []rankingEntry
 }
 
@@ -187,7 +186,7 @@ func (p *plan) rank(members []int, sign int) *ranking {
 	return r
 }
 
-// first returns the first member, or free if there is none.
+// first returns the top-ranked member, or free if there is none.
 func (r *ranking) first() int {
 	for len(r.entries) > 0 {
 		if e := r.entries[0]; e.load == r.plan.load[e.member] {
@@ -198,7 +197,7 @@ func (r *ranking) first() int {
 	return free
 }
 
-// changed has to be called after the load of a member has changed. Otherwise, the ranking loses the member.
+// changed must be called whenever a member's load changes. Otherwise, the member drops out of the ranking.
 func (r *ranking) changed(member int) {
 	heap.Push(r, rankingEntry{r.plan.load[member], r.places[member], member})
 }

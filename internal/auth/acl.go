@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// ResourceType is the type of a resource. Its numbers are those of Kafka's protocol, as for the other types in this
-// file.
+// ResourceType is the type of a resource. Like the other types in this file, it uses the numeric values from the Kafka
+// protocol.
 type ResourceType int8
 
 // AnyResource is for filters only.
@@ -22,21 +22,22 @@ const (
 	User
 )
 
-// RefusalsResource is a type of config resources that only Gregor has. The name of such a resource is a principal. Its
-// configs are the operations that a broker has refused the principal, or would have refused. The key of a config has the
-// form "OPERATION TYPE NAME", with the numbers of Kafka's protocol. The value has the form "TIMES LAST", with the time of
-// the last refusal in ms since 1970.
+// RefusalsResource is a Gregor-specific config resource type. The resource name is a principal, and the configs are the
+// operations that the broker has denied that principal, or would have denied. Each key has the form "OPERATION TYPE
+// NAME", using the numeric values from the Kafka protocol. Each value has the form "TIMES LAST", where TIMES is the
+// number of refusals and LAST is the time of the latest, in Unix milliseconds.
 const RefusalsResource = 101
 
-// WithoutLogin is the name of the RefusalsResource with the clients that have neither logged in nor used TLS, although there
-// is an authorizer. In their keys, NAME is the address and the client id, with a space between them. If the broker has
-// forgotten some of these clients, there is an entry without an address, with the time of the latest one.
+// WithoutLogin is the name of the RefusalsResource that lists clients that have neither logged in nor used TLS even
+// though an authorizer is configured. In its keys, NAME is the address and the client id, separated by a space. If the
+// broker has evicted some of these clients, an extra entry with no address gives the time at which the most recently
+// evicted client was last seen.
 const WithoutLogin = "Client:without-login"
 
 // ClusterName is the name of the only resource of type Cluster.
 const ClusterName = "kafka-cluster"
 
-// PatternType defines which resources the name in an ACL stands for.
+// PatternType defines which resources the name in an ACL matches.
 type PatternType int8
 
 // AnyPattern and MatchingPattern are for filters only.
@@ -69,7 +70,7 @@ const (
 	TwoPhaseCommit
 )
 
-// Implies reports whether an ACL that allows an operation also allows another one.
+// Implies reports whether an ACL that allows o also allows other.
 func (o Operation) Implies(other Operation) bool {
 	return other == Describe && (o == Read || o == Write || o == Delete || o == Alter) || other == DescribeConfigs && o == AlterConfigs
 }
@@ -84,7 +85,7 @@ const (
 	Allow
 )
 
-// The names that Kafka writes to its logs, by number.
+// The names that Kafka uses in its logs, indexed by numeric value.
 var (
 	resourceNames  = []string{"Unknown", "Any", "Topic", "Group", "Cluster", "TransactionalId", "DelegationToken", "User"}
 	patternNames   = []string{"UNKNOWN", "ANY", "MATCH", "LITERAL", "PREFIXED"}
@@ -107,7 +108,7 @@ func nameOf[T ~int8](names []string, value T) string {
 
 func known[T ~int8](names []string, value T) bool { return value > 0 && int(value) < len(names) }
 
-// ACL allows or denies an operation on resources to a principal.
+// ACL allows or denies a principal an operation on a set of resources.
 type ACL struct {
 	Type       ResourceType
 	Pattern    PatternType
@@ -118,8 +119,8 @@ type ACL struct {
 	Permission Permission
 }
 
-// Validate returns an error if clients cannot create the ACL. The code for the client is kafka.InvalidRequest. Like
-// Kafka, it accepts operations that the type of resource does not have.
+// Validate returns an error if the ACL is not one that clients may create. Callers report the error as
+// kafka.InvalidRequest. Like Kafka, Validate accepts operations that do not apply to the resource type.
 func (a *ACL) Validate() error {
 	switch {
 	case a.Type == AnyResource || !known(resourceNames, a.Type):
@@ -131,7 +132,7 @@ func (a *ACL) Validate() error {
 	case a.Permission != Allow && a.Permission != Deny:
 		return fmt.Errorf("invalid permission %v (%d): use ALLOW or DENY", a.Permission, a.Permission)
 	case a.Name == "":
-		return errors.New("missing name of the resource")
+		return errors.New("missing resource name")
 	case a.Type == Cluster && a.Name != ClusterName:
 		return fmt.Errorf("invalid name %q for the cluster: use %s", a.Name, ClusterName)
 	}
@@ -142,7 +143,7 @@ func (a *ACL) Validate() error {
 	return err
 }
 
-// parseHost returns the addresses that a host in an ACL stands for. For all addresses, it returns the zero prefix.
+// parseHost returns the addresses that an ACL's host matches. For "*", it returns the zero prefix.
 func parseHost(host string) (netip.Prefix, error) {
 	if host == "*" {
 		return netip.Prefix{}, nil
@@ -160,7 +161,7 @@ func parseHost(host string) (netip.Prefix, error) {
 	return network, nil
 }
 
-// Filter selects ACLs by their fields. Nil and the constants that start with Any select all values.
+// Filter selects ACLs by their fields. A nil pointer or an Any constant matches every value.
 type Filter struct {
 	Type       ResourceType
 	Pattern    PatternType // MatchingPattern selects the ACLs that cover the resource called Name
@@ -171,7 +172,7 @@ type Filter struct {
 	Permission Permission
 }
 
-// Validate returns an error if the filter contains unknown values. The code for the client is kafka.InvalidRequest.
+// Validate returns an error if the filter contains unknown values. Callers report the error as kafka.InvalidRequest.
 func (f *Filter) Validate() error {
 	if !known(resourceNames, f.Type) || !known(patternNames, f.Pattern) || !known(operationNames, f.Operation) || !known(permissionNames, f.Permission) {
 		return fmt.Errorf("unknown value in the filter: resource type %d, pattern type %d, operation %d, permission %d",

@@ -24,17 +24,17 @@ func TestValidateACL(t *testing.T) {
 		{"unknown type", func(a *ACL) { a.Type = 0 }, "invalid resource type Unknown (0)"},
 		{"newer type", func(a *ACL) { a.Type = 8 }, "invalid resource type Unknown (8)"},
 		{"any type", func(a *ACL) { a.Type = AnyResource }, "invalid resource type Any"},
-		{"pattern of filters", func(a *ACL) { a.Pattern = MatchingPattern }, "invalid pattern type MATCH"},
+		{"filter-only pattern", func(a *ACL) { a.Pattern = MatchingPattern }, "invalid pattern type MATCH"},
 		{"negative operation", func(a *ACL) { a.Operation = -1 }, "invalid operation Unknown (-1)"},
 		{"newer operation", func(a *ACL) { a.Operation = 16 }, "invalid operation Unknown (16)"},
 		{"any operation", func(a *ACL) { a.Operation = AnyOperation }, "invalid operation Any"},
 		{"any permission", func(a *ACL) { a.Permission = AnyPermission }, "invalid permission ANY"},
-		{"no name", func(a *ACL) { a.Name = "" }, "missing name"},
+		{"no name", func(a *ACL) { a.Name = "" }, "missing resource name"},
 		{"other cluster", func(a *ACL) { a.Type, a.Name = Cluster, "*" }, "use kafka-cluster"},
 		{"no principal type", func(a *ACL) { a.Principal = "alice" }, "invalid principal"},
 		{"no host", func(a *ACL) { a.Host = "" }, "invalid host"},
 		{"host name", func(a *ACL) { a.Host = "localhost" }, "invalid host"},
-		{"part of an address", func(a *ACL) { a.Host = "10.0.0" }, "invalid host"},
+		{"partial address", func(a *ACL) { a.Host = "10.0.0" }, "invalid host"},
 		{"broken network", func(a *ACL) { a.Host = "10.0.0.0/33" }, "invalid host"},
 	} {
 		a := ACL{Topic, Literal, "t", "User:alice", "*", Read, Allow}
@@ -58,7 +58,7 @@ func TestFilter(t *testing.T) {
 	for _, test := range []struct {
 		name   string
 		change func(*Filter)
-		want   string // the numbers of ACLs
+		want   string // the indexes of the matching ACLs
 	}{
 		{"all", func(*Filter) {}, "[0 1 2 3 4 5]"},
 		{"type", func(f *Filter) { f.Type = Group }, "[5]"},
@@ -87,7 +87,7 @@ func TestFilter(t *testing.T) {
 	}
 	for _, f := range []Filter{{0, 1, nil, nil, nil, 1, 1}, {1, 5, nil, nil, nil, 1, 1}, {1, 1, nil, nil, nil, 16, 1}, {1, 1, nil, nil, nil, 1, -1}} {
 		if f.Validate() == nil {
-			t.Errorf("%+v is accepted", f)
+			t.Errorf("%+v was accepted", f)
 		}
 	}
 }

@@ -7,14 +7,15 @@ import (
 	"sync/atomic"
 )
 
-// Config contains settings of the broker, named in the comments.
+// Config holds the broker settings that affect authorization. The comments name the corresponding config keys.
 type Config struct {
 	SuperUsers   []Principal // super.users
 	AllowIfNoACL bool        // allow.everyone.if.no.acl.found
-	// Internal reports whether a topic is internal, so that ReaderRole may not read it. If it is nil, no topic is.
+	// Internal reports whether a topic is internal and therefore not readable by ReaderRole. If Internal is nil, no
+	// topic is internal.
 	Internal func(topic string) bool
-	// AuditTopic is the topic with the audit log, or empty (audit.topic). Only nodes may write to it. Super users may read it,
-	// and other clients need an ACL with its full name for that.
+	// AuditTopic is the topic that holds the audit log (audit.topic), or empty. Only nodes may write to it. Super users
+	// may read it, but other clients need an ACL that names it exactly.
 	AuditTopic string
 }
 
@@ -24,15 +25,15 @@ type Client struct {
 	Address   netip.Addr
 }
 
-// Authorizer decides which operations clients may do. All methods may be called at the same time.
+// Authorizer decides which operations clients may perform. It is safe for concurrent use.
 //
-// Nodes and super users may do everything, except that only nodes may write to the topic with the audit log. An ACL for
+// Nodes and super users may do everything, except that only nodes may write to the audit topic. An ACL for
 // ClusterAction has no effect, because only nodes need this operation.
 //
-// An ACL applies to a request if it covers the resource, the principal and the address of the client. If any of these
-// ACLs denies the operation, the client may not do it. Otherwise, at least one of them must allow it. The authorizer
-// has an index by principal, and then by the name of the resource, so that it finds these ACLs quickly. The cost of a
-// change does not depend on the number of ACLs, so requests hardly wait for it.
+// An ACL applies to a request if it covers the resource, the principal and the client's address. If any applicable ACL
+// denies the operation, the request is denied. Otherwise, at least one must allow it. To find the applicable ACLs
+// quickly, the authorizer indexes them by principal and then by resource name. The cost of a change does not depend on
+// the number of ACLs, so changes block requests only briefly.
 type Authorizer struct {
 	config  Config
 	version atomic.Int64 // see Version
@@ -45,12 +46,12 @@ type Authorizer struct {
 // Change is an ACL or a membership that was added or removed.
 type Change struct {
 	ACL        ACL
-	Membership Membership // zero if the ACL has changed
+	Membership Membership // zero for an ACL change
 	Removed    bool
 }
 
-// subject selects the ACLs for one type of resource and one principal, or those for all principals together. The latter
-// exist only for AllowIfNoACL: they show whether any ACL covers a resource.
+// subject is the index key for the ACLs of one resource type and either one principal or all principals combined. The
+// combined entries exist only for AllowIfNoACL: they show whether any ACL covers a resource.
 type subject struct {
 	resource  ResourceType
 	principal Principal
@@ -64,7 +65,7 @@ type rules struct {
 	lengths  []prefixLength // of the names in prefixed, in any order
 }
 
-// prefixLength is a length that some prefixes have, and their number.
+// prefixLength counts the prefixes of a given length.
 type prefixLength struct{ length, count int }
 
 // grant is what ACLs allow or deny to clients with certain addresses.
@@ -79,15 +80,15 @@ type countedGrant struct {
 	count int
 }
 
-// operationSet has the bit 1<<operation for each operation.
+// operationSet is a bit set in which each operation is represented by 1<<operation.
 type operationSet uint32
 
 const allOperations = ^operationSet(0)
 
-// everyone is the principal in ACLs for all clients.
+// everyone is the wildcard principal, which matches all clients.
 var everyone = Principal{"User", "*"}
 
-// NewAuthorizer returns an authorizer for ACLs in any order. It ignores ACLs that are not valid.
+// NewAuthorizer returns an authorizer for the given ACLs, which may be in any order. It ignores invalid ACLs.
 func NewAuthorizer(config Config, acls []ACL) *Authorizer {
 	a := &Authorizer{config: config, rules: map[subject]*rules{}, roles: map[Principal][]Principal{}}
 	for _, acls := range BuiltInRoles { // any order
@@ -101,11 +102,12 @@ func NewAuthorizer(config Config, acls []ACL) *Authorizer {
 	return a
 }
 
-// Version returns the number from the last call to Apply, or 0.
+// Version returns the version passed to the last call to Apply, or 0.
 func (a *Authorizer) Version() int64 { return a.version.Load() }
 
-// Apply changes the ACLs. An ACL must not be added twice, and only an existing one may be removed. The version is any
-// number that differs from the one before. A decision that begins after Version has returned it uses the new ACLs.
+// Apply changes the ACLs. An ACL must not be added twice, and only an existing one may be removed. The version can be
+// any number that differs from the previous version. Once Version has returned the new version, all subsequent
+// decisions use the new ACLs.
 func (a *Authorizer) Apply(changes []Change, version int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -129,7 +131,7 @@ func (a *Authorizer) change(c *Change) {
 	}
 }
 
-// addRules adds the rules for the principal of an ACL, or removes them.
+// addRules adds or removes the rules for an ACL's principal.
 func (a *Authorizer) addRules(acl *ACL, remove bool) {
 	principal, _ := ParsePrincipal(acl.Principal)
 	a.changeRules(subject{resource: acl.Type, principal: principal}, indexed(acl), newGrant(*acl), remove)
@@ -156,7 +158,7 @@ func newGrant(acl ACL) grant {
 	return grant{network: network, allow: operations}
 }
 
-// changeRules adds or removes a grant for the pattern of an ACL.
+// changeRules adds or removes a grant for an ACL's pattern.
 func (a *Authorizer) changeRules(s subject, acl *ACL, g grant, remove bool) {
 	r := a.rules[s]
 	if r == nil {
@@ -181,7 +183,7 @@ func (a *Authorizer) changeRules(s subject, acl *ACL, g grant, remove bool) {
 	}
 }
 
-// changeGrants adds a grant to a list or removes it. Most lists have few elements, because most ACLs are for all addresses.
+// changeGrants adds a grant to a list or removes it. Most lists are short, because most ACLs apply to all addresses.
 func changeGrants(grants []countedGrant, g grant, remove bool) []countedGrant {
 	at := slices.IndexFunc(grants, func(one countedGrant) bool { return one.grant == g })
 	switch {
@@ -212,12 +214,12 @@ func (r *rules) changeLength(length int, remove bool) {
 	}
 }
 
-// Authorize reports whether a client may do an operation on a resource. It does not allocate memory.
+// Authorize reports whether a client may perform an operation on a resource. It does not allocate.
 func (a *Authorizer) Authorize(c Client, o Operation, resource ResourceType, name string) bool {
 	return a.allowed(c, resource, name)&(1<<o) != 0
 }
 
-// operationsOf contains the operations that each type of resource has.
+// operationsOf maps each resource type to the operations that apply to it.
 var operationsOf = map[ResourceType]operationSet{
 	Topic:           1<<Read | 1<<Write | 1<<Create | 1<<Delete | 1<<Alter | 1<<Describe | 1<<DescribeConfigs | 1<<AlterConfigs,
 	Group:           1<<Read | 1<<Delete | 1<<Describe | 1<<DescribeConfigs | 1<<AlterConfigs,
@@ -227,11 +229,11 @@ var operationsOf = map[ResourceType]operationSet{
 	User:            1<<CreateTokens | 1<<DescribeTokens,
 }
 
-// AllOperationsOn returns all operations on a type of resource, in the format of AuthorizedOperations.
+// AllOperationsOn returns all operations on a resource type, in the format of AuthorizedOperations.
 func AllOperationsOn(resource ResourceType) int32 { return int32(operationsOf[resource]) }
 
-// AuthorizedOperations returns the operations that a client may do on a resource, in the format of Kafka's responses:
-// the bit 1<<operation for each of them.
+// AuthorizedOperations returns the operations that a client may perform on a resource, as the bit field used in Kafka
+// responses: each operation is represented by 1<<operation.
 func (a *Authorizer) AuthorizedOperations(c Client, resource ResourceType, name string) int32 {
 	return int32(a.allowed(c, resource, name) & operationsOf[resource])
 }
@@ -265,8 +267,8 @@ func (a *Authorizer) allowed(c Client, resource ResourceType, name string) opera
 	return allow &^ deny &^ (1 << ClusterAction)
 }
 
-// allowedOnAuditTopic returns what a client may do on the topic with the audit log. If Anonymous is a super user, it may even
-// write to the topic, because nodes without certificates are Anonymous, too.
+// allowedOnAuditTopic returns the operations that a client may perform on the audit topic. If Anonymous is a super
+// user, it may even write to the topic, because nodes without certificates are Anonymous, too.
 func (a *Authorizer) allowedOnAuditTopic(c Client) operationSet {
 	if a.mayDoAll(c.Principal) {
 		if c.Principal == Anonymous {
@@ -290,9 +292,8 @@ func (a *Authorizer) allowedOnAuditTopic(c Client) operationSet {
 	return allow &^ deny
 }
 
-// AuthorizeAny reports whether a client may do an operation on at least one resource of a type, whether the resource
-// exists or not. For example, a client that may write to at least one topic may use an idempotent
-// producer.
+// AuthorizeAny reports whether a client may perform an operation on at least one resource of the given type, whether or
+// not that resource exists. For example, a client that may write to at least one topic may use an idempotent producer.
 func (a *Authorizer) AuthorizeAny(c Client, o Operation, resource ResourceType) bool {
 	if a.mayDoAll(c.Principal) {
 		return true

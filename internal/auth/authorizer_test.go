@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// oracle decides like Authorizer, but reads all ACLs for each decision.
+// oracle makes the same decisions as Authorizer, but scans all ACLs each time.
 type oracle struct {
 	config Config
 	acls   []ACL
@@ -43,8 +43,8 @@ func (o oracle) authorize(c Client, operation Operation, resource ResourceType, 
 	return allowed || !found && o.config.AllowIfNoACL
 }
 
-// authorizeAny looks for an ACL that allows the operation. It ignores an ACL if another one denies the operation for all
-// of its resources.
+// authorizeAny looks for an ACL that allows the operation. It ignores an ACL if another one denies the operation for
+// all of its resources.
 func (o oracle) authorizeAny(c Client, operation Operation, resource ResourceType) bool {
 	if slices.Contains(o.config.SuperUsers, c.Principal) {
 		return true
@@ -60,7 +60,7 @@ func (o oracle) authorizeAny(c Client, operation Operation, resource ResourceTyp
 	return o.config.AllowIfNoACL && !slices.ContainsFunc(o.acls, func(a ACL) bool { return a.Type == resource && a.Pattern == Literal && a.Name == "*" })
 }
 
-// covers reports whether an ACL is for all resources of a pattern.
+// covers reports whether an ACL applies to every resource that a pattern matches.
 func covers(a ACL, pattern PatternType, name string) bool {
 	if a.Pattern == Literal {
 		return a.Name == "*" || pattern == Literal && a.Name == name
@@ -83,7 +83,7 @@ func appliesTo(a ACL, c Client) bool {
 	return a.Host == "*" || ip.Equal(net.ParseIP(a.Host))
 }
 
-// choose returns a random word of a list.
+// choose returns a random word from a space-separated list.
 func choose(rng *rand.Rand, words string) string {
 	all := strings.Fields(words)
 	return all[rng.IntN(len(all))]
@@ -110,7 +110,7 @@ func randomACL(rng *rand.Rand) ACL {
 	return a
 }
 
-func TestAuthorizerDecidesLikeOracle(t *testing.T) {
+func TestAuthorizerMatchesOracle(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 5000 {
 		o := oracle{config: Config{SuperUsers: []Principal{{"User", "root"}}, AllowIfNoACL: rng.IntN(2) == 0}}
@@ -145,13 +145,13 @@ func TestAuthorizerDecidesLikeOracle(t *testing.T) {
 				t.Fatalf("%+v: operations on %s for %v: got %b, want %b", o, name, c, got, bits)
 			}
 			if got, want := a.AuthorizeAny(c, Write, Topic), o.authorizeAny(c, Write, Topic); got != want {
-				t.Fatalf("%+v: write of any topic by %v: got %v, want %v", o, c, got, want)
+				t.Fatalf("%+v: write to any topic by %v: got %v, want %v", o, c, got, want)
 			}
 		}
 	}
 }
 
-// The numbers are those that Kafka's clients expect.
+// These are the values that Kafka clients expect.
 func TestAllAuthorizedOperations(t *testing.T) {
 	c := Client{Principal: Principal{"User", "root"}}
 	a := NewAuthorizer(Config{SuperUsers: []Principal{c.Principal}}, nil)

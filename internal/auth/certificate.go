@@ -27,18 +27,18 @@ type attribute struct {
 	Value asn1.RawValue
 }
 
-// relativeNameSET is a relative distinguished name. Package asn1 recognizes sets by the end of the type's name.
+// relativeNameSET is a relative distinguished name. Package asn1 treats a type as a set if its name ends in SET.
 type relativeNameSET []attribute
 
-// DistinguishedName returns the subject of a certificate in the format of Java's X500Principal.getName, which ACLs for
-// Kafka contain. It differs from that of package pkix in the order and the names of attributes. The argument is the
-// field RawSubject of an x509.Certificate.
+// DistinguishedName formats a certificate's subject like Java's X500Principal.getName, which is the form used in Kafka
+// ACLs. It differs from package pkix's format in the order and names of the attributes. The argument is the RawSubject
+// field of an x509.Certificate.
 func DistinguishedName(rawSubject []byte) (string, error) {
 	var subject []relativeNameSET
 	if rest, err := asn1.Unmarshal(rawSubject, &subject); err != nil {
-		return "", fmt.Errorf("invalid subject of a certificate: %w", err)
+		return "", fmt.Errorf("invalid certificate subject: %w", err)
 	} else if len(rest) > 0 {
-		return "", errors.New("invalid subject of a certificate: there is data after its end")
+		return "", errors.New("invalid certificate subject: trailing data")
 	}
 	var b strings.Builder
 	for i := len(subject) - 1; i >= 0; i-- {
@@ -80,7 +80,7 @@ func writeAttribute(b *strings.Builder, a attribute) {
 	}
 }
 
-// attributeText returns the text of a value, or false if the value does not have a type for text.
+// attributeText returns the value as a string, or false if the value is not of a string type.
 func attributeText(v asn1.RawValue) (string, bool) {
 	if v.Class != asn1.ClassUniversal || v.IsCompound {
 		return "", false

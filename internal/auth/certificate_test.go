@@ -63,7 +63,7 @@ func TestInvalidSubjects(t *testing.T) {
 	valid := encodeSubject(t, set(commonName, asn1.TagUTF8String, "x"))
 	for _, der := range [][]byte{nil, valid[:len(valid)-1], append(valid, 0), []byte("CN=x")} {
 		if got, err := DistinguishedName(der); err == nil {
-			t.Errorf("%x is accepted as %q", der, got)
+			t.Errorf("%x was accepted as %q", der, got)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/must"
 )
 
-// Mechanism is a SCRAM mechanism. The numbers are those of Kafka's APIs.
+// Mechanism is a SCRAM mechanism. The numeric values match Kafka's APIs.
 type Mechanism int8
 
 // Kafka's SCRAM mechanisms.
@@ -24,7 +24,7 @@ const (
 	ScramSHA512 Mechanism = 2
 )
 
-// String returns the name of the mechanism in SASL.
+// String returns the mechanism's SASL name.
 func (m Mechanism) String() string {
 	switch m {
 	case ScramSHA256:
@@ -54,7 +54,7 @@ func (m Mechanism) hmac(key []byte, text string) []byte {
 	return h.Sum(nil)
 }
 
-// Limits for credentials. Kafka has the same limits for iterations.
+// Limits for credentials. The iteration limits match Kafka's.
 const (
 	MinIterations = 4096
 	MaxIterations = 16384
@@ -67,8 +67,8 @@ const (
 	DefaultIterations = MaxIterations
 )
 
-// Credential is what the server stores to verify the password of a user (RFC 5802). Keep it secret: with it, an
-// attacker can try out passwords.
+// Credential is what the server stores to verify a user's password (RFC 5802). Keep it secret: it lets an attacker
+// guess passwords offline.
 type Credential struct {
 	Mechanism  Mechanism
 	Salt       []byte
@@ -77,8 +77,8 @@ type Credential struct {
 	Iterations int
 }
 
-// NewCredential returns the credential for a password. The salt must be random. Errors are like those of
-// SaltedCredential. The derivation of the keys takes some milliseconds.
+// NewCredential returns the credential for a password. The salt must be random. Errors are the same as for
+// SaltedCredential. Deriving the keys takes a few milliseconds.
 func NewCredential(m Mechanism, password string, salt []byte, iterations int) (Credential, error) {
 	if err := checkParameters(m, salt, iterations); err != nil {
 		return Credential{}, err
@@ -90,14 +90,14 @@ func NewCredential(m Mechanism, password string, salt []byte, iterations int) (C
 	return SaltedCredential(m, salted, salt, iterations)
 }
 
-// SaltedCredential returns the credential for a salted password, as AlterUserScramCredentials contains it. The salted
-// password is as secret as the password. An error wraps the kafka.ErrorCode for the client.
+// SaltedCredential returns the credential for a salted password, as sent in AlterUserScramCredentials. The salted
+// password is as sensitive as the password itself. Errors wrap the kafka.ErrorCode for the client.
 func SaltedCredential(m Mechanism, salted, salt []byte, iterations int) (Credential, error) {
 	if err := checkParameters(m, salt, iterations); err != nil {
 		return Credential{}, err
 	}
 	if size := m.newHash().Size(); len(salted) != size {
-		return Credential{}, fmt.Errorf("salted password has %d bytes instead of %d: %w", len(salted), size, kafka.UnacceptableCredential)
+		return Credential{}, fmt.Errorf("salted password is %d bytes long, want %d: %w", len(salted), size, kafka.UnacceptableCredential)
 	}
 	return Credential{m, salt, m.hash(m.hmac(salted, "Client Key")), m.hmac(salted, "Server Key"), iterations}, nil
 }
@@ -107,25 +107,25 @@ func checkParameters(m Mechanism, salt []byte, iterations int) error {
 	case m != ScramSHA256 && m != ScramSHA512:
 		return fmt.Errorf("SCRAM mechanism %d: %w", m, kafka.UnsupportedSaslMechanism)
 	case iterations < MinIterations || iterations > MaxIterations:
-		return fmt.Errorf("%d iterations are not in the range %d to %d: %w", iterations, MinIterations, MaxIterations, kafka.UnacceptableCredential)
+		return fmt.Errorf("iteration count %d is not between %d and %d: %w", iterations, MinIterations, MaxIterations, kafka.UnacceptableCredential)
 	case len(salt) == 0 || len(salt) > maxSalt:
-		return fmt.Errorf("salt has %d bytes instead of 1 to %d: %w", len(salt), maxSalt, kafka.UnacceptableCredential)
+		return fmt.Errorf("salt is %d bytes long, want 1 to %d: %w", len(salt), maxSalt, kafka.UnacceptableCredential)
 	}
 	return nil
 }
 
 // UnknownUser returns a credential that no password matches, for a user that does not exist. With it, a login takes the
 // same steps and the same time as for an existing user, so that clients cannot find out which users exist. Clients see
-// the size of the salt and the number of iterations, so these must be the ones of an existing user; see Resembled. A
-// name always gets the same salt. The secret must be random and the same on all nodes.
+// the salt size and the iteration count, so both must match an existing user's; see Resembled. A given name always
+// yields the same salt. The secret must be random and the same on all nodes.
 func UnknownUser(m Mechanism, secret []byte, user string, saltSize, iterations int) Credential {
 	salt, err := hkdf.Expand(m.newHash, secret, m.String()+" "+user, saltSize)
 	must.Be(err == nil, "the salt is not too large")
 	return Credential{Mechanism: m, Salt: salt, StoredKey: m.hmac(secret, string(salt)), Iterations: iterations}
 }
 
-// Resembled returns the index of the user, out of n existing ones, that an unknown user resembles. So the credentials of
-// unknown users vary as much as those of existing ones. A name has the same index until n changes.
+// Resembled picks which of the n existing users an unknown user should resemble, and returns that user's index. This
+// makes the credentials of unknown users vary as much as real ones. A name maps to the same index until n changes.
 func Resembled(secret []byte, user string, n int) int {
 	hash := binary.BigEndian.Uint64(ScramSHA256.hmac(secret, "resembled "+user))
 	index, _ := bits.Mul64(hash, uint64(n))

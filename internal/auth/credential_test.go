@@ -46,7 +46,7 @@ func TestCredentialLimits(t *testing.T) {
 	}
 }
 
-func TestCredentialOfUnknownUser(t *testing.T) {
+func TestUnknownUserCredential(t *testing.T) {
 	secret := []byte("secret of the cluster")
 	unknown := func(m Mechanism, secret []byte, user string) Credential {
 		return UnknownUser(m, secret, user, maxSalt, MinIterations)
@@ -56,7 +56,7 @@ func TestCredentialOfUnknownUser(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 	if !bytes.Equal(c.Salt, unknown(ScramSHA256, secret, "bob").Salt) {
-		t.Error("the salt of a name changes")
+		t.Error("the same name yielded different salts")
 	}
 	for _, other := range []Credential{unknown(ScramSHA256, secret, "eve"), unknown(ScramSHA512, secret, "bob"), unknown(ScramSHA256, nil, "bob")} {
 		if bytes.Equal(c.Salt, other.Salt) {

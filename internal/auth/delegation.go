@@ -8,15 +8,15 @@ import (
 	"github.com/gregorhq/gregor/internal/must"
 )
 
-// TokenSecret is the secret from which nodes derive the passwords of delegation tokens (KIP-48), so that they need not
-// store them. It is the same on all nodes.
+// TokenSecret is the secret from which nodes derive delegation token passwords (KIP-48), so that they need not store
+// them. It is the same on all nodes.
 type TokenSecret []byte
 
-// TokenIDSize is the size of the random id of a delegation token.
+// TokenIDSize is the size in bytes of a delegation token's random id.
 const TokenIDSize = 16
 
-// Password returns the password of a delegation token, which the protocol calls HMAC: the id, and an authentication
-// code for the id. Clients log in with the password in base64.
+// Password returns a delegation token's password, which the protocol calls the HMAC. It consists of the id followed by
+// a MAC of the id. Clients log in with the base64-encoded password.
 func (s TokenSecret) Password(id string) []byte {
 	code := hmac.New(sha512.New384, s)
 	code.Write([]byte(id))
@@ -32,7 +32,7 @@ func (s TokenSecret) Verify(password []byte) (id string, ok bool) {
 	return id, hmac.Equal(password, s.Password(id))
 }
 
-// Credential returns the credential that verifies the password of a delegation token. This takes some milliseconds.
+// Credential returns the credential that verifies a delegation token's password. Computing it takes a few milliseconds.
 func (s TokenSecret) Credential(m Mechanism, id string) Credential {
 	salt := m.hmac(s, "salt "+id)[:SaltSize]
 	c, err := NewCredential(m, base64.StdEncoding.EncodeToString(s.Password(id)), salt, MinIterations)

@@ -19,7 +19,7 @@ func TestDelegationTokenPasswords(t *testing.T) {
 	for _, m := range []Mechanism{ScramSHA256, ScramSHA512} {
 		c := secret.Credential(m, id)
 		if !c.Matches(base64.StdEncoding.EncodeToString(password)) || c.Matches("") {
-			t.Errorf("%v: the credential does not fit the password", m)
+			t.Errorf("%v: the credential does not match the password", m)
 		}
 	}
 	if ParseTokenID(FormatTokenID(id)) != id || ParseTokenID("x") != "" || ParseTokenID("") != "" {

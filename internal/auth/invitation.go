@@ -17,15 +17,15 @@ import (
 	"time"
 )
 
-// InvitationType is the type of principals for new nodes that join a cluster with an invitation. Their name is the raft id
-// that the node must use.
+// InvitationType is the principal type of new nodes that join a cluster with an invitation. The principal's name is the
+// raft id that the node must use.
 const InvitationType = "Invitation"
 
 // Invitation lets one new node join a secure cluster.
 //
 // The secret is derived from the key of the cluster's certificate authority, so nodes recognize invitations without
 // storing them. The new node does not send the secret, but uses it as the private key of a client certificate. The
-// invitation is used up when a broker with its raft id is registered.
+// invitation is used up once a broker with its raft id registers.
 type Invitation struct {
 	RaftID    uint64
 	Expires   time.Time // in whole seconds
@@ -33,15 +33,15 @@ type Invitation struct {
 	Authority [sha256.Size]byte // the hash of the authority's public key
 }
 
-// invitationPrefix begins each invitation. A later format will have another number.
+// invitationPrefix starts every invitation. A future format will use a different number.
 const invitationPrefix = "gregor1-"
 
 const (
 	invitationSize = 8 + 8 + 16 + sha256.Size + checksumSize
-	checksumSize   = 4 // of the bytes before it, to find typos
+	checksumSize   = 4 // covers the preceding bytes, to detect typos
 )
 
-// NewInvitation returns an invitation. key is the private key of the authority, always in the same encoding.
+// NewInvitation returns an invitation. key is the certificate authority's private key, always in the same encoding.
 func NewInvitation(raftID uint64, expires time.Time, authority *x509.Certificate, key []byte) Invitation {
 	i := Invitation{RaftID: raftID, Expires: time.Unix(expires.Unix(), 0), Authority: sha256.Sum256(authority.RawSubjectPublicKeyInfo)}
 	mac := hmac.New(sha256.New, key)
@@ -60,7 +60,7 @@ func (i Invitation) String() string {
 	return invitationPrefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
-// IsInvitation reports whether a text is meant to be an invitation.
+// IsInvitation reports whether text looks like an invitation.
 func IsInvitation(text string) bool { return strings.HasPrefix(text, invitationPrefix) }
 
 // ParseInvitation parses the output of String.
@@ -84,15 +84,16 @@ func (i Invitation) key() ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(seed[:])
 }
 
-// Certificate returns the client certificate with which the new node connects.
+// Certificate returns the client certificate that the new node connects with.
 func (i Invitation) Certificate() (tls.Certificate, error) {
 	template := &x509.Certificate{SerialNumber: new(big.Int).SetUint64(i.RaftID), Subject: pkix.Name{CommonName: invitationPrefix}, NotAfter: i.Expires}
 	der, err := x509.CreateCertificate(nil, template, template, i.key().Public(), i.key())
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: i.key()}, err
 }
 
-// Invited returns the invitation to which a client certificate belongs. ok is false if the certificate belongs to none, or
-// if another cluster has issued the invitation. The caller must check when the invitation expires.
+// Invited returns the invitation to which a client certificate belongs. ok is false if the certificate does not belong
+// to an invitation, or if another cluster issued the invitation. The caller must check whether the invitation has
+// expired.
 func Invited(c *x509.Certificate, authority *x509.Certificate, key []byte) (i Invitation, ok bool) {
 	if c.Subject.CommonName != invitationPrefix || !c.SerialNumber.IsUint64() {
 		return i, false

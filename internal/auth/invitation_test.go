@@ -21,7 +21,7 @@ func TestInvitation(t *testing.T) {
 	}
 	for _, text := range []string{"", invitationPrefix, i.String()[:40], i.String() + "A", i.String()[1:], strings.Replace(i.String(), "AAA", "ABA", 1)} {
 		if _, err := ParseInvitation(text); err == nil {
-			t.Errorf("%q is accepted", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 	certificate := func(i Invitation) *x509.Certificate {
@@ -39,7 +39,7 @@ func TestInvitation(t *testing.T) {
 		t.Errorf("the certificate of %v belongs to %v", i, found)
 	}
 	if _, ok := Invited(certificate(i), authority, []byte("another")); ok {
-		t.Error("another cluster accepts the invitation")
+		t.Error("another cluster accepted the invitation")
 	}
 	for _, change := range []func(*Invitation){
 		func(i *Invitation) { i.RaftID++ }, func(i *Invitation) { i.Expires = i.Expires.Add(time.Second) }, func(i *Invitation) { i.secret[0]++ },
@@ -47,12 +47,12 @@ func TestInvitation(t *testing.T) {
 		forged := i
 		change(&forged)
 		if _, ok := Invited(certificate(forged), authority, key); ok {
-			t.Errorf("the forged invitation %v is accepted", forged)
+			t.Errorf("the forged invitation %v was accepted", forged)
 		}
 	}
 }
 
-// FuzzClientCertificate checks that no forged certificate is accepted as an invitation, and that the identity of a node is
+// FuzzClientCertificate checks that no forged certificate is accepted as an invitation, and that a node's identity is
 // the one in its certificate.
 func FuzzClientCertificate(f *testing.F) {
 	authority := &x509.Certificate{RawSubjectPublicKeyInfo: []byte("public")}
@@ -74,7 +74,7 @@ func FuzzClientCertificate(f *testing.F) {
 			return
 		}
 		if i, ok := Invited(c, authority, []byte("private")); ok {
-			t.Errorf("the certificate passes for the invitation %v", i)
+			t.Errorf("the certificate was accepted as invitation %v", i)
 		}
 		if n, ok := CertifiedNode(c); ok && !slices.ContainsFunc(c.URIs, func(u *url.URL) bool { return u.Host == n.Cluster && strings.Contains(u.Path, n.Name()) }) {
 			t.Errorf("got %+v from %v", n, c.URIs)

@@ -18,19 +18,19 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// Store is the content of a file with keys or certificates: PEM, PKCS#12, or Java's own format JKS. The content
-// determines the format.
+// Store is the contents of a key or certificate file in PEM, PKCS#12 or Java's JKS format. The format is detected from
+// the contents.
 type Store struct {
 	Data        []byte
-	Password    string // of the store
-	KeyPassword string // of the private key; "" for the password of the store
+	Password    string // the store password
+	KeyPassword string // the private key password; "" to use Password
 }
 
 var jksMagic = []byte{0xfe, 0xed, 0xfe, 0xed}
 
 var (
-	errFormat      = errors.New("the content is neither PEM nor PKCS#12 nor JKS")
-	errSeveralKeys = errors.New("there are several private keys: keep one")
+	errFormat      = errors.New("the content is neither PEM, PKCS#12 nor JKS")
+	errSeveralKeys = errors.New("found multiple private keys: keep only one")
 )
 
 // pemBlock matches a block of a PEM file. If the text comes from a properties file, it may be on a single line.
@@ -43,9 +43,9 @@ func (s Store) KeyPair() (tls.Certificate, error) {
 	case err != nil:
 		return tls.Certificate{}, err
 	case key == nil:
-		return tls.Certificate{}, errors.New("there is no private key")
+		return tls.Certificate{}, errors.New("no private key found")
 	case len(chain) == 0:
-		return tls.Certificate{}, errors.New("there is no certificate")
+		return tls.Certificate{}, errors.New("no certificate found")
 	}
 	pair := tls.Certificate{PrivateKey: key, Leaf: chain[0]}
 	for _, c := range chain {
@@ -53,7 +53,7 @@ func (s Store) KeyPair() (tls.Certificate, error) {
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return pair, fmt.Errorf("unsupported type of private key %T", key)
+		return pair, fmt.Errorf("unsupported private key type %T", key)
 	}
 	if public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !public.Equal(chain[0].PublicKey) {
 		return pair, fmt.Errorf("the private key does not belong to the first certificate (%s)", chain[0].Subject)
@@ -92,7 +92,7 @@ func (s Store) keyAndChain() (key any, chain []*x509.Certificate, err error) {
 // isPKCS12 reports whether the content is DER, as in a PKCS#12 file.
 func (s Store) isPKCS12() bool { return len(s.Data) > 0 && s.Data[0] == 0x30 }
 
-// parsePEM returns the blocks with private keys, and the certificates.
+// parsePEM returns the private key blocks and the certificates.
 func (s Store) parsePEM() (keys []*pem.Block, certificates []*x509.Certificate, err error) {
 	rest := pemBlock.ReplaceAll(s.Data, []byte("\n$1\n$2\n$3\n"))
 	for {
@@ -123,16 +123,16 @@ func parsePEMKey(block *pem.Block, password string) (any, error) {
 		return x509.ParseECPrivateKey(block.Bytes)
 	case "ENCRYPTED PRIVATE KEY":
 		if password == "" {
-			return nil, errors.New("it is encrypted, but there is no password for it")
+			return nil, errors.New("the key is encrypted, but no password was given")
 		}
 		return pkcs8.ParsePKCS8PrivateKey(block.Bytes, []byte(password))
 	}
 	return x509.ParsePKCS8PrivateKey(block.Bytes)
 }
 
-// errDamaged is the error if the checksum of a JKS file, or of a key in it, is wrong. The checksum also covers the
+// errDamaged is returned when the checksum of a JKS file, or of a key in it, is wrong. The checksum also covers the
 // password.
-var errDamaged = errors.New("wrong password, or damaged file")
+var errDamaged = errors.New("wrong password or damaged file")
 
 func (s Store) loadJKS() (keystore.KeyStore, error) {
 	store := keystore.New(keystore.WithOrderedAliases())
@@ -145,8 +145,8 @@ func (s Store) loadJKS() (keystore.KeyStore, error) {
 	return store, nil
 }
 
-// hasJKSChecksum reports whether the checksum at the end of a JKS file is correct. The library checks it only after it has
-// read the entries. If the length of an entry is damaged, it would allocate more memory than the machine has.
+// hasJKSChecksum reports whether the checksum at the end of a JKS file is correct. The library checks it only after it
+// has read the entries. If an entry's length were corrupt, the library would allocate more memory than the machine has.
 func (s Store) hasJKSChecksum() bool {
 	end := len(s.Data) - sha1.Size
 	if end < 0 {
@@ -191,7 +191,7 @@ func (s Store) jksKey(password string) (key any, chain []*x509.Certificate, err 
 	return key, chain, nil
 }
 
-// Trusted returns the certificates of the authorities in the store. It returns an error if there are none.
+// Trusted returns the CA certificates in the store. It returns an error if there are none.
 func (s Store) Trusted() (certificates []*x509.Certificate, err error) {
 	switch {
 	case bytes.HasPrefix(s.Data, jksMagic):
@@ -207,7 +207,7 @@ func (s Store) Trusted() (certificates []*x509.Certificate, err error) {
 		_, certificates, err = s.parsePEM()
 	}
 	if err == nil && len(certificates) == 0 {
-		err = errors.New("there is no certificate of an authority")
+		err = errors.New("no CA certificate found")
 	}
 	return certificates, err
 }

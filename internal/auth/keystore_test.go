@@ -17,7 +17,7 @@ func testStore(t *testing.T, file, password, keyPassword string) Store {
 	return Store{data, password, keyPassword}
 }
 
-// The files were made by keytool 17 and OpenSSL 3.0. Their keys protect nothing.
+// The files were generated with keytool 17 and OpenSSL 3.0. Their keys protect nothing.
 func TestKeyPairsInAllFormats(t *testing.T) {
 	for _, c := range []struct{ file, password, keyPassword, err string }{
 		{"key.p12", "changeit", "", ""}, {"key.jks", "changeit", "secret1", ""}, {"openssl.p12", "changeit", "", ""}, {"key.pem", "", "secret1", ""},
@@ -47,7 +47,7 @@ func TestTrustedCertificatesInAllFormats(t *testing.T) {
 	}
 	for _, file := range []string{"key.p12", "key.jks"} {
 		if all, err := testStore(t, file, "changeit", "secret1").Trusted(); err == nil {
-			t.Errorf("%s has no certificate of an authority, but Trusted returns %v", file, all)
+			t.Errorf("%s has no CA certificate, but Trusted returned %v", file, all)
 		}
 	}
 }
@@ -64,11 +64,11 @@ func TestPEMOnOneLine(t *testing.T) {
 	}
 }
 
-// FuzzStore checks that damaged files cause errors, and that keys belong to their certificates.
+// FuzzStore checks that damaged files cause errors, and that keys match their certificates.
 func FuzzStore(f *testing.F) {
 	files, err := filepath.Glob("testdata/*.*")
 	if err != nil || len(files) == 0 {
-		f.Fatal("there are no files: ", err)
+		f.Fatal("no test files: ", err)
 	}
 	for _, file := range files {
 		data, err := os.ReadFile(file)
@@ -81,11 +81,11 @@ func FuzzStore(f *testing.F) {
 		s := Store{data, password, keyPassword}
 		if pair, err := s.KeyPair(); err == nil {
 			if _, err := x509.ParseCertificate(pair.Certificate[0]); err != nil || pair.Leaf == nil {
-				t.Errorf("KeyPair returns an invalid certificate: %v", err)
+				t.Errorf("KeyPair returned an invalid certificate: %v", err)
 			}
 		}
 		if all, err := s.Trusted(); err == nil && len(all) == 0 {
-			t.Error("Trusted returns no certificate, and no error")
+			t.Error("Trusted returned neither a certificate nor an error")
 		}
 	})
 }

@@ -27,15 +27,15 @@ type nameRule struct {
 var (
 	ruleSyntax = regexp.MustCompile(`(?s)\A\s*(DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))?\s*(?:,|\z)`)
 
-	// portable matches expressions without back references, \v and nested sets. Go rejects some of these constructs, and
-	// gives the others a different meaning than Java.
+	// portable matches expressions without back references, \v and nested sets. Go rejects some of these constructs,
+	// and interprets the others differently from Java.
 	portable = regexp.MustCompile(`(?s)\A(?:\\[^0-9v]|[^\\[]|\[\^?\]?(?:\\[^0-9v]|[^\\[\]])*\])*\z`)
 
 	reference = regexp.MustCompile(`(?s)\\.|\$[0-9]+|\$\{[a-zA-Z][a-zA-Z0-9]*\}|\$`)
 )
 
 // ParseNameRules parses the value of ssl.principal.mapping.rules: a list of DEFAULT and RULE:pattern/replacement/[LU],
-// separated by commas. An expression that Go does not support leads to an error that contains the rule.
+// separated by commas. If a rule uses an expression that Go does not support, the error names that rule.
 func ParseNameRules(text string) (NameRules, error) {
 	var rules NameRules
 	for text != "" {
@@ -78,7 +78,7 @@ func newNameRule(pattern, replacement, letterCase string) (r nameRule, err error
 }
 
 // convertReplacement converts a replacement from Java's syntax to Go's. As in Kafka, if the pattern has one group, $12
-// is that group and the text "2", and $5 is only text.
+// is that group followed by the literal "2", and $5 is literal text.
 func convertReplacement(text string, pattern *regexp.Regexp) (converted string, err error) {
 	groups := pattern.NumSubexp()
 	converted = reference.ReplaceAllStringFunc(text, func(s string) string {

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// NodeIdentity identifies a node. The node's certificate contains it as the URI gregor://CLUSTER/node/ID.
+// NodeIdentity identifies a node. It is stored in the node's certificate as the URI gregor://CLUSTER/node/ID.
 type NodeIdentity struct {
 	Cluster string
 	Node    kafka.NodeID
@@ -29,7 +29,7 @@ func (n NodeIdentity) URI() *url.URL {
 func (n NodeIdentity) Name() string { return strconv.Itoa(int(n.Node)) }
 
 // CertifiedNode returns the identity in a node's certificate. ok is false if the certificate does not name a node. The
-// caller must check the signature of the certificate.
+// caller must check the certificate's signature.
 func CertifiedNode(c *x509.Certificate) (n NodeIdentity, ok bool) {
 	for _, u := range c.URIs {
 		name, isNode := strings.CutPrefix(u.Path, nodePath)

@@ -9,23 +9,23 @@ import (
 // maxMessage limits the size of a message from a client that has not logged in yet.
 const maxMessage = 4096
 
-// ErrCredentials is the error for a wrong password and for an unknown user. All other errors of PLAIN and SCRAM mean
-// that a message is invalid or not supported.
+// ErrCredentials is returned for both a wrong password and an unknown user. All other PLAIN and SCRAM errors mean that
+// a message is invalid or not supported.
 var ErrCredentials = errors.New("wrong user name or password")
 
-// ErrOtherUser is the error for a client that logs in as one user and wants to act as another.
-var ErrOtherUser = errors.New("the client wants to act as another user, which is not supported")
+// ErrOtherUser is returned when a client logs in as one user but asks to act as another.
+var ErrOtherUser = errors.New("the client asked to act as another user, which is not supported")
 
-// ParsePlain returns the user name and the password in a message of the mechanism PLAIN (RFC 4616). The caller verifies
-// them with Credential.Matches.
+// ParsePlain returns the user name and the password in a PLAIN message (RFC 4616). The caller verifies them with
+// Credential.Matches.
 func ParsePlain(message []byte) (user, password string, err error) {
 	if len(message) > maxMessage || !utf8.Valid(message) {
-		return "", "", errors.New("invalid PLAIN message: it is too large or not in UTF-8")
+		return "", "", errors.New("invalid PLAIN message: too large or not valid UTF-8")
 	}
 	parts := strings.Split(string(message), "\x00")
 	switch {
 	case len(parts) != 3 || parts[1] == "" || parts[2] == "":
-		return "", "", errors.New("invalid PLAIN message: it does not contain one user name and one password")
+		return "", "", errors.New("invalid PLAIN message: expected one user name and one password")
 	case parts[0] != "" && parts[0] != parts[1]:
 		return "", "", ErrOtherUser
 	}

@@ -11,7 +11,7 @@ type Principal struct {
 	Name string
 }
 
-// NodeType is the type of principals for nodes of the cluster. Their name is the node id.
+// NodeType is the principal type of cluster nodes. The principal's name is the node id.
 const NodeType = "Node"
 
 // Anonymous is the principal of clients that do not authenticate.

@@ -15,7 +15,7 @@ func TestParsePrincipal(t *testing.T) {
 	}
 	for _, text := range []string{"", "alice"} {
 		if _, err := ParsePrincipal(text); err == nil {
-			t.Errorf("%q is accepted", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }
@@ -29,6 +29,6 @@ func TestParseSuperUsers(t *testing.T) {
 		}
 	}
 	if _, err := ParseSuperUsers("User:a;b"); err == nil {
-		t.Error("a name without a type is accepted")
+		t.Error("a name without a type was accepted")
 	}
 }

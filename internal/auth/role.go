@@ -2,15 +2,14 @@ package auth
 
 import "slices"
 
-// RoleType is the type of the principals that stand for roles in ACLs. An ACL for a role applies to all members of the
-// role.
+// RoleType is the principal type that represents roles in ACLs. An ACL for a role applies to all members of the role.
 const RoleType = "Role"
 
 // The built-in roles. Their ACLs cannot be changed.
 const (
 	AdminRole   = "admin"   // may do everything
 	ReaderRole  = "reader"  // may read everything except internal topics
-	MonitorRole = "monitor" // may see what exists and how it is configured, but no records
+	MonitorRole = "monitor" // may see what exists and how it is configured, but may not read records
 )
 
 // BuiltInRoles contains the ACLs of the built-in roles.
@@ -36,10 +35,10 @@ func builtIn(role string, rights map[ResourceType][]Operation) (acls []ACL) {
 	return acls
 }
 
-// RolePrincipal returns the principal in the ACLs of a role.
+// RolePrincipal returns the principal that represents a role in ACLs.
 func RolePrincipal(role string) Principal { return Principal{RoleType, role} }
 
-// Membership gives a role to a principal.
+// Membership assigns a role to a principal.
 type Membership struct {
 	Role   string
 	Member Principal

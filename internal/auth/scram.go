@@ -11,21 +11,21 @@ import (
 	"unicode/utf8"
 )
 
-// NonceSize is the number of random bytes that a login with SCRAM needs.
+// NonceSize is the number of random bytes that a SCRAM login needs.
 const NonceSize = 18
 
-// ScramLogin is the server's side of a login with SCRAM (RFC 5802). The client sends two messages, and the server
-// responds to both:
+// ScramLogin is the server side of a SCRAM login (RFC 5802). The client sends two messages, and the server responds to
+// both:
 //
 //	login, err := StartScram(firstMessage)
 //	response := login.Challenge(credential, nonce) // the credential of login.User
 //	response, err = login.Finish(lastMessage)
 //
-// After an error, the login has failed.
+// Any error means that the login has failed.
 type ScramLogin struct {
-	// User is the name that the client claims to have. It is not verified until Finish succeeds.
+	// User is the user name that the client claims. It is not verified until Finish succeeds.
 	User string
-	// Token reports whether the client uses a delegation token (KIP-48). In this case, User is the id of the token.
+	// Token reports whether the client uses a delegation token (KIP-48). If so, User is the token id.
 	Token bool
 
 	header      string // the first message up to the user name
@@ -38,7 +38,7 @@ type ScramLogin struct {
 
 var errScram = errors.New("invalid SCRAM message")
 
-// StartScram parses the first message of a client.
+// StartScram parses the client's first message.
 func StartScram(message []byte) (*ScramLogin, error) {
 	if len(message) > maxMessage || !utf8.Valid(message) || bytes.IndexByte(message, 0) >= 0 {
 		return nil, errScram
@@ -75,12 +75,12 @@ func scramName(field, prefix string) (name string, ok bool) {
 }
 
 // parseExtensions reports whether the client uses a delegation token. It ignores other extensions, but returns an error
-// for the field m, which stands for an extension that the server must support.
+// for the "m" field, which denotes a mandatory extension.
 func parseExtensions(fields []string) (token bool, err error) {
 	for _, field := range fields {
 		name, value, ok := strings.Cut(field, "=")
 		if !ok || name == "m" {
-			return false, errors.New("the client requires an extension of SCRAM that is not supported")
+			return false, errors.New("the client requires an unsupported SCRAM extension")
 		}
 		token = token || name == "tokenauth" && value == "true"
 	}
@@ -96,7 +96,7 @@ func (l *ScramLogin) Challenge(c Credential, nonce [NonceSize]byte) []byte {
 	return []byte(l.challenge)
 }
 
-// Finish checks the last message of the client. It returns the response, or ErrCredentials if the password is wrong.
+// Finish checks the client's final message. It returns the response, or ErrCredentials if the password is wrong.
 func (l *ScramLogin) Finish(message []byte) ([]byte, error) {
 	signed, encoded, ok := strings.Cut(string(message), ",p=")
 	proof, err := base64.StdEncoding.DecodeString(encoded)
@@ -105,13 +105,13 @@ func (l *ScramLogin) Finish(message []byte) ([]byte, error) {
 		return nil, errScram
 	}
 	// The client repeats the header, which an attacker could have changed. franz-go leaves out its second field. This
-	// is safe, because that field can only contain the name of the user.
+	// is safe, because that field can only contain the user name.
 	binding := func(header string) string { return "c=" + base64.StdEncoding.EncodeToString([]byte(header)) }
 	if fields[0] != binding(l.header) && fields[0] != binding(l.header[:2]+",") {
 		return nil, errScram
 	}
 	// librdkafka before 2.6.1 sends its own nonce twice. This is safe: the message still contains the server's nonce,
-	// and the proof covers the message as the client has sent it.
+	// and the proof covers the message exactly as the client sent it.
 	if fields[1] != "r="+l.nonce && fields[1] != "r="+l.clientNonce+l.nonce {
 		return nil, errScram
 	}
@@ -123,7 +123,7 @@ func (l *ScramLogin) Finish(message []byte) ([]byte, error) {
 	if len(proof) != len(signature) {
 		return nil, errScram
 	}
-	subtle.XORBytes(proof, proof, signature) // now it is the client's key
+	subtle.XORBytes(proof, proof, signature) // proof now holds the client key
 	if !hmac.Equal(c.Mechanism.hash(proof), c.StoredKey) {
 		return nil, ErrCredentials
 	}

@@ -67,7 +67,7 @@ func TestScramWithClient(t *testing.T) {
 	}
 }
 
-// The messages are the example of RFC 7677.
+// The messages are the example from RFC 7677.
 func TestScramExample(t *testing.T) {
 	salt, _ := base64.StdEncoding.DecodeString("W22ZaJ0SNY7soEsUEjb6gQ==")
 	c, err := NewCredential(ScramSHA256, "pencil", salt, 4096)
@@ -82,7 +82,7 @@ func TestScramExample(t *testing.T) {
 	const nonce = "rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"
 	login.challenge, login.nonce = strings.Replace(challenge, login.nonce, nonce, 1), nonce
 	if want := "r=" + nonce + ",s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"; login.challenge != want {
-		t.Errorf("got the challenge %s, want %s", login.challenge, want)
+		t.Errorf("got challenge %s, want %s", login.challenge, want)
 	}
 	response, err := login.Finish([]byte("c=biws,r=" + nonce + ",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
 	if want := "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="; string(response) != want || err != nil {
@@ -119,12 +119,12 @@ func prove(t testing.TB, c Credential, password, text string) string {
 func TestLastScramMessage(t *testing.T) {
 	c := newCredential(t, ScramSHA256, "secret")
 	for _, test := range []struct {
-		name, message string // N stands for the nonce of the server's message, and P for the correct proof
+		name, message string // N stands for the nonce in the server's message, and P for the correct proof
 		want          error
 	}{
 		{"correct", "c=biws,r=N,p=P", nil},
 		{"extension", "c=biws,r=N,k=v,p=P", nil},
-		{"doubled nonce of librdkafka before 2.6.1", "c=biws,r=clientN,p=P", nil},
+		{"doubled nonce from librdkafka before 2.6.1", "c=biws,r=clientN,p=P", nil},
 		{"other nonce", "c=biws,r=client,p=P", errScram},
 		{"tripled nonce", "c=biws,r=clientclientN,p=P", errScram},
 		{"other binding", "c=eSws,r=N,p=P", errScram},

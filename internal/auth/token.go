@@ -15,22 +15,22 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
-// TokenRules defines which tokens of an OAuth provider are valid. A token is a signed JWT (RFC 7519).
+// TokenRules defines which OAuth tokens are valid. A token is a signed JWT (RFC 7519).
 type TokenRules struct {
 	Issuer    string        // the provider
-	Audience  []string      // a token must be for at least one of them
-	UserClaim string        // the claim with the user name, such as "sub"
-	Skew      time.Duration // how much the clocks of the provider and this node may differ
+	Audience  []string      // a token must name at least one of these audiences
+	UserClaim string        // the claim that holds the user name, such as "sub"
+	Skew      time.Duration // the allowed clock skew between the provider and this node
 }
 
 // TokenKeys are the public keys of an OAuth provider.
 type TokenKeys struct{ keys []jose.JSONWebKey }
 
-// ErrTokenKey is the error for a token with a signature that no known key verifies. The provider may have a new key.
-var ErrTokenKey = errors.New("the token is not signed with a key of the OAuth provider")
+// ErrTokenKey is returned when no known key verifies a token's signature. The provider may have rotated its keys.
+var ErrTokenKey = errors.New("the token is not signed with a key from the OAuth provider")
 
-// tokenAlgorithms are the accepted algorithms for signatures. All of them use a pair of keys. With a symmetric
-// algorithm, an attacker could use the public key to sign.
+// tokenAlgorithms are the accepted signature algorithms. All of them are asymmetric. With a symmetric algorithm, an
+// attacker could use the public key to sign tokens.
 var tokenAlgorithms = []jose.SignatureAlgorithm{jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512,
 	jose.ES256, jose.ES384, jose.ES512, jose.EdDSA}
 
@@ -58,12 +58,12 @@ func ParseTokenKeys(text []byte) (all TokenKeys, err error) {
 		all.keys = append(all.keys, key)
 	}
 	if len(all.keys) == 0 {
-		return all, errors.New("the key set has no public key for signatures")
+		return all, errors.New("the key set contains no public signing key")
 	}
 	return all, nil
 }
 
-// Verify checks a token. It returns the user name, and the time at which the token expires, plus the allowed skew.
+// Verify checks a token. It returns the user name and the token's expiry time, extended by the allowed skew.
 func (r *TokenRules) Verify(token string, keys TokenKeys, now time.Time) (user string, end time.Time, err error) {
 	parsed, err := jwt.ParseSigned(token, tokenAlgorithms)
 	if err != nil {
@@ -78,13 +78,13 @@ func (r *TokenRules) Verify(token string, keys TokenKeys, now time.Time) (user s
 		return "", end, errors.New("the token has invalid claims")
 	}
 	if claims.Expiry == nil || claims.IssuedAt == nil {
-		return "", end, errors.New("the token lacks the claim exp or iat")
+		return "", end, errors.New("the token lacks the exp or iat claim")
 	}
 	switch err := claims.ValidateWithLeeway(jwt.Expected{Time: now}, r.Skew); {
 	case r.Issuer == "" || claims.Issuer != r.Issuer:
-		return "", end, fmt.Errorf("the token has the issuer %.100q instead of %q", claims.Issuer, r.Issuer)
+		return "", end, fmt.Errorf("the token's issuer is %.100q, want %q", claims.Issuer, r.Issuer)
 	case !r.hasAudience(claims.Audience):
-		return "", end, fmt.Errorf("the token has the audience %.100q instead of one of %q", []string(claims.Audience), r.Audience)
+		return "", end, fmt.Errorf("the token's audience is %.100q, want one of %q", []string(claims.Audience), r.Audience)
 	case errors.Is(err, jwt.ErrExpired):
 		return "", end, errors.New("the token has expired")
 	case err != nil:
@@ -92,12 +92,12 @@ func (r *TokenRules) Verify(token string, keys TokenKeys, now time.Time) (user s
 	}
 	user, _ = all[r.UserClaim].(string)
 	if strings.TrimSpace(user) == "" || len(user) > maxTokenUser || strings.ContainsFunc(user, unicode.IsControl) {
-		return "", end, fmt.Errorf("the token has no valid user name in the claim %s", r.UserClaim)
+		return "", end, fmt.Errorf("the token has no valid user name in the %s claim", r.UserClaim)
 	}
 	return user, claims.Expiry.Time().Add(r.Skew), nil
 }
 
-// verify reports whether one of the keys verifies the signature of a token.
+// verify reports whether one of the keys verifies a token's signature.
 func (k TokenKeys) verify(token *jwt.JSONWebToken) bool {
 	header := token.Headers[0]
 	for _, key := range k.keys {
@@ -119,8 +119,8 @@ func (r *TokenRules) hasAudience(audience jwt.Audience) bool {
 
 var errBearer = errors.New("invalid OAUTHBEARER message")
 
-// ParseBearer parses the first message of the mechanism OAUTHBEARER (RFC 7628). identity is the user that the client
-// wants to be, or "" for the one in the token.
+// ParseBearer parses the first OAUTHBEARER message (RFC 7628). identity is the user that the client asks to act as, or
+// "" for the user named in the token.
 func ParseBearer(message []byte) (token, identity string, err error) {
 	fields := strings.Split(string(message), "\x01")
 	if !utf8.Valid(message) || bytes.IndexByte(message, 0) >= 0 || len(fields) < 4 || fields[len(fields)-1] != "" || fields[len(fields)-2] != "" {

@@ -87,11 +87,11 @@ func TestTokens(t *testing.T) {
 		"PS512":                {signToken(t, jose.PS512, rsaKey, "rsa", base), ""},
 		"EdDSA":                {signToken(t, jose.EdDSA, edKey, "ed", base), ""},
 		"no key id":            {signToken(t, jose.ES256, ecKey, "", base), ""},
-		"audience as text":     {sign(with("aud", "events")), ""},
+		"audience as string":   {sign(with("aud", "events")), ""},
 		"expired within skew":  {sign(with("exp", tokenTime.Unix()-20)), ""},
 		"expired":              {sign(with("exp", tokenTime.Unix()-31)), "expired"},
 		"no expiry":            {sign(with("exp", nil)), "lacks"},
-		"no time of issue":     {sign(with("iat", nil)), "lacks"},
+		"no issue time":        {sign(with("iat", nil)), "lacks"},
 		"issued later":         {sign(with("iat", tokenTime.Unix()+100)), "not valid yet"},
 		"not valid yet":        {sign(with("nbf", tokenTime.Unix()+100)), "not valid yet"},
 		"other issuer":         {sign(with("iss", rules.Issuer+"/")), "issuer"},
@@ -101,7 +101,7 @@ func TestTokens(t *testing.T) {
 		"no user":              {sign(with("sub", nil)), "user name"},
 		"blank user":           {sign(with("sub", " ")), "user name"},
 		"user is a number":     {sign(with("sub", 7)), "invalid claims"},
-		"user has a line end":  {sign(with("sub", "alice\nbob")), "user name"},
+		"user with a newline":  {sign(with("sub", "alice\nbob")), "user name"},
 		"unknown key":          {signToken(t, jose.ES256, otherKey, "new", base), "not signed with a key"},
 		"other key, known id":  {signToken(t, jose.ES256, otherKey, "ec", base), "not signed with a key"},
 		"key for encryption":   {signToken(t, jose.ES256, otherKey, "encryption", base), "not signed with a key"},
@@ -120,7 +120,7 @@ func TestTokens(t *testing.T) {
 		}
 	}
 	if _, _, err := (&TokenRules{UserClaim: "sub"}).Verify(sign(with("iss", nil)), keys, tokenTime); err == nil {
-		t.Error("rules without an issuer accept a token")
+		t.Error("rules without an issuer accepted a token")
 	}
 	small, err := jose.JSONWebKey{Key: &rsa.PublicKey{N: new(big.Int).SetBit(big.NewInt(1), minRSABits-2, 1), E: 65537}}.MarshalJSON()
 	if err != nil {

@@ -19,10 +19,10 @@ import (
 type Format string
 
 const (
-	Text   Format = "text"   // as they are
-	JSON   Format = "json"   // as they are, but in a JSON record, a key or value that is JSON is not quoted as a string
-	Base64 Format = "base64" // bytes in base64
-	Schema Format = "schema" // decoded with the schemas of a registry, as JSON
+	Text   Format = "text"   // unchanged
+	JSON   Format = "json"   // like Text, but in JSON output, valid JSON is embedded rather than quoted
+	Base64 Format = "base64" // base64-encoded
+	Schema Format = "schema" // decoded to JSON using a schema registry
 )
 
 // Formats lists all formats.
@@ -36,23 +36,23 @@ func ParseFormat(name string) (Format, error) {
 	return Format(name), nil
 }
 
-// maxSchemas limits the schemas that a Decoder remembers.
+// maxSchemas limits the number of schemas that a Decoder caches.
 const maxSchemas = 64
 
-// Decoder shows keys and values in a format. Data that does not have the format is shown as text. A Decoder is not safe for
-// concurrent use.
+// Decoder renders keys and values in a given format. Data that is not in that format is shown as text. A Decoder is not
+// safe for concurrent use.
 type Decoder struct {
 	Format Format
-	// Schemas returns the schema with an id, or nil if there is none. It is only needed for the format Schema.
+	// Schemas returns the schema with the given id, or nil if there is none. It is needed only for the Schema format.
 	Schemas func(ctx context.Context, id int) (*schema.Schema, error)
-	Tagged  bool // values in Avro unions have the names of their types: see schema.Schema.DecodeTagged
+	Tagged  bool // tag Avro union values with their type names; see schema.Schema.DecodeTagged
 
 	known map[int]*schema.Schema // nil for ids without a schema
 	line  bytes.Buffer
 }
 
-// Decode returns a key or value in the format, and whether the result is JSON. The error means that the registry does not
-// answer.
+// Decode returns a key or value rendered in d.Format, and whether the result is JSON. An error means that the registry
+// did not respond.
 func (d *Decoder) Decode(ctx context.Context, data []byte) (shown []byte, isJSON bool, err error) {
 	switch {
 	case data == nil:
@@ -78,7 +78,7 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (shown []byte, isJSON
 	return data, false, nil
 }
 
-// headerSize is the size of what serializers write before the data: a zero, and the id of the schema.
+// headerSize is the size of the prefix that serializers write before the data: a zero byte and the schema id.
 const headerSize = 5
 
 func (d *Decoder) schema(ctx context.Context, id int) (*schema.Schema, error) {
@@ -97,7 +97,7 @@ func (d *Decoder) schema(ctx context.Context, id int) (*schema.Schema, error) {
 	return s, nil
 }
 
-// record is a record as JSON. Bytes that are not UTF-8 go to the base64 fields.
+// record is the JSON form of a record. Data that is not valid UTF-8 goes in the base64 fields.
 type record struct {
 	Topic       string   `json:"topic"`
 	Partition   int32    `json:"partition"`
@@ -138,7 +138,7 @@ func (d *Decoder) AppendJSON(ctx context.Context, to []byte, r *kgo.Record) ([]b
 	return append(to, d.line.Bytes()...), nil
 }
 
-// field returns a key or value for a JSON record: in value, or as base64 in base.
+// field returns a key or value for a JSON record, either directly in value or base64-encoded in base.
 func (d *Decoder) field(ctx context.Context, data []byte) (value any, base string, err error) {
 	shown, isJSON, err := d.Decode(ctx, data)
 	switch {
@@ -146,7 +146,7 @@ func (d *Decoder) field(ctx context.Context, data []byte) (value any, base strin
 		return nil, "", err
 	case isJSON:
 		return json.RawMessage(shown), "", nil
-	case d.Format == Base64 && len(shown) > 0: // JSON has no base64 field for an empty value
+	case d.Format == Base64 && len(shown) > 0: // an empty base64 field would be omitted
 		return nil, string(shown), nil
 	}
 	value, base = text(shown)

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestEmptyValuesAreNotNull shows an empty value in each format. As null, it would delete the key in a compacted topic if the
-// line is written back.
+// TestEmptyValuesAreNotNull renders an empty value in each format. If it became null, producing the line back to a
+// compacted topic would delete the key.
 func TestEmptyValuesAreNotNull(t *testing.T) {
 	for _, format := range Formats {
 		d := Decoder{Format: Format(format)}

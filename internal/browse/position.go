@@ -78,8 +78,8 @@ func NoPartition(t admin.Topic, number int32) error {
 	return fmt.Errorf("topic %q has no partition %d; it has %s", t.Name, number, has)
 }
 
-// parseTime converts a time to milliseconds since 1970. It accepts such a number, a date, RFC 3339, or a duration,
-// which counts back from now.
+// parseTime converts a time to milliseconds since 1970. It accepts a number of milliseconds, a date, an RFC 3339
+// timestamp, or a duration, which counts back from now.
 func parseTime(text string, now time.Time) (ms int64, err error) {
 	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && ms >= 0 {
 		return ms, nil
@@ -95,7 +95,7 @@ func parseTime(text string, now time.Time) (ms int64, err error) {
 	return 0, fmt.Errorf("invalid time %q: use -1h (an hour ago), -7d, 2006-01-31, 2006-01-31T15:04:05Z, or milliseconds since 1970", text)
 }
 
-// parseDuration reads a Go duration, or a number of days.
+// parseDuration parses a Go duration or a number of days.
 func parseDuration(text string) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		n, err := strconv.ParseFloat(days, 64)

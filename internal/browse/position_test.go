@@ -16,6 +16,6 @@ func TestParseTime(t *testing.T) {
 		}
 	}
 	if _, err := parseTime("noon", now); err == nil {
-		t.Error("noon is accepted")
+		t.Error("noon was accepted")
 	}
 }

@@ -1,5 +1,5 @@
-// Package browse reads and decodes the records of topics, for people and for programs that do not speak Kafka's protocol.
-// It is a Kafka client.
+// Package browse reads and decodes topic records for people and for programs that do not speak the Kafka protocol. It
+// is a Kafka client.
 package browse
 
 import (
@@ -22,11 +22,11 @@ type Query struct {
 	Partitions []int32 // of each topic; nil for all
 	From       admin.Position
 	To         *admin.Position // where to stop reading each partition; nil to wait for more records
-	Committed  bool            // leave out the records of transactions that are open or were aborted
-	// Resume contains the offsets at which to continue, by partition. If it is set, From has no effect. Partitions without an
-	// offset are new, and are read from offset 0.
+	Committed  bool            // skip records from open or aborted transactions
+	// Resume contains the offsets at which to resume, by partition. If it is set, From has no effect. Partitions
+	// without an offset are new, and are read from offset 0.
 	Resume map[int32]int64
-	// Group is the consumer group to read as a member of; "" for none. The caller commits the offsets.
+	// Group is the consumer group to join; "" for none. The caller commits the offsets.
 	Group   string
 	Timeout time.Duration // how long brokers may take to answer
 }
@@ -69,7 +69,7 @@ func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) 
 		if q.Resume != nil {
 			one.From = q.Resume[one.Partition]
 		}
-		// A group may continue at any offset before the end, so any partition with records may have unread ones.
+		// A group may resume at any offset before the end, so any non-empty partition may have unread records.
 		if q.To != nil && (one.From < one.To || q.Group != "" && one.To > 0) {
 			r.unread[one.TopicPartition] = *one
 		}
@@ -77,7 +77,7 @@ func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) 
 	return r, nil
 }
 
-// Finished reports whether everything before the end of the query was read.
+// Finished reports whether everything before the end of the query has been read.
 func (r *Reader) Finished() bool { return r.query.To != nil && len(r.unread) == 0 }
 
 // Open connects with a client that dial creates. The caller must close the client.
@@ -101,7 +101,8 @@ func (r *Reader) Open(dial func(...kgo.Opt) (*kgo.Client, error), options ...kgo
 	return err
 }
 
-// Batch contains records of one partition in their order. Some may be control records, which mark the end of transactions.
+// Batch contains records from one partition, in offset order. Some may be control records, which mark the end of
+// transactions.
 type Batch struct {
 	admin.TopicPartition
 	Records []*kgo.Record
@@ -134,7 +135,7 @@ func (r *Reader) Poll(ctx context.Context) ([]Batch, error) {
 	return batches, nil
 }
 
-// FetchError returns the first error of a poll. It ignores that the poll timed out or was canceled.
+// FetchError returns the first error of a poll. It ignores timeouts and cancellation.
 func FetchError(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
 		if errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled) {
@@ -148,13 +149,13 @@ func FetchError(fetches kgo.Fetches) error {
 	return nil
 }
 
-// PartitionError names the partition that an error is about.
+// PartitionError wraps err with the topic and partition that it concerns.
 func PartitionError(topic string, partition int32, err error) error {
 	return fmt.Errorf("%s-%d: %w", topic, partition, admin.Explain(err, ""))
 }
 
-// advance updates unread after a partition was read up to the offset next. It stops fetching a partition that was read
-// to its end.
+// advance updates unread after a partition has been read up to offset next. It stops fetching a partition that has been
+// read to its end.
 func (r *Reader) advance(tp admin.TopicPartition, next int64) {
 	left, unread := r.unread[tp]
 	if unread && next < left.To {
@@ -166,9 +167,10 @@ func (r *Reader) advance(tp admin.TopicPartition, next int64) {
 	r.Client.PauseFetchPartitions(map[string][]int32{tp.Topic: {tp.Partition}})
 }
 
-// CheckEnd must be called after a Poll that has returned nothing. It reports whether every partition was read to the end of
-// the query. When no more records arrive, it asks the brokers whether any are left: compaction may have deleted the last
-// ones, or other members of the group may have read them. It returns an error if nothing has arrived for too long.
+// CheckEnd must be called after a Poll that returned nothing. It reports whether every partition has been read to the
+// end of the query. When no more records arrive, it asks the brokers whether any are left: compaction may have deleted
+// the final records, or other members of the group may have read them. It returns an error if nothing has arrived for
+// too long.
 func (r *Reader) CheckEnd(ctx context.Context) (bool, error) {
 	if r.query.To == nil || len(r.unread) == 0 {
 		return r.Finished(), nil

@@ -22,7 +22,7 @@ func benchCommand() *cobra.Command {
 		Short: "Measure how fast a cluster is",
 		Long: `Without --topic, a benchmark creates a topic and deletes it at the end.
 
-If client and broker run on the same machine, they compete for its CPUs.`,
+If the client and the broker run on the same machine, they compete for its CPUs.`,
 		Example: `  gregor bench produce --size 100 --records 5000000
   gregor bench consume --records 5000000
   gregor bench latency --rate 1000 --duration 30s`,
@@ -31,7 +31,7 @@ If client and broker run on the same machine, they compete for its CPUs.`,
 	return group
 }
 
-// benchOptions are the flags that all benchmarks have.
+// benchOptions are the flags shared by all benchmarks.
 type benchOptions struct {
 	topic       string
 	partitions  int32
@@ -45,13 +45,13 @@ type benchOptions struct {
 func (b *benchOptions) flags(cmd *cobra.Command, c *connection) {
 	f := cmd.Flags()
 	f.StringVar(&b.topic, "topic", "", "use this existing `TOPIC` and keep it")
-	f.Int32Var(&b.partitions, "partitions", 6, "`NUMBER` of partitions of the new topic")
-	f.Int16Var(&b.replication, "replication", -1, "`NUMBER` of replicas of the new topic (default: the broker's)")
+	f.Int32Var(&b.partitions, "partitions", 6, "`NUMBER` of partitions in the new topic")
+	f.Int16Var(&b.replication, "replication", -1, "`NUMBER` of replicas for the new topic (default: the broker's)")
 	hideDefaults(f, "replication")
-	f.IntVar(&b.size, "size", 100, "`BYTES` in the value of a record")
+	f.IntVar(&b.size, "size", 100, "`BYTES` per record value")
 	f.StringVarP(&b.codec, "compress", "z", "none", "`CODEC`: none, gzip, snappy, lz4 or zstd")
 	f.StringVar(&b.acks, "acks", "all", "`REPLICAS` that must have a record: all, 1 or 0")
-	f.BoolVar(&b.random, "random", false, "random values, which do not compress, instead of text")
+	f.BoolVar(&b.random, "random", false, "use random, incompressible values instead of text")
 	_ = cmd.RegisterFlagCompletionFunc("topic", c.completeTopics)
 	completeValues(cmd, "compress", codecNames...)
 	completeValues(cmd, "acks", "all", "1", "0")
@@ -63,7 +63,7 @@ type benchResult struct {
 	Bytes     int64    `json:"bytes"`
 	Seconds   float64  `json:"seconds"`
 	PerSecond float64  `json:"records_per_second"`
-	MBPerS    float64  `json:"mb_per_second"` // a MB is 1,000,000 bytes
+	MBPerS    float64  `json:"mb_per_second"` // 1 MB is 1,000,000 bytes
 	Latency   *latency `json:"latency_ms"`    // nil if it was not measured
 }
 
@@ -92,8 +92,8 @@ func (b *benchOptions) check() error {
 	return nil
 }
 
-// prepare creates a topic, or checks that the one in --topic exists. cleanup deletes the topic if prepare has created
-// it.
+// prepare creates a topic, or checks that the topic named by --topic exists. cleanup deletes the topic if prepare
+// created it.
 func (b *benchOptions) prepare(s *session) (topic string, cleanup func(), err error) {
 	if b.topic != "" {
 		_, err := s.admin.Topics(s.ctx, b.topic)
@@ -108,12 +108,12 @@ func (b *benchOptions) prepare(s *session) (topic string, cleanup func(), err er
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(s.ctx), s.flags.timeout)
 		defer cancel()
 		if err := s.admin.DeleteTopic(ctx, topic); err != nil {
-			s.notice("could not delete the topic %s of this benchmark: %v", topic, err)
+			s.notice("could not delete benchmark topic %s: %v", topic, err)
 		}
 	}, nil
 }
 
-// benchmark adds flags and a run function to cmd. The run function prepares a topic, and calls measure to run the
+// benchmark adds flags and a run function to cmd. The run function prepares a topic and calls measure to run the
 // benchmark.
 func (c *connection) benchmark(b *benchOptions, cmd *cobra.Command, measure func(s *session, topic string) (*benchResult, error)) *cobra.Command {
 	b.flags(cmd, c)
@@ -167,7 +167,7 @@ func (m *benchResult) write(w *strings.Builder) error {
 	return nil
 }
 
-// values returns values for records: text that compresses about as well as log files, or random bytes.
+// values returns record values: text that compresses about as well as log files, or random bytes.
 func (b *benchOptions) values() [][]byte {
 	random := rand.New(rand.NewPCG(1, 1))
 	words := strings.Fields("broker topic partition offset leader replica segment index batch record key value header group member lag commit fetch produce")
@@ -186,7 +186,7 @@ func (b *benchOptions) values() [][]byte {
 	return all
 }
 
-// clientOptions returns the client options of a benchmark that produces.
+// clientOptions returns the client options for a benchmark's producer.
 func (b *benchOptions) clientOptions(topic string) []kgo.Opt {
 	options, _ := producerOptions(b.codec, b.acks) // check has already validated the flags
 	return append(options, kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(int32(max(defaultMaxBatch, b.size+1024))))

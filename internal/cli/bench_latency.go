@@ -18,14 +18,13 @@ func benchLatency(c *connection) *cobra.Command {
 	rate, duration := 1000, 10*time.Second
 	cmd := c.benchmark(b, &cobra.Command{
 		Use:   "latency",
-		Short: "Measure the time from a producer to a consumer at a steady rate",
-		Long: `Latency is measured from the time at which a record is due, not from when it is sent.
-So a stall counts for all records that it delays.` + benchFields,
+		Short: "Measure producer-to-consumer latency at a steady rate",
+		Long:  `Latency is measured from when a record is due, not from when it is sent, so a stall counts against every record that it delays.` + benchFields,
 		Example: `  gregor bench latency
   gregor bench latency --rate 20000 --duration 1m --size 1024`,
 	}, func(s *session, topic string) (*benchResult, error) { return b.latency(s, topic, rate, duration) })
 	cmd.Flags().IntVar(&rate, "rate", rate, "`RECORDS` per second")
-	cmd.Flags().DurationVar(&duration, "duration", duration, "`TIME` to measure")
+	cmd.Flags().DurationVar(&duration, "duration", duration, "how much `TIME` to spend measuring")
 	return cmd
 }
 
@@ -67,7 +66,7 @@ func (b *benchOptions) latency(s *session, topic string, rate int, duration time
 	return m, nil
 }
 
-// endOfTopic returns the current ends of all partitions, to consume from there.
+// endOfTopic returns the current end offset of each partition, as starting points for a consumer.
 func endOfTopic(s *session, topic string) (map[string]map[int32]kgo.Offset, error) {
 	topics, err := s.admin.Topics(s.ctx, topic)
 	if err != nil {
@@ -131,7 +130,7 @@ func (b *benchOptions) receive(ctx context.Context, s *session, consumer *kgo.Cl
 		var err error
 		fetches.EachRecord(func(r *kgo.Record) {
 			if len(r.Value) < timestampBytes {
-				err = errors.New("another producer writes to the topic: use a topic without other producers")
+				err = errors.New("another producer is writing to the topic: use a topic without other producers")
 				return
 			}
 			latencies = append(latencies, now-time.Duration(binary.BigEndian.Uint64(r.Value)))

@@ -21,7 +21,7 @@ func benchProduce(c *connection) *cobra.Command {
 	cmd := c.benchmark(b, &cobra.Command{
 		Use:   "produce",
 		Short: "Measure how fast one client can produce",
-		Long:  `Latency is the time from handing a record to the client until its acknowledgement. At full speed, records spend most of that time in the client's buffer. To measure the latency of the cluster, use "bench latency".` + benchFields,
+		Long:  `Latency is the time from handing a record to the client until it is acknowledged. At full speed, records spend most of that time in the client's buffer. To measure the cluster's latency, use "bench latency".` + benchFields,
 		Example: `  gregor bench produce
   gregor bench produce --size 1024 --records 1000000 -z lz4
   gregor bench produce --acks 1 --topic orders`,
@@ -85,7 +85,7 @@ func benchConsume(c *connection) *cobra.Command {
 	cmd := c.benchmark(b, &cobra.Command{
 		Use:   "consume",
 		Short: "Measure how fast one client can consume",
-		Long:  `Without --topic, the command first fills a new topic. The time for that is not measured.` + benchFields,
+		Long:  `Without --topic, the command first fills a new topic. That step is not timed.` + benchFields,
 		Example: `  gregor bench consume
   gregor bench consume --topic orders --records 1000000`,
 	}, func(s *session, topic string) (*benchResult, error) {
@@ -166,7 +166,7 @@ func removeRead(unread map[int32]admin.Range, fetches kgo.Fetches) {
 	})
 }
 
-// unreadIn returns the offsets from the start to the end of each partition that is not empty.
+// unreadIn returns the full offset range of each non-empty partition.
 func unreadIn(s *session, topic string) (map[int32]admin.Range, error) {
 	partitions, err := s.partitions([]string{topic})
 	if err != nil {

@@ -26,7 +26,7 @@ func start(t *testing.T, options ...gregortest.Option) *gregortest.Broker {
 	return b
 }
 
-// must runs a command and returns its output. The command has to succeed and print nothing to stderr.
+// must runs a command and returns its output. The command must succeed and print nothing to stderr.
 func must(t *testing.T, stdin string, args ...string) string {
 	t.Helper()
 	r := run(stdin, args...)
@@ -92,7 +92,7 @@ func TestJSONRecordsCanBeCopiedToAnotherTopic(t *testing.T) {
 	}
 }
 
-// Brokers keep the timestamp -1, which means that a record has none.
+// Brokers preserve a timestamp of -1, which means that the record has no timestamp.
 func TestRecordsWithoutTimestampCanBeCopied(t *testing.T) {
 	start(t)
 	must(t, "", "topic", "create", "a", "b", "-p", "1")
@@ -204,7 +204,7 @@ func TestConsumeEndsWithStatusZeroOnCtrlC(t *testing.T) {
 	}
 }
 
-// During a rebalance, a client can only leave its group when the rebalance has ended.
+// During a rebalance, a client cannot leave its group until the rebalance ends.
 func TestConsumeLeavesGroupOnCtrlCDuringRebalance(t *testing.T) {
 	start(t, gregortest.With("group.initial.rebalance.delay.ms", "60000"))
 	must(t, "", "topic", "create", "t")
@@ -282,7 +282,7 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 		}
 		return replicas
 	}
-	// Until the node that answers knows the new topic, the plan succeeds.
+	// Planning succeeds until the responding node learns about the new topic.
 	r := run("", "cluster", "drain", "1", "--dry-run")
 	for deadline := time.Now().Add(10 * time.Second); r.status == 0 && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		r = run("", "cluster", "drain", "1", "--dry-run")
@@ -291,7 +291,7 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 		t.Errorf("draining a node that a topic needs: status %d, stderr %q", r.status, r.stderr)
 	}
 	joined := gregortest.Start(t, gregortest.With("join", cluster.Brokers[0].Addr()))
-	// The node that answers may not know yet that the new node is serving.
+	// The responding node may not know yet that the new node is serving.
 	r = run("", "cluster", "spread", "--at-once", "100")
 	for deadline := time.Now().Add(10 * time.Second); strings.Contains(r.stderr, "is not serving") && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		r = run("", "cluster", "spread", "--at-once", "100")
@@ -312,7 +312,7 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 		t.Errorf("removing a serving node: status %d, stderr %q", r.status, r.stderr)
 	}
 	joined.Stop()
-	must(t, "", "cluster", "remove", "3") // immediately: the command waits until the cluster has noticed the stop
+	must(t, "", "cluster", "remove", "3") // no delay needed: the command waits for the cluster to notice
 	if lines := must(t, "", "consume", "orders", "-e"); strings.Count(lines, "a line\n") != 1000 {
 		t.Errorf("%d of 1000 lines are left", strings.Count(lines, "a line\n"))
 	}
@@ -353,7 +353,8 @@ func TestClusterRemovesAndAddsAVoter(t *testing.T) {
 	}
 }
 
-// Compaction can remove the last records of a partition. No fetched record then shows that the end was reached.
+// Compaction can remove the last records of a partition. The consumer then never fetches a record that shows it has
+// reached the end.
 func TestConsumeAndBenchEndWithoutLastRecords(t *testing.T) {
 	b := start(t, gregortest.With("log.cleaner.backoff.ms", "10"), gregortest.With("log.retention.check.interval.ms", "10"))
 	must(t, "", "topic", "create", "t", "-p", "1", "-c", "segment.ms=1", "-c", "min.cleanable.dirty.ratio=0")

@@ -29,7 +29,7 @@ func clusterDescribe(c *connection) *cobra.Command {
 	return c.command(&cobra.Command{
 		Use:   "describe",
 		Short: "Show a cluster's brokers, disks, metadata quorum and features",
-		Long: `A fenced broker is registered but does not serve clients, usually because it is down. An unreachable broker does not answer this client. Old versions of Kafka do not report all of this.
+		Long: `A fenced broker is registered but does not serve clients, usually because it is down. An unreachable broker does not respond to this client. Old versions of Kafka do not report all of these details.
 
 JSON fields: id, controller, brokers (id, host, port, rack, fenced, state, disks (directory, total, free, error)), features (feature, level, supported), quorum (leader, epoch, high_watermark, members (node, role, log_end_offset, lag)).`,
 		Example: `  gregor cluster describe
@@ -85,7 +85,7 @@ func idOrNone(id int32) string {
 	return strconv.Itoa(int(id))
 }
 
-// disksText summarizes the disks of a broker. It returns "failed" or "full" if any disk is in that state, and otherwise
+// disksText summarizes a broker's disks. It returns "failed" or "full" if any disk is in that state, and otherwise
 // shows the disk with the least free space.
 func disksText(disks []admin.Disk) string {
 	text := "-"

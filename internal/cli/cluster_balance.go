@@ -23,7 +23,7 @@ func (m *mover) flags(cmd *cobra.Command) *cobra.Command {
 
 const movesHelp = `
 
-After Ctrl-C, the cluster finishes the moves that have begun and does not start any others. To limit the bandwidth, set leader.replication.throttled.rate and follower.replication.throttled.rate for the brokers, and leader.replication.throttled.replicas=* and follower.replication.throttled.replicas=* for the topics.
+After Ctrl-C, the cluster finishes the moves in progress but starts no new ones. To limit the bandwidth, set leader.replication.throttled.rate and follower.replication.throttled.rate for the brokers, and leader.replication.throttled.replicas=* and follower.replication.throttled.replicas=* for the topics.
 
 JSON fields of each item: topic, partition, from, to.`
 
@@ -62,7 +62,7 @@ func clusterSpread(c *connection) *cobra.Command {
 	m := &mover{}
 	return m.flags(c.longCommand(&cobra.Command{
 		Use:   "spread",
-		Short: "Balance replicas and leaders over all nodes",
+		Short: "Balance replicas and leaders across all nodes",
 		Long:  `Moves as few replicas as possible and respects racks. A Gregor node that joins a cluster gets its share automatically.` + movesHelp,
 		Example: `  gregor cluster spread --dry-run
   gregor cluster spread --at-once 5`,
@@ -82,7 +82,7 @@ func (s *session) placement() (*placement.Plan, error) {
 	defer cancel()
 	plan, down, err := s.admin.Placement(ctx)
 	for _, id := range down {
-		s.notice("node %d is not serving and gets no replicas", id)
+		s.notice("node %d is not serving and will receive no replicas", id)
 	}
 	return plan, err
 }

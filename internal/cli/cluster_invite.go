@@ -19,9 +19,9 @@ func clusterInvite(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:   "invite",
 		Short: "Let a new node join a secure cluster",
-		Long: `Print the command that starts the new node. It works for one node, and for an hour.
+		Long: `Print the command that starts the new node. The command is valid for one node and expires after an hour.
 
-Run this on the machine of a node, as the user who runs the node, because the command reads the keys of the node.
+Run this on a node's machine, as the user who runs the node, because it reads the node's keys.
 
 JSON fields: invitation, or revoked with --revoke.`,
 		Example: `  gregor cluster invite
@@ -52,7 +52,7 @@ JSON fields: invitation, or revoked with --revoke.`,
 		}
 		invitation, err := daemon.Invite(filepath.Dir(connection.TLS.CA), addresses)
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w; run this command on the machine of a node, with the settings of the admin there", err)
+			return fmt.Errorf("%w; run this command on a node's machine, with that node's admin settings", err)
 		} else if err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ JSON fields: invitation, or revoked with --revoke.`,
 			Invitation string `json:"invitation"`
 		}{invitation}, func(w *strings.Builder) error {
 			fmt.Fprintf(w, "On the new machine, within an hour:\n\n  gregor start --listen ADDRESS:9092 --join %s\n\n", invitation)
-			fmt.Fprint(w, "ADDRESS is an address of the new machine that the other nodes and the clients can reach.\n")
+			fmt.Fprint(w, "ADDRESS is an address of the new machine that clients and the other nodes can reach.\n")
 			return nil
 		})
 	})

@@ -23,7 +23,7 @@ func clusterRemove(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a stopped node from the cluster permanently",
-		Long: `Empty the node with "gregor cluster drain" and stop it first. If it was a voter of the metadata quorum, another node takes its place.
+		Long: `First empty the node with "gregor cluster drain" and stop it. If it was a voter in the metadata quorum, another node takes its place.
 
 With --vote, the node keeps serving and only leaves the metadata quorum.
 

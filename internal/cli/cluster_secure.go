@@ -21,9 +21,9 @@ import (
 type securing struct {
 	State string        `json:"state"` // restart, invite, ready or secure
 	Nodes []invitedNode `json:"nodes,omitempty"`
-	// Clients lists the clients that have used the cluster without a login in the last anonymousPeriod.
+	// Clients lists the clients that have used the cluster without logging in during the last anonymousPeriod.
 	Clients []admin.AnonymousClient `json:"clients,omitempty"`
-	More    bool                    `json:"more_clients,omitempty"` // there were more clients than the nodes remember
+	More    bool                    `json:"more_clients,omitempty"` // there were more clients than the nodes can track
 	dir     string                  // the data directory of the node to restart
 	first   bool                    // the node to restart is the first one
 	conn    admin.Connection        // the connection that the command uses
@@ -38,20 +38,20 @@ func clusterSecure(c *connection) *cobra.Command {
 	dir, invitation, finish := "", "", false
 	cmd := c.command(&cobra.Command{
 		Use:   "secure",
-		Short: "Make an open cluster secure while clients use it",
+		Short: "Secure an open cluster while clients are using it",
 		Long: `Switch a cluster to TLS and logins, one step at a time. Each run prepares the
 next step and tells you what to do. Run the command again after each step:
 
-  1. It creates the keys of the cluster and the user admin. Restart the node.
-  2. It prints a command for each of the other nodes, which you also restart.
-  3. Let your programs log in, one by one. The others continue to work.
-  4. With --finish, all clients have to log in.
+  1. It creates the cluster's keys and the admin user. Restart the node.
+  2. It prints a command for each other node. Run it, then restart that node.
+  3. Configure your programs to log in, one by one. The rest keep working.
+  4. With --finish, all clients must log in.
 
-Run this on the machine of a node, as the user who runs the node.
+Run this on a node's machine, as the user who runs the node.
 
 JSON fields: state (restart, invite, ready or secure), nodes (node, invitation),
 clients (address, client_id, last), more_clients (if there were more than the
-nodes remember).`,
+nodes can track).`,
 		Example: `  gregor cluster secure
   gregor cluster secure --finish`,
 		Args: noArguments,
@@ -79,14 +79,14 @@ nodes remember).`,
 		return s.print(result, result.explain)
 	})
 	f := cmd.Flags()
-	f.StringVar(&dir, "data-dir", "", "the data directory of the node (default: in your home directory)")
-	f.StringVar(&invitation, "join", "", "get keys for the node on this machine with `INVITATION`")
+	f.StringVar(&dir, "data-dir", "", "the node's data directory (default: in your home directory)")
+	f.StringVar(&invitation, "join", "", "get keys for the node on this machine using `INVITATION`")
 	f.BoolVar(&finish, "finish", false, "refuse clients that do not log in")
 	return cmd
 }
 
-// prepareNode creates the secrets of the node on this machine. For the first node, which needs no invitation, it also
-// creates the user admin.
+// prepareNode creates the secrets for the node on this machine. For the first node, which needs no invitation, it also
+// creates the admin user.
 func (s *session) prepareNode(result *securing, invitation string) error {
 	cluster, err := s.admin.Cluster(s.ctx)
 	if err != nil {
@@ -113,7 +113,7 @@ func (s *session) prepareNode(result *securing, invitation string) error {
 		if !existed {
 			err = errors.Join(err, daemon.DiscardSecrets(result.dir))
 		}
-		return fmt.Errorf("create the admin of the cluster: %w", err)
+		return fmt.Errorf("create the cluster's admin user: %w", err)
 	}
 	return nil
 }
@@ -132,8 +132,8 @@ func (s *session) checkListeners(node int32) error {
 		for listener := range strings.SplitSeq(*c.Value, ",") {
 			name, _, named := strings.Cut(strings.TrimSpace(listener), "://")
 			if named && !strings.EqualFold(name, "PLAINTEXT") {
-				return fmt.Errorf("node %d has the listener %s: this command supports only listeners with the name PLAINTEXT; "+
-					"see docs/operations/tls.md for settings with several listeners", node, name)
+				return fmt.Errorf("node %d has a listener named %s: this command supports only listeners named PLAINTEXT; "+
+					"see docs/operations/tls.md for setups with several listeners", node, name)
 			}
 		}
 	}
@@ -141,7 +141,7 @@ func (s *session) checkListeners(node int32) error {
 }
 
 // secureCluster invites the nodes that have no secrets yet. If there are none, it lists the clients that do not log in.
-// With finish, it makes all clients log in instead, and replaces the credentials of the admin.
+// If finish is true, it instead requires all clients to log in, and rotates the admin's credentials.
 func (s *session) secureCluster(result *securing, finish bool) error {
 	cluster, err := s.admin.Cluster(s.ctx)
 	if err != nil {
@@ -204,13 +204,14 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 		result.State = "secure"
 	}
 	if finish {
-		// The first credentials of the admin were sent without encryption, and an attacker who has read them can log in. New
-		// credentials for the same password have another salt, so the old ones become useless. The password does not change,
-		// so the settings of the admin on all nodes stay valid.
+		// The admin's initial credentials were sent unencrypted, so an attacker who intercepted them could log in. New
+		// credentials for the same password use a different salt, which invalidates the old ones. The password does not
+		// change, so the admin settings on all nodes stay valid.
 		if err := s.admin.CreateUser(s.ctx, daemon.AdminUser, result.conn.SASL.Password, true); err != nil {
-			return fmt.Errorf("replace the credentials of the admin: %w; run this command again", err)
+			return fmt.Errorf("replace the admin's credentials: %w; run this command again", err)
 		}
-		// With the old credentials, an attacker could also create delegation tokens, until the nodes close the connection.
+		// With the old credentials, an attacker could also create delegation tokens, until the nodes close the
+		// connection.
 		time.Sleep(time.Second)
 		if err := s.admin.EndTokens(s.ctx, daemon.AdminUser); err != nil {
 			return fmt.Errorf("expire the admin's delegation tokens: %w; run this command again", err)
@@ -219,8 +220,8 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 	return nil
 }
 
-// openCluster returns all nodes of a cluster. It connects without a login, because clients with a login do not see the
-// nodes that do not support logins yet. If the cluster is secure, it returns none.
+// openCluster returns all nodes of a cluster. It connects without logging in, because authenticated clients do not see
+// the nodes that do not support logins yet. If the cluster is secure, it returns none.
 func (s *session) openCluster(bootstrap []string) ([]admin.Broker, error) {
 	if len(openAddresses(s.ctx, bootstrap)) == 0 {
 		return nil, nil
@@ -235,7 +236,7 @@ func (s *session) openCluster(bootstrap []string) ([]admin.Broker, error) {
 }
 
 const (
-	// anonymousPeriod is how far back the list of clients without a login goes.
+	// anonymousPeriod is how far back the list of unauthenticated clients goes.
 	anonymousPeriod = time.Hour
 	// ownClientID is the client id of this command when it does not log in.
 	ownClientID = "gregor-cluster-secure"
@@ -261,27 +262,27 @@ func openAddresses(ctx context.Context, addresses []string) (open []string) {
 func (r *securing) explain(w *strings.Builder) error {
 	switch r.State {
 	case "restart":
-		fmt.Fprintf(w, "The node in %s has its keys. Restart it now: its clients continue to work.\n", r.dir)
+		fmt.Fprintf(w, "The node in %s has its keys. Restart it now: its clients will keep working.\n", r.dir)
 		if r.first {
 			fmt.Fprint(w, "Then run \"gregor cluster secure\" here again for the next step.\n")
 		}
 	case "invite":
-		fmt.Fprint(w, "Run these commands on the machines of the other nodes, within an hour. Restart each\nnode after its command, and wait until it is ready before you continue.\n")
+		fmt.Fprint(w, "Run these commands on the other nodes' machines within an hour. Restart each\nnode after its command, and wait until it is ready before you continue.\n")
 		for _, n := range r.Nodes {
 			fmt.Fprintf(w, "\nnode %d:\n  gregor cluster secure --join %s\n", n.Node, n.Invitation)
 		}
 		fmt.Fprint(w, "\nThen run \"gregor cluster secure\" here again for the next step.\n")
 	case "ready":
-		fmt.Fprint(w, `All nodes accept clients with TLS and a login, and still accept the others. Now
-let your programs log in:
+		fmt.Fprint(w, `All nodes now accept clients that use TLS and log in, and still accept those
+that do not. Next, configure your programs to log in:
 
   gregor user create NAME
   gregor user allow NAME --produce TOPIC --consume TOPIC --group GROUP
 
-When all of them do:  gregor cluster secure --finish
+Once they all log in:  gregor cluster secure --finish
 `)
 		if len(r.Clients) > 0 {
-			fmt.Fprint(w, "\nThese clients have connected without a login in the last hour:\n\n")
+			fmt.Fprint(w, "\nThese clients have connected without logging in during the last hour:\n\n")
 			t := newTable("address", "client id", "last seen")
 			for _, c := range r.Clients {
 				t.add(c.Address, c.ClientID, c.Last.Format("15:04"))
@@ -291,7 +292,7 @@ When all of them do:  gregor cluster secure --finish
 			}
 		}
 		if r.More {
-			fmt.Fprint(w, "\nThere were more clients than the nodes remember. Run this command again when\nthese log in.\n")
+			fmt.Fprint(w, "\nThere were more clients than the nodes can track. Run this command again once\nthe clients above log in.\n")
 		}
 	default:
 		fmt.Fprint(w, "The cluster is secure: all clients use TLS and log in.\n")

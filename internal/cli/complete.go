@@ -110,8 +110,8 @@ func configKeys(all []*config.Key, typed string) ([]string, cobra.ShellCompDirec
 	return keys, cobra.ShellCompDirectiveNoSpace | cobra.ShellCompDirectiveNoFileComp
 }
 
-// plainUsages removes the markup from the descriptions of all flags, because cobra suggests flags with their
-// descriptions as they are, and cuts them at the first line break.
+// plainUsages removes the markup from all flag descriptions, because cobra shows them verbatim in completions and
+// truncates them at the first line break.
 func plainUsages(c *cobra.Command) {
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		f.Usage = strings.NewReplacer("`", "", "\n", " ").Replace(f.Usage)

@@ -384,7 +384,7 @@ func TestNamedListenersCannotBecomeSecure(t *testing.T) {
 	h := host{t, t.TempDir()}
 	h.start(0, "--listen", "CLIENTS://"+address, "--set", "listener.security.protocol.map=CLIENTS:PLAINTEXT", "--set", "inter.broker.listener.name=CLIENTS")
 	text, err := h.command("cluster", "secure", "-b", address).CombinedOutput()
-	if err == nil || !strings.Contains(string(text), "node 0 has the listener CLIENTS") {
+	if err == nil || !strings.Contains(string(text), "node 0 has a listener named CLIENTS") {
 		t.Errorf("%v: %s", err, text)
 	}
 	if keys, _ := filepath.Glob(filepath.Join(h.home, ".local/share/gregor*/secrets*")); len(keys) > 0 {
