@@ -70,6 +70,9 @@ nodes can track).`,
 			err = s.prepareNode(&result, invitation)
 		case result.conn.SASL == nil:
 			return errors.New("the cluster has no keys yet: first run this command without --finish")
+		case result.conn.TLS == nil || result.conn.TLS.CA == "":
+			return errors.New("this connection logs in, but does not use the cluster's certificate authority: " +
+				"use the admin settings from a node's secrets directory")
 		default:
 			err = s.secureCluster(&result, finish)
 		}
@@ -165,7 +168,10 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 		}
 		result.Nodes = append(result.Nodes, invitedNode{node.ID, text})
 	}
-	open := openAddresses(s.ctx, addresses)
+	open, err := openAddresses(s.ctx, addresses)
+	if err != nil {
+		return err
+	}
 	if admin := result.conn.SASL.User; finish && admin != daemon.AdminUser {
 		return fmt.Errorf("this command is connected as %s: "+
 			"use the settings for user %s from a node's secrets directory", admin, daemon.AdminUser)
@@ -194,11 +200,14 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 		if err := s.admin.AlterConfigs(s.ctx, admin.AllBrokers, []admin.ConfigChange{{Key: "login.required", Value: &value}}, false); err != nil {
 			return err
 		}
-		for ; len(open) > 0; open = openAddresses(s.ctx, open) {
+		for len(open) > 0 {
 			select {
 			case <-time.After(100 * time.Millisecond):
 			case <-s.ctx.Done():
 				return fmt.Errorf("%s still accepts clients without a login: check the node", strings.Join(open, ", "))
+			}
+			if open, err = openAddresses(s.ctx, open); err != nil {
+				return err
 			}
 		}
 		result.State = "secure"
@@ -223,8 +232,8 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 // openCluster returns all nodes of a cluster. It connects without logging in, because authenticated clients do not see
 // the nodes that do not support logins yet. If the cluster is secure, it returns none.
 func (s *session) openCluster(bootstrap []string) ([]admin.Broker, error) {
-	if len(openAddresses(s.ctx, bootstrap)) == 0 {
-		return nil, nil
+	if open, err := openAddresses(s.ctx, bootstrap); len(open) == 0 {
+		return nil, err
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.ClientID(ownClientID))
 	if err != nil {
@@ -242,21 +251,27 @@ const (
 	ownClientID = "gregor-cluster-secure"
 )
 
-// openAddresses returns the addresses that accept clients without TLS.
-func openAddresses(ctx context.Context, addresses []string) (open []string) {
+// openAddresses returns the addresses that accept clients without TLS. It returns an error if a node neither answers nor
+// rejects the connection, because that node may still be open.
+func openAddresses(ctx context.Context, addresses []string) (open []string, err error) {
 	for _, address := range addresses {
 		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID(ownClientID), kgo.RetryTimeout(time.Second))
 		if err != nil {
-			continue
+			return nil, err
 		}
 		attempt, cancel := context.WithTimeout(ctx, 3*time.Second)
-		if client.Ping(attempt) == nil {
-			open = append(open, address)
-		}
+		err = client.Ping(attempt)
+		silent := attempt.Err() != nil
 		cancel()
 		client.Close()
+		if err == nil {
+			open = append(open, address)
+		} else if silent {
+			return nil, fmt.Errorf("cannot tell whether %s requires a login, because it does not answer: "+
+				"check the node and run this command again", address)
+		}
 	}
-	return open
+	return open, nil
 }
 
 func (r *securing) explain(w *strings.Builder) error {

@@ -356,8 +356,8 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 	}
 	restart(1) // with its old configuration
 	for i, address := range addresses {
-		if open := openAddresses(t.Context(), []string{address}); len(open) > 0 {
-			t.Errorf("node %d accepts clients without a login", i)
+		if open, err := openAddresses(t.Context(), []string{address}); err != nil || len(open) > 0 {
+			t.Errorf("node %d may accept clients without a login; error %v", i, err)
 		}
 		hosts[i].gregor("health")
 	}
