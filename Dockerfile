@@ -13,8 +13,7 @@ VOLUME /data
 EXPOSE 9092 9464
 HEALTHCHECK --interval=10s --timeout=5s CMD ["/gregor", "health"]
 ENTRYPOINT ["/gregor"]
-# By default, clients need no login, so publish the ports only on networks that you trust. For a cluster with TLS and
-# logins, use the command "start --secure". GREGOR_ADVERTISE is the address that clients connect to, such as
-# localhost:9092.
+# By default, clients do not have to log in, so publish the ports only on networks you trust. For a cluster with TLS and
+# authentication, run "start --secure". GREGOR_ADVERTISE is the address that clients connect to, such as localhost:9092.
 ENV GREGOR_DATA_DIR=/data GREGOR_LISTEN=0.0.0.0:9092 GREGOR_HTTP=0.0.0.0:9464
 CMD ["start", "--insecure"]

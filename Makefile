@@ -18,13 +18,13 @@ build: ## build bin/gregor, a static binary
 	$(GO) build $(FLAGS) -o bin/gregor ./cmd/gregor
 
 # -mod=mod updates the plugin's go.mod when Gregor needs newer versions of libraries that both use.
-bento: ## build bin/gregor-connector-bento, a plugin with the connectors of Bento; the first time, this can take half an hour
+bento: ## build bin/gregor-connector-bento, the Bento plugin; the first build can take half an hour
 	cd connect/bento && $(GO) build -mod=mod $(FLAGS) -o ../../bin/gregor-connector-bento ./cmd/gregor-connector-bento
 
 run: build ## start a node that keeps its data in ./data
 	./bin/gregor start --data-dir data
 
-test: ## run the tests; takes about 100 seconds with two cores
+test: ## run the tests; takes about 100 seconds on two cores
 	$(GO) test ./...
 
 test-long: ## run the tests with ten times as many random inputs
@@ -41,7 +41,7 @@ lint: ## gofmt, vet and staticcheck
 fuzz: ## run every fuzz target for SECONDS_EACH seconds (60)
 	scripts/fuzz $(SECONDS_EACH)
 
-simulate: ## simulate N (1000) clusters under faults
+simulate: ## simulate N (1000) clusters with fault injection
 	$(GO) run ./test/simulate -n $(N)
 
 simulate-mutants: ## check that the simulation finds planted bugs
@@ -51,11 +51,11 @@ abuse: build ## attack a node that has limited memory; ATTACKS=name,… selects 
 	$(GO) build -o bin/abuse ./test/abuse
 	bin/abuse -attacks '$(ATTACKS)'
 
-chaos: build ## test a real cluster under faults for DURATION (20m); SEED=n chooses the faults
+chaos: build ## test a real cluster with fault injection for DURATION (20m); SEED=n chooses the faults
 	$(GO) build -o bin/chaos ./test/chaos
 	bin/chaos -duration $(DURATION) -seed $(or $(SEED),0) $(CHAOS_FLAGS)
 
-upgrade: build ## upgrade a running cluster from the commit FROM to this one, under load
+upgrade: build ## upgrade a running cluster from commit FROM to this one, under load
 	test/upgrade/run
 
 streams-kills: build ## kill and restart instances of a streams application for DURATION (10m); SEED=n repeats a run, EXACTLY_ONCE=1 uses transactions
@@ -77,7 +77,7 @@ compat-streams: build ## compare streams with Java Kafka Streams on random topol
 record-streams: ## record the expected results of the streams tests with Java Kafka Streams
 	test/recorder/run
 
-integration: ## test connectors with the systems that they connect to, such as PostgreSQL
+integration: ## test connectors against the real systems, such as PostgreSQL
 	test/integration
 
 record-connect: ## record the expected results of the converters and transformations with Java's Kafka Connect

@@ -18,7 +18,7 @@ type Cluster struct {
 }
 
 // StartCluster starts a cluster with the given number of brokers, which stop when the test ends. By default, topics
-// have three replicas. In a smaller cluster, they have a replica on each broker. With [OnDisk], each broker uses a
+// have three replicas. In a smaller cluster, they have one replica on each broker. With [OnDisk], each broker uses a
 // subdirectory of the given directory.
 func StartCluster(t testing.TB, brokers int, options ...Option) *Cluster {
 	t.Helper()
@@ -39,7 +39,7 @@ func StartCluster(t testing.TB, brokers int, options ...Option) *Cluster {
 	return c
 }
 
-// invite returns the address at which another broker joins, with an invitation if the cluster is secure.
+// invite returns the address that another broker uses to join, including an invitation if the cluster is secure.
 func (b *Broker) invite() string {
 	b.t.Helper()
 	if !b.setup.secure {
@@ -52,7 +52,7 @@ func (b *Broker) invite() string {
 	return invitation
 }
 
-// Addrs returns the addresses of the running brokers, separated by commas, as bootstrap.servers expects them.
+// Addrs returns the addresses of the running brokers, separated by commas, in the form that bootstrap.servers expects.
 func (c *Cluster) Addrs() string { return strings.Join(c.Seeds(), ",") }
 
 // Seeds returns the addresses of the running brokers. It may be called while another goroutine restarts them.

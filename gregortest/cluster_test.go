@@ -67,7 +67,7 @@ func TestJoiningBrokerGetsReplicas(t *testing.T) {
 			break
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("brokers have %v replicas and lead %v", replicas, leads)
+			t.Fatalf("replicas per broker: %v; leaders per broker: %v", replicas, leads)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}

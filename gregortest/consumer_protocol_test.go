@@ -48,13 +48,13 @@ func TestConsumerProtocol(t *testing.T) {
 	produce(records/2, records)
 	g.waitFor("all records", func() bool { return len(g.consumed) == records })
 	if kind := groupType(t, source); kind != "consumer" {
-		t.Errorf("the type of the group is %q, want consumer", kind)
+		t.Errorf("group type is %q, want consumer", kind)
 	}
 	second()
 	third()
 }
 
-// TestConsumerProtocolSurvivesRestarts restarts all brokers of a cluster while a group consumes.
+// TestConsumerProtocolSurvivesRestarts restarts every broker in a cluster while a group is consuming.
 func TestConsumerProtocolSurvivesRestarts(t *testing.T) {
 	t.Parallel()
 	const partitions, records = 6, 1500
@@ -84,7 +84,7 @@ func TestConsumerProtocolSurvivesRestarts(t *testing.T) {
 }
 
 // TestGroupChangesProtocol replaces the members of a running group one by one: first classic members with ones that use
-// the consumer protocol, and then the other way round. At any time, at least one member reads.
+// the consumer protocol, and then the other way round. At least one member must be consuming at all times.
 func TestGroupChangesProtocol(t *testing.T) {
 	t.Parallel()
 	const partitions = 6
@@ -120,7 +120,7 @@ func TestGroupChangesProtocol(t *testing.T) {
 	readsAll(1, 2)
 	g.continuous.Store(true)
 	for i, next := range []struct {
-		kind string // the type of the group after the old member has left
+		kind string // the group type after the old member has left
 		new  []kgo.Opt
 	}{
 		{"consumer", []kgo.Opt{kgo.ServerSideBalancer()}}, {"consumer", []kgo.Opt{kgo.ServerSideBalancer()}}, {"consumer", classic}, {"classic", classic},
@@ -132,7 +132,7 @@ func TestGroupChangesProtocol(t *testing.T) {
 		stop = stop[1:]
 		readsAll(id-1, id)
 		if kind := groupType(t, source); kind != next.kind {
-			t.Errorf("after member %d has joined, the type of the group is %q, want %s", id, kind, next.kind)
+			t.Errorf("after member %d joined, group type is %q, want %s", id, kind, next.kind)
 		}
 	}
 	g.continuous.Store(false)
@@ -160,7 +160,7 @@ type groupOfConsumers struct {
 	consumed map[string]bool
 }
 
-// loads returns the number of partitions of each consumer. The caller holds mu.
+// loads returns the number of partitions that each consumer owns. The caller must hold mu.
 func (g *groupOfConsumers) loads() map[int]int {
 	loads := map[int]int{}
 	for _, owner := range g.owners {
@@ -182,7 +182,7 @@ func (g *groupOfConsumers) waitFor(what string, reached func() bool) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.t.Fatalf("timed out waiting for %s: partitions of each consumer: %v; records consumed: %d", what, g.loads(), len(g.consumed))
+	g.t.Fatalf("timed out waiting for %s: partitions per consumer: %v; records consumed: %d", what, g.loads(), len(g.consumed))
 }
 
 // start starts a consumer, which uses the consumer protocol unless options are given. The caller stops it by calling
@@ -208,7 +208,7 @@ func (g *groupOfConsumers) start(id int, options ...kgo.Opt) (stop func()) {
 			delete(g.owners, p)
 		}
 		if len(g.owners) == 0 && g.continuous.Load() {
-			g.t.Errorf("no consumer reads after consumer %d has lost its partitions", id)
+			g.t.Errorf("no consumer is reading after consumer %d lost its partitions", id)
 		}
 	}
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(g.seeds...), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"),

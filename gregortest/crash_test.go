@@ -21,8 +21,8 @@ import (
 	"github.com/gregorhq/gregor/internal/daemon"
 )
 
-// If the environment variable brokerDir is set, the test binary runs a broker instead of the tests. The variable
-// contains the broker's data directory, and brokerPort its port.
+// If the environment variable named by brokerDir is set, the test binary runs a broker instead of the tests. That
+// variable holds the broker's data directory, and the one named by brokerPort holds its port.
 const (
 	brokerDir  = "GREGORTEST_BROKER_DIR"
 	brokerPort = "GREGORTEST_BROKER_PORT"
@@ -49,9 +49,9 @@ const (
 	maxSeconds = 120
 )
 
-// TestAcknowledgedRecordsSurviveKills repeatedly kills a broker process with SIGKILL while clients write to it. Then
-// it reads the topic: every acknowledged record must be at its offset, exactly once, and the records of each client
-// must be in order.
+// TestAcknowledgedRecordsSurviveKills repeatedly kills a broker process with SIGKILL while clients write to it. Then it
+// reads the topic: every acknowledged record must be at its offset, exactly once, and each client's records must be in
+// order.
 func TestAcknowledgedRecordsSurviveKills(t *testing.T) {
 	t.Parallel()
 	times := kills * rounds()
@@ -78,14 +78,13 @@ func TestAcknowledgedRecordsSurviveKills(t *testing.T) {
 	stop()
 	all.Wait()
 	if ctx.Err() != nil || t.Failed() {
-		t.Fatalf("failed, or not done within %d s; log of the broker:\n%s", maxSeconds, b.log.String())
+		t.Fatalf("failed, or did not finish within %d s; broker log:\n%s", maxSeconds, b.log.String())
 	}
 	acked.compare(t, readAll(ctx, t, b.address()))
 	t.Logf("%d kills, %d records acknowledged", times, acked.count.Load())
 }
 
-// rounds returns the factor by which the number of kills is multiplied: GREGOR_TEST_ROUNDS, which "make test-long"
-// sets, or 1.
+// rounds returns the multiplier for the number of kills: GREGOR_TEST_ROUNDS, which "make test-long" sets, or 1.
 func rounds() int {
 	n, err := strconv.Atoi(os.Getenv("GREGOR_TEST_ROUNDS"))
 	if err != nil || n < 1 {
@@ -127,7 +126,7 @@ func (p *process) start() {
 func (p *process) kill() {
 	_ = p.cmd.Process.Kill()
 	if err := p.cmd.Wait(); err != nil && !strings.Contains(err.Error(), "signal: killed") && !strings.Contains(err.Error(), "already") {
-		p.t.Errorf("the broker exited by itself: %v\n%s", err, p.log.String())
+		p.t.Errorf("the broker exited unexpectedly: %v\n%s", err, p.log.String())
 	}
 }
 
@@ -148,8 +147,8 @@ func (l *acknowledged) add(r *kgo.Record) {
 	l.count.Add(1)
 }
 
-// write produces records until writing is canceled, and then waits for the outstanding acknowledgements. It uses the
-// client's defaults: an idempotent producer with acks=all.
+// write produces records until the writing context is canceled, and then waits for the outstanding acknowledgements. It
+// uses the client's defaults: an idempotent producer with acks=all.
 func write(ctx, writing context.Context, t *testing.T, address string, number int, acked *acknowledged) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(crashTopic), kgo.AllowAutoTopicCreation(),
 		kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(10*time.Millisecond), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(200),
@@ -227,7 +226,7 @@ func (l *acknowledged) compare(t *testing.T, found [partitions][]*kgo.Record) {
 			delete(l.at[p], r.Offset)
 		}
 		if len(l.at[p]) > 0 {
-			t.Errorf("partition %d: %d acknowledged records are lost", p, len(l.at[p]))
+			t.Errorf("partition %d: %d acknowledged records were lost", p, len(l.at[p]))
 		}
 	}
 }

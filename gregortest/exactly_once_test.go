@@ -14,7 +14,7 @@ import (
 )
 
 // TestExactlyOnce copies records from one topic to another in transactions, with consumers that come and go and brokers
-// that restart. Each record must be copied once.
+// that restart. Each record must be copied exactly once.
 func TestExactlyOnce(t *testing.T) {
 	t.Parallel()
 	const records = 3000
@@ -55,7 +55,7 @@ func TestExactlyOnce(t *testing.T) {
 	stop()
 	copiers.Wait()
 	if !slices.Equal(got, want) {
-		t.Errorf("got %d records, want exactly the %d records of the source topic", len(got), len(want))
+		t.Errorf("got %d records, want exactly the %d records from the source topic", len(got), len(want))
 	}
 }
 
@@ -63,7 +63,7 @@ func TestExactlyOnce(t *testing.T) {
 func copyRecords(ctx context.Context, t *testing.T, cluster *gregortest.Cluster, id string) {
 	session, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(cluster.Seeds()...), kgo.TransactionalID(id), kgo.AllowAutoTopicCreation(),
 		kgo.ConsumerGroup("copiers"), kgo.ConsumeTopics("source"), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.HeartbeatInterval(100*time.Millisecond)) // for short rebalances
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.HeartbeatInterval(100*time.Millisecond)) // keeps rebalances short
 	if err != nil {
 		t.Error(err)
 		return

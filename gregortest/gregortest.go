@@ -1,5 +1,5 @@
-// Package gregortest starts a real Gregor broker inside a Go test. It listens on a free port of the loopback interface
-// after a few milliseconds, and works with any Kafka client:
+// Package gregortest starts a real Gregor broker inside a Go test. The broker is listening on a free loopback port
+// within a few milliseconds, and works with any Kafka client:
 //
 //	func TestOrders(t *testing.T) {
 //		broker := gregortest.Start(t)
@@ -10,12 +10,12 @@
 // [StartCluster] starts several brokers that form a cluster.
 //
 // Each test has its own broker. The broker and its data disappear when the test ends. If the test fails, its log
-// contains the warnings and errors of the broker.
+// contains the broker's warnings and errors.
 //
-// The broker runs the same code as in production, but keeps its data in memory unless the option [OnDisk] is set. Its
-// configuration has the defaults of production, with two exceptions: consumer groups do not wait three seconds for more
-// members before their first rebalance, and the topic __consumer_offsets has only 5 partitions. Change these and other
-// settings with [With].
+// The broker runs the same code as in production, but keeps its data in memory unless the [OnDisk] option is set. It
+// uses the production defaults, with two exceptions: consumer groups do not wait three seconds for more members before
+// their first rebalance, and the __consumer_offsets topic has only 5 partitions. Change these and other settings with
+// [With].
 package gregortest
 
 import (
@@ -43,14 +43,14 @@ type Broker struct {
 	daemon atomic.Pointer[daemon.Daemon] // nil while the broker is stopped
 	setup  setup
 	port   int
-	admin  string // the file with the settings of the admin, if the broker is secure
+	admin  string // path of the admin's settings file, if the broker is secure
 }
 
 type setup struct {
 	dir     string
 	memory  vfs.FS
 	keys    config.Static
-	secrets string // the directory for the keys of a secure broker
+	secrets string // directory that holds a secure broker's keys
 	secure  bool
 }
 
@@ -107,12 +107,12 @@ func (b *Broker) start() error {
 	return nil
 }
 
-// Addr returns the address of the broker as HOST:PORT, for the client's bootstrap servers. The broker must be running.
+// Addr returns the broker's address as HOST:PORT, for use as a client's bootstrap server. The broker must be running.
 func (b *Broker) Addr() string { return address(b.daemon.Load()) }
 
 func address(d *daemon.Daemon) string { return d.Addresses()[0].String() }
 
-// TLS returns a configuration with which clients trust a broker that was started with [Secure].
+// TLS returns a client configuration that trusts a broker started with [Secure].
 func (b *Broker) TLS() *tls.Config {
 	b.t.Helper()
 	c, err := b.connection().TLS.Config()
@@ -122,8 +122,8 @@ func (b *Broker) TLS() *tls.Config {
 	return c
 }
 
-// Login returns a user who may do everything on a broker that was started with [Secure]. The user can log in with
-// SCRAM-SHA-512, SCRAM-SHA-256 and PLAIN.
+// Login returns the credentials of a user with full access to a broker started with [Secure]. The user can log in with
+// SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN.
 func (b *Broker) Login() (user, password string) {
 	b.t.Helper()
 	login := b.connection().SASL
@@ -134,7 +134,7 @@ func (b *Broker) connection() admin.Connection {
 	b.t.Helper()
 	text, err := os.ReadFile(b.admin)
 	if err != nil {
-		b.t.Fatalf("gregortest: the broker was started without the option Secure: %v", err)
+		b.t.Fatalf("gregortest: the broker was started without the Secure option: %v", err)
 	}
 	c, err := admin.ParseClientProperties(string(text))
 	if err != nil {
@@ -166,7 +166,7 @@ func (b *Broker) Restart() {
 	}
 }
 
-// testLog writes to the log of a test.
+// testLog writes to a test's log.
 type testLog struct{ t testing.TB }
 
 func (l testLog) Write(p []byte) (int, error) {

@@ -15,7 +15,7 @@ import (
 func client(t *testing.T, b *gregortest.Broker, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(b.Addr()), kgo.AllowAutoTopicCreation(),
-		kgo.MetadataMinAge(10 * time.Millisecond)}, options...)...) // otherwise, the client may look up a new topic only after 5 seconds
+		kgo.MetadataMinAge(10 * time.Millisecond)}, options...)...) // otherwise, discovering a new topic can take 5 seconds
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestRestartKeepsRecordsAndOffsets(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := lags["readers"].Lag.Total(); got != 0 || len(lags["readers"].Lag) != 1 {
-				t.Fatalf("lag %d, of %v", got, lags["readers"].Lag)
+				t.Fatalf("got total lag %d in %v, want 0", got, lags["readers"].Lag)
 			}
 		})
 	}
@@ -107,7 +107,7 @@ func TestBrokersAreIndependent(t *testing.T) {
 }
 
 func Example() {
-	t := new(testing.T) // use the t of your test
+	t := new(testing.T) // in a real test, use the test's own t
 	broker := gregortest.Start(t)
 	defer broker.Stop()
 	client, _ := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("greetings"))

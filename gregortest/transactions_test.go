@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 )
 
-// TestTransactions commits and aborts transactions that write to several partitions, while one broker after another
-// restarts. A read_committed consumer must see exactly the committed records.
+// TestTransactions commits and aborts transactions that write to several partitions, while the brokers restart one at a
+// time. A read_committed consumer must see exactly the committed records.
 func TestTransactions(t *testing.T) {
 	t.Parallel()
 	const perTransaction = 5

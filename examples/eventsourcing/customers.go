@@ -20,7 +20,7 @@ func accountName(n int) string { return fmt.Sprintf("account-%02d", n) }
 // customers generate commands: they open accounts, deposit money and withdraw it. Some withdrawals exceed the balance.
 type customers struct {
 	s       *demo.Demo
-	numbers [accountCount]int64 // the number of the last command for each account
+	numbers [accountCount]int64 // each account's last command number
 }
 
 func (c *customers) sendCommands(ctx context.Context) error {
@@ -62,7 +62,7 @@ func (c *customers) showAccount(ctx context.Context, reader *streams.App) error 
 	}
 }
 
-// row is a record of a topic.
+// row is a decoded record.
 type row[V any] struct {
 	key   string
 	value V

@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// A Command asks for a change to an account. The key of the record is the account's name.
+// A Command requests a change to an account. The record key is the account name.
 type Command struct {
 	Number int64  `json:"number"` // position among the account's commands, starting at 1
 	Kind   string `json:"kind"`   // open, deposit or withdraw
@@ -21,16 +21,16 @@ type Command struct {
 
 // An Event is the result of a command. Events never change.
 type Event struct {
-	Command int64  `json:"command"` // number of the command
+	Command int64  `json:"command"` // the command's Number
 	Kind    string `json:"kind"`    // opened, deposited, withdrawn or refused
 	Cents   int64  `json:"cents,omitempty"`
 	Reason  string `json:"why,omitempty"` // why the command was refused
 }
 
-// An Account is the state of an account after its events.
+// An Account is the state of an account after its events have been applied.
 type Account struct {
 	Cents  int64 `json:"cents"`
-	Events int64 `json:"events"` // number of events so far, which is also the number of the last command
+	Events int64 `json:"events"` // number of events so far, which equals the last command number
 	Opened bool  `json:"opened"`
 }
 
@@ -77,8 +77,8 @@ var (
 	events   = streams.NewTopic("events", serde.String, serde.JSON[Event]())
 	balances = streams.NewTopic("balances", serde.String, serde.JSON[Account]())
 
-	writerAccounts = streams.NewKVStore("writer-accounts", serde.String, serde.JSON[Account]()) // state on which the writer bases its decisions
-	accounts       = streams.NewKVStore("accounts", serde.String, serde.JSON[Account]())        // state that the reader publishes
+	writerAccounts = streams.NewKVStore("writer-accounts", serde.String, serde.JSON[Account]()) // the writer's state
+	accounts       = streams.NewKVStore("accounts", serde.String, serde.JSON[Account]())        // the reader's state
 
 	topics = []demo.Topic{{Name: "commands", Partitions: 3}, {Name: "events", Partitions: 3}, {Name: "balances", Partitions: 3, Compacted: true}}
 )
@@ -108,13 +108,13 @@ func readerTopology() (*streams.Topology, error) {
 	return b.Build()
 }
 
-// decider is the processor of the writer.
+// decider is the writer's processor.
 type decider struct {
 	c     *streams.ProcessorContext[string, Event]
 	state *streams.KVState[string, Account]
 }
 
-// Init opens the store of accounts.
+// Init opens the account store.
 func (d *decider) Init(c *streams.ProcessorContext[string, Event]) error {
 	d.c, d.state = c, writerAccounts.Open(c)
 	return nil

@@ -59,7 +59,7 @@ func TestReaderAppliesEachEventOnce(t *testing.T) {
 		last = r.Value
 	}
 	if last != (Account{20, 4, true}) {
-		t.Errorf("got %+v in the topic", last)
+		t.Errorf("got %+v from the balances topic", last)
 	}
 }
 

@@ -75,8 +75,8 @@ func serveAccounts(ctx context.Context, s *demo.Demo, reader *streams.App) error
 	return nil
 }
 
-// replay computes all accounts again, starting with the first event as a new reader would, and compares them with the
-// latest results that the reader has written to the topic balances.
+// replay recomputes all accounts, starting from the first event as a new reader would, and compares them with the
+// latest results that the reader has written to the balances topic.
 func replay(ctx context.Context, s *demo.Demo) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -106,10 +106,10 @@ func replay(ctx context.Context, s *demo.Demo) error {
 			differ++
 		}
 	}
-	s.Printf("Replayed %d events in %s: %d accounts with a total of %s; %d differ from the results of the reader.",
+	s.Printf("Replayed %d events in %s: %d accounts with a total of %s; %d differ from the reader's results.",
 		len(allEvents), time.Since(began).Round(time.Millisecond), len(last), money(cents), differ)
 	if differ > 0 {
-		return fmt.Errorf("%d accounts differ from their events", differ)
+		return fmt.Errorf("%d accounts do not match their events", differ)
 	}
 	return nil
 }

@@ -10,13 +10,13 @@ import (
 )
 
 // bank generates payments. Honest customers pay about once a minute, in their own country and within their limits. Each
-// fraud uses a separate account, so that the example can check which frauds were found.
+// case of fraud uses a separate account, so that the example can check which cases were detected.
 type bank struct {
 	s         *demo.Demo
 	customers int
 
 	mu      sync.Mutex
-	planted map[string]string // the violated rule of each account with a fraud
+	planted map[string]string // the rule that each defrauded account violates
 	found   int
 	wrong   int
 	slowest time.Duration
@@ -28,7 +28,7 @@ func newBank(s *demo.Demo) *bank {
 	return &bank{s: s, customers: max(s.Rate, 1) * 60, planted: map[string]string{}}
 }
 
-// openAccounts writes the accounts of the honest customers. It is called before the first payment.
+// openAccounts writes the honest customers' accounts. It is called before the first payment.
 func (b *bank) openAccounts(ctx context.Context) error {
 	for n := range b.customers {
 		if err := demo.Produce(b.s, accounts, account(n), Account{fmt.Sprint("customer ", n), 200_00}, time.Now()); err != nil {
@@ -40,7 +40,7 @@ func (b *bank) openAccounts(ctx context.Context) error {
 
 func account(n int) string { return fmt.Sprintf("A%06d", n) }
 
-// pay generates payments. About every two seconds, one is a fraud.
+// pay generates payments. About every two seconds, one of them is fraudulent.
 func (b *bank) pay(ctx context.Context) error {
 	every := max(2*b.s.Rate, 1)
 	return b.s.Repeat(ctx, func(n int) error {
@@ -58,7 +58,7 @@ func (b *bank) send(p Payment) error {
 	return demo.Produce(b.s, payments, p.Account, p, now)
 }
 
-// plantFraud generates a fraud on a new account.
+// plantFraud generates a case of fraud on a new account.
 func (b *bank) plantFraud(n int) error {
 	name := fmt.Sprintf("F%06d", n)
 	rule := []string{"limit", "velocity", "travel"}[n%3]
@@ -89,7 +89,7 @@ func (b *bank) plantFraud(n int) error {
 	return pay(1, 20_00, "JP")
 }
 
-// showAlerts prints each alert with its delay after the payment.
+// showAlerts prints each alert with the time elapsed since the payment.
 func (b *bank) showAlerts(ctx context.Context) error {
 	return demo.Consume(ctx, b.s, alerts, func(_ string, a Alert, paid time.Time) bool {
 		late := time.Since(paid).Round(time.Millisecond)

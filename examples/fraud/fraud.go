@@ -1,4 +1,4 @@
-// Command fraud finds fraud in a stream of card payments, within milliseconds of the payment.
+// Command fraud detects fraud in a stream of card payments, within milliseconds of the payment.
 //
 //	go run ./examples/fraud
 package main
@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// A Payment is a card payment. The key of its record is the account.
+// A Payment is a card payment. The record key is the account.
 type Payment struct {
 	ID      string `json:"id"`
 	Account string `json:"account"`
@@ -28,7 +28,7 @@ type Account struct {
 	LimitCents int64  `json:"limit_cents"` // limit for a single payment
 }
 
-// An Alert reports a payment that may be fraud.
+// An Alert reports a payment that may be fraudulent.
 type Alert struct {
 	Rule    string `json:"rule"`
 	Account string `json:"account"`
@@ -37,7 +37,7 @@ type Alert struct {
 }
 
 const (
-	maxPayments = 10 // more payments of an account within a minute raise an alert
+	maxPayments = 10 // an account that exceeds this within a minute raises an alert
 	travelTime  = 30 * time.Minute
 )
 
@@ -66,7 +66,7 @@ func topology() (*streams.Topology, error) {
 		return Alert{"limit", p.Account, p.ID, fmt.Sprintf("%s pays %s, but the limit is %s", a.Owner, money(p.Cents), money(a.LimitCents))}
 	})
 
-	// Velocity: count the payments of each account in windows of a minute, which start every ten seconds.
+	// Velocity: count each account's payments in one-minute windows that start every ten seconds.
 	counts := streams.CountByWindow(paid.GroupByKey().WindowedBy(streams.Hopping(time.Minute, 10*time.Second)), perMinute)
 	many := streams.Map(counts.ToStream(), func(w streams.Windowed[string], n int64) (string, Alert) {
 		if n <= maxPayments {
@@ -94,7 +94,7 @@ type deduplicator struct {
 	last *streams.KVState[string, int64]
 }
 
-// Init opens the store with the time of the last alert.
+// Init opens the store that holds the time of the last alert.
 func (o *deduplicator) Init(c *streams.ProcessorContext[string, Alert]) error {
 	o.c, o.last = c, raised.Open(c)
 	return nil

@@ -87,7 +87,7 @@ func TestTravelRule(t *testing.T) {
 	s.wantAlerts("travel p3")
 }
 
-// This test runs the example on a real broker. The alerts must be exactly the planted frauds.
+// This test runs the example against a real broker. The alerts must match the planted cases of fraud exactly.
 func TestAllPlantedFraudsAreFound(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -130,6 +130,6 @@ func TestAllPlantedFraudsAreFound(t *testing.T) {
 		t.Error(err)
 	}
 	if ctx.Err() != nil {
-		t.Error("some frauds were not found within a minute")
+		t.Error("some cases of fraud were not detected within a minute")
 	}
 }

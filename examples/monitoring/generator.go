@@ -21,7 +21,7 @@ type generator struct {
 	mu                sync.Mutex
 	sent, late, stale int
 	counted           int
-	rows              map[int64]Summary // total of all machines by start of the window
+	rows              map[int64]Summary // totals across all machines, keyed by window start
 }
 
 const machines = 8
@@ -54,8 +54,8 @@ func (p *generator) sendReadings(ctx context.Context) error {
 	})
 }
 
-// showSummaries prints a row for each window, with the totals of all machines. It prints a window as soon as it gets
-// any summary that is two windows newer. By then, the summaries of all machines have normally arrived.
+// showSummaries prints a row for each window, with the totals across all machines. It prints a window as soon as it
+// receives any summary that is two windows newer. By then, the summaries for all machines have normally arrived.
 func (p *generator) showSummaries(ctx context.Context) error {
 	p.s.Printf("%-10s %9s %9s %9s", "window", "readings", "mean cpu", "highest")
 	return demo.Consume(ctx, p.s, summaries, func(w streams.Windowed[string], one Summary, _ time.Time) bool {
@@ -70,7 +70,7 @@ func (p *generator) showSummaries(ctx context.Context) error {
 	})
 }
 
-// print prints the rows of all windows that start at upTo or earlier.
+// print prints the rows for all windows that start at upTo or earlier.
 func (p *generator) print(upTo int64) {
 	for _, start := range slices.Sorted(maps.Keys(p.rows)) {
 		if start > upTo {

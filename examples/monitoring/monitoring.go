@@ -1,5 +1,5 @@
-// Command monitoring watches machines. It summarizes their readings every two seconds, although some arrive late, and
-// raises an alarm if a machine is hot or silent.
+// Command monitoring watches machines. It summarizes their readings every two seconds, even though some arrive late,
+// and raises an alarm if a machine is hot or silent.
 //
 //	go run ./examples/monitoring
 package main
@@ -14,13 +14,13 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// A Reading is a measurement of a machine. The key of the record is the machine's name.
+// A Reading is a measurement from a machine. The record key is the machine name.
 type Reading struct {
 	CPU  float64 `json:"cpu"`   // in percent
 	AtMs int64   `json:"at_ms"` // time of the measurement, which can be long before it arrives
 }
 
-// A Summary summarizes the readings of a machine in a window.
+// A Summary summarizes one machine's readings in a window.
 type Summary struct {
 	Readings int     `json:"readings"`
 	Sum      float64 `json:"sum"`
@@ -59,7 +59,7 @@ func readingTime(r streams.Record[string, Reading], _ time.Time) (time.Time, err
 	return time.UnixMilli(r.Value.AtMs), nil
 }
 
-// topology summarizes the readings of each machine and window. A summary is emitted once, when the window and its grace
+// topology summarizes the readings per machine and window. A summary is emitted once, when the window and its grace
 // period have ended.
 func topology() (*streams.Topology, error) {
 	b := streams.NewBuilder()
@@ -81,14 +81,14 @@ func topology() (*streams.Topology, error) {
 	return b.Build()
 }
 
-// watchdog checks every half second of wall clock time for machines that have stopped sending. Stream time would not
+// watchdog checks every half second of wall-clock time for machines that have stopped sending. Stream time would not
 // work, because it does not advance without records.
 type watchdog struct {
 	c        *streams.ProcessorContext[string, Alarm]
 	lastSeen *streams.KVState[string, int64]
 }
 
-// Init opens the store with the time of the last reading of each machine, and schedules the checks.
+// Init opens the store that holds the time of each machine's last reading, and schedules the checks.
 func (w *watchdog) Init(c *streams.ProcessorContext[string, Alarm]) error {
 	w.c, w.lastSeen = c, lastSeen.Open(c)
 	c.Schedule(500*time.Millisecond, streams.WallClockTime, w.check)
@@ -116,7 +116,7 @@ func (w *watchdog) Process(r streams.Record[string, Reading]) error {
 }
 
 func main() {
-	demo.Main("monitoring generates readings of machines, some of them late, and prints summaries and alarms.", topics, run)
+	demo.Main("monitoring generates machine readings, some of them late, and prints summaries and alarms.", topics, run)
 }
 
 func run(ctx context.Context, s *demo.Demo) error {

@@ -85,7 +85,7 @@ func TestSilentMachineRaisesOneAlarm(t *testing.T) {
 	}
 }
 
-// This test runs the example on a real broker. Every reading that is not too late must be in exactly one window.
+// This test runs the example against a real broker. Every reading that is not too late must be in exactly one window.
 func TestEveryReadingIsInOneWindow(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -103,7 +103,7 @@ func TestEveryReadingIsInOneWindow(t *testing.T) {
 			}
 		}
 	}
-	for which := range machines { // a much later reading closes all windows of its partition
+	for which := range machines { // a much later reading closes all windows in its partition
 		name := fmt.Sprint("machine-", which)
 		if err := demo.Produce(s, readings, name, reading(50, time.Hour), time.UnixMilli(epoch)); err != nil {
 			t.Fatal(err)

@@ -1,4 +1,4 @@
-// Command wordcount counts the words of a stream of lines.
+// Command wordcount counts the words in a stream of lines.
 //
 //	go run ./examples/wordcount
 package main
@@ -20,13 +20,13 @@ var (
 	lines  = streams.NewTopic("lines", serde.String, serde.String)
 	counts = streams.NewTopic("word-counts", serde.String, serde.Int64)
 
-	// words is the store with the current count of each word.
+	// words is the store that holds the current count of each word.
 	words = streams.NewKVStore("words", serde.String, serde.Int64)
 
 	topics = []demo.Topic{{Name: "lines", Partitions: 2}, {Name: "word-counts", Partitions: 2, Compacted: true}}
 )
 
-// topology splits lines into words, groups equal words, and counts them.
+// topology splits lines into words, groups identical words, and counts them.
 func topology() (*streams.Topology, error) {
 	b := streams.NewBuilder()
 	all := streams.FlatMapValues(streams.StreamFrom(b, lines), func(line string, emit func(string)) {
@@ -86,7 +86,7 @@ func showTopWords(ctx context.Context, s *demo.Demo, app *streams.App) error {
 	}
 }
 
-// topWords returns the n most frequent of the words that this instance of the app counts.
+// topWords returns the n most frequent words counted by this instance of the app.
 func topWords(app *streams.App, n int) (most []count, err error) {
 	err = words.QueryAll(app, func(word string, times int64) bool {
 		most = append(most, count{word, times})

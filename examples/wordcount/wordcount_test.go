@@ -24,7 +24,7 @@ func TestWordCount(t *testing.T) {
 	streamstest.NewOutput(d, counts).Want("to=1", "be=1", "or=1", "not=1", "to=2", "be=2", "that's=1", "the=1", "question=1", "to=3", "be=3")
 }
 
-// This test runs the example on a real broker. Without a crash, each line must be counted exactly once.
+// This test runs the example against a real broker. Without a crash, each line must be counted exactly once.
 func TestEveryLineIsCountedOnce(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

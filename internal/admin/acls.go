@@ -13,8 +13,8 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// Grant is a set of operations that are allowed, denied or revoked together. The names of topics and groups may end in "*",
-// for all names with that prefix.
+// Grant is a set of operations that are allowed, denied or revoked together. Topic and group names may end in "*" to
+// match all names with that prefix.
 type Grant struct {
 	Produce []string // topics to write to
 	Consume []string // topics to read
@@ -42,7 +42,7 @@ func ParseRight(text string) (r Right, err error) {
 	return r, err
 }
 
-// String returns the text that ParseRight accepts.
+// String formats r in the form that ParseRight accepts.
 func (r Right) String() string {
 	resource := r.Name
 	switch r.Resource {
@@ -106,13 +106,14 @@ func (g Grant) acls(principal string, permission auth.Permission) (acls []auth.A
 	return acls
 }
 
-// GrantACLs creates the ACLs that allow or deny a grant to a principal, such as User:alice. It returns their number.
+// GrantACLs creates the ACLs that allow or deny a grant to a principal, such as User:alice. It returns the number of
+// ACLs.
 func (c *Client) GrantACLs(ctx context.Context, principal string, g Grant, permission auth.Permission) (int, error) {
 	acls := g.acls(principal, permission)
 	return len(acls), c.CreateACLs(ctx, acls)
 }
 
-// CreateACLs creates ACLs. Those that exist stay as they are.
+// CreateACLs creates ACLs. ACLs that already exist are left unchanged.
 func (c *Client) CreateACLs(ctx context.Context, acls []auth.ACL) error {
 	req := kmsg.NewPtrCreateACLsRequest()
 	for _, a := range acls {
@@ -130,7 +131,7 @@ func (c *Client) CreateACLs(ctx context.Context, acls []auth.ACL) error {
 	return explainACLs(err)
 }
 
-// ACLs returns all ACLs for a kind of resource.
+// ACLs returns all ACLs for a resource type.
 func (c *Client) ACLs(ctx context.Context, resource auth.ResourceType) (acls []auth.ACL, err error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceType(resource), kmsg.ACLResourcePatternTypeAny
@@ -184,7 +185,7 @@ func (c *Client) RevokeACLs(ctx context.Context, principal string, g Grant) (del
 	return deleted, explainACLs(err)
 }
 
-// ACL is an ACL in readable form.
+// ACL is an ACL in human-readable form.
 type ACL struct {
 	Permission string `json:"permission"`
 	Principal  string `json:"principal"`
@@ -202,14 +203,14 @@ func readable(a *auth.ACL) ACL {
 	return shown
 }
 
-// Decision is what the ACLs say about an operation of a user.
+// Decision is the result of checking a user's operation against the ACLs.
 type Decision struct {
 	Allowed bool  `json:"allowed"`
-	ACLs    []ACL `json:"acls"` // all that apply to the user and the resource
+	ACLs    []ACL `json:"acls"` // all ACLs that apply to the user and the resource
 }
 
-// Decide finds out whether the ACLs allow a user an operation on a resource. ACLs that are limited to certain hosts do not
-// affect Decision.Allowed. Decide does not know the super users of the cluster.
+// Decide determines whether the ACLs allow a user to perform an operation on a resource. ACLs that are limited to
+// certain hosts do not affect Decision.Allowed. Decide does not take the cluster's super users into account.
 func (c *Client) Decide(ctx context.Context, user string, o auth.Operation, resource auth.ResourceType, name string) (*Decision, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourceName, req.ResourcePatternType = kmsg.ACLResourceType(resource), &name, kmsg.ACLResourcePatternTypeMatch
@@ -252,7 +253,7 @@ func (c *Client) Decide(ctx context.Context, user string, o auth.Operation, reso
 	return d, nil
 }
 
-// explainACLs says what to do if the cluster has no authorizer.
+// explainACLs replaces a SECURITY_DISABLED error with advice on how to enable an authorizer.
 func explainACLs(err error) error {
 	if errors.Is(err, kerr.SecurityDisabled) {
 		return withCode(err, "the cluster does not check permissions: set authorizer.class.name on all brokers")
@@ -260,10 +261,10 @@ func explainACLs(err error) error {
 	return err
 }
 
-// clusterResource is how users name the cluster as a resource.
+// clusterResource is the resource name by which users refer to the cluster.
 const clusterResource = "cluster"
 
-// ParseResource parses the name of a topic, or topic:NAME, group:NAME, transactional-id:NAME, user:NAME or cluster.
+// ParseResource parses a topic name, or topic:NAME, group:NAME, transactional-id:NAME, user:NAME or cluster.
 func ParseResource(text string) (resource auth.ResourceType, name string, err error) {
 	kind, name, typed := strings.Cut(text, ":")
 	switch {
@@ -271,7 +272,7 @@ func ParseResource(text string) (resource auth.ResourceType, name string, err er
 		return auth.Cluster, auth.ClusterName, nil
 	case !typed:
 		return auth.Topic, text, nil
-	case kind == "topic": // the topic may have the name "cluster"
+	case kind == "topic": // allows for a topic named "cluster"
 		return auth.Topic, name, nil
 	case kind == "user":
 		return auth.User, member(name), nil
@@ -280,5 +281,5 @@ func ParseResource(text string) (resource auth.ResourceType, name string, err er
 	case kind == "transactional-id":
 		return auth.TransactionalID, name, nil
 	}
-	return 0, "", fmt.Errorf("invalid resource %q: use the name of a topic, group:NAME, transactional-id:NAME, user:NAME or cluster", text)
+	return 0, "", fmt.Errorf("invalid resource %q: use a topic name, group:NAME, transactional-id:NAME, user:NAME or cluster", text)
 }

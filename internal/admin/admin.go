@@ -1,9 +1,9 @@
-// Package admin queries and changes a Kafka cluster as a client: topics, partitions, groups, configs, brokers, the
+// Package admin inspects and manages a Kafka cluster as a client: topics, partitions, groups, configs, brokers, the
 // metadata quorum, reassignments and records.
 //
 // Every method of Client takes a context first, returns typed results and prints nothing. The package uses only Kafka's
 // public protocol, so it works against any Kafka cluster. If an older cluster does not support a request, the fields
-// that depend on it are nil, empty or -1. The field tags of the result types define the JSON that "gregor -o json"
+// that depend on it are nil, empty or -1. The struct tags on the result types define the JSON that "gregor -o json"
 // prints.
 //
 // The command line, the HTTP gateway, the schema registry and connectors use this package.
@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Client queries and changes one cluster. It is safe for concurrent use.
+// Client inspects and manages one cluster. It is safe for concurrent use.
 type Client struct {
 	kafka   *kgo.Client
 	admin   *kadm.Client
@@ -31,7 +31,7 @@ func New(c *kgo.Client, timeout time.Duration) *Client {
 	return &Client{kafka: c, admin: admin, timeout: timeout}
 }
 
-// TopicPartition names a partition.
+// TopicPartition identifies a partition.
 type TopicPartition struct {
 	Topic     string
 	Partition int32

@@ -14,11 +14,11 @@ import (
 // Dial connects to a broker.
 type Dial func(ctx context.Context, network, host string) (net.Conn, error)
 
-// Connect returns a new client of a cluster.
+// Connect returns a new client for a cluster.
 type Connect func(...kgo.Opt) (*kgo.Client, error)
 
-// Clients returns a function that creates clients of a cluster. address is the address of one of its brokers. The clients
-// notice new topics within 50 ms. dial can be nil for plain connections.
+// Clients returns a function that creates clients for the cluster that has a broker at address. The clients discover
+// new topics within 50 ms. If dial is nil, they use plain TCP connections.
 func Clients(address string, dial Dial) Connect {
 	own := []kgo.Opt{kgo.SeedBrokers(address), kgo.MetadataMinAge(50 * time.Millisecond)}
 	if dial != nil {
@@ -31,15 +31,16 @@ func Clients(address string, dial Dial) Connect {
 type Appender struct{ client *kgo.Client }
 
 const (
-	// maxAppending limits the bytes of the records that wait to be written.
+	// maxAppending limits the total size of buffered records, in bytes.
 	maxAppending = 8 << 20
-	// appendTimeout is how long a record may take to be written.
+	// appendTimeout is the delivery timeout for a record.
 	appendTimeout = 30 * time.Second
-	// closeTimeout limits how long Close waits for records that are not written yet.
+	// closeTimeout limits how long Close waits for buffered records to be written.
 	closeTimeout = time.Second
 )
 
-// NewAppender returns an appender for a topic, which is created when the first record is written. dial connects to a broker.
+// NewAppender returns an appender for a topic, which is created when the first record is written. The appender uses
+// dial to connect to brokers.
 func NewAppender(address, topic string, dial Dial) *Appender {
 	client, err := Clients(address, dial)(kgo.DefaultProduceTopic(topic), kgo.AllowAutoTopicCreation(),
 		kgo.MaxBufferedBytes(maxAppending), kgo.RecordDeliveryTimeout(appendTimeout))
@@ -47,7 +48,7 @@ func NewAppender(address, topic string, dial Dial) *Appender {
 	return &Appender{client}
 }
 
-// Append writes a record without waiting. It calls failed if that does not succeed.
+// Append writes a record without blocking. It calls failed if the write fails.
 func (a *Appender) Append(value []byte, failed func(error)) {
 	a.client.TryProduce(context.Background(), &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
 		if err != nil {

@@ -34,26 +34,26 @@ type Broker struct {
 	Rack   *string     `json:"rack"`
 	Fenced bool        `json:"fenced"`
 	State  BrokerState `json:"state"`
-	Disks  []Disk      `json:"disks"` // its log directories; empty if the broker is fenced or does not answer
+	Disks  []Disk      `json:"disks"` // its log directories; empty if the broker is fenced or unreachable
 }
 
 // Address returns the address that clients use, as HOST:PORT.
 func (b Broker) Address() string { return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))) }
 
-// BrokerState tells whether clients can use a broker.
+// BrokerState indicates whether clients can use a broker.
 type BrokerState string
 
 const (
 	Serving     BrokerState = "serving"
 	Fenced      BrokerState = "fenced"      // the controller has taken it out of service, usually because it is down
-	Unreachable BrokerState = "unreachable" // it is registered but does not answer this client
+	Unreachable BrokerState = "unreachable" // it is registered but does not respond to this client
 )
 
-// Feature is a feature of the cluster and the level that is in use.
+// Feature is a cluster feature and its current level.
 type Feature struct {
 	Feature   string `json:"feature"`
 	Level     int16  `json:"level"`     // 0: not in use
-	Supported string `json:"supported"` // the lowest and the highest supported level, such as "0-2"
+	Supported string `json:"supported"` // the range of supported levels, such as "0-2"
 }
 
 // Quorum is the metadata quorum.
@@ -68,23 +68,23 @@ type Quorum struct {
 type QuorumMember struct {
 	Node         int32  `json:"node"`
 	Role         string `json:"role"`           // leader, follower or observer
-	LogEndOffset int64  `json:"log_end_offset"` // -1 if the broker that answered does not know it
+	LogEndOffset int64  `json:"log_end_offset"` // -1 if the responding broker does not know it
 	Lag          int64  `json:"lag"`            // offsets behind the leader; -1 if unknown
 }
 
-// IsVoter reports whether a node votes.
+// IsVoter reports whether a node is a voter.
 func (q *Quorum) IsVoter(id int32) bool {
 	return slices.ContainsFunc(q.Members, func(m QuorumMember) bool { return m.Node == id && m.Role != "observer" })
 }
 
-// Describe returns the id, the controller and the brokers of the cluster. It does not check whether the brokers answer.
+// Describe returns the cluster's id, controller and brokers. It does not check whether the brokers are reachable.
 func (c *Client) Describe(ctx context.Context) (Cluster, error) {
 	d, err := c.brokers(ctx)
 	return d, Explain(err, "")
 }
 
 // Cluster describes the cluster. It also contacts every broker that is not fenced. While the quorum has no leader, the
-// cluster fences no brokers, so a missing answer is the only sign that a broker is down.
+// cluster fences no brokers, so a missing response is the only sign that a broker is down.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	d, err := c.brokers(ctx)
 	if err != nil {
@@ -140,10 +140,10 @@ func (c *Client) brokers(ctx context.Context) (Cluster, error) {
 	return d, nil
 }
 
-// probeTimeout is how long a broker may take to answer before it counts as unreachable.
+// probeTimeout is how long a broker may take to respond before it counts as unreachable.
 const probeTimeout = 3 * time.Second
 
-// probe asks all brokers that are not fenced for their disks, at the same time. It marks those that do not answer as
+// probe concurrently asks all unfenced brokers for their disks. It marks the brokers that do not respond as
 // unreachable.
 func (c *Client) probe(ctx context.Context, brokers []Broker) {
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, probeTimeout))
@@ -234,7 +234,7 @@ func (c *Client) Quorum(ctx context.Context) *Quorum {
 const stopDetectionTimeout = 2 * time.Second
 
 // RemoveNode removes a stopped node from the cluster. It returns an error if the node is still serving, because the
-// node would only register again.
+// node would simply register again.
 func (c *Client) RemoveNode(ctx context.Context, id int32) error {
 	for deadline := time.Now().Add(stopDetectionTimeout); ; {
 		cluster, err := c.brokers(ctx)
@@ -294,8 +294,8 @@ func (c *Client) AddVoter(ctx context.Context, id int32) error {
 	return refusal(response.ErrorCode, response.ErrorMessage)
 }
 
-// refusal returns the error of a response, or nil if code is 0. Its text is the cluster's own message, without the name
-// of the error code. If there is no message, the text explains the code.
+// refusal converts a response's error code into an error, or returns nil if code is 0. The error text is the cluster's
+// own message, without the name of the error code. If there is no message, the text describes the code.
 func refusal(code int16, message *string) error {
 	if code != 0 && message != nil {
 		return withCode(kerr.ErrorForCode(code), "%s", *message)

@@ -21,21 +21,21 @@ type Resource struct {
 	name string
 }
 
-// TopicResource returns the resource of a topic.
+// TopicResource returns the config resource for a topic.
 func TopicResource(name string) Resource { return Resource{kmsg.ConfigResourceTypeTopic, name} }
 
-// GroupResource returns the resource of a group.
+// GroupResource returns the config resource for a group.
 func GroupResource(name string) Resource { return Resource{kmsg.ConfigResourceTypeGroupConfig, name} }
 
-// BrokerResource returns the resource of one broker.
+// BrokerResource returns the config resource for one broker.
 func BrokerResource(id int32) Resource {
 	return Resource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(id))}
 }
 
-// AllBrokers is the resource of the cluster-wide broker defaults.
+// AllBrokers is the config resource for the cluster-wide broker defaults.
 var AllBrokers = Resource{kmsg.ConfigResourceTypeBroker, ""}
 
-// AnyBroker returns the resource of a broker that is not fenced.
+// AnyBroker returns the config resource for an arbitrary unfenced broker.
 func (c *Client) AnyBroker(ctx context.Context) (Resource, error) {
 	cluster, err := c.brokers(ctx)
 	if err != nil {
@@ -73,10 +73,10 @@ type Config struct {
 	Doc       string  `json:"doc,omitempty"`
 
 	KafkaSource string    `json:"-"` // the source as Kafka names it, such as DYNAMIC_TOPIC_CONFIG
-	Synonyms    []Synonym `json:"-"` // all values that are set, beginning with the one that is in effect
+	Synonyms    []Synonym `json:"-"` // all values that are set, starting with the effective one
 }
 
-// Synonym is a value of a config that another value may override.
+// Synonym is a config value that another value may override.
 type Synonym struct {
 	Key    string
 	Value  *string
@@ -94,8 +94,8 @@ var configSources = map[kmsg.ConfigSource]string{
 	kmsg.ConfigSourceGroupConfig:                "group",
 }
 
-// Configs returns the configs of a resource, sorted by key. For AllBrokers, and for the groups of a Gregor cluster, it
-// returns only those that are set.
+// Configs returns the configs of a resource, sorted by key. For AllBrokers, and for groups in a Gregor cluster, it
+// returns only the configs that are set.
 func (c *Client) Configs(ctx context.Context, of Resource) ([]Config, error) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.IncludeSynonyms, request.IncludeDocumentation = true, true
@@ -136,7 +136,8 @@ func configOf(kind kmsg.ConfigResourceType, c kmsg.DescribeConfigsResponseResour
 		e.Default = c.Value
 	}
 	if key := config.TopicKey(c.Name); e.Default == nil && key != nil && kind == kmsg.ConfigResourceTypeTopic {
-		// Brokers do not return a default that has another unit, such as log.retention.hours for retention.ms.
+		// Brokers do not return a default that is expressed in a different unit, such as log.retention.hours for
+		// retention.ms.
 		if value := (config.Layers{}).Values(key, true)[0]; !value.Null {
 			e.Default = &value.Value
 		}
@@ -164,7 +165,7 @@ func (c *Client) checkBrokerKeys(ctx context.Context, changes []ConfigChange) er
 		if change.Value == nil || config.BrokerKey(change.Key) != nil || config.NearestKey(change.Key, config.BrokerKeys()) == "" {
 			continue
 		}
-		broker, err := c.AnyBroker(ctx) // the cluster may run another version, which has other keys
+		broker, err := c.AnyBroker(ctx) // the cluster may run a different version with different keys
 		if err != nil {
 			return err
 		}
@@ -179,7 +180,7 @@ func (c *Client) checkBrokerKeys(ctx context.Context, changes []ConfigChange) er
 	return nil
 }
 
-// AlterConfigs makes all changes or none. With dryRun it only checks whether they are valid.
+// AlterConfigs applies the changes atomically. If dryRun is set, it only validates them.
 func (c *Client) AlterConfigs(ctx context.Context, of Resource, changes []ConfigChange, dryRun bool) error {
 	if len(changes) == 0 {
 		return nil

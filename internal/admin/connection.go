@@ -18,22 +18,22 @@ import (
 // Connection describes how to connect to a cluster: the addresses, and how client and broker authenticate each other.
 // If TLS or SASL is nil, it is not used.
 type Connection struct {
-	Bootstrap []string `json:"bootstrap,omitempty"` // HOST:PORT of some brokers
+	Bootstrap []string `json:"bootstrap,omitempty"` // HOST:PORT of one or more brokers
 	TLS       *TLS     `json:"tls,omitempty"`
 	SASL      *SASL    `json:"sasl,omitempty"`
 }
 
-// TLS holds file names, or PEM text where a value begins with "-----BEGIN".
+// TLS holds a client's TLS settings. Each string is a file name, or inline PEM if it begins with "-----BEGIN".
 type TLS struct {
-	CA           string `json:"ca,omitempty"`   // empty for the certificates of the system
+	CA           string `json:"ca,omitempty"`   // empty for the system's root certificates
 	Cert         string `json:"cert,omitempty"` // the client's certificate, for mutual TLS
 	Key          string `json:"key,omitempty"`
 	SkipVerify   bool   `json:"skip_verify,omitempty"`   // accept any certificate
 	SkipHostname bool   `json:"skip_hostname,omitempty"` // accept a valid certificate for a different host
 }
 
-// SASL is a user's credentials. The password is the content of PasswordFile if that is set, else the value of the
-// environment variable PasswordEnv, else Password.
+// SASL holds a user's credentials. The password comes from the first of these that is set: the file PasswordFile, the
+// environment variable PasswordEnv, or Password.
 type SASL struct {
 	Mechanism    string `json:"mechanism"` // PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512
 	User         string `json:"user"`
@@ -45,7 +45,7 @@ type SASL struct {
 // Mechanisms are the supported SASL mechanisms.
 var Mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"}
 
-// Options returns the client options for the connection. It reads the files that the connection names.
+// Options returns the client options for the connection. It reads any files that c refers to.
 func (c Connection) Options() ([]kgo.Opt, error) {
 	options := []kgo.Opt{kgo.SeedBrokers(c.Bootstrap...)}
 	if c.TLS != nil {
@@ -65,7 +65,7 @@ func (c Connection) Options() ([]kgo.Opt, error) {
 	return options, nil
 }
 
-// Config returns the TLS configuration of a client. It reads the files that t names.
+// Config returns a client TLS configuration. It reads any files that t refers to.
 func (t *TLS) Config() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: t.SkipVerify}
 	if t.CA != "" {
@@ -102,8 +102,8 @@ func (t *TLS) Config() (*tls.Config, error) {
 	return config, nil
 }
 
-// verifyChainOnly changes config so that clients check the signatures of the server's certificate, but not its host name. The
-// tls package can only turn off both checks, so the changed config checks the signatures with a function of its own.
+// verifyChainOnly modifies config to verify the server's certificate chain but not its host name. Package tls can only
+// disable both checks together, so the chain is verified in a custom callback.
 func verifyChainOnly(config *tls.Config) {
 	config.InsecureSkipVerify = true
 	config.VerifyConnection = func(state tls.ConnectionState) error {
@@ -131,7 +131,7 @@ func pemText(value string) ([]byte, error) {
 
 func shortened(value string) string {
 	if strings.HasPrefix(strings.TrimSpace(value), "-----BEGIN") {
-		return "the text with the CA certificates"
+		return "the inline CA setting"
 	}
 	return value
 }
@@ -152,7 +152,7 @@ func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	return nil, fmt.Errorf("unsupported SASL mechanism %q: use %s", s.Mechanism, strings.Join(Mechanisms, ", "))
 }
 
-// Secret returns the password. It reads the file that s names.
+// Secret returns the password, reading it from a file or an environment variable if necessary.
 func (s *SASL) Secret() (string, error) {
 	switch {
 	case s.PasswordFile != "":
@@ -164,7 +164,7 @@ func (s *SASL) Secret() (string, error) {
 	case s.PasswordEnv != "":
 		password, ok := os.LookupEnv(s.PasswordEnv)
 		if !ok {
-			return "", fmt.Errorf("the password's environment variable %s is not set", s.PasswordEnv)
+			return "", fmt.Errorf("password environment variable %s is not set", s.PasswordEnv)
 		}
 		return password, nil
 	}

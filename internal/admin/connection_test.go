@@ -36,7 +36,7 @@ func TestParseClientProperties(t *testing.T) {
 		"security.protocol=SSL\nssl.key.password=x":                "encrypted keys are not supported",
 		"security.protocol=SASL_SSL":                               "sasl.mechanism",
 		"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n": "no username",
-		// In Kafka, some of these settings made clients run the code of attackers, or read files and URLs for them
+		// In Kafka, some of these settings let attackers make a client run their code, or read files and URLs
 		// (CVE-2023-25194, CVE-2025-27817).
 		"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config=com.sun.security.auth.module.JndiLoginModule required username=x;":                            "login module com.sun.security.auth.module.JndiLoginModule is not supported",
 		"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.login.callback.handler.class=com.example.Handler\nsasl.jaas.config=PlainLoginModule required username=x;": "Java classes are not supported",
@@ -90,7 +90,7 @@ func TestTLSVerification(t *testing.T) {
 		}
 	}
 	if _, err := (&TLS{CA: os.Args[0]}).Config(); err == nil || !strings.Contains(err.Error(), "not a PEM file") {
-		t.Errorf("a CA file that is not PEM: %v", err)
+		t.Errorf("non-PEM CA file: got error %v", err)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestPasswordSources(t *testing.T) {
 		}
 	}
 	if _, err := (&SASL{PasswordEnv: "NOT_SET"}).Secret(); err == nil {
-		t.Error("a missing variable is accepted")
+		t.Error("got no error for an unset environment variable")
 	}
 	if _, err := (&SASL{Mechanism: "OAUTHBEARER"}).mechanism(); err == nil || !strings.Contains(err.Error(), "SCRAM-SHA-256") {
 		t.Errorf("unsupported mechanism: %v", err)

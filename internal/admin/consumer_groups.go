@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// consumerGroup returns a group of the consumer protocol (KIP-848). Kafka's DescribeGroups API only describes classic
-// groups.
+// consumerGroup describes a group that uses the consumer protocol (KIP-848). Kafka's DescribeGroups API only describes
+// classic groups.
 func (c *Client) consumerGroup(ctx context.Context, name string) (Group, error) {
 	groups, err := c.admin.DescribeConsumerGroups(ctx, name)
 	if err != nil {
@@ -52,7 +52,7 @@ func (c *Client) consumerGroup(ctx context.Context, name string) (Group, error) 
 	return g, nil
 }
 
-// lagOf returns how many records each offset is behind the end of its partition.
+// lagOf returns how far each offset lags behind the end of its partition.
 func (c *Client) lagOf(ctx context.Context, offsets kadm.OffsetResponses) (kadm.GroupLag, error) {
 	topics := offsets.Offsets().TopicsSet().Topics()
 	if len(topics) == 0 {

@@ -41,7 +41,7 @@ func Explain(err error, message string) error {
 	return &BrokerError{code, strings.TrimSuffix(message, ".")}
 }
 
-// coded is an error message that replaces the text of a broker's code. errors.Is still finds the code.
+// coded wraps a broker's error code and replaces its message. errors.Is still finds the code.
 type coded struct {
 	text string
 	code error
@@ -54,7 +54,7 @@ func withCode(code error, format string, args ...any) error {
 	return &coded{fmt.Sprintf(format, args...), code}
 }
 
-// codeError is like Explain for the error code and message of a response.
+// codeError is like Explain, but takes a response's error code and message.
 func codeError(code int16, message *string) error {
 	text := ""
 	if message != nil {
@@ -63,11 +63,11 @@ func codeError(code int16, message *string) error {
 	return Explain(kerr.ErrorForCode(code), text)
 }
 
-// ErrIncomplete is returned together with a result that lacks the answers of some brokers.
-var ErrIncomplete = errors.New("some brokers do not answer, so the result may be incomplete")
+// ErrIncomplete is returned together with a partial result when some brokers did not respond.
+var ErrIncomplete = errors.New("some brokers did not respond, so the result may be incomplete")
 
-// ignorePartialFailure returns nil if err belongs to a request that was split over several brokers, and some of them
-// answered. The result then lacks the entries of the other brokers.
+// ignorePartialFailure returns nil if err comes from a request that was sharded across several brokers and at least one
+// of them responded. The result then omits the other brokers' entries.
 func ignorePartialFailure(err error) error {
 	var shards *kadm.ShardErrors
 	if errors.As(err, &shards) && !shards.AllFailed {

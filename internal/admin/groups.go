@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ListedGroup is a group in the list of all groups.
+// ListedGroup is the group summary that Groups returns.
 type ListedGroup struct {
 	Group       string `json:"group"`
 	State       string `json:"state"`
@@ -20,8 +20,8 @@ type ListedGroup struct {
 	Coordinator int32  `json:"coordinator"`
 }
 
-// Groups returns all groups, sorted by name. If some brokers do not answer, it returns the groups of the other brokers
-// and ErrIncomplete.
+// Groups returns all groups, sorted by name. If some brokers do not respond, it returns the groups from the remaining
+// brokers along with ErrIncomplete.
 func (c *Client) Groups(ctx context.Context) ([]ListedGroup, error) {
 	groups, err := c.admin.ListGroups(ctx)
 	if err != nil && ignorePartialFailure(err) != nil {
@@ -44,7 +44,7 @@ type Group struct {
 	Type        string        `json:"type"`
 	Assignor    string        `json:"assignor"`
 	Coordinator int32         `json:"coordinator"`
-	Lag         int64         `json:"lag"` // of all partitions together
+	Lag         int64         `json:"lag"` // total across all partitions
 	Members     []Member      `json:"members"`
 	Offsets     []GroupOffset `json:"offsets"`
 	NewProtocol bool          `json:"-"` // the group uses the consumer protocol (KIP-848)
@@ -59,7 +59,7 @@ type Member struct {
 	Partitions int     `json:"partitions"`
 }
 
-// GroupOffset is how far a group has read a partition, and the member that reads it.
+// GroupOffset is a group's position in a partition, and the member that consumes the partition.
 type GroupOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -102,8 +102,8 @@ func (c *Client) Group(ctx context.Context, name string) (Group, error) {
 	return groupOf(g), nil
 }
 
-// DescribeGroups returns groups without their offsets, in the given order. For groups of the consumer protocol, it does not
-// return members either. It leaves out groups that no longer exist or that the user may not see.
+// DescribeGroups returns groups without their offsets, in the given order. For groups that use the consumer protocol,
+// it does not return members either. It omits groups that no longer exist or that the user is not allowed to see.
 func (c *Client) DescribeGroups(ctx context.Context, names ...string) ([]Group, error) {
 	classic, err := c.admin.DescribeGroups(ctx, names...)
 	if err != nil {
@@ -126,7 +126,7 @@ func (c *Client) DescribeGroups(ctx context.Context, names ...string) ([]Group, 
 		} else if g.Err == nil && g.State != "Dead" {
 			groups = append(groups, groupOf(kadm.DescribedGroupLag{Group: name, Coordinator: g.Coordinator, State: g.State, ProtocolType: g.ProtocolType, Protocol: g.Protocol, Members: g.Members}))
 		} else if err := cmp.Or(n.Err, g.Err); err != nil && !errors.Is(err, kerr.GroupIDNotFound) && !errors.Is(err, kerr.GroupAuthorizationFailed) {
-			return nil, fmt.Errorf("describe the group %q: %w", name, Explain(err, ""))
+			return nil, fmt.Errorf("describe group %q: %w", name, Explain(err, ""))
 		}
 	}
 	return groups, nil
@@ -230,7 +230,7 @@ func (g Group) inUse() error {
 	return fmt.Errorf("group %q is in use: %s; stop its members first", g.Group, members)
 }
 
-// DeleteGroup deletes a group with all offsets that it has committed. It fails if the group has members.
+// DeleteGroup deletes a group and all of its committed offsets. It fails if the group has members.
 func (c *Client) DeleteGroup(ctx context.Context, name string) error {
 	g, err := c.Group(ctx, name)
 	if err != nil {
@@ -240,7 +240,7 @@ func (c *Client) DeleteGroup(ctx context.Context, name string) error {
 	return g.deletionError(err)
 }
 
-// DeleteGroupOffsets deletes the offsets that a group has committed in a topic. It fails if the group's members
+// DeleteGroupOffsets deletes the offsets that a group has committed for a topic. It fails if the group's members
 // subscribe to the topic.
 func (c *Client) DeleteGroupOffsets(ctx context.Context, name, topic string) error {
 	g, err := c.Group(ctx, name)
@@ -268,7 +268,7 @@ func (g Group) deletionError(err error) error {
 	return fmt.Errorf("group %q: deletion failed: %w", g.Group, Explain(err, ""))
 }
 
-// Commit is an offset that a group has committed or will commit, with its metadata: a text that the client chooses.
+// Commit is an offset that a group has committed or will commit. Metadata is an arbitrary string chosen by the client.
 type Commit struct {
 	Offset   int64
 	Metadata *string
@@ -305,7 +305,7 @@ func (c *Client) Committed(ctx context.Context, group string) (map[TopicPartitio
 	return committed, nil
 }
 
-// Commit commits offsets for a group without members.
+// Commit commits offsets on behalf of a group, which must have no members.
 func (c *Client) Commit(ctx context.Context, group string, offsets map[TopicPartition]Commit) error {
 	commits := kadm.Offsets{}
 	for p, one := range offsets { // any order
@@ -325,7 +325,7 @@ func (c *Client) Commit(ctx context.Context, group string, offsets map[TopicPart
 	return nil
 }
 
-// OffsetReset is the change of one committed offset, planned or made.
+// OffsetReset is a planned or completed change to one committed offset.
 type OffsetReset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -335,7 +335,7 @@ type OffsetReset struct {
 }
 
 // PlanReset returns the offsets that a group would have after a reset to a position, without changing anything. If
-// partitions is empty, it covers all partitions with committed offsets. With create, the group need not exist.
+// partitions is empty, it covers all partitions with committed offsets. If create is set, the group need not exist.
 func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicPartition, to Position, create bool) ([]OffsetReset, error) {
 	g, err := c.Group(ctx, name)
 	var missing *NotFoundError
@@ -386,7 +386,7 @@ func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicP
 	return plan, nil
 }
 
-// ResetGroup commits the offsets of a plan for a group without members.
+// ResetGroup commits the offsets in plan. The group must have no members.
 func (c *Client) ResetGroup(ctx context.Context, name string, plan []OffsetReset) error {
 	offsets := map[TopicPartition]Commit{}
 	for _, p := range plan {

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// Disk is the file system of a log directory.
+// Disk describes the file system that holds a log directory.
 type Disk struct {
 	Directory string `json:"directory"`
 	Total     int64  `json:"total"` // -1 if the broker does not report it
@@ -20,7 +20,7 @@ type Disk struct {
 // Full reports whether the disk has no space left for records.
 func (d Disk) Full() bool { return kafka.DiskFull(d.Total, d.Free) }
 
-// Low reports whether less than a twentieth of the disk is free.
+// Low reports whether less than 5% of the disk is free.
 func (d Disk) Low() bool { return d.Total > 0 && d.Free >= 0 && d.Free < d.Total/20 }
 
 // Disks asks a broker for its log directories (KIP-827).
@@ -72,8 +72,8 @@ func (c *Client) DiskProblems(ctx context.Context) []string {
 	return problems
 }
 
-// CheckNode returns an error unless the client's first seed broker answers, and its disks work and have space. It does
-// not look at the rest of the cluster.
+// CheckNode returns an error unless the client's first seed broker responds and its disks are healthy and have free
+// space. It does not look at the rest of the cluster.
 func (c *Client) CheckNode(ctx context.Context) error {
 	seeds := c.kafka.SeedBrokers()
 	if len(seeds) == 0 {
@@ -85,7 +85,7 @@ func (c *Client) CheckNode(ctx context.Context) error {
 	}
 	disks, err := disksOf(response.(*kmsg.DescribeLogDirsResponse))
 	if err != nil {
-		return nil // the broker answers, but this client lacks the permission to see its disks
+		return nil // the broker responded, but this client is not allowed to see its disks
 	}
 	for _, d := range disks {
 		if problem := d.problem(); problem != "" {
@@ -111,9 +111,9 @@ type Status struct {
 	Cluster         string         `json:"cluster"`
 	Controller      int32          `json:"controller"` // -1: none
 	Brokers         []BrokerStatus `json:"brokers"`
-	Topics          int            `json:"topics"`          // without internal ones
+	Topics          int            `json:"topics"`          // excluding internal topics
 	InternalTopics  int            `json:"internal_topics"` // such as __consumer_offsets
-	Partitions      int            `json:"partitions"`      // of all topics
+	Partitions      int            `json:"partitions"`      // across all topics
 	Leaderless      int            `json:"leaderless"`
 	UnderReplicated int            `json:"under_replicated"`
 	Moving          int            `json:"moving"` // partitions whose replicas are being moved
@@ -122,7 +122,7 @@ type Status struct {
 	Warnings        []string       `json:"warnings"` // conditions that may become problems
 }
 
-// BrokerStatus is a broker with the number of partitions that it leads, and of replicas that it has.
+// BrokerStatus is a broker with the number of partitions it leads and the number of replicas it hosts.
 type BrokerStatus struct {
 	Broker
 	Leaders  int `json:"leaders"`
@@ -150,7 +150,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	return s, nil
 }
 
-// assess finds the problems of a cluster and summarizes its state.
+// assess identifies a cluster's problems and summarizes its state.
 func assess(cluster Cluster, topics []Topic, moves []Reassignment) Status {
 	s := Status{Cluster: cluster.ID, Controller: cluster.Controller, Moving: len(moves), Problems: []string{}, Warnings: []string{}}
 	for _, b := range cluster.Brokers {
@@ -164,13 +164,13 @@ func assess(cluster Cluster, topics []Topic, moves []Reassignment) Status {
 		case Fenced:
 			s.Problems = append(s.Problems, fmt.Sprintf("broker %d is down", b.ID))
 		case Unreachable:
-			s.Problems = append(s.Problems, fmt.Sprintf("broker %d does not answer at %s", b.ID, b.Address()))
+			s.Problems = append(s.Problems, fmt.Sprintf("broker %d is unreachable at %s", b.ID, b.Address()))
 		}
 		for _, d := range b.Disks {
 			if problem := d.problem(); problem != "" {
 				s.Problems = append(s.Problems, fmt.Sprintf("broker %d: %s", b.ID, problem))
 			} else if d.Low() {
-				s.Warnings = append(s.Warnings, fmt.Sprintf("broker %d: only %d %% of the disk of %s is free", b.ID, d.Free*100/d.Total, d.Directory))
+				s.Warnings = append(s.Warnings, fmt.Sprintf("broker %d: only %d%% of disk space is free in %s", b.ID, d.Free*100/d.Total, d.Directory))
 			}
 		}
 	}

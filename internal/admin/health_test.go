@@ -25,10 +25,10 @@ func TestAssess(t *testing.T) {
 			t[0].Partitions[0].ISR = []int32{0, 1}
 			return nil
 		}, "broker 2 is down, 2 partitions are under-replicated", ""},
-		"unreachable leader with old metadata": {func(c *Cluster, _ []Topic) []Reassignment {
+		"unreachable leader with stale metadata": {func(c *Cluster, _ []Topic) []Reassignment {
 			c.Brokers[0].State, c.Brokers[0].Host, c.Brokers[0].Port = Unreachable, "a", 9092
 			return nil
-		}, "broker 0 does not answer at a:9092, 1 partition has no leader, 1 partition is under-replicated", ""},
+		}, "broker 0 is unreachable at a:9092, 1 partition has no leader, 1 partition is under-replicated", ""},
 		"no leader": {func(_ *Cluster, t []Topic) []Reassignment { t[0].Partitions[1].Leader = -1; return nil }, "1 partition has no leader", ""},
 		"full disk": {func(c *Cluster, _ []Topic) []Reassignment {
 			c.Brokers[1].Disks = []Disk{{Directory: "/data", Total: 100 << 30, Free: 4096}}
@@ -38,10 +38,10 @@ func TestAssess(t *testing.T) {
 			c.Brokers[1].Disks = []Disk{{Directory: "/data", Total: -1, Free: -1, Error: "broken"}}
 			return nil
 		}, "broker 1: log directory /data has failed: broken", ""},
-		"little space": {func(c *Cluster, _ []Topic) []Reassignment {
+		"low on space": {func(c *Cluster, _ []Topic) []Reassignment {
 			c.Brokers[1].Disks = []Disk{{Directory: "/data", Total: 100 << 30, Free: 3 << 30}}
 			return nil
-		}, "", "broker 1: only 3 % of the disk of /data is free"},
+		}, "", "broker 1: only 3% of disk space is free in /data"},
 		"partition that is being moved": {func(_ *Cluster, t []Topic) []Reassignment {
 			t[0].Partitions[0].ISR = []int32{0, 1}
 			return []Reassignment{{Topic: "orders", Partition: 0, Adding: []int32{2}}}

@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// Need is something that a user wanted to do and that no ACL allows.
+// Need is an operation that a user attempted and that no ACL allows.
 type Need struct {
 	Operation string    `json:"operation"`
 	Resource  string    `json:"resource"`
@@ -27,9 +27,9 @@ type Need struct {
 	right Right
 }
 
-// Needs returns the operations that a user has tried since a time, and that no ACL allows. With authorizer.mode=observe, the
-// cluster has allowed them anyway. Needs asks all brokers, because each of them knows only its own clients. The result
-// silent contains the brokers that have not answered.
+// Needs returns the operations that a user has attempted since the given time and that no ACL allows. With
+// authorizer.mode=observe, the cluster allowed them anyway. Needs queries all brokers, because each one knows only
+// about its own clients. The silent result lists the brokers that did not respond.
 func (c *Client) Needs(ctx context.Context, user string, since time.Time) (needs []Need, silent []int32, err error) {
 	return c.refusals(ctx, "User:"+user, since)
 }
@@ -41,12 +41,12 @@ type AnonymousClient struct {
 	Last     time.Time `json:"last"` // to the minute
 }
 
-// AnonymousClients returns the clients that have used the cluster without a login since a time. Brokers remember them only
-// if they have an authorizer. If there were too many to remember all of them, more is true.
+// AnonymousClients returns the clients that have used the cluster without a login since the given time. Brokers
+// remember them only if they have an authorizer. If there were too many to remember all of them, more is true.
 func (c *Client) AnonymousClients(ctx context.Context, since time.Time) (all []AnonymousClient, more bool, err error) {
 	found, silent, err := c.refusals(ctx, auth.WithoutLogin, since)
 	if err == nil && len(silent) > 0 {
-		err = fmt.Errorf("broker %d has not answered", silent[0])
+		err = fmt.Errorf("broker %d did not respond", silent[0])
 	}
 	for _, n := range found {
 		if address, id, _ := strings.Cut(n.Name, " "); address != "" {
@@ -58,8 +58,9 @@ func (c *Client) AnonymousClients(ctx context.Context, since time.Time) (all []A
 	return all, more, err
 }
 
-// refusals returns the operations that a principal has tried since a time, and that no ACL allows. For auth.WithoutLogin, it
-// returns clients instead: their addresses and ids are in Need.Name. It fails if no broker answers.
+// refusals returns the operations that a principal has attempted since the given time and that no ACL allows. For
+// auth.WithoutLogin, it returns clients instead: their addresses and ids are in Need.Name. It fails if no broker
+// responds.
 func (c *Client) refusals(ctx context.Context, principal string, since time.Time) (needs []Need, silent []int32, err error) {
 	cluster, err := c.brokers(ctx)
 	if err != nil {
@@ -132,7 +133,7 @@ func parseNeed(c kmsg.DescribeConfigsResponseResourceConfig) (n Need, err error)
 		value = strings.Fields(*c.Value)
 	}
 	if len(key) != 3 || len(value) != 2 {
-		return n, fmt.Errorf("the broker has returned an unknown format: %q", c.Name)
+		return n, fmt.Errorf("the broker returned an entry in an unknown format: %q", c.Name)
 	}
 	var numbers [4]int64
 	for i, text := range []string{key[0], key[1], value[0], value[1]} {
@@ -145,7 +146,7 @@ func parseNeed(c kmsg.DescribeConfigsResponseResourceConfig) (n Need, err error)
 }
 
 // GrantFor returns a grant that covers the needs. It omits names that end in "*", because a grant would treat them as
-// prefixes, and names with characters that a terminal does not show.
+// prefixes, and names that contain unprintable characters.
 func GrantFor(needs []Need) (g Grant) {
 	needs = slices.DeleteFunc(slices.Clone(needs), func(n Need) bool {
 		return strings.HasSuffix(n.Name, "*") || strings.ContainsFunc(n.Name, func(r rune) bool { return !unicode.IsPrint(r) })

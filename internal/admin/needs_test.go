@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-func TestRightsAsText(t *testing.T) {
+func TestRightStringRoundTrips(t *testing.T) {
 	for text, r := range map[string]Right{
 		"describe=orders":               {auth.Describe, auth.Topic, "orders"},
 		"alter=cluster":                 {auth.Alter, auth.Cluster, auth.ClusterName},
@@ -26,7 +26,8 @@ func TestRightsAsText(t *testing.T) {
 	}
 }
 
-// Clients choose the names that they ask for. What an administrator sees and grants must be exactly these names.
+// Clients control the names in their requests. An administrator must see and grant exactly those names, and nothing
+// broader.
 func TestGrantOmitsDeceptiveNames(t *testing.T) {
 	var needs []Need
 	for _, name := range []string{"*", "a*", "a\nb", "a\u202eb", "good"} {

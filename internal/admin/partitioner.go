@@ -2,8 +2,8 @@ package admin
 
 import "github.com/twmb/franz-go/pkg/kgo"
 
-// ExplicitPartitioner sends each record that names a partition to that partition. For all other records, whose partition is
-// -1, it uses another partitioner.
+// ExplicitPartitioner sends each record that specifies a partition to that partition. For all other records, whose
+// partition is -1, it falls back to the embedded partitioner.
 type ExplicitPartitioner struct{ kgo.Partitioner }
 
 // ForTopic implements kgo.Partitioner.
@@ -24,7 +24,7 @@ func (p *explicitTopicPartitioner) Partition(r *kgo.Record, n int) int {
 	return p.TopicPartitioner.Partition(r, n)
 }
 
-// OnNewBatch passes the call on, because the sticky partitioner uses it to choose its next partition.
+// OnNewBatch forwards the call, because the sticky partitioner uses it to choose its next partition.
 func (p *explicitTopicPartitioner) OnNewBatch() {
 	if b, ok := p.TopicPartitioner.(kgo.TopicPartitionerOnNewBatch); ok {
 		b.OnNewBatch()

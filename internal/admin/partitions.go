@@ -22,14 +22,14 @@ type Partition struct {
 	Error       string  `json:"error,omitempty"`
 }
 
-// Leaderless reports whether no replica leads, so that the partition can be neither written nor read.
+// Leaderless reports whether the partition has no leader, in which case it can be neither written to nor read from.
 func (p Partition) Leaderless() bool { return p.Leader < 0 }
 
-// UnderReplicated reports whether fewer replicas are in sync than the partition has.
+// UnderReplicated reports whether any of the partition's replicas is out of sync.
 func (p Partition) UnderReplicated() bool { return len(p.ISR) < len(p.Replicas) }
 
 // Partitions returns the partitions of the named topics, or of all topics. Unlike Topics, it checks whether the brokers
-// answer: while a cluster has no controller, its metadata still names leaders that are down.
+// are reachable: while a cluster has no controller, its metadata still names leaders that are down.
 func (c *Client) Partitions(ctx context.Context, names ...string) ([]Partition, error) {
 	topics, err := c.Topics(ctx, names...)
 	if err != nil {
@@ -48,8 +48,7 @@ func (c *Client) Partitions(ctx context.Context, names ...string) ([]Partition, 
 	return partitions, nil
 }
 
-// removeDownBrokers updates the leaders and in-sync replicas of partitions: it removes all brokers that are down or do
-// not answer.
+// removeDownBrokers removes all brokers that are down or unreachable from the partitions' leaders and in-sync replicas.
 func removeDownBrokers(topics []Topic, brokers []Broker) {
 	serving := map[int32]bool{}
 	for _, b := range brokers {

@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 )
 
-// ParseClientProperties reads the connection from a Java client's properties file, which Kafka's own tools accept as
-// --command-config. Keys that do not concern the connection are ignored.
+// ParseClientProperties reads the connection settings from a Java client's properties file, which Kafka's own tools
+// accept as --command-config. Keys unrelated to the connection are ignored.
 func ParseClientProperties(text string) (Connection, error) {
 	keys, err := config.ParseProperties(text)
 	if err != nil {
@@ -21,7 +21,7 @@ func ParseClientProperties(text string) (Connection, error) {
 	return ClientProperties(keys)
 }
 
-// ClientProperties is like ParseClientProperties for settings that are not in a file.
+// ClientProperties is like ParseClientProperties, but takes settings that are already parsed.
 func ClientProperties(keys map[string]string) (c Connection, err error) {
 	c = Connection{Bootstrap: config.SplitList(keys["bootstrap.servers"])}
 	protocol := strings.ToUpper(keys["security.protocol"])

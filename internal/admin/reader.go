@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Reader reads topics from their start, and keeps reading. Programs whose state is in compacted topics use it to keep a copy
-// in memory. It skips the records of open and aborted transactions.
+// Reader reads topics from the beginning and then follows them. Programs that store their state in compacted topics use
+// it to maintain an in-memory copy. It skips records from open and aborted transactions.
 type Reader struct {
 	Cluster *Client // sends other requests to the same cluster
 
@@ -30,14 +30,15 @@ type Reader struct {
 const (
 	// readerTimeout limits how long a reader waits for brokers.
 	readerTimeout = 15 * time.Second
-	// readerPause is the time between two attempts, and how long a reader waits for records before it checks whether there
-	// are any.
+	// readerPause is the backoff between retries, and how long a reader waits for records before it checks whether
+	// there are any.
 	readerPause = 200 * time.Millisecond
 )
 
 var errReaderStopped = errors.New("the reader has stopped")
 
-// NewReader returns a reader. It calls apply with new records, in the order of each partition and from one goroutine.
+// NewReader returns a reader. It calls apply with new records, from a single goroutine and in offset order within each
+// partition.
 func NewReader(connect Connect, apply func([]*kgo.Record)) (*Reader, error) {
 	client, err := connect(kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	if err != nil {
@@ -46,7 +47,7 @@ func NewReader(connect Connect, apply func([]*kgo.Record)) (*Reader, error) {
 	return &Reader{Cluster: New(client, readerTimeout), kafka: client, apply: apply, positions: map[TopicPartition]int64{}, advanced: make(chan struct{})}, nil
 }
 
-// Follow adds topics, which must exist. It does nothing for topics that the reader already reads.
+// Follow adds topics, which must exist. It does nothing for topics that the reader already follows.
 func (r *Reader) Follow(topics ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,14 +59,14 @@ func (r *Reader) Follow(topics ...string) {
 	}
 }
 
-// Following returns the topics that the reader reads.
+// Following returns the topics that the reader follows.
 func (r *Reader) Following() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.topics)
 }
 
-// Run reads until the context ends. It calls failed after an error, and then continues.
+// Run reads until ctx is done. It calls failed after an error, and then continues.
 func (r *Reader) Run(ctx context.Context, failed func(error)) {
 	defer r.kafka.Close()
 	for {
@@ -96,7 +97,7 @@ func (r *Reader) Run(ctx context.Context, failed func(error)) {
 	}
 }
 
-// advance changes positions, and wakes up await.
+// advance calls change with r.mu held, and then wakes up the goroutines blocked in await.
 func (r *Reader) advance(change func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -132,8 +133,8 @@ func (r *Reader) Sync(ctx context.Context) error {
 	}
 }
 
-// AwaitRecords waits until the reader has applied the given records, which must be committed. Call it instead of Sync right
-// after a commit, when the brokers may not yet include the records in the offsets that Sync asks for.
+// AwaitRecords waits until the reader has applied the given records, which must be committed. Call it instead of Sync
+// right after a commit, when the brokers may not yet include the records in the offsets that Sync asks for.
 func (r *Reader) AwaitRecords(ctx context.Context, records []*kgo.Record) error {
 	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
 	defer cancel()
@@ -157,7 +158,8 @@ func (r *Reader) await(ctx context.Context, ends map[TopicPartition]int64) error
 		case <-ctx.Done():
 			return fmt.Errorf("read %s up to offset %d: %w", rest[0].Topic, rest[0].To, ctx.Err())
 		case <-time.After(readerPause):
-			// Compaction can remove the last records. Then no record shows that the reader is at the end.
+			// Compaction can remove the last records, in which case no record signals that the reader has reached the
+			// end.
 			if left, err := r.Cluster.Unread(ctx, rest, true); err == nil && len(left) == 0 {
 				r.advance(func() {
 					for _, one := range rest {

@@ -47,7 +47,7 @@ func TestReader(t *testing.T) {
 	write("first", kgo.TryCommit)
 	write("aborted", kgo.TryAbort)
 
-	var values []string // Sync and AwaitRecords return after apply
+	var values []string // Sync and AwaitRecords return only after apply has run
 	reader, err := admin.NewReader(connect, func(records []*kgo.Record) {
 		for _, r := range records {
 			values = append(values, string(r.Value))
@@ -80,6 +80,6 @@ func TestReader(t *testing.T) {
 	stop()
 	<-stopped
 	if err := reader.AwaitRecords(t.Context(), []*kgo.Record{{Topic: "one", Offset: 1000}}); err == nil {
-		t.Error("waited successfully after the reader had stopped")
+		t.Error("AwaitRecords succeeded after the reader had stopped")
 	}
 }

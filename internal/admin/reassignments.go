@@ -18,7 +18,7 @@ import (
 type Reassignment struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
-	Replicas  []int32 `json:"replicas"` // old and new ones
+	Replicas  []int32 `json:"replicas"` // both old and new replicas
 	Adding    []int32 `json:"adding"`
 	Removing  []int32 `json:"removing"`
 }
@@ -43,7 +43,7 @@ func (c *Client) Reassignments(ctx context.Context) ([]Reassignment, error) {
 	return moves, nil
 }
 
-// CancelReassignments stops the given reassignments. Their partitions keep the replicas that they had before.
+// CancelReassignments stops the given reassignments. Their partitions revert to their previous replicas.
 func (c *Client) CancelReassignments(ctx context.Context, partitions []TopicPartition) error {
 	var request kadm.AlterPartitionAssignmentsReq
 	for _, p := range partitions {
@@ -67,9 +67,9 @@ func (c *Client) alterAssignments(ctx context.Context, request kadm.AlterPartiti
 	return nil
 }
 
-// Reassign starts to move partitions and returns before their replicas are copied. If all moves keep the number of
-// replicas, the request asks the cluster to enforce that (KIP-860). The cluster then rejects a move if the number has
-// changed since the move was planned.
+// Reassign starts moving partitions and returns without waiting for their replicas to be copied. If no move changes the
+// replication factor, the request asks the cluster to enforce that (KIP-860). The cluster then rejects a move if the
+// replication factor has changed since the move was planned.
 func (c *Client) Reassign(ctx context.Context, moves []placement.Move) error {
 	var request kadm.AlterPartitionAssignmentsReq
 	sameNumber := true
@@ -83,8 +83,8 @@ func (c *Client) Reassign(ctx context.Context, moves []placement.Move) error {
 	return c.alterAssignments(ctx, request)
 }
 
-// ErrMovesContinue is returned by Move if its context ends while replicas are being copied.
-var ErrMovesContinue = errors.New("interrupted; the cluster finishes the moves that have begun")
+// ErrMovesContinue is returned by Move if its context is done while replicas are being copied.
+var ErrMovesContinue = errors.New("interrupted; the cluster will finish the moves that have already started")
 
 // Move moves partitions, waits until all replicas are copied, and makes the first replica of each partition its leader.
 // The context needs no deadline, because the client's timeout limits each request.
@@ -128,8 +128,8 @@ func (c *Client) withTimeout(ctx context.Context, f func(context.Context) error)
 	return f(ctx)
 }
 
-// Placement returns a plan that starts from where all replicas are now, or will be when the reassignments in progress
-// have finished. The plan moves no replicas to fenced brokers, whose ids are in down.
+// Placement returns a plan whose starting point is where the replicas will be once any ongoing reassignments have
+// finished. The plan moves no replicas to fenced brokers, whose ids are returned in down.
 func (c *Client) Placement(ctx context.Context) (plan *placement.Plan, down []int32, err error) {
 	cluster, err := c.brokers(ctx)
 	if err != nil {

@@ -29,7 +29,7 @@ func (o Offsets) Of(topic string, partition int32) (int64, error) {
 	l, ok := o.listed.Lookup(topic, partition)
 	switch {
 	case !ok:
-		return 0, errors.New("its leader does not answer")
+		return 0, errors.New("its leader did not respond")
 	case l.Err != nil:
 		return 0, Explain(l.Err, "")
 	}
@@ -64,13 +64,13 @@ func (c *Client) StableOffsets(ctx context.Context, topics ...string) (Offsets, 
 	return listed(c.admin.ListCommittedOffsets(ctx, topics...))
 }
 
-// OffsetsAt returns, for each partition, the offset of the first record that is not older than a timestamp (ms since
-// 1970), or the end offset if there is no such record.
+// OffsetsAt returns, for each partition, the offset of the first record with a timestamp of at least ms (in
+// milliseconds since 1970), or the end offset if there is no such record.
 func (c *Client) OffsetsAt(ctx context.Context, ms int64, topics ...string) (Offsets, error) {
 	return listed(c.admin.ListOffsetsAfterMilli(ctx, ms, topics...))
 }
 
-// PositionKind determines what the number of a Position means.
+// PositionKind determines how Position.N is interpreted.
 type PositionKind int
 
 const (
@@ -82,14 +82,14 @@ const (
 	AtTime                        // the first record with a timestamp of at least N, in ms since 1970
 )
 
-// Position is a place in a partition.
+// Position specifies an absolute or relative offset in a partition.
 type Position struct {
 	Kind PositionKind
 	N    int64
 }
 
-// span contains the start and end offsets of some topics, and for an AtTime position also the offsets that belong to
-// its timestamp.
+// span holds the start and end offsets of a set of topics. For an AtTime position, it also holds the offsets that
+// correspond to the timestamp.
 type span struct{ starts, ends, times Offsets }
 
 func (c *Client) span(ctx context.Context, at Position, topics []string) (s span, err error) {
@@ -105,8 +105,8 @@ func (c *Client) span(ctx context.Context, at Position, topics []string) (s span
 	return s, err
 }
 
-// resolve returns a partition's start and end, and the offset that a position refers to. The offset may lie outside the
-// partition. For FromGroup, the caller has to compute it from the committed offset.
+// resolve returns a partition's start and end offsets, and the offset that a position refers to. The offset may lie
+// outside the partition. For FromGroup, the caller has to compute it from the committed offset.
 func (s span) resolve(at Position, topic string, partition int32) (start, offset, end int64, err error) {
 	if start, err = s.starts.Of(topic, partition); err == nil {
 		end, err = s.ends.Of(topic, partition)
@@ -129,7 +129,7 @@ func (s span) resolve(at Position, topic string, partition int32) (start, offset
 	return start, end, end, nil
 }
 
-// Trim is a partition whose first records are deleted.
+// Trim describes the deletion of a partition's oldest records.
 type Trim struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
@@ -138,8 +138,8 @@ type Trim struct {
 	Error     string `json:"error,omitempty"`
 }
 
-// PlanTrim returns the start offsets that the partitions would have without the records before a position. It deletes
-// nothing.
+// PlanTrim returns the start offsets that the partitions would have if the records before the given position were
+// deleted. It deletes nothing.
 func (c *Client) PlanTrim(ctx context.Context, partitions []TopicPartition, before Position) ([]Trim, error) {
 	s, err := c.span(ctx, before, topicsOf(partitions))
 	if err != nil {
@@ -162,8 +162,7 @@ func (c *Client) PlanTrim(ctx context.Context, partitions []TopicPartition, befo
 	return plan, nil
 }
 
-// Trim deletes the records before the offsets of a plan. The returned plan contains the errors of individual
-// partitions.
+// Trim deletes the records before the offsets in plan. The returned plan includes any per-partition errors.
 func (c *Client) Trim(ctx context.Context, plan []Trim) ([]Trim, error) {
 	offsets := kadm.Offsets{}
 	for _, t := range plan {
@@ -184,7 +183,7 @@ func (c *Client) Trim(ctx context.Context, plan []Trim) ([]Trim, error) {
 		answer, ok := answers.Lookup(t.Topic, t.Partition)
 		switch {
 		case !ok:
-			t.Error = "its leader does not answer"
+			t.Error = "its leader did not respond"
 		case answer.Err != nil:
 			t.Error = Explain(answer.Err, "").Error()
 		default:
@@ -194,7 +193,7 @@ func (c *Client) Trim(ctx context.Context, plan []Trim) ([]Trim, error) {
 	return done, nil
 }
 
-// beyondEnd is the error for an offset that lies after the end of every partition.
+// beyondEnd returns the error for an offset that lies beyond the end of every partition.
 func beyondEnd(offset int64, partitions []TopicPartition, s span) error {
 	p := partitions[0]
 	end := s.ends.Known(p.Topic, p.Partition)
@@ -216,9 +215,9 @@ type Range struct {
 	From, To int64
 }
 
-// Ranges returns the offsets at which to start and stop reading partitions. Without an end position, To is the current
-// end. If committed is true, the current end is the last stable offset, because consumers that read only committed
-// records cannot read further.
+// Ranges returns the offsets at which to start and stop reading partitions. If the to argument is nil, Range.To is the
+// current end. If committed is true, the current end is the last stable offset, because consumers that read only
+// committed records cannot read further.
 func (c *Client) Ranges(ctx context.Context, partitions []TopicPartition, from Position, to *Position, committed bool) ([]Range, error) {
 	topics := topicsOf(partitions)
 	begin, err := c.span(ctx, from, topics)
@@ -263,7 +262,7 @@ func (c *Client) Ranges(ctx context.Context, partitions []TopicPartition, from P
 // Unread returns the ranges that still contain records, and moves the start of each one to its first record. Offsets
 // alone do not show whether there are any: compaction can remove the last records of a range, and the markers that end
 // transactions have offsets but are not records. Unread therefore fetches batches from each range until it finds a
-// record. A range whose leader does not answer counts as unread.
+// record. A range whose leader does not respond counts as unread.
 func (c *Client) Unread(ctx context.Context, ranges []Range, committed bool) ([]Range, error) {
 	var partitions []TopicPartition
 	for _, r := range ranges {
@@ -291,8 +290,8 @@ func (c *Client) Unread(ctx context.Context, ranges []Range, committed bool) ([]
 }
 
 // nextRecord fetches a batch from the start of a range, and returns the offset of the first record in it. If there is
-// none, found is false, and next is the offset at which to continue the search. After an error, next is the start of the
-// range.
+// none, found is false, and next is the offset at which to continue the search. After an error, next is the start of
+// the range.
 func (c *Client) nextRecord(ctx context.Context, r Range, id kadm.TopicID, leader int32, committed bool) (next int64, found bool) {
 	o := kgo.ProcessFetchPartitionOpts{Topic: r.Topic, Partition: r.Partition, Offset: r.From}
 	req, topic, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
@@ -307,7 +306,7 @@ func (c *Client) nextRecord(ctx context.Context, r Range, id kadm.TopicID, leade
 		return r.From, false
 	}
 	answer := &resp.Topics[0].Partitions[0]
-	if answer.ErrorCode == kerr.OffsetOutOfRange.Code { // the first records have been deleted
+	if answer.ErrorCode == kerr.OffsetOutOfRange.Code { // the oldest records have been deleted
 		if starts, err := c.StartOffsets(ctx, r.Topic); err == nil {
 			if start := starts.Known(r.Topic, r.Partition); start != nil {
 				return max(r.From, *start), false

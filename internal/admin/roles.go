@@ -18,7 +18,7 @@ import (
 // Role is a set of permissions that users can share.
 type Role struct {
 	Role    string   `json:"role"`
-	Members []string `json:"members"` // names of users
+	Members []string `json:"members"` // user names
 	BuiltIn bool     `json:"built_in"`
 }
 
@@ -136,7 +136,7 @@ func (c *Client) ChangeMembers(ctx context.Context, name string, users []string,
 	return c.AlterConfigs(ctx, roleResource(name), changes, false)
 }
 
-// DeleteRole deletes a role with its permissions.
+// DeleteRole deletes a role and its permissions.
 func (c *Client) DeleteRole(ctx context.Context, name string) error {
 	role, err := c.Role(ctx, name)
 	if err != nil {

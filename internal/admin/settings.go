@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// WriteSettings creates a directory with files that tell programs how to use the connection: java.properties for Java,
-// librdkafka.conf for librdkafka and kcat, env with environment variables, and ca.pem with the CA certificates.
-// Only the owner can read them, because they contain the password. If the directory exists, WriteSettings fails, unless
+// WriteSettings creates a directory of client configuration files for the connection: java.properties for Java,
+// librdkafka.conf for librdkafka and kcat, env with environment variables, and ca.pem with the CA certificates. Only
+// the owner can read them, because they contain the password. If the directory exists, WriteSettings fails unless
 // replace is set.
 func (c Connection) WriteSettings(dir string, replace bool) error {
-	dir, err := filepath.Abs(dir) // the files refer to ca.pem by its absolute name
+	dir, err := filepath.Abs(dir) // the files refer to ca.pem by its absolute path
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (c Connection) WriteSettings(dir string, replace bool) error {
 
 // writePrivate creates or replaces a file that only the owner can read, even if other users could read the old one.
 func writePrivate(name, text string) error {
-	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*") // with permission 0600
+	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*") // with mode 0600
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func writePrivate(name, text string) error {
 	return err
 }
 
-// setting is one value with its key in librdkafka's configuration, and the name of its environment variable.
+// setting is a value together with its librdkafka key and its environment variable name.
 type setting struct{ librdkafka, variable, value string }
 
 func (c Connection) settings() []setting {

@@ -24,7 +24,7 @@ type Topic struct {
 	Partitions []Partition
 }
 
-// Replication returns the largest number of replicas that a partition has.
+// Replication returns the largest replica count among the topic's partitions.
 func (t Topic) Replication() int {
 	n := 0
 	for _, p := range t.Partitions {
@@ -34,7 +34,7 @@ func (t Topic) Replication() int {
 }
 
 // Topics returns the named topics in the given order, or all topics sorted by name, internal ones included. It fails
-// with a NotFoundError if one does not exist.
+// with a NotFoundError if any named topic does not exist.
 func (c *Client) Topics(ctx context.Context, names ...string) ([]Topic, error) {
 	details, err := c.admin.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
@@ -90,8 +90,8 @@ type NewTopic struct {
 	Partitions  int32 // -1 for the broker's default
 	Replication int16 // -1 for the broker's default
 	Configs     map[string]*string
-	// Assignment contains the replicas of each partition. If it is set, Partitions and Replication must be -1. If it is nil, the
-	// cluster chooses the replicas.
+	// Assignment contains the replicas of each partition. If it is set, Partitions and Replication must be -1. If it is
+	// nil, the cluster chooses the replicas.
 	Assignment map[int32][]int32
 	DryRun     bool // only check whether the topic could be created
 }
@@ -99,7 +99,7 @@ type NewTopic struct {
 // CreatedTopic is the outcome of creating a topic.
 type CreatedTopic struct {
 	Topic       string `json:"topic"`
-	Created     bool   `json:"created"` // false if it existed or could not be created
+	Created     bool   `json:"created"` // false if it already existed or could not be created
 	Partitions  int32  `json:"partitions"`
 	Replication int16  `json:"replication"`
 	ID          string `json:"id"`
@@ -142,13 +142,13 @@ func (c *Client) createTopic(ctx context.Context, t NewTopic) (answer kmsg.Creat
 		return answer, err
 	}
 	if len(response.Topics) != 1 {
-		return answer, errors.New("the broker's response names no topic")
+		return answer, errors.New("the broker's response does not contain the topic")
 	}
 	answer = response.Topics[0]
 	return answer, codeError(answer.ErrorCode, answer.ErrorMessage)
 }
 
-// AddPartitions increases the number of a topic's partitions to the given total.
+// AddPartitions increases a topic's partition count to the given total.
 func (c *Client) AddPartitions(ctx context.Context, topic string, total int) error {
 	answers, err := c.admin.UpdatePartitions(ctx, total, topic)
 	if err == nil {
@@ -160,7 +160,7 @@ func (c *Client) AddPartitions(ctx context.Context, topic string, total int) err
 	return nil
 }
 
-// DeleteTopic deletes a topic with all its records.
+// DeleteTopic deletes a topic and all its records.
 func (c *Client) DeleteTopic(ctx context.Context, topic string) error {
 	answer, err := c.admin.DeleteTopic(ctx, topic)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
@@ -173,7 +173,7 @@ func (c *Client) DeleteTopic(ctx context.Context, topic string) error {
 }
 
 // Sizes returns how many bytes each partition of a topic uses on disk, including all replicas. It does not count
-// replicas on brokers that do not answer.
+// replicas on brokers that do not respond.
 func (c *Client) Sizes(ctx context.Context, topic Topic) map[int32]int64 {
 	set := kadm.TopicsSet{}
 	for _, p := range topic.Partitions {
@@ -193,7 +193,7 @@ func (c *Client) Sizes(ctx context.Context, topic Topic) map[int32]int64 {
 
 // RecordRules are a topic's requirements for its records.
 type RecordRules struct {
-	MaxBytes    int  // the largest batch; 0 if the cluster does not report it
+	MaxBytes    int  // maximum batch size; 0 if the cluster does not report it
 	KeyRequired bool // the topic is compacted
 }
 

@@ -18,7 +18,7 @@ type Transaction struct {
 	State       string `json:"state"`
 	Coordinator int32  `json:"coordinator"`
 	Producer    int64  `json:"producer"`
-	// The fields below are only set by Client.Transaction.
+	// The fields below are set only by Client.Transaction.
 	Epoch      *int16        `json:"epoch,omitempty"`
 	TimeoutMs  int32         `json:"timeout_ms,omitempty"`
 	Started    *time.Time    `json:"started,omitempty"` // nil if the producer has not begun a transaction
@@ -118,8 +118,8 @@ type HangingTransaction struct {
 	LastWrite        time.Time `json:"last_write"`
 }
 
-// HangingTransactions returns the hanging transactions in the given topics. If none are given, it searches all topics.
-// The parameter quiet is the minimum time since the last write of a returned transaction.
+// HangingTransactions returns the hanging transactions in the given topics. If no topics are given, it searches all of
+// them. It reports a transaction only if the time since its last write is at least quiet.
 func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, topics ...string) ([]HangingTransaction, error) {
 	found, err := c.admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
@@ -161,11 +161,11 @@ func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, t
 	return hanging, nil
 }
 
-// openPartitions returns the partitions of the open transactions that coordinators know, by producer id.
+// openPartitions returns the partitions of the open transactions known to the coordinators, keyed by producer id.
 func (c *Client) openPartitions(ctx context.Context) (map[int64]kadm.TopicsSet, error) {
 	listed, err := c.admin.ListTransactions(ctx, nil, []string{"Ongoing", "PrepareCommit", "PrepareAbort"})
 	if err != nil || len(listed) == 0 {
-		return nil, err // without the list of every coordinator, live transactions would seem to hang
+		return nil, err // without a list from every coordinator, live transactions would seem to hang
 	}
 	described, err := c.admin.DescribeTransactions(ctx, listed.TransactionalIDs()...)
 	if err != nil {
@@ -174,9 +174,9 @@ func (c *Client) openPartitions(ctx context.Context) (map[int64]kadm.TopicsSet, 
 	return partitionsByProducer(described)
 }
 
-// partitionsByProducer returns the partitions of transactions by producer id. It ignores transactional ids that have
-// expired. For any other id that a coordinator could not describe, it returns an error, because the transaction of that
-// id would seem to hang.
+// partitionsByProducer returns each transaction's partitions, keyed by producer id. It ignores transactional ids that
+// have expired. For any other id that a coordinator could not describe, it returns an error, because that id's
+// transaction would seem to hang.
 func partitionsByProducer(described kadm.DescribedTransactions) (map[int64]kadm.TopicsSet, error) {
 	partitions := map[int64]kadm.TopicsSet{}
 	for _, t := range described {

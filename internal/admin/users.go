@@ -18,7 +18,7 @@ type User struct {
 	Mechanisms []string `json:"mechanisms"`
 }
 
-// PasswordIterations is how often a password is hashed. Brokers accept no higher number.
+// PasswordIterations is the SCRAM iteration count for passwords. It is the highest count that brokers accept.
 const PasswordIterations = 16384
 
 var scramMechanisms = []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512}
@@ -62,8 +62,8 @@ func (c *Client) user(ctx context.Context, name string) (kadm.DescribedUserSCRAM
 	return d, missing
 }
 
-// CreateUser creates a user that can log in with any mechanism. If the user exists, it fails, or changes the password
-// if replace is set.
+// CreateUser creates a user that can log in with any mechanism. If the user already exists, CreateUser changes the
+// password if replace is set, and fails otherwise.
 func (c *Client) CreateUser(ctx context.Context, name, password string, replace bool) error {
 	_, err := c.user(ctx, name)
 	var missing *NotFoundError
@@ -72,7 +72,7 @@ func (c *Client) CreateUser(ctx context.Context, name, password string, replace 
 	} else if err != nil && !errors.As(err, &missing) {
 		return err
 	}
-	for _, m := range scramMechanisms { // one request for each, because Kafka refuses requests that contain a user twice
+	for _, m := range scramMechanisms { // one request each: Kafka rejects a request that lists a user twice
 		altered, err := c.admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: name, Mechanism: m, Iterations: PasswordIterations, Password: password}})
 		if err != nil {
 			return Explain(err, "")
@@ -102,7 +102,8 @@ func (c *Client) DeleteUser(ctx context.Context, name string) error {
 	return nil
 }
 
-// EndTokens ends the delegation tokens that a user owns, has created or can renew, because the user knows their passwords.
+// EndTokens expires the delegation tokens that a user owns, created or can renew, because the user knows their
+// passwords.
 func (c *Client) EndTokens(ctx context.Context, user string) error {
 	tokens, err := c.admin.DescribeDelegationTokens(ctx, kadm.Principal{Type: auth.Anonymous.Type, Name: user})
 	if err != nil {

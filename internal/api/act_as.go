@@ -5,10 +5,10 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// handleActAs handles a request of another node that serves a client itself, for example over HTTP. From then on, the
-// session has the identity and the permissions of that client. So a second ActAs request is accepted only if the client has
-// the permissions of a node. ActAs gives nodes no additional power, because they already act for clients when they forward
-// requests (see forward.go).
+// handleActAs handles a request from a node that acts as a proxy for a client, such as an HTTP client. From then on,
+// the session has that client's identity and permissions, so a second ActAs request is accepted only if the client has
+// the permissions of a node. ActAs gives nodes no additional privileges, because they already act on behalf of clients
+// when they forward requests (see forward.go).
 func handleActAs(_ *API, r *request) {
 	req := r.body.(*wire.ActAsRequest)
 	p, err := auth.ParsePrincipal(req.Principal)

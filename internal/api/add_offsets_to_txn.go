@@ -8,8 +8,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleAddOffsetsToTxn adds the partition that stores the offsets of a group to a transaction (KIP-98). Java producers
-// send this request before they look for the coordinator of the group, so __consumer_offsets may not exist yet.
+// handleAddOffsetsToTxn adds the partition that stores a group's offsets to a transaction (KIP-98). Java producers send
+// this request before they look up the group coordinator, so __consumer_offsets may not exist yet.
 func handleAddOffsetsToTxn(a *API, r *request) {
 	req := r.body.(*kmsg.AddOffsetsToTxnRequest)
 	if r.refused(auth.Write, auth.TransactionalID, req.TransactionalID) || r.refused(auth.Read, auth.Group, req.Group) {

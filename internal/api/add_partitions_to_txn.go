@@ -32,8 +32,8 @@ func handleAddPartitionsToTxn(a *API, r *request) {
 	}, func(resp *kmsg.AddPartitionsToTxnResponse) { r.reply(resp) })
 }
 
-// refusedPartitions answers the request with errors if the producer may not use the transactional id or may not write to
-// one of the topics. It reports whether it has answered. As in Kafka, the transaction then gets none of the partitions.
+// refusedPartitions replies with errors if the producer may not use the transactional id or may not write to one of the
+// topics. It reports whether it replied. As in Kafka, none of the partitions is then added to the transaction.
 func (r *request) refusedPartitions(req *kmsg.AddPartitionsToTxnRequest) bool {
 	resp, mayUse := kmsg.NewPtrAddPartitionsToTxnResponse(), r.may(auth.Write, auth.TransactionalID, req.TransactionalID)
 	refused := !mayUse // even without topics, the request begins a transaction

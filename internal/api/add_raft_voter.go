@@ -18,7 +18,7 @@ func handleAddRaftVoter(a *API, r *request) {
 		r.reply(resp)
 		return
 	}
-	// A voter that was just removed still votes until the quorum has changed. It can be added again before that.
+	// A voter that was just removed still votes until the quorum has changed. It can be re-added in the meantime.
 	if b := a.Image().Broker(kafka.NodeID(req.VoterID)); a.isVoter(req.VoterID) && b != nil && !b.ExcludedFromQuorum {
 		resp := kmsg.NewPtrAddRaftVoterResponse()
 		resp.ErrorCode, resp.ErrorMessage = kafka.DuplicateVoter.Code(), message(fmt.Sprintf("node %d is already a voter", req.VoterID))

@@ -38,7 +38,7 @@ func TestEveryVersionOfMetadata(t *testing.T) {
 			t.Fatalf("version %d: id %v", version, got.Topics[0].TopicID)
 		}
 		if version >= 8 && got.Topics[0].AuthorizedOperations != -2147483648 {
-			t.Fatalf("version %d returns authorized operations without a request for them", version)
+			t.Fatalf("version %d returned authorized operations that were not requested", version)
 		}
 		none := p.metadata(version, false)
 		if want := map[bool]int{true: 1, false: 0}[version == 0]; len(none.Topics) != want {
@@ -69,7 +69,7 @@ func TestMetadataCreatesTopics(t *testing.T) {
 			want(t, "first response", first.ErrorCode, kafka.UnknownTopicOrPartition)
 		}
 		got := p.metadata(version, false, name).Topics[0]
-		for got.ErrorCode == kafka.UnknownTopicOrPartition.Code() { // clients retry, too; the deadline of the connection ends the loop
+		for got.ErrorCode == kafka.UnknownTopicOrPartition.Code() { // clients retry, too; the connection's deadline ends the loop
 			got = p.metadata(version, false, name).Topics[0]
 		}
 		if got.ErrorCode != 0 || len(got.Partitions) != 2 {
@@ -252,13 +252,13 @@ func TestUnknownBrokerConfigsAreStored(t *testing.T) {
 			t.Errorf("an unknown key: %+v", c)
 		}
 		if c := all["my.plugin.colour"]; c.Source != 3 {
-			t.Errorf("an unknown key of all brokers: %+v", c)
+			t.Errorf("an unknown cluster-wide key: %+v", c)
 		}
 		if c := all["listener.name.external.ssl.keystore.location"]; c.Value == nil || *c.Value != "x" || c.IsSensitive {
-			t.Errorf("a key of a listener: %+v", c)
+			t.Errorf("a listener-specific key: %+v", c)
 		}
 		if len(p.describe(4, "", "my.plugin.colour")) != 1 {
-			t.Error("the defaults of all brokers lack the unknown key")
+			t.Error("the cluster-wide defaults do not include the unknown key")
 		}
 		b.Restart()
 		p = connect(t, b)
@@ -278,7 +278,7 @@ func TestDescribeConfigsListsThrottlesOnlyIfSet(t *testing.T) {
 }
 
 // Kafka 4.4 added remote.copy.lag.* and max.decompressed.message.bytes.
-func TestTopicConfigsOfKafka44(t *testing.T) {
+func TestKafka44TopicConfigs(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	p.createTopic("t", 1, "internal.segment.bytes", "100", "remote.copy.lag.ms", "5", "max.decompressed.message.bytes", "100")
 	if all := p.describe(2, "t"); *all["internal.segment.bytes"].Value != "100" || *all["remote.copy.lag.bytes"].Value != "-1" {

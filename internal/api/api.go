@@ -1,8 +1,8 @@
-// Package api implements the Kafka protocol: one file for each API, and a table of them all.
+// Package api implements the Kafka protocol: one file per API, plus a table that lists them all.
 //
-// A handler turns a decoded request into calls to other packages. It returns as soon as the next request of the
-// connection may be handled. It replies exactly once, possibly later and from another goroutine. ApiVersions is
-// generated from the table, so only APIs that work are advertised.
+// A handler turns a decoded request into calls to other packages. It returns as soon as the connection's next request
+// may be handled. It replies exactly once, possibly later and from another goroutine. ApiVersions is generated from the
+// table, so only APIs that work are advertised.
 //
 // The package uses the versions and error codes of Apache Kafka. A connection may collect the batches of several
 // produce requests, but it always appends them to the logs before it handles a request of any other kind. A malformed
@@ -56,9 +56,9 @@ type Options struct {
 	Verifier *txn.Verifier
 	// Layers returns the configs that apply to a topic, or to this broker for "".
 	Layers func(image *metadata.Image, topic string) config.Layers
-	// Advertised returns the address of this node for clients of the listener on which peer is connected.
+	// Advertised returns this node's advertised address for the listener that peer is connected to.
 	Advertised func(peer server.Peer) (host string, port int32)
-	// AfterApplied runs f when this node has applied all metadata that is committed now.
+	// AfterApplied runs f once this node has applied all metadata committed at the time of the call.
 	AfterApplied func(f func())
 	// CommittedOffset returns the offset up to which metadata is committed, as far as this node knows. The node may not
 	// have applied all of it yet.
@@ -67,20 +67,20 @@ type Options struct {
 	Quorum func() QuorumState
 	// Features are the feature levels that this version supports.
 	Features []metadata.FeatureRange
-	// Authorizer returns the authorizer with the newest ACLs. It is nil if clients may do everything.
+	// Authorizer returns the authorizer with the latest ACLs. It is nil if authorization is disabled.
 	Authorizer func() *auth.Authorizer
-	// RackAware sends consumers to replicas in their own racks (replica.selector.class).
+	// RackAware directs consumers to replicas in their own racks (replica.selector.class).
 	RackAware bool
 	// Serving reports whether the node serves clients. A starting node serves other nodes first. nil means always.
 	Serving func() bool
-	// Admit issues the secrets for a new node with an invitation. It is only called in secure clusters, and may be nil in
-	// others.
+	// Admit issues the secrets for a new node with an invitation. It is called only in secure clusters, and may be nil
+	// otherwise.
 	Admit func(auth.NodeIdentity, *wire.JoinClusterRequest) ([]byte, error)
-	// Registry answers a request for the schema registry that another node forwards. It is nil if this node has none.
+	// Registry handles a schema registry request forwarded by another node. It is nil if this node has no registry.
 	Registry func(*wire.RegistryRequest, func(*wire.RegistryResponse))
 	// TokenSecret is the secret for delegation tokens; empty if the node does not support them.
 	TokenSecret auth.TokenSecret
-	// Audit adds an event to the audit log, without blocking. It is nil if there is none.
+	// Audit adds an event to the audit log, without blocking. It is nil if auditing is disabled.
 	Audit func(AuditEvent)
 	// Memory is the pool from which requests and responses reserve memory; nil for no limit.
 	Memory *memory.Pool
@@ -93,7 +93,7 @@ type Observer interface {
 	Request(key int16)
 }
 
-// API handles the requests of all connections.
+// API handles requests from all connections.
 type API struct {
 	Options
 	rows       map[int16]*row
@@ -101,13 +101,13 @@ type API struct {
 	timers     loop.Loop
 	decoding   sync.Mutex // held while a large request is decoded and dispatched
 	large      loop.Loop  // builds large responses, one at a time
-	local      loop.Loop  // handles requests of this node to itself
+	local      loop.Loop  // handles requests that this node sends to itself
 	creating   nameSet    // topics that are being created automatically
 	refusals   refusals
-	// withoutLogin contains the clients that have not logged in. It is separate from refusals, so that a flood of entries
-	// in one list does not remove entries from the other.
+	// withoutLogin contains the clients that have not logged in. It is separate from refusals, so that a flood of
+	// entries in one list does not evict entries from the other.
 	withoutLogin refusals
-	observed     atomic.Int64 // caches the result of observes, with the version of the metadata
+	observed     atomic.Int64 // caches the result of a.observes, along with the metadata version
 }
 
 // New returns the API of a node.
@@ -135,11 +135,11 @@ type request struct {
 	body    kmsg.Request
 	frame   []byte   // the encoded request; only set for requests to the controller, which may be forwarded
 	token   [16]byte // identifies a request to the controller, which may receive it more than once
-	// If intercept is not nil, reply passes the response to it and does not send it.
+	// If intercept is not nil, reply passes the response to it instead of sending it.
 	intercept func(kmsg.Response)
 }
 
-// reply sends the response in the version of the request.
+// reply sends the response encoded in the same version as the request.
 func (r *request) reply(response kmsg.Response) {
 	response.SetVersion(r.header.Version)
 	if r.intercept != nil {
@@ -149,8 +149,8 @@ func (r *request) reply(response kmsg.Response) {
 	r.slot.Send(wire.AppendResponse(r.slot.Buffer(), r.header.Correlation, response), nil)
 }
 
-// replyApplied sends a response when this node has applied the change that the response reports. The client's next
-// request therefore sees the change. If another node has forwarded the request, that node waits instead.
+// replyApplied sends a response once this node has applied the change that the response reports. The client's next
+// request therefore sees the change. If another node forwarded the request, that node waits instead.
 func (r *request) replyApplied(response kmsg.Response) {
 	if r.session.forwarded {
 		r.reply(response)
@@ -164,33 +164,34 @@ func (r *request) client() group.Client {
 	return group.Client{ID: string(r.header.ClientID), Host: "/" + r.session.peer.RemoteHost}
 }
 
-// session is one connection.
+// session holds the state of one connection.
 type session struct {
 	api     *API
 	peer    server.Peer
 	records *replica.Connection
-	// principal is the client, according to its login or certificate.
+	// principal identifies the client, based on its login or certificate.
 	principal auth.Principal
 	address   netip.Addr // only set if there is an authorizer
 
-	login *Login    // nil if the listener has no logins, or the client is a node
-	end   time.Time // of the login; zero for none
-	again *Login    // the client is logging in again; nil if it is not
+	login *Login    // nil if the listener does not use SASL, or the client is a node
+	end   time.Time // when the login expires; zero if it does not
+	again *Login    // the reauthentication in progress, or nil
 
 	counted time.Time // see countWithoutLogin
 
-	transactionalID string // of the last produce request that had one
+	transactionalID string // from the last produce request that had one
 
-	// topics contains the operations that the client may do on the topics that it uses, according to the ACLs of
+	// topics caches the operations that the client may perform on each topic it uses, according to the ACLs as of
 	// aclVersion. See mayUse.
 	topics     map[kafka.TopicID]int32
 	aclVersion int64
 
-	// Each request that another node has forwarded gets a separate session, which contains the token of the request.
+	// Each request forwarded by another node gets its own session, which carries the request's token.
 	forwarded bool
 	token     [16]byte
 
-	// Which node is at the other end, according to its requests. When the connection ends, that node may have failed.
+	// These fields identify the node at the other end, based on its requests. If the connection closes, that node may
+	// have failed.
 	broker   kafka.NodeID      // a broker that registers or sends heartbeats; NoNode for none
 	member   uint64            // a member of the metadata quorum; 0 for none
 	follower *replica.Follower // a follower that fetches; nil for none
@@ -211,7 +212,7 @@ func (a *API) open(peer server.Peer) *session {
 	return s
 }
 
-// identify sets the principal and the address of the client.
+// identify sets the client's principal and address.
 func (s *session) identify(peer server.Peer) {
 	s.peer, s.principal = peer, auth.Anonymous
 	if peer.User != "" {
@@ -222,8 +223,8 @@ func (s *session) identify(peer server.Peer) {
 	}
 }
 
-// Drained is called when every request that has arrived has been dispatched. It appends the batches of the produce
-// requests.
+// Drained is called when every request that has arrived has been dispatched. It appends the batches collected from
+// produce requests.
 func (s *session) Drained() { s.records.Flush() }
 
 // Closed cancels the connection's pending fetch requests. If a node was at the other end, Closed also reports that the
@@ -255,9 +256,9 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	if row == nil {
 		return fmt.Errorf("%w: API %d (%s) is not supported", wire.ErrMalformed, h.Key, wire.Name(h.Key))
 	}
-	// While the node starts, the server retries the requests of clients for a few seconds, and then closes the
-	// connection. ApiVersions is answered immediately: if a connection ends before its first response, some clients
-	// report that the listener probably expects TLS.
+	// While the node is starting, the server retries client requests for a few seconds, and then closes the connection.
+	// ApiVersions is answered immediately: if a connection closes before its first response, some clients report that
+	// the listener probably expects TLS.
 	fromClient := row.callers == clients && (row.nodesFrom == 0 || h.Version < row.nodesFrom || !s.mayActAsNode())
 	if fromClient && h.Key != wire.KeyAPIVersions && !s.forwarded && s.api.Serving != nil && !s.api.Serving() {
 		return fmt.Errorf("%w: the node is still starting", server.ErrNotReady)
@@ -283,7 +284,7 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	if h.Key == wire.KeyProduce {
 		return s.produce(h, slot)
 	}
-	// This request must see the records that earlier requests of the connection have produced.
+	// This request must see the records produced by earlier requests on this connection.
 	s.records.Flush()
 	if !fromClient && h.Key != wire.KeyActAs { // after ActAs, the connection belongs to a client, and needs limits
 		slot.Exempt()
@@ -302,7 +303,7 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 		s.api.decoding.Lock()
 		defer s.api.decoding.Unlock()
 	}
-	// The frame is valid only during this call. The decoded request may be used longer, and its byte fields would point
+	// The frame is valid only during this call. The decoded request may outlive it, and its byte fields would point
 	// into the frame.
 	body, err := wire.Decode(h.Key, h.Version, bytes.Clone(h.Body))
 	if err != nil {

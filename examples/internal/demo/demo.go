@@ -1,5 +1,5 @@
-// Package demo contains the code that the examples share: flags, an embedded broker, topics, and typed functions to
-// produce and consume.
+// Package demo contains the code that the examples share: flags, an embedded broker, topics, and typed helpers for
+// producing and consuming.
 package demo
 
 import (
@@ -37,7 +37,7 @@ type Topic struct {
 type Demo struct {
 	Brokers []string
 	Out     io.Writer
-	Rand    *rand.Rand // source of the random data
+	Rand    *rand.Rand // source of randomness for the generated data
 	Rate    int        // records per second; 0 means no limit
 	client  *kgo.Client
 }
@@ -45,10 +45,10 @@ type Demo struct {
 // Main runs an example as a program. It parses the flags, starts a broker unless -brokers is set, creates the topics,
 // and runs the example until the time is up or the program is interrupted.
 func Main(about string, topics []Topic, example func(ctx context.Context, s *Demo) error) {
-	brokers := flag.String("brokers", "", "addresses of a Kafka cluster, as HOST:PORT,…; by default, the example starts a broker")
+	brokers := flag.String("brokers", "", "Kafka brokers as HOST:PORT,… (default: start an embedded broker)")
 	length := flag.Duration("for", 20*time.Second, "how long to run; 0 means until interrupted")
 	rate := flag.Int("rate", 200, "records per second; 0 means no limit")
-	seed := flag.Uint64("seed", 0, "seed of the random data; 0 means a random one")
+	seed := flag.Uint64("seed", 0, "seed for the generated data; 0 picks a random seed")
 	flag.Usage = func() {
 		fmt.Fprintf(flag.CommandLine.Output(), "%s\n\nFlags:\n", about)
 		flag.PrintDefaults()
@@ -73,7 +73,7 @@ func run(brokers string, length time.Duration, rate int, seed uint64, topics []T
 		}
 		defer end()
 		brokers = address
-		fmt.Printf("The broker of this example listens on %s.\n", brokers)
+		fmt.Printf("The example's broker is listening on %s.\n", brokers)
 	}
 	s, err := New(ctx, strings.Split(brokers, ","), seed, topics)
 	if err != nil {
@@ -154,14 +154,14 @@ func (s *Demo) Repeat(ctx context.Context, f func(n int) error) error {
 	return s.Flush(context.WithoutCancel(ctx))
 }
 
-// Flush waits until all records are acknowledged, for at most 10 seconds.
+// Flush waits up to 10 seconds for all records to be acknowledged.
 func (s *Demo) Flush(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	return s.client.Flush(ctx)
 }
 
-// Produce encodes a record with the serdes of the topic, and sends it in the background. If sending fails, Produce prints the
+// Produce encodes a record with the topic's serdes and sends it in the background. If sending fails, Produce prints the
 // error.
 func Produce[K, V any](s *Demo, topic streams.Topic[K, V], key K, value V, at time.Time) error {
 	r := &kgo.Record{Topic: topic.Name(), Timestamp: at}
@@ -180,7 +180,7 @@ func Produce[K, V any](s *Demo, topic streams.Topic[K, V], key K, value V, at ti
 	return nil
 }
 
-// Consume calls visit for the records of a topic from the beginning, until visit returns false or ctx is done.
+// Consume calls visit for each record in a topic, starting at the beginning, until visit returns false or ctx is done.
 func Consume[K, V any](ctx context.Context, s *Demo, topic streams.Topic[K, V], visit func(key K, value V, at time.Time) (more bool)) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.ConsumeTopics(topic.Name()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
@@ -210,7 +210,7 @@ func Consume[K, V any](ctx context.Context, s *Demo, topic streams.Topic[K, V], 
 }
 
 // RunAll runs functions concurrently and waits until all of them have returned. If one of them fails, RunAll cancels
-// the context of the others and returns the error.
+// the context passed to the rest and returns the error.
 func (s *Demo) RunAll(ctx context.Context, all ...func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
