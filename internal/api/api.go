@@ -242,6 +242,11 @@ func (s *session) Closed() {
 	}
 }
 
+// fromClient reports whether a request comes from a client, and not from another node.
+func (s *session) fromClient(row *row, h wire.Header) bool {
+	return row.callers == clients && (row.nodesFrom == 0 || h.Version < row.nodesFrom || !s.mayActAsNode())
+}
+
 // Request dispatches one request.
 func (s *session) Request(frame []byte, slot server.Slot) error {
 	if !s.end.IsZero() && !s.api.Runtime.Now().Before(s.end) {
@@ -259,7 +264,7 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	// While the node is starting, the server retries client requests for a few seconds, and then closes the connection.
 	// ApiVersions is answered immediately: if a connection closes before its first response, some clients report that
 	// the listener probably expects TLS.
-	fromClient := row.callers == clients && (row.nodesFrom == 0 || h.Version < row.nodesFrom || !s.mayActAsNode())
+	fromClient := s.fromClient(row, h)
 	if fromClient && h.Key != wire.KeyAPIVersions && !s.forwarded && s.api.Serving != nil && !s.api.Serving() {
 		return fmt.Errorf("%w: the node is still starting", server.ErrNotReady)
 	}
@@ -297,8 +302,8 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 		single = largeRequest
 	}
 	if len(frame) > single && fromClient && s.follower == nil {
-		if limit := s.api.frameLimit(); len(frame) > limit {
-			return fmt.Errorf("%w: a %s request of %d bytes; the limit on this node is %d", wire.ErrMalformed, wire.Name(h.Key), len(frame), limit)
+		if err := s.CheckSize(frame, len(frame)); err != nil {
+			return err
 		}
 		s.api.decoding.Lock()
 		defer s.api.decoding.Unlock()

@@ -1,5 +1,11 @@
 package api
 
+import (
+	"fmt"
+
+	"github.com/gregorhq/gregor/internal/wire"
+)
+
 // A small frame can become a large request or response: a one-byte topic name takes 40 bytes once decoded, and the
 // response needs hundreds of bytes to describe the topic. Frame sizes are therefore limited. Large requests are decoded
 // one at a time, and large responses are built one at a time. This bounds their memory use and leaves CPU time for
@@ -38,6 +44,23 @@ func (a *API) frameLimit() int {
 		return maxFrame
 	}
 	return int(min(max(2*a.Memory.Limit()/maxDecodedRatio, minMaxFrame), maxFrame))
+}
+
+// CheckSize returns an error if a client's request exceeds frameLimit. It needs only the start of the frame, so the
+// server can reject such a request without reading it.
+func (s *session) CheckSize(start []byte, size int) error {
+	limit := s.api.frameLimit()
+	if size <= limit || s.follower != nil {
+		return nil
+	}
+	h, err := wire.ParseHeader(start)
+	if err != nil || h.Key == wire.KeyProduce {
+		return nil // if the header is invalid, Request reports that once all of it has arrived
+	}
+	if row := s.api.rows[h.Key]; row != nil && !s.fromClient(row, h) {
+		return nil
+	}
+	return fmt.Errorf("%w: a %s request of %d bytes; the limit on this node is %d", wire.ErrMalformed, wire.Name(h.Key), size, limit)
 }
 
 // reserve accounts for the memory needed by a response of about size bytes, unless the response is small. It blocks

@@ -33,9 +33,8 @@ func (s *reservingSlot) Reserve(bytes int64) bool {
 	return !s.short || bytes < 1<<10 // Reserve always succeeds for small sizes
 }
 
-// openSession starts a node, and opens a session on it. The function that it returns sends a request in this session,
-// and returns the response, or nil if the connection is closed instead.
-func openSession(t *testing.T) (send func(kmsg.Request, *reservingSlot) []byte) {
+// newSession starts a node, and opens a session on it.
+func newSession(t *testing.T) server.Session {
 	n, err := node.Open(node.Options{Runtime: loop.Real(), FS: vfs.OS(false), Dir: t.TempDir(), Config: config.Static{},
 		Advertised: func(server.Peer) (string, int32) { return "127.0.0.1", 9092 }})
 	if err != nil {
@@ -51,7 +50,13 @@ func openSession(t *testing.T) (send func(kmsg.Request, *reservingSlot) []byte) 
 			t.Error(err)
 		}
 	})
-	session := n.API.Open(server.Peer{Listener: "PLAINTEXT"})
+	return n.API.Open(server.Peer{Listener: "PLAINTEXT"})
+}
+
+// openSession calls newSession, and returns a function that sends a request in that session. The function returns the
+// response, or nil if the connection is closed instead.
+func openSession(t *testing.T) (send func(kmsg.Request, *reservingSlot) []byte) {
+	session := newSession(t)
 	return func(req kmsg.Request, slot *reservingSlot) []byte {
 		slot.response = make(chan []byte, 1)
 		if err := session.Request(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)[4:], slot); err != nil {
@@ -59,6 +64,20 @@ func openSession(t *testing.T) (send func(kmsg.Request, *reservingSlot) []byte) 
 		}
 		session.Drained()
 		return <-slot.response
+	}
+}
+
+func TestOversizedRequestIsRejectedByItsHeader(t *testing.T) {
+	session := newSession(t).(server.SizeLimiter)
+	header := func(req kmsg.Request) []byte { return kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)[4:] }
+	if err := session.CheckSize(header(kmsg.NewPtrListOffsetsRequest()), 1<<20); err != nil {
+		t.Errorf("a ListOffsets request of 1 MiB: %v", err)
+	}
+	if err := session.CheckSize(header(kmsg.NewPtrListOffsetsRequest()), 50<<20); err == nil {
+		t.Error("a ListOffsets request of 50 MiB was accepted")
+	}
+	if err := session.CheckSize(header(kmsg.NewPtrProduceRequest()), 50<<20); err != nil {
+		t.Errorf("a Produce request of 50 MiB: %v", err)
 	}
 }
 

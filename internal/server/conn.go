@@ -32,6 +32,9 @@ const (
 	restTimeout = 100 * time.Millisecond
 	// frameTimeout is how long a client may pause in the middle of a request.
 	frameTimeout = 30 * time.Second
+	// lastResponsesTimeout is how long a connection stays open after an invalid request, so that the requests before it
+	// still get their responses.
+	lastResponsesTimeout = 5 * time.Second
 )
 
 var readBuffers = sync.Pool{New: func() any { return new([readBufferSize]byte) }}
@@ -142,8 +145,7 @@ func (c *conn) drain() error {
 			c.write()
 		}
 		if err != nil {
-			// Requests before the invalid one still get their responses.
-			c.awaitResponses(5 * time.Second)
+			c.awaitResponses(lastResponsesTimeout)
 			return err
 		}
 		if !more {
@@ -257,6 +259,12 @@ func (c *conn) compact() error {
 		c.from, c.to = 0, rest
 	}
 	if c.to == len(c.buffer) {
+		if limiter, ok := c.session.(SizeLimiter); ok && need > readBufferSize {
+			if err := limiter.CheckSize(c.buffer[c.from+4:c.to], need-4); err != nil {
+				c.awaitResponses(lastResponsesTimeout)
+				return err
+			}
+		}
 		// The buffer grows with the data that arrives. A size prefix alone must not cause a large allocation.
 		if !c.awaitMemory() {
 			return net.ErrClosed

@@ -43,6 +43,13 @@ type Session interface {
 	Closed()
 }
 
+// SizeLimiter is a Session that accepts only small requests for some APIs.
+type SizeLimiter interface {
+	// CheckSize is called before the server allocates memory for a large request. start is the part of the frame that
+	// has arrived, and size is the size of the whole frame. An error closes the connection.
+	CheckSize(start []byte, size int) error
+}
+
 // ErrNotReady is returned by Session.Request while the node is starting. The server retries the request for a few
 // seconds and then closes the connection.
 var ErrNotReady = errors.New("not ready")

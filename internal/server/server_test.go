@@ -71,6 +71,14 @@ func (s *echoSession) Request(frame []byte, slot Slot) error {
 	return nil
 }
 
+// CheckSize rejects large requests that start with 'x'.
+func (s *echoSession) CheckSize(start []byte, size int) error {
+	if start[0] == 'x' {
+		return fmt.Errorf("a request of %d bytes", size)
+	}
+	return nil
+}
+
 func echoFrame(slot Slot, frame []byte) []byte {
 	return wire.EndFrame(append(append(slot.Buffer(), 0, 0, 0, 0), frame...), 0)
 }
@@ -179,6 +187,8 @@ func TestInvalidFramesCloseConnection(t *testing.T) {
 		"negative size": {0xff, 0xff, 0xff, 0xff},
 		"too large":     {0x7f, 0, 0, 0},
 		"empty frame":   {0, 0, 0, 0},
+		// The rest of this request never arrives, so the server must reject it without reading all of it.
+		"too large for its API": frame(bytes.Repeat([]byte("x"), 4<<20))[:readBufferSize],
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, c := start(t, Config{})
