@@ -47,6 +47,13 @@ var attacks = []attack{
 	{name: "member-ids", about: "JoinGroup requests with client ids of 1 KB, each for a new member id", clients: pendingMembers},
 	{name: "groups", about: "as many new groups as possible, each with a committed offset and 4,000 bytes of metadata", clients: manyGroups},
 	{name: "invalid-names", about: "group ids with invalid UTF-8; /metrics must still work", clients: invalidNames},
+	{name: "consumer-members", about: "as many members as possible in one group of the consumer protocol", clients: consumerMembers},
+	{name: "consumer-patterns", about: "new groups that subscribe with expensive regular expressions", clients: consumerPatterns},
+	{name: "transactional-ids", about: "as many long transactional ids as possible, and requests that list them", clients: transactionalIDs},
+	{name: "open-transactions", about: "transactions with 500 partitions that never end, and requests that describe them", clients: openTransactions},
+	{name: "markers", about: "transactions with 500 partitions that end immediately", clients: manyMarkers},
+	{name: "unverified-batches", about: "100 producers that send large batches outside their transactions", clients: unverifiedBatches},
+	{name: "transactional-offsets", about: "transactions that commit 500 offsets with metadata, and never end", clients: transactionalOffsets},
 	{name: "stalled-clients", about: "300 connections that never read their responses", clients: stalledClients},
 	{name: "slow-senders", about: "400 connections that announce large requests and send a byte a second", clients: slowSenders},
 	{name: "half-readers", about: "100 consumers that stop in the middle of a large response", clients: halfReaders},
@@ -195,7 +202,7 @@ func join(group string) *kmsg.JoinGroupRequest {
 }
 
 func pendingMembers(ctx context.Context, t *target) error {
-	if err := awaitCoordinator(ctx, t); err != nil {
+	if err := awaitCoordinator(ctx, t, groupCoordinator); err != nil {
 		return err
 	}
 	request := join("pending")
@@ -212,9 +219,15 @@ func pendingMembers(ctx context.Context, t *target) error {
 	})
 }
 
-// awaitCoordinator waits until the node coordinates groups. That takes a moment, because the first request creates the
-// topic __consumer_offsets.
-func awaitCoordinator(ctx context.Context, t *target) error {
+// The kinds of coordinators in a FindCoordinator request.
+const (
+	groupCoordinator       = 0
+	transactionCoordinator = 1
+)
+
+// awaitCoordinator waits until the node has a coordinator of the given kind. That takes a moment, because the first
+// request creates the coordinator's internal topic.
+func awaitCoordinator(ctx context.Context, t *target, kind int8) error {
 	c, err := t.dial(ctx)
 	if err != nil {
 		return err
@@ -222,7 +235,7 @@ func awaitCoordinator(ctx context.Context, t *target) error {
 	defer c.Close()
 	for {
 		request := kmsg.NewPtrFindCoordinatorRequest()
-		request.Version, request.CoordinatorKey = 1, "any"
+		request.Version, request.CoordinatorKey, request.CoordinatorType = 1, "any", kind
 		response, err := call(c, request)
 		if err != nil || response.(*kmsg.FindCoordinatorResponse).ErrorCode == 0 {
 			return err
@@ -232,7 +245,7 @@ func awaitCoordinator(ctx context.Context, t *target) error {
 }
 
 func manyGroups(ctx context.Context, t *target) error {
-	if err := awaitCoordinator(ctx, t); err != nil {
+	if err := awaitCoordinator(ctx, t, groupCoordinator); err != nil {
 		return err
 	}
 	metadata := strings.Repeat("m", 4000)
@@ -254,7 +267,7 @@ func manyGroups(ctx context.Context, t *target) error {
 }
 
 func invalidNames(ctx context.Context, t *target) error {
-	if err := awaitCoordinator(ctx, t); err != nil {
+	if err := awaitCoordinator(ctx, t, groupCoordinator); err != nil {
 		return err
 	}
 	c, err := t.dial(ctx)

@@ -196,12 +196,16 @@ func startChild(ctx context.Context, name string, n *node) error {
 	return cmd.Run()
 }
 
+// errNotStarted means that an attack's time was over before it could send its first request.
+var errNotStarted = errors.New("the attack could not start")
+
 func runChild(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, *duration)
 	defer cancel()
 	for _, a := range attacks {
 		if a.name == *child {
-			if err := a.clients(ctx, &target{address: *address, http: *web, settings: *admins}); err != nil && ctx.Err() == nil {
+			err := a.clients(ctx, &target{address: *address, http: *web, settings: *admins})
+			if err != nil && ctx.Err() == nil || errors.Is(err, errNotStarted) {
 				fmt.Fprintln(os.Stderr, "abuse:", err)
 				return 1
 			}
