@@ -20,7 +20,7 @@ func configCommand() *cobra.Command {
 	c := &connection{}
 	group := commandFamily(&cobra.Command{
 		Use:   "config",
-		Short: "Get, set and unset configs of topics, brokers and groups",
+		Short: "Get, set and unset topic, broker and group configs",
 		Example: `  gregor config get --topic orders
   gregor config set --topic orders retention.ms=3600000
   gregor config unset --topic orders retention.ms`,
@@ -29,7 +29,7 @@ func configCommand() *cobra.Command {
 	return group
 }
 
-// resourceFlags holds the flags that choose the resource of a config command: a topic, a broker, all brokers or a group.
+// resourceFlags holds the flags that select what a config command acts on: a topic, a broker, all brokers or a group.
 type resourceFlags struct {
 	topic, broker, group string
 	allBrokers           bool
@@ -65,13 +65,13 @@ func (r *resourceFlags) resource(f *pflag.FlagSet) (admin.Resource, error) {
 		chosen = append(chosen, admin.GroupResource(r.group))
 	}
 	if len(chosen) != 1 {
-		return admin.Resource{}, wrongUsage("give exactly one of --topic, --broker, --broker-defaults and --group")
+		return admin.Resource{}, wrongUsage("give exactly one of --topic, --broker, --broker-defaults or --group")
 	}
 	return chosen[0], nil
 }
 
-// completeKeys completes the keys of configs. The suffix is "=" for "config set", which expects a value after the key
-// and cannot change read-only configs. Otherwise it is empty.
+// completeKeys completes config keys. suffix is "=" for "config set", which expects a value after the key and cannot
+// change read-only configs. Otherwise it is empty.
 func (r *resourceFlags) completeKeys(c *connection, suffix string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		of, err := r.resource(cmd.Flags())
@@ -79,7 +79,7 @@ func (r *resourceFlags) completeKeys(c *connection, suffix string) cobra.Complet
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		keys, directive := c.complete(cmd, func(ctx context.Context, client *admin.Client) (keys []string) {
-			if of == admin.AllBrokers { // Configs returns only the keys that are set for all brokers, so ask for those of one broker
+			if of == admin.AllBrokers { // AllBrokers lists only the keys that are set, so ask one broker instead
 				if of, err = client.AnyBroker(ctx); err != nil {
 					return nil
 				}
@@ -131,7 +131,7 @@ func parseChanges(set, unset []string) ([]admin.ConfigChange, error) {
 	return changes, nil
 }
 
-// alterConfigs makes all changes or none. If a key does not exist, the error suggests a similar one.
+// alterConfigs applies the changes atomically. If a key does not exist, the error suggests a similar one.
 func (s *session) alterConfigs(of admin.Resource, changes []admin.ConfigChange, dryRun bool) error {
 	err := s.admin.AlterConfigs(s.ctx, of, changes, dryRun)
 	if !errors.Is(err, kerr.InvalidConfig) {

@@ -13,8 +13,8 @@ func configSet(c *connection) *cobra.Command {
 	dryRun := false
 	cmd := c.command(&cobra.Command{
 		Use:   "set KEY=VALUE…",
-		Short: "Change configs of a topic, a broker, all brokers or a group",
-		Long: `Either all changes are made or none. They take effect immediately.
+		Short: "Change the configs of a topic, a broker, all brokers or a group",
+		Long: `The changes are applied atomically and take effect immediately.
 
 JSON fields of each item: key, value.`,
 		Example: `  gregor config set --topic orders retention.ms=3600000

@@ -41,13 +41,13 @@ func connectCommand() *cobra.Command {
 	var configFile, listen string
 	cmd := &cobra.Command{
 		Use:   "connect",
-		Short: "Run connectors, which copy records from and to other systems",
-		Long: `Run a worker for connectors. It has the REST API of Kafka Connect, and works with any Kafka cluster.
-Nodes of Gregor run connectors on their own, and need no such worker.
+		Short: "Run connectors, which copy records to and from other systems",
+		Long: `Run a standalone connector worker. It serves the Kafka Connect REST API and works with any Kafka cluster.
+Gregor nodes run connectors themselves and do not need a separate worker.
 
-Workers with the same group.id share the connectors. Start one on each of several machines, and the others
-take over when one stops. The REST API has no logins: everyone who reaches it can read the files of this
-machine with a connector.`,
+Workers with the same group.id share the connectors. Run workers on several machines, and the remaining workers take
+over when one stops. The REST API has no authentication: anyone who can reach it can use a connector to read files on
+this machine.`,
 		Example: `  gregor connect
   gregor connect --config connect-distributed.properties
   curl -X PUT localhost:8083/connectors/logs/config -d @logs.json`,
@@ -58,7 +58,7 @@ machine with a connector.`,
 				return usageError{err}
 			}
 			if c.commandConfig == "" && c.bootstrap == "" && c.context == "" && properties["bootstrap.servers"] != "" {
-				c.commandConfig = configFile // the file also contains the keys of a client's properties file
+				c.commandConfig = configFile // the file doubles as a client properties file
 			}
 			logger, err := log.logger(cmd.ErrOrStderr())
 			if err != nil {
@@ -76,17 +76,17 @@ machine with a connector.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&configFile, "config", "", "read a worker's properties `FILE` of Kafka Connect")
+	f.StringVar(&configFile, "config", "", "read a Kafka Connect worker properties `FILE`")
 	f.StringVar(&listen, "listen", "", "serve the REST API on `HOST:PORT` (default 127.0.0.1:8083)")
 	c.flags(cmd, f)
 	log.flags(f)
 	return cmd
 }
 
-// fileMemory is the share of the machine's memory, in percent, for files that S3 sinks have not uploaded yet.
+// fileMemory is the percentage of the machine's memory that S3 sinks may use to buffer files before uploading them.
 const fileMemory = 10
 
-// connectors returns the connectors of a worker. The version is that of Kafka Connect.
+// connectors returns the connectors that a worker provides. version is the Kafka Connect version.
 func connectors(version string) []*connect.Plugin {
 	memory, _ := daemon.AvailableMemory()
 	return slices.Concat(
@@ -95,7 +95,7 @@ func connectors(version string) []*connect.Plugin {
 	)
 }
 
-// workerProperties returns the settings of a worker. An empty name stands for no file.
+// workerProperties returns the worker's settings. If name is empty, no file is read.
 func workerProperties(name, listen string) (config.Static, error) {
 	properties := config.Static{}
 	if name != "" {
@@ -135,7 +135,8 @@ func (c *connection) runWorker(cmd *cobra.Command, options worker.Options, addre
 	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		return fmt.Errorf("serve the REST API: %w; choose another address with --listen, or use the connectors of the node if there is one on this machine", err)
+		return fmt.Errorf("serve the REST API: %w; choose another address with --listen, "+
+			"or, if a node runs on this machine, run the connectors there", err)
 	}
 	w, err := worker.New(ctx, options)
 	if err != nil {
@@ -153,9 +154,11 @@ func (c *connection) runWorker(cmd *cobra.Command, options worker.Options, addre
 		case <-ctx.Done():
 			return
 		}
-		options.Logger.Info("worker has joined its group", "group", options.Group, "rest", "http://"+listener.Addr().String())
+		options.Logger.Info("worker joined its group", "group", options.Group,
+			"rest", "http://"+listener.Addr().String())
 		if forPeople {
-			fmt.Fprintf(cmd.ErrOrStderr(), "The worker is ready: its REST API is on http://%s. Ctrl-C stops it.\n", listener.Addr())
+			fmt.Fprintf(cmd.ErrOrStderr(),
+				"The worker is ready. Its REST API is at http://%s. Press Ctrl-C to stop it.\n", listener.Addr())
 		}
 	}()
 	err = w.Run(ctx)

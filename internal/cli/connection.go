@@ -23,7 +23,7 @@ import (
 
 const defaultBootstrap = "127.0.0.1:9092"
 
-// connection holds the flags for the connection to a cluster, and -o.
+// connection holds the flags for connecting to a cluster, plus -o.
 type connection struct {
 	bootstrap, context, commandConfig string
 	timeout                           time.Duration
@@ -38,13 +38,13 @@ func (c *connection) flags(cmd *cobra.Command, f *pflag.FlagSet) {
 	f.StringVar(&c.context, "context", "", "use the saved connection `NAME`")
 	f.StringVar(&c.commandConfig, "command-config", "", "use a Java client's properties `FILE`")
 	c.timeout = 30 * time.Second
-	f.Var((*positiveDuration)(&c.timeout), "timeout", "`TIME` to wait for an answer")
+	f.Var((*positiveDuration)(&c.timeout), "timeout", "`TIME` to wait for a response")
 	_ = cmd.RegisterFlagCompletionFunc("context", completeContexts)
 	_ = cmd.RegisterFlagCompletionFunc("timeout", cobra.NoFileCompletions)
 	_ = cmd.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 }
 
-// positiveDuration is the value of a flag that must be more than 0.
+// positiveDuration is a duration flag that must be greater than 0.
 type positiveDuration time.Duration
 
 func (d *positiveDuration) String() string { return time.Duration(*d).String() }
@@ -53,7 +53,7 @@ func (*positiveDuration) Type() string     { return "duration" }
 func (d *positiveDuration) Set(text string) error {
 	v, err := time.ParseDuration(text)
 	if err == nil && v <= 0 {
-		err = errors.New("it must be more than 0")
+		err = errors.New("must be greater than 0")
 	}
 	*d = positiveDuration(v)
 	return err
@@ -62,8 +62,8 @@ func (d *positiveDuration) Set(text string) error {
 // clientVariable is the environment variable that commands read if --command-config is not set.
 const clientVariable = "GREGOR_CLIENT"
 
-// resolve finds the connection to use. It replaces the address of a saved connection only if the user gives both
-// --context and another address, because the saved password must not reach a different cluster by accident. Without any
+// resolve determines which connection to use. It overrides a saved connection's address only if the user gives both
+// --context and another address, so that a saved password is never sent to a different cluster by accident. Without any
 // settings, it connects as the admin of the secure cluster on this machine, if there is one.
 func (c *connection) resolve() (admin.Connection, error) {
 	var found admin.Connection
@@ -106,15 +106,15 @@ func (c *connection) resolve() (admin.Connection, error) {
 	return found, nil
 }
 
-// service describes how a command reaches one of the nodes' HTTP services. The command logs in as it does to brokers.
+// service describes how a command reaches one of a node's HTTP services. It uses the same credentials as for brokers.
 type service struct {
 	url            string
 	tls            *tls.Config // nil for the default
 	user, password string      // "" for none
 }
 
-// service returns the service at the URL in flag, or else in the environment variable with the given name. If neither is
-// set, the service is at usual, which is HOST:PORT.
+// service returns the service whose URL is the value of flag or, if that is empty, of the named environment variable.
+// If neither is set, it falls back to usual, a HOST:PORT address.
 func (c *connection) service(flag, variable, usual string) (s service, err error) {
 	conn, err := c.resolve()
 	if err != nil {
@@ -152,7 +152,7 @@ func fromProperties(file string, base admin.Connection) (admin.Connection, error
 	return read, nil
 }
 
-// dial returns a client that has reached a broker. It gives up after --timeout, even if the network never answers.
+// dial returns a client that has reached a broker. It gives up after --timeout, even if the network never responds.
 func (c *connection) dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
 	found, err := c.resolve()
 	if err != nil {
@@ -162,7 +162,7 @@ func (c *connection) dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	if err != nil {
 		return nil, usageError{err}
 	}
-	// Brokers are tried one after the other, so each gets a share of the time.
+	// Brokers are tried in turn, so the timeout is divided among them.
 	each := min(max(c.timeout/time.Duration(len(found.Bootstrap)), 200*time.Millisecond), 10*time.Second)
 	base = append(base, kgo.ClientID("gregor"), kgo.SoftwareNameAndVersion("gregor", softwareVersion()),
 		kgo.DialTimeout(each), kgo.RequestTimeoutOverhead(each), kgo.RetryTimeout(c.timeout), kgo.MetadataMinAge(100*time.Millisecond))
@@ -186,7 +186,7 @@ func (c *connection) dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	return client, nil
 }
 
-// unreachable explains why no broker answers, and what to do.
+// unreachable returns an error that explains why no broker responded and what to do about it.
 func (c *connection) unreachable(err error) error {
 	var dns *net.DNSError
 	reason := unreachableError{}
@@ -217,7 +217,7 @@ func (c *connection) unreachable(err error) error {
 	return reason
 }
 
-// unreachableError is the error of a command that could not reach any broker.
+// unreachableError is returned when a command cannot reach any broker.
 type unreachableError struct{ error }
 
 func (e unreachableError) Unwrap() error { return e.error }

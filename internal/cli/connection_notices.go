@@ -17,7 +17,7 @@ import (
 // why a command is waiting.
 type connectionNotices struct {
 	out     io.Writer
-	timeout time.Duration // how long the command keeps trying; 0: until it is stopped
+	timeout time.Duration // how long the command keeps retrying; 0 means until it is stopped
 	mu      sync.Mutex
 	down    map[string]bool
 }
@@ -26,13 +26,13 @@ func newConnectionNotices(out io.Writer, timeout time.Duration) *connectionNotic
 	return &connectionNotices{out: out, timeout: timeout, down: map[string]bool{}}
 }
 
-// OnBrokerConnect prints the messages. The client calls it after each attempt to connect.
+// OnBrokerConnect prints the messages. The client calls it after each connection attempt.
 func (n *connectionNotices) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	address := net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
-	case errors.Is(err, context.Canceled): // not a failure: the command is ending, or another broker has answered
+	case errors.Is(err, context.Canceled): // not a failure: the command is exiting, or another broker responded
 	case err == nil && n.down[address]:
 		delete(n.down, address)
 		fmt.Fprintf(n.out, "gregor: reconnected to %s\n", address)

@@ -34,8 +34,8 @@ func silentListener(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// fullListener returns the address of a listener with a full backlog. The operating system drops further attempts to
-// connect, as a firewall would.
+// fullListener returns the address of a listener with a full backlog. The operating system drops further connection
+// attempts, as a firewall would.
 func fullListener(t *testing.T) string {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
 	if err != nil {
@@ -60,7 +60,7 @@ func fullListener(t *testing.T) string {
 		}
 		t.Cleanup(func() { _ = c.Close() })
 	}
-	t.Fatal("the backlog of the listener does not fill up")
+	t.Fatal("the listener's backlog did not fill up")
 	return ""
 }
 
@@ -79,9 +79,9 @@ func TestTimeoutAppliesToSilentAddresses(t *testing.T) {
 	}
 }
 
-func TestCtrlCEndsCommandThatWaitsForBroker(t *testing.T) {
+func TestCtrlCInterruptsCommandWaitingForBroker(t *testing.T) {
 	received := make(chan os.Signal, 1)
-	signal.Notify(received, os.Interrupt) // so that a late signal does not end the test process
+	signal.Notify(received, os.Interrupt) // so that a late signal does not kill the test process
 	defer signal.Stop(received)
 	address := silentListener(t)
 	for _, command := range []string{"topic list", "produce t x", "consume t", "consume t -e", "cluster spread"} {

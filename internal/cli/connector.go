@@ -25,13 +25,13 @@ import (
 // connectVariable is the environment variable that commands read if --connect is not set.
 const connectVariable = "GREGOR_CONNECT"
 
-// connectorFlags select the REST API for connectors.
+// connectorFlags holds the flags that locate the Connect REST API.
 type connectorFlags struct {
 	connection
 	url string
 }
 
-// connectorSession is a running command that uses the REST API for connectors.
+// connectorSession is a running command that uses the Connect REST API.
 type connectorSession struct {
 	ctx   context.Context
 	cmd   *cobra.Command
@@ -45,17 +45,18 @@ func connectorCommand() *cobra.Command {
 	group := commandFamily(&cobra.Command{
 		Use:   "connector",
 		Short: "List, create, pause, restart and delete connectors",
-		Long: `Connectors copy records between topics and other systems. The nodes of a cluster run them.
+		Long: `Connectors copy records between topics and other systems. They run on the cluster's nodes.
 
-The commands also work with Kafka Connect.`,
+These commands also work with Kafka Connect.`,
 		Example: `  gregor connector create orders.json
   gregor connector list
   gregor connector status orders`,
 	}, connectorList(f), connectorCreate(f), connectorStatus(f),
-		connectorChange(f, "pause", "Stop copying records, and keep the tasks", "paused", http.MethodPut, "pause"),
-		connectorChange(f, "resume", "Continue a paused or stopped connector", "resumed", http.MethodPut, "resume"),
-		connectorChange(f, "stop", "Stop a connector with all its tasks", "stopped", http.MethodPut, "stop"),
-		connectorChange(f, "restart", "Restart a connector with all its tasks", "restarting", http.MethodPost, "restart?includeTasks=true"),
+		connectorChange(f, "pause", "Stop copying records but keep the tasks", "paused", http.MethodPut, "pause"),
+		connectorChange(f, "resume", "Resume a paused or stopped connector", "resumed", http.MethodPut, "resume"),
+		connectorChange(f, "stop", "Stop a connector and all its tasks", "stopped", http.MethodPut, "stop"),
+		connectorChange(f, "restart", "Restart a connector and all its tasks", "restarting",
+			http.MethodPost, "restart?includeTasks=true"),
 		connectorOffsets(f), connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, ""))
 	f.flags(group, group.PersistentFlags())
 	group.PersistentFlags().StringVar(&f.url, "connect", "", "`URL` of the REST API (default $"+connectVariable+",\nor "+daemon.ConnectAddress+")")
@@ -104,11 +105,11 @@ func (f *connectorFlags) completeConnectors(cmd *cobra.Command, args []string, _
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-// connectorRetry is the time between two attempts while the workers rebalance connectors and tasks.
+// connectorRetry is the delay between retries while the workers rebalance connectors and tasks.
 const connectorRetry = 300 * time.Millisecond
 
-// call sends a request for a path below /connectors, and decodes the response into the variable that into points to, unless
-// into is nil. During a rebalance, workers answer with status 409, and call tries again.
+// call sends a request to a path under /connectors and decodes the response into the last argument, unless that is nil.
+// Workers respond with status 409 during a rebalance, in which case call retries.
 func (s *connectorSession) call(method, path string, body, into any) error {
 	text := []byte(nil)
 	if body != nil {
@@ -132,7 +133,8 @@ func (s *connectorSession) call(method, path string, body, into any) error {
 			Message string `json:"message"`
 		}
 		if json.Unmarshal(response, &refusal) != nil || refusal.Message == "" {
-			refusal.Message = fmt.Sprintf("%s answers with status %d: %s", s.to.url, status, strings.TrimSpace(string(response)))
+			refusal.Message = fmt.Sprintf("%s returned status %d: %s", s.to.url, status,
+				strings.TrimSpace(string(response)))
 		}
 		refused := errors.New(refusal.Message)
 		if status != http.StatusConflict || strings.Contains(refusal.Message, "already exists") {
@@ -182,7 +184,7 @@ type taskState struct {
 	Error  string `json:"error"`
 }
 
-// reportedState is the state of a connector in the REST API.
+// reportedState is the state of a connector as the REST API reports it.
 type reportedState struct {
 	Name, Type string
 	Connector  struct{ State, Trace string }
@@ -201,7 +203,7 @@ func (r reportedState) state() connectorState {
 	return c
 }
 
-// running returns how many tasks run.
+// running returns the number of running tasks.
 func (c connectorState) running() (n int) {
 	for _, t := range c.Tasks {
 		if t.State == "running" {
@@ -227,7 +229,7 @@ func connectorList(f *connectorFlags) *cobra.Command {
 	return f.command(&cobra.Command{
 		Use:     "list",
 		Aliases: []string{"ls"},
-		Short:   "List connectors with their states",
+		Short:   "List connectors and their states",
 		Long:    `JSON fields of each item: name, type, state, error, tasks (task, state, worker, error).`,
 		Example: `  gregor connector list
   gregor connector list -o json`,
@@ -260,7 +262,7 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 	return f.command(&cobra.Command{
 		Use:     "status CONNECTOR",
 		Aliases: []string{"describe"},
-		Short:   "Show the state of a connector and its tasks, and why they have failed",
+		Short:   "Show the state of a connector and its tasks, including any errors",
 		Long:    `JSON fields: name, type, state, error, tasks (task, state, worker, error).`,
 		Example: `  gregor connector status orders`,
 		Args:    exactly(1, "connector"),
@@ -271,7 +273,7 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 		}
 		c := reported.state()
 		return printResult(s.cmd, s.flags.output, c, func(w *strings.Builder) error {
-			fmt.Fprintf(w, "%s is a %s, and %s.\n", c.Name, c.Type, c.State)
+			fmt.Fprintf(w, "%s is a %s and is %s.\n", c.Name, c.Type, c.State)
 			if c.Error != "" {
 				fmt.Fprintf(w, "%s\n", c.Error)
 			}
@@ -300,9 +302,9 @@ func connectorCreate(f *connectorFlags) *cobra.Command {
 	replace := false
 	c := f.command(&cobra.Command{
 		Use:   "create [FILE] [KEY=VALUE…]",
-		Short: "Create a connector with the configuration in a file or on the command line",
-		Long: `The configuration includes the name of the connector. FILE contains JSON or Java properties; use - for standard
-input.
+		Short: "Create a connector from a configuration file or KEY=VALUE arguments",
+		Long: `The configuration must include the connector's name. FILE contains JSON or Java properties; use - for
+standard input.
 
 JSON fields: name, config.`,
 		Example: `  gregor connector create name=t connector.class=DatagenConnector kafka.topic=t
@@ -329,7 +331,7 @@ JSON fields: name, config.`,
 			sent[key] = *value
 		}
 		if sent["name"] == "" {
-			return errors.New("the configuration has no name for the connector: add the key \"name\"")
+			return errors.New("the configuration does not name the connector: add the key \"name\"")
 		}
 		created := struct {
 			Name   string            `json:"name"`
@@ -348,12 +350,12 @@ JSON fields: name, config.`,
 			return nil
 		})
 	})
-	c.Flags().BoolVar(&replace, "replace", false, "change the configuration if the connector exists")
+	c.Flags().BoolVar(&replace, "replace", false, "update the configuration if the connector exists")
 	return c
 }
 
-// readConnector returns the configuration in a file. In JSON, it can also be in the field "config", as in requests of the REST
-// API.
+// readConnector reads a connector configuration from a file. In a JSON file, the configuration may be nested in a
+// "config" field, as in REST API requests.
 func readConnector(in io.Reader, file string) (map[string]string, error) {
 	if file != "-" {
 		opened, err := os.Open(file)
@@ -421,8 +423,8 @@ func connectorOffsets(f *connectorFlags) *cobra.Command {
 	reset := false
 	c := f.command(&cobra.Command{
 		Use:   "offsets CONNECTOR",
-		Short: "Show or reset how far a connector has read",
-		Long: `After --reset, the connector starts from the beginning. It must be stopped for that.
+		Short: "Show or reset a connector's offsets",
+		Long: `After --reset, the connector starts from the beginning. Stop the connector before you reset it.
 
 JSON fields of each item: partition, offset.`,
 		Example: `  gregor connector offsets orders
@@ -458,11 +460,11 @@ JSON fields of each item: partition, offset.`,
 			return t.write(w)
 		})
 	})
-	c.Flags().BoolVar(&reset, "reset", false, "forget all offsets")
+	c.Flags().BoolVar(&reset, "reset", false, "delete all offsets")
 	return c
 }
 
-// readable returns the fields of an object, such as "position=17".
+// readable formats a JSON object as key=value pairs, such as "position=17".
 func readable(object json.RawMessage) string {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(object, &fields) != nil {

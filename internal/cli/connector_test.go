@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// untilOutput repeats a command until its output contains a text. The width of columns does not matter.
+// untilOutput repeats a command until its output contains want, ignoring column widths.
 func untilOutput(t *testing.T, want string, args ...string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -81,7 +81,7 @@ func TestConnectorCommands(t *testing.T) {
 		if r := run("", "connector", c[0], "read"); r.status != 0 {
 			t.Errorf("%s: %s", c[0], r.text())
 		}
-		untilOutput(t, "read is a source, and "+c[1], "connector", "status", "read")
+		untilOutput(t, "read is a source and is "+c[1], "connector", "status", "read")
 	}
 	if r := run("", "connector", "offsets", "read", "--reset"); !strings.Contains(r.stdout, "starts from the beginning") {
 		t.Error(r.text())

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// consumeOptions is the command line of consume.
+// consumeOptions holds the options of the consume command.
 type consumeOptions struct {
 	connection
 	format, null, offset, until, group, isolation string
@@ -36,7 +36,8 @@ func consumeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "consume TOPIC…",
 		Short: "Read records from topics and print them",
-		Long: `Each value is printed on its own line. The command waits for more records until Ctrl-C, unless --exit-at-end, --until or --count ends it.
+		Long: `Each value is printed on its own line. The command waits for more records until you press Ctrl-C, unless
+you give --exit-at-end, --until or --count.
 
 A format (-f) can contain:
 
@@ -54,15 +55,17 @@ Reading starts at --offset and stops before --until. Each is one of:
 
 ` + browse.TimeHelp + `
 
-With --decode, keys and values are shown in another form:
+With --decode, keys and values are shown in a different format:
 
   json    with -o json, as JSON instead of a string
   base64  as bytes in base64
   schema  as JSON, decoded with the schema registry
 
-With --group, the command reads as a member of a consumer group. It starts where the group stopped, and commits what it has printed.
+With --group, the command reads as a member of a consumer group. It resumes where the group left off and commits the
+offsets of the records it prints.
 
-JSON fields, one object per line: topic, partition, offset, timestamp (ms since 1970), key, value, headers (key, value). Bytes that are not UTF-8 are in key_base64 and value_base64.`,
+JSON fields, one object per line: topic, partition, offset, timestamp (ms since 1970), key, value, headers (key, value).
+Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`,
 		Example: `  gregor consume words
   gregor consume words -e > words.txt
   gregor consume orders --offset -10 -e -f '%p/%o %d %k=%v\n'
@@ -81,24 +84,25 @@ JSON fields, one object per line: topic, partition, offset, timestamp (ms since 
 	}
 	o.connection.flags(c, c.Flags())
 	f := c.Flags()
-	f.StringVarP(&o.format, "format", "f", `%v\n`, "`FORMAT` of the output (default %v\\n)")
+	f.StringVarP(&o.format, "format", "f", `%v\n`, "output `FORMAT` (default %v\\n)")
 	f.Lookup("format").DefValue = ""
 	f.StringVarP(&o.output, "output", "o", "text", "output `FORMAT`: text or json")
-	f.BoolVar(&o.json, "json", false, "the same as -o json")
+	f.BoolVar(&o.json, "json", false, "same as -o json")
 	f.StringVar(&o.decode, "decode", "text", "show keys and values as `FORMAT`: text, json, base64 or schema")
 	f.StringVar(&o.registry, "registry", "", registryHelp)
-	f.StringVar(&o.null, "null-value", "", "print this `TEXT` for a key or value that is null")
+	f.StringVar(&o.null, "null-value", "", "print this `TEXT` for a null key or value")
 	f.StringVar(&o.offset, "offset", "beginning", "`WHERE` to start: beginning, end, N, -N or @TIME")
 	f.StringVar(&o.until, "until", "", "`WHERE` to stop: end, N, -N or @TIME")
 	f.Int64VarP(&o.count, "count", "n", 0, "stop after this `NUMBER` of records")
-	f.BoolVarP(&o.exitAtEnd, "exit-at-end", "e", false, "stop at the current end of the topics; the same as --until end")
+	f.BoolVarP(&o.exitAtEnd, "exit-at-end", "e", false, "stop at the current end of the topics; same as --until end")
 	f.BoolVar(&o.follow, "follow", true, "wait for more records")
 	f.StringVarP(&o.group, "group", "g", "", "read as a member of this consumer `GROUP`")
 	f.StringVarP(&o.partitions, "partitions", "p", "", "read only these `PARTITIONS`, such as 0,2")
-	f.BoolVarP(&o.regex, "regex", "r", false, "read all topics whose whole names match a regular expression, except internal ones")
+	f.BoolVarP(&o.regex, "regex", "r", false,
+		"read all topics whose full names match a regular expression, except internal ones")
 	f.StringVar(&o.isolation, "isolation", "uncommitted", "isolation `LEVEL` for transactions: uncommitted or committed")
-	f.BoolVar(&o.fromBeginning, "from-beginning", false, "the same as --offset beginning")
-	f.StringVar(&o.partitions, "partition", "", "the same as --partitions")
+	f.BoolVar(&o.fromBeginning, "from-beginning", false, "same as --offset beginning")
+	f.StringVar(&o.partitions, "partition", "", "same as --partitions")
 	for _, name := range []string{"from-beginning", "partition", "follow"} {
 		_ = f.MarkHidden(name)
 	}
@@ -124,14 +128,14 @@ func (o *consumeOptions) run(ctx context.Context, cmd *cobra.Command, topics []s
 	err := c.run(ctx, cmd)
 	if ctx.Err() != nil && (err == nil || errors.Is(err, context.Canceled) || errors.Is(err, errInterrupted)) {
 		if signals.Err() != nil && (o.to != nil || o.count > 0) {
-			return errInterrupted // Ctrl-C came before the end that the command line asked for
+			return errInterrupted // Ctrl-C arrived before the requested end was reached
 		}
-		return nil // Ctrl-C ended a command that has no end of its own, or the reader of the pipe has exited
+		return nil // Ctrl-C stopped an open-ended command, or the pipe's reader exited
 	}
 	return o.explain(err)
 }
 
-// check validates the flags, and sets the fields that are derived from them.
+// check validates the flags and sets the fields derived from them.
 func (o *consumeOptions) check(cmd *cobra.Command) (err error) {
 	flags := cmd.Flags()
 	if o.json {

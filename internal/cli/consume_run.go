@@ -26,8 +26,8 @@ type consumption struct {
 	written  int64
 	line     []byte
 
-	mu        sync.Mutex                           // guards pending and committed, which callbacks of the client use too
-	pending   map[admin.TopicPartition]*kgo.Record // the last record that was read from each partition, until its offset is committed
+	mu        sync.Mutex                           // guards pending and committed, which client callbacks also use
+	pending   map[admin.TopicPartition]*kgo.Record // last record read from each partition, if not yet committed
 	committed time.Time                            // when offsets were last committed
 }
 
@@ -61,7 +61,7 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	defer c.progress.end()
 	err = c.read(ctx)
 	if unwritten := asOutputError(c.out.Flush()); unwritten != nil {
-		return cmp.Or(err, unwritten) // the group must get the records again
+		return cmp.Or(err, unwritten) // do not commit, so that the group rereads the records
 	}
 	if committed := c.commit(ctx, err == nil || ctx.Err() != nil); err == nil {
 		err = committed
@@ -72,11 +72,11 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	return err
 }
 
-// close leaves the consumer group and closes the client. disconnect ends all requests of the client.
+// close leaves the consumer group and closes the client. disconnect cancels all of the client's requests.
 //
-// A client that is joining a group only leaves it when the rebalance has ended. After Ctrl-C, the process would exit before
-// that, and the group would wait for the lost member until its session times out. So another client asks the coordinator to
-// remove the member.
+// A client that is joining a group cannot leave until the rebalance completes. After Ctrl-C, the process would exit
+// before then, and the group would wait for the missing member until its session timed out. To avoid this, close uses a
+// second client to ask the coordinator to remove the member.
 func (c *consumption) close(ctx context.Context, disconnect func()) {
 	member := ""
 	if ctx.Err() != nil {
@@ -102,7 +102,7 @@ func (c *consumption) close(ctx context.Context, disconnect func()) {
 	_, _ = request.RequestWith(ctx, client)
 }
 
-// read fetches and prints records until the command is finished or the context ends.
+// read fetches and prints records until the command is finished or ctx is canceled.
 func (c *consumption) read(ctx context.Context) error {
 	for {
 		batches, err := c.reader.Poll(ctx)
@@ -133,8 +133,7 @@ func (c *consumption) read(ctx context.Context) error {
 	}
 }
 
-// write prints the records of a batch, without control records. It reports whether the command has printed as many records
-// as --count asks for.
+// write prints the records in a batch, skipping control records. It reports whether the --count limit has been reached.
 func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool, err error) {
 	size, before := 0, c.written
 	defer func() { c.progress.add(c.written-before, int64(size)) }()

@@ -18,7 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 )
 
-// contexts is the content of the file with the saved connections.
+// contexts holds the contents of the saved connections file.
 type contexts struct {
 	Current  string                      `json:"current"`
 	Contexts map[string]admin.Connection `json:"contexts"`
@@ -100,8 +100,8 @@ func savedContext(name string) (admin.Connection, error) {
 	return saved.find(name)
 }
 
-// currentContext returns the saved connection that $GREGOR_CONTEXT names, or else the current one. The result is empty if
-// there is neither.
+// currentContext returns the saved connection that $GREGOR_CONTEXT names, or else the current one. The result is empty
+// if neither is set.
 func currentContext() (admin.Connection, error) {
 	saved, err := loadContexts()
 	if err != nil {
@@ -148,7 +148,8 @@ func contextCreate() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Save a connection and make it the current one",
-		Long: `With --password-file and --password-env, commands read the password each time they connect. --password-stdin saves it.
+		Long: `With --password-file or --password-env, commands read the password each time they connect. With
+--password-stdin, the password is saved in the context.
 
 --ca, --cert and --insecure-skip-verify imply --tls. --command-config imports a Java client's properties file.`,
 		Example: `  gregor context create local -b 127.0.0.1:9092
@@ -173,7 +174,7 @@ func contextCreate() *cobra.Command {
 	f.StringVar(&o.login.PasswordEnv, "password-env", "", "read the password from this environment `VARIABLE`")
 	f.BoolVar(&o.passwordStdin, "password-stdin", false, "read the password from standard input and save it")
 	f.StringVar(&o.properties, "command-config", "", "import a Java client's properties `FILE`")
-	f.BoolVar(&o.replace, "replace", false, "replace a context of the same name")
+	f.BoolVar(&o.replace, "replace", false, "replace an existing context with the same name")
 	completeValues(c, "mechanism", admin.Mechanisms...)
 	return c
 }
@@ -247,7 +248,7 @@ func (o *contextFlags) connection(cmd *cobra.Command) (admin.Connection, error) 
 	return conn, nil
 }
 
-// absolute makes a file name work from any directory. It leaves PEM text as it is.
+// absolute converts a file name to an absolute path. It leaves PEM text unchanged.
 func absolute(file *string) {
 	if *file == "" || strings.HasPrefix(strings.TrimSpace(*file), "-----BEGIN") {
 		return
@@ -265,7 +266,7 @@ func (o *contextFlags) password(cmd *cobra.Command) error {
 		}
 	}
 	if given != 1 {
-		return wrongUsage("give the password with one of --password-file, --password-env and --password-stdin")
+		return wrongUsage("give the password with one of --password-file, --password-env or --password-stdin")
 	}
 	absolute(&o.login.PasswordFile)
 	if o.passwordStdin {

@@ -23,19 +23,23 @@ func dumpCommand() *cobra.Command {
 	output := "text"
 	c := &cobra.Command{
 		Use:   "dump FILE…",
-		Short: "Print the content of data files: segments, indexes, metadata",
-		Long: `Each item in a file is printed on its own line. A directory stands for all files in it that dump can read:
+		Short: "Print the contents of data files: segments, indexes, metadata",
+		Long: `Each item in a file is printed on its own line. Given a directory, dump prints all files in it that it
+can read:
 
-  *.log         the batches of a segment; with --records also their records
+  *.log         the batches of a segment; --records adds their records
   *.index       offsets and the positions of their batches
   *.timeindex   timestamps and offsets
   *.snapshot    the state of a partition's producers
   wal-*         the metadata log
   snapshot-*    a snapshot of the metadata
 
-Records of __consumer_offsets are decoded. If a node is using a file, its last batch can look incomplete. If a batch in a *.log file has a wrong checksum, the command skips its records, prints the rest, and then fails.
+Records in __consumer_offsets are decoded. If a node is using a file, the last batch may appear incomplete. If a batch
+in a *.log file has a bad checksum, the command skips its records, prints the rest, and then fails.
 
-JSON fields, one object per line: file, type, and the fields that the text output contains. The type is batch, record, control, offset, group, index, timeindex, producer, entry, members, state, snapshot, replaced, or the type of a metadata record.`,
+JSON fields, one object per line: file, type, and the fields shown in the text output. The type is batch, record,
+control, offset, group, index, timeindex, producer, entry, members, state, snapshot, replaced, or the type of a metadata
+record.`,
 		Example: `  gregor dump data/logs/orders-0
   gregor dump data/logs/orders-0/00000000000000000000.log --records
   gregor dump data/metadata -o json \
@@ -55,19 +59,19 @@ JSON fields, one object per line: file, type, and the fields that the text outpu
 		},
 	}
 	c.Flags().StringVarP(&output, "output", "o", output, "output `FORMAT`: text or json")
-	c.Flags().BoolVarP(&d.records, "records", "r", false, "also print the records of segments")
+	c.Flags().BoolVarP(&d.records, "records", "r", false, "also print the records in segments")
 	completeValues(c, "output", "text", "json")
 	return c
 }
 
-// dumper prints the content of files.
+// dumper prints the contents of data files.
 type dumper struct {
 	out     *bufio.Writer
 	fs      vfs.FS
 	json    bool
 	records bool
 	file    string // the file that is being printed
-	damaged int    // batches with a wrong checksum
+	damaged int    // number of batches with a bad checksum
 }
 
 // printer returns the function that prints a file with the given name, or nil if dump cannot read such files.
@@ -143,8 +147,8 @@ func (d *dumper) within(dir string) (files []string, err error) {
 	return files, err
 }
 
-// line prints one item, from alternating names and values. The text format leaves out fields that are nil, except those
-// named key and value.
+// line prints one item, given as alternating names and values. The text format omits nil fields, except "key" and
+// "value".
 func (d *dumper) line(indent, kind string, pairs ...any) error {
 	var b strings.Builder
 	if d.json {
@@ -193,8 +197,8 @@ func dumpText(v any) string {
 	return quoted(v)
 }
 
-// plain converts a value of any type to maps, slices and scalars for JSON. Ids become text, and bytes become hexadecimal
-// digits.
+// plain converts a value of any type to maps, slices and scalars for JSON. IDs become strings, and byte slices are
+// hex-encoded.
 func plain(v reflect.Value) any {
 	if v.CanInterface() {
 		if s, ok := v.Interface().(fmt.Stringer); ok && v.Kind() != reflect.Pointer && v.Kind() != reflect.Struct {
@@ -245,7 +249,8 @@ func pairs(v any) []any {
 	return all
 }
 
-// snake converts a Go name to snake case: LeaderEpoch is leader_epoch, ISR is isr, ClusterID is cluster_id.
+// snake converts a Go name to snake case: LeaderEpoch becomes leader_epoch, ISR becomes isr, and ClusterID becomes
+// cluster_id.
 func snake(name string) string {
 	var b strings.Builder
 	upper := func(i int) bool { return i >= 0 && i < len(name) && name[i] >= 'A' && name[i] <= 'Z' }
@@ -258,13 +263,13 @@ func snake(name string) string {
 	return strings.ToLower(b.String())
 }
 
-// isOffsetsTopic reports whether a segment belongs to __consumer_offsets, from the name of its directory.
+// isOffsetsTopic reports whether a segment belongs to __consumer_offsets, based on its directory name.
 func isOffsetsTopic(file string) bool {
 	return strings.HasPrefix(path.Base(path.Dir(file)), "__consumer_offsets-")
 }
 
-// flagNames joins the names of the flags that are set, from alternating names and booleans. If none is set, it returns
-// nil, so that the text output leaves out the field.
+// flagNames joins the names of the flags that are set, given alternating names and booleans. If none is set, it returns
+// nil, so that the text output omits the field.
 func flagNames(flags ...any) any {
 	var names []string
 	for i := 0; i+1 < len(flags); i += 2 {

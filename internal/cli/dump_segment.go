@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/storage"
 )
 
-// dumpLimit is the largest size of a batch after decompression.
+// dumpLimit is the maximum decompressed size of a batch.
 const dumpLimit = 1 << 30
 
 var codecOf = map[record.Codec]string{record.Uncompressed: "none", record.Gzip: "gzip", record.Snappy: "snappy", record.LZ4: "lz4", record.Zstd: "zstd"}
@@ -72,7 +72,7 @@ func (d *dumper) record(b record.Batch, r record.Record) error {
 	return d.line("  ", "record", fields...)
 }
 
-// bytesValue returns UTF-8 as text and other bytes as hexadecimal digits.
+// bytesValue returns b as a string if it is valid UTF-8, and hex-encoded otherwise.
 func bytesValue(b []byte) any {
 	switch {
 	case b == nil:
@@ -83,7 +83,7 @@ func bytesValue(b []byte) any {
 	return map[string]any{"hex": plain(reflect.ValueOf(b))}
 }
 
-// offsetsRecord decodes a record of __consumer_offsets.
+// offsetsRecord decodes a __consumer_offsets record.
 func offsetsRecord(r record.Record) (kind string, fields []any, err error) {
 	if len(r.Key) < 2 {
 		return "", nil, errors.New("the key has no version")

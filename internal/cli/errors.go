@@ -16,7 +16,7 @@ import (
 )
 
 // outputError is an error from writing to standard output. If the reader of a pipe has exited, as in "| head -1", the
-// command has done its work, so the function report ignores the error.
+// command has done its work, so the error is not reported.
 type outputError struct{ error }
 
 func (e outputError) Unwrap() error { return e.error }
@@ -57,8 +57,8 @@ func certificateProblem(err error) string {
 	return ""
 }
 
-// explain replaces errors of the client library with clearer ones. If a topic or group does not exist, it suggests one
-// with a similar name.
+// explain replaces client library errors with clearer ones. If a topic or group does not exist, it suggests one with a
+// similar name.
 func (c *connection) explain(err error) error {
 	var dial *net.OpError
 	var missing *admin.NotFoundError
@@ -81,9 +81,9 @@ func (c *connection) explain(err error) error {
 	return err
 }
 
-// notFound returns the error for a missing topic, group or key. It suggests the name that was probably meant, or else
-// gives the hint. It does not wrap e: explain would find e in the error, and replace the message with one without the
-// hint.
+// notFound returns the error for a missing topic, group or key. It suggests the name that the user probably meant or,
+// failing that, appends hint. It does not wrap e, because explain would then find e and replace the message, dropping
+// the hint.
 func notFound(e *admin.NotFoundError, hint string) error {
 	if near := config.Nearest(e.Name, e.Known); near != "" {
 		return fmt.Errorf("%v: did you mean %q?", e, near)

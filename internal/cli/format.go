@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// formatHelp describes formats in the help of produce and consume.
+// formatHelp describes format strings in the help for produce and consume.
 const formatHelp = `  %t  topic              %k  key                %T  timestamp, ms since 1970
   %p  partition          %v  value              %d  timestamp, RFC 3339
   %o  offset             %h  headers, a=b,c=d   %%  a percent sign
@@ -17,7 +17,7 @@ const formatHelp = `  %t  topic              %k  key                %T  timestam
 // verbs are the letters that can follow a percent sign.
 const verbs = "tpokvhTdKV"
 
-// otherNames contains hints for letters that only other tools support: what to write instead.
+// otherNames maps verbs that only other tools support to a hint about what to use instead.
 var otherNames = map[byte]string{'s': "use %v for the value", 'S': "use %V for the length of the value", 'H': "use %h for the headers"}
 
 // piece is a part of a format: literal text or a verb.
@@ -26,7 +26,7 @@ type piece struct {
 	literal []byte
 }
 
-// parseFormat reads a format string.
+// parseFormat parses a format string.
 func parseFormat(format string) ([]piece, error) {
 	var pieces []piece
 	text := func(b ...byte) {
@@ -68,7 +68,7 @@ func parseFormat(format string) ([]piece, error) {
 	return pieces, nil
 }
 
-// escape reads the characters after a backslash and returns the byte that they stand for.
+// escape parses the characters after a backslash and returns the byte they represent.
 func escape(s string) (b byte, used int, err error) {
 	switch s[0] {
 	case 'n':
@@ -92,7 +92,7 @@ func escape(s string) (b byte, used int, err error) {
 	return 0, 0, fmt.Errorf(`unknown \%c in the format: use one of \n \t \r \0 \\ \xHH`, s[0])
 }
 
-// unescape reads a delimiter, which has the same escapes as a format.
+// unescape parses a delimiter, which supports the same escape sequences as a format string.
 func unescape(s string) ([]byte, error) {
 	var out []byte
 	for i := 0; i < len(s); i++ {

@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// limitedDisk is a file system in memory that can be full.
+// limitedDisk is an in-memory file system that can simulate a full disk.
 type limitedDisk struct {
 	*vfs.Faulty
 	full atomic.Bool

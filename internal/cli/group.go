@@ -31,7 +31,7 @@ func groupList(c *connection) *cobra.Command {
 		Short:   "List consumer groups, or those whose names contain TEXT",
 		Long: `LAG is the number of records that a group has not read yet.
 
-JSON fields of each item: group, state, type, coordinator; with --lag also members, lag.`,
+JSON fields of each item: group, state, type, coordinator; --lag adds members, lag.`,
 		Example: `  gregor group list --lag
   gregor group list bill -o json`,
 		Args: atMost(1),
@@ -102,7 +102,7 @@ func groupDelete(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:     "delete GROUP…",
 		Aliases: []string{"rm"},
-		Short:   "Delete consumer groups, or their offsets in some topics",
+		Short:   "Delete consumer groups, or their offsets for specific topics",
 		Long: `Stop the members of a group first: a group with members cannot be deleted.
 
 JSON fields of each item: group, topic (empty for all), deleted, error.`,
@@ -148,7 +148,7 @@ JSON fields of each item: group, topic (empty for all), deleted, error.`,
 		})
 		return errors.Join(append(failures, err)...)
 	})
-	cmd.Flags().StringSliceVar(&topics, "topic", nil, "delete only the offsets in this `TOPIC`; can be repeated")
+	cmd.Flags().StringSliceVar(&topics, "topic", nil, "delete only the offsets for this `TOPIC`; can be repeated")
 	_ = cmd.RegisterFlagCompletionFunc("topic", c.completeTopics)
 	return argumentFlag(cmd, "group", c.completeGroups)
 }

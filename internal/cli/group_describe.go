@@ -14,7 +14,8 @@ func groupDescribe(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:   "describe GROUP…",
 		Short: "Show the offsets, lag and members of consumer groups",
-		Long: `COMMITTED is the offset that the group reads next, END the one after the last record, LAG the number of records in between.
+		Long: `COMMITTED is the next offset that the group will read, END is the offset after the last record, and LAG
+is the number of records in between.
 
 JSON fields of each item: group, state, type, assignor, coordinator, lag, members (member, instance, client, host, partitions), offsets (topic, partition, committed, end, lag, metadata, member, client, host, error).`,
 		Example: `  gregor group describe billing

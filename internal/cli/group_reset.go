@@ -19,8 +19,9 @@ func groupReset(c *connection) *cobra.Command {
 	to, create, dryRun := "", false, false
 	cmd := c.command(&cobra.Command{
 		Use:   "reset GROUP --to WHERE",
-		Short: "Change the offsets from which a consumer group continues",
-		Long: `Without --topic, this covers all topics in which the group has committed offsets. Stop the members of the group first.
+		Short: "Change the offsets from which a consumer group resumes",
+		Long: `Without --topic, the command resets all topics for which the group has committed offsets. Stop the
+group's members first.
 
 WHERE is one of:
 
@@ -32,9 +33,8 @@ WHERE is one of:
 
 ` + browse.TimeHelp + `
 
-If a partition has no committed offset, +N counts from its start. An offset
-outside a partition is moved to its start or end. If offset N is after the end
-of all partitions, the command fails.
+If a partition has no committed offset, +N counts from its start. An offset that is out of range is clamped to the start
+or end of the partition. The command fails if offset N is past the end of every partition.
 
 JSON fields of each item: topic, partition, before (null if nothing was committed), after, change.`,
 		Example: `  gregor group reset billing --to earliest --dry-run
@@ -80,7 +80,7 @@ JSON fields of each item: topic, partition, before (null if nothing was committe
 		})
 	})
 	f := cmd.Flags()
-	f.StringVar(&to, "to", "", "`WHERE` to continue: earliest, latest, N, +N, -N or @TIME")
+	f.StringVar(&to, "to", "", "`WHERE` to resume: earliest, latest, N, +N, -N or @TIME")
 	f.StringArrayVar(&topics, "topic", nil, "reset only this `TOPIC[:PARTITIONS]`; can be repeated")
 	f.BoolVar(&create, "create", false, "create the group if it does not exist")
 	f.BoolVar(&dryRun, "dry-run", false, "show what would be changed")
@@ -90,7 +90,7 @@ JSON fields of each item: topic, partition, before (null if nothing was committe
 }
 
 // parseResetPosition is like browse.ParsePosition, but +N and -N count from the committed offset. It also accepts "offset N",
-// "shift N" and "timestamp T", which resemble --to-offset, --shift-by and --to-datetime of Kafka's own tool.
+// "shift N" and "timestamp T", which resemble --to-offset, --shift-by and --to-datetime in Kafka's own tool.
 func parseResetPosition(text string, now time.Time) (admin.Position, error) {
 	words := strings.Fields(strings.NewReplacer("=", " ", "offset:", "offset ", "shift:", "shift ").Replace(text))
 	if len(words) == 2 {

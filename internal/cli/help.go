@@ -9,13 +9,13 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// helpWidth is the default width of terminals.
+// helpWidth is the default terminal width.
 const helpWidth = 80
 
 // connectionFlags are listed separately from a command's other flags.
 var connectionFlags = map[string]bool{"bootstrap": true, "context": true, "command-config": true, "timeout": true}
 
-// helpText returns the help of a command: what it does, examples, usage, subcommands, details, flags.
+// helpText returns the help for a command: its summary, examples, usage, subcommands, details and flags.
 func helpText(c *cobra.Command) string {
 	var b strings.Builder
 	b.WriteString(wrapText(c.Short+".", helpWidth))
@@ -126,7 +126,7 @@ func wrapLine(line string, indent, width int) string {
 	return b.String() + line + "\n"
 }
 
-// helpCommand replaces cobra's help command, which exits with status 0 even if it does not know the command.
+// helpCommand replaces cobra's help command, which exits with status 0 even for an unknown command.
 func helpCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "help [COMMAND…]",

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// logOptions are the flags for the log of a node.
+// logOptions holds a node's logging flags.
 type logOptions struct{ level, format string }
 
 func (o *logOptions) flags(f *pflag.FlagSet) {
@@ -19,7 +19,7 @@ func (o *logOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&o.format, "log-format", "", "log `FORMAT`: text or json (default text)")
 }
 
-// forPeople reports whether a person reads the log: it goes to a terminal, and has no explicit format.
+// forPeople reports whether the log is meant for a human reader: it goes to a terminal and no format was specified.
 func (o *logOptions) forPeople(out io.Writer) bool { return o.format == "" && isTerminal(out) }
 
 func (o *logOptions) logger(out io.Writer) (*slog.Logger, error) {

@@ -3,8 +3,9 @@
 // Results go to standard output; notices, progress and errors go to standard error. With -o json, standard output is
 // JSON and nothing else. The exit status is 0 only if the command did what it was asked to do.
 //
-// Most commands are clients for any Kafka cluster. Package internal/admin queries and changes the cluster for them; this
-// package contains their flags, tables and messages. Commands such as start, dump and context work locally.
+// Most commands are clients for any Kafka cluster. Package internal/admin queries and modifies the cluster on their
+// behalf; this package contains their flags, tables and messages. Commands such as start, dump and context work
+// locally.
 package cli
 
 import (
@@ -41,7 +42,7 @@ const (
 	statusUsage  = 2
 )
 
-// report prints an error and returns the exit status. Errors that were combined with errors.Join have one line each.
+// report prints an error and returns the exit status. Errors combined with errors.Join are printed one per line.
 func report(err error, stderr io.Writer) int {
 	if err == nil || isReaderGone(err) {
 		return 0
@@ -85,7 +86,7 @@ func joinedErrors(err error) []error {
 	return joined.Unwrap()
 }
 
-// exitError ends the command with the given status. Its error may be nil, if everything has been printed.
+// exitError ends the command with the given status. Its error may be nil if there is nothing left to print.
 type exitError struct {
 	status int
 	error
@@ -100,7 +101,7 @@ func (e usageError) Unwrap() error { return e.error }
 
 func wrongUsage(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
-// sections arrange the commands in the help of gregor.
+// sections groups the commands in the top-level help.
 var sections = []struct {
 	title    string
 	commands []string
@@ -117,7 +118,8 @@ func newRoot() *cobra.Command {
 		Short: "Run and use Kafka clusters",
 		Long: `Gregor is Apache Kafka as a single binary. "gregor start" runs a node; the other commands are clients for any Kafka cluster.
 
-Clients connect to -b HOST:PORT, else to $GREGOR_BOOTSTRAP, else to the current context ("gregor context"), else to 127.0.0.1:9092.
+Client commands connect to the first of these that is set: -b HOST:PORT, $GREGOR_BOOTSTRAP, or the current context
+("gregor context"). The default is 127.0.0.1:9092.
 
 Exit status: 0 on success, 1 on failure, 2 for a usage error.`,
 		Example: `  gregor start
@@ -164,8 +166,8 @@ Exit status: 0 on success, 1 on failure, 2 for a usage error.`,
 	return root
 }
 
-// kafkaFlagNames accepts flags under the names that they have in Kafka's own tools. Flags that are arguments here, such
-// as --topic, are added by argumentFlag.
+// kafkaFlagNames accepts the flag names used by Kafka's own tools. Flags that correspond to positional arguments in
+// gregor, such as --topic, are added by argumentFlag.
 func kafkaFlagNames(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 	if ours, ok := kafkaFlags[name]; ok {
 		name = ours
@@ -173,7 +175,7 @@ func kafkaFlagNames(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 	return pflag.NormalizedName(name)
 }
 
-// kafkaFlags maps the names of flags in Kafka's own tools to their names here.
+// kafkaFlags maps flag names in Kafka's own tools to their gregor equivalents.
 var kafkaFlags = map[string]string{
 	"bootstrap-server":   "bootstrap",
 	"replication-factor": "replication",
@@ -182,11 +184,11 @@ var kafkaFlags = map[string]string{
 	"producer.config":    "command-config",
 }
 
-// argumentFlag also accepts the arguments of a command as a hidden flag, as Kafka's own tools do: "--topic t" instead
-// of "t".
+// argumentFlag adds a hidden flag as an alternative to a command's positional arguments, so that users can write
+// "--topic t" instead of "t", as in Kafka's own tools.
 func argumentFlag(c *cobra.Command, name string, complete cobra.CompletionFunc) *cobra.Command {
 	var values []string
-	c.Flags().StringArrayVar(&values, name, nil, "the same as an argument")
+	c.Flags().StringArrayVar(&values, name, nil, "same as a positional argument")
 	_ = c.Flags().MarkHidden(name)
 	_ = c.RegisterFlagCompletionFunc(name, complete)
 	check, run := c.Args, c.RunE
@@ -196,7 +198,7 @@ func argumentFlag(c *cobra.Command, name string, complete cobra.CompletionFunc) 
 	return c
 }
 
-// commandFamily makes a command that only has subcommands. Without a subcommand, it prints its help.
+// commandFamily sets up a command that only groups subcommands. When run without a subcommand, it prints its help.
 func commandFamily(c *cobra.Command, members ...*cobra.Command) *cobra.Command {
 	c.AddCommand(members...)
 	c.Args = func(cmd *cobra.Command, args []string) error {
@@ -260,8 +262,8 @@ func flagError(cmd *cobra.Command, err error) error {
 	return wrongUsage("%w; run %q for the flags", explainFlagValue(err), cmd.CommandPath()+" --help")
 }
 
-// explainFlagValue replaces errors about invalid numbers and booleans, because their text names a function of package
-// strconv.
+// explainFlagValue rewrites errors about invalid numbers and booleans, because their messages mention strconv
+// functions.
 func explainFlagValue(err error) error {
 	var invalid *pflag.InvalidValueError
 	var number *strconv.NumError
@@ -271,9 +273,9 @@ func explainFlagValue(err error) error {
 	case errors.Is(number, strconv.ErrRange):
 		return fmt.Errorf("%q is out of range for --%s", invalid.GetValue(), invalid.GetFlag().Name)
 	case invalid.GetFlag().Value.Type() == "bool":
-		return fmt.Errorf("--%s is true or false, not %q", invalid.GetFlag().Name, invalid.GetValue())
+		return fmt.Errorf("--%s must be true or false, not %q", invalid.GetFlag().Name, invalid.GetValue())
 	}
-	return fmt.Errorf("--%s is a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
+	return fmt.Errorf("--%s must be a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
 }
 
 // hideDefaults keeps the help from showing defaults such as -1, which only mean that a flag is not set. It replaces them
@@ -284,8 +286,8 @@ func hideDefaults(f *pflag.FlagSet, names ...string) {
 	}
 }
 
-// exactly, atLeast, atMost and noArguments check the number of arguments. If an argument is missing, the error names it
-// with the text in what, such as "topic name".
+// exactly, atLeast, atMost and noArguments check the number of arguments. If an argument is missing, the error includes
+// the description passed as what, such as "topic name".
 func exactly(n int, what string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) < n {

@@ -27,7 +27,7 @@ func process(t *testing.T, args ...string) *exec.Cmd {
 // runMain is the environment variable that makes the test binary behave like gregor.
 const runMain = "CLI_TEST_RUN_MAIN"
 
-// TestMain keeps the user's saved connections and environment variables away from the tests.
+// TestMain isolates the tests from the user's saved connections and environment variables.
 func TestMain(m *testing.M) {
 	if os.Getenv(runMain) != "" {
 		os.Exit(Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// table prints aligned columns without borders. Columns of numbers are aligned to the right.
+// table prints aligned columns without borders. Numeric columns are right-aligned.
 type table struct {
 	header []string
 	rows   [][]string

@@ -19,7 +19,8 @@ func partitionCommand() *cobra.Command {
 	group := commandFamily(&cobra.Command{
 		Use:   "partition",
 		Short: "Find unhealthy partitions, elect leaders and move replicas",
-		Long:  `To balance replicas over all brokers, or to remove them all from one broker, see "gregor cluster --help".`,
+		Long: `To balance replicas across all brokers, or to remove them all from one broker,
+see "gregor cluster --help".`,
 		Example: `  gregor partition list --unhealthy
   gregor partition elect orders
   gregor partition move orders:0,1 --to 1,2,3`,
@@ -34,7 +35,8 @@ func partitionList(c *connection) *cobra.Command {
 		Use:     "list [TOPIC…]",
 		Aliases: []string{"ls"},
 		Short:   "List partitions, their leaders and replicas",
-		Long: `A partition without a leader can be neither written nor read. An under-replicated one has replicas that are not in sync.
+		Long: `A partition without a leader cannot be read from or written to. An under-replicated partition has
+replicas that are not in sync.
 
 JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr, offline, error.`,
 		Example: `  gregor partition list --unhealthy
@@ -81,9 +83,11 @@ func partitionElect(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:   "elect [TOPIC[:PARTITION,…]…]",
 		Short: "Make the first replica of each partition its leader",
-		Long: `Without arguments, this covers all partitions. Use it to balance the load after brokers have been restarted.
+		Long: `Without arguments, the command applies to all partitions. Use it to rebalance the load after restarting
+brokers.
 
---unclean elects a leader for partitions that have none, even if no live replica was in sync. Records that only the missing replicas have are lost.
+--unclean elects a leader for partitions that have none, even if no live replica was in sync. Records that exist only on
+the offline replicas are lost.
 
 JSON fields of each item: topic, partition, elected, error.`,
 		Example: `  gregor partition elect
@@ -116,9 +120,9 @@ JSON fields of each item: topic, partition, elected, error.`,
 		}
 		err = s.print(elections, func(w *strings.Builder) error {
 			if elected == 0 && len(failures) == 0 {
-				reason := "the preferred replicas already lead"
+				reason := "the preferred replicas are already the leaders"
 				if unclean {
-					reason = "the partitions have leaders"
+					reason = "the partitions already have leaders"
 				}
 				fmt.Fprintf(w, "no election needed: %s\n", reason)
 			} else {
@@ -136,10 +140,12 @@ func partitionMove(c *connection) *cobra.Command {
 	to, wait, dryRun := "", false, false
 	cmd := c.longCommand(&cobra.Command{
 		Use:   "move TOPIC[:PARTITION,…]… --to BROKER,…",
-		Short: "Move partitions to the brokers that you name",
-		Long: `The first broker becomes the preferred leader. To change the number of replicas, name more or fewer brokers.
+		Short: "Move partitions to the given brokers",
+		Long: `The first broker becomes the preferred leader. To change the number of replicas, list more or fewer
+brokers.
 
-The command returns while the cluster is still copying. See "gregor partition moves", or use --wait.
+The command returns before the replicas have been copied. Follow the progress with "gregor partition moves", or use
+--wait.
 
 JSON fields of each item: topic, partition, from, to.`,
 		Example: `  gregor partition move orders --to 1,2,3 --dry-run
@@ -184,7 +190,7 @@ JSON fields of each item: topic, partition, from, to.`,
 		return err
 	})
 	f := cmd.Flags()
-	f.StringVar(&to, "to", "", "ids of the `BROKERS` that get the replicas, such as 1,2,3")
+	f.StringVar(&to, "to", "", "ids of the target `BROKERS`, such as 1,2,3")
 	f.BoolVar(&wait, "wait", false, "wait until the replicas have been copied")
 	f.BoolVar(&dryRun, "dry-run", false, "show what would be moved")
 	_ = cmd.RegisterFlagCompletionFunc("to", c.completeBrokers)
@@ -271,7 +277,7 @@ JSON fields of each item: topic, partition, replicas, adding, removing.`,
 	return argumentFlag(cmd, "topic", c.completeTopics)
 }
 
-// brokerID parses the id of a node.
+// brokerID parses a node id.
 func brokerID(text string) (int32, error) {
 	id, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || id < 0 {

@@ -8,12 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pollMillis limits each poll. The goroutine that watches the pipe may run for this long after stop has returned.
+// pollMillis is the timeout for each poll. The goroutine that watches the pipe may run for this long after stop has
+// returned.
 const pollMillis = 250
 
-// watchReader calls the function closed when the process that reads a pipe has exited, as head does in
-// "gregor consume t | head -1". A command that is waiting for records writes nothing, so it would not notice otherwise.
-// The returned function stops watching.
+// watchReader calls closed() when the process reading from the pipe exits, as head does in "gregor consume t | head
+// -1". A command that is waiting for records writes nothing, so it would not notice otherwise. The returned function
+// stops watching.
 func watchReader(out io.Writer, closed func()) (stop func()) {
 	file, ok := out.(*os.File)
 	if !ok {

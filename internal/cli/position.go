@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 )
 
-// partitions parses words of the form TOPIC[:PARTITION,…], and returns the partitions that they name. The topics keep
-// their order, and the partitions of each topic are sorted by number.
+// partitions parses arguments of the form TOPIC[:PARTITION,…] and returns the partitions that they name. The topics
+// keep their order, and the partitions of each topic are sorted by number.
 func (s *session) partitions(words []string) ([]admin.TopicPartition, error) {
 	chosen, names := map[string][]int32{}, []string(nil)
 	for _, word := range words {

@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 )
 
-// produceOptions is the command line of produce.
+// produceOptions holds the options of the produce command.
 type produceOptions struct {
 	connection
 	key, keyDelimiter, format, null  string
@@ -44,11 +44,14 @@ A format can contain:
 
 ` + formatHelp + `
 
-Each field ends at the text that follows it in the format, such as \t, or at the end of the line if nothing follows. If the length of a key (%K) or value (%V) comes first, that key or value has exactly this length. %t and %o are ignored.
+Each field ends at the text that follows it in the format, such as \t, or at the end of the line if nothing follows. If
+a key or value is preceded by its length (%K or %V), exactly that many bytes are read. %t and %o are ignored.
 
-With --value-schema, each value is JSON, and is written in Avro, Protobuf or JSON Schema. The schema is in a file, or it is the latest one of a SUBJECT. A schema in a file is added to the subject TOPIC-value. --key-schema does the same for keys.
+With --value-schema, each value is read as JSON and encoded with an Avro, Protobuf or JSON schema. Give either a schema
+file, which is registered under the subject TOPIC-value, or a SUBJECT, whose latest schema is used. --key-schema does
+the same for keys.
 
-The command ends when all records are acknowledged. If it fails, it prints how many were.`,
+The command exits once all records are acknowledged. If it fails, it reports how many records were acknowledged.`,
 		Example: `  gregor produce words hello world
   gregor produce words < /usr/share/dict/words
   gregor produce people 'ann:{"age":7}' --key-delimiter :
@@ -73,14 +76,14 @@ The command ends when all records are acknowledged. If it fails, it prints how m
 	f.StringVarP(&o.format, "format", "f", "", "`FORMAT` of the input, such as '%k\\t%v\\n'")
 	f.BoolVar(&o.json, "json", false, "the input is JSON")
 	f.StringVarP(&o.codec, "compress", "z", "none", "`CODEC`: none, gzip, snappy, lz4 or zstd")
-	f.StringVar(&o.acks, "acks", "all", "`REPLICAS` that must have a record: all, 1 or 0")
-	f.Int32VarP(&o.partition, "partition", "p", -1, "`PARTITION` of all records (default: chosen by key)")
+	f.StringVar(&o.acks, "acks", "all", "`REPLICAS` that must acknowledge a record: all, 1 or 0")
+	f.Int32VarP(&o.partition, "partition", "p", -1, "`PARTITION` for all records (default: chosen by key)")
 	hideDefaults(f, "partition")
 	f.BoolVarP(&o.tombstones, "tombstones", "Z", false, "send an empty value as null, which deletes the key in a compacted topic")
-	f.StringVar(&o.null, "null-value", "", "send null for a key or value that is this `TEXT`")
+	f.StringVar(&o.null, "null-value", "", "send null for a key or value equal to this `TEXT`")
 	f.BoolVar(&o.create, "create", false, "create the topic if it does not exist")
-	f.StringVar(&o.keySchema, "key-schema", "", "`FILE|SUBJECT` with the schema of the keys")
-	f.StringVar(&o.valueSchema, "value-schema", "", "`FILE|SUBJECT` with the schema of the values")
+	f.StringVar(&o.keySchema, "key-schema", "", "`FILE|SUBJECT` with the key schema")
+	f.StringVar(&o.valueSchema, "value-schema", "", "`FILE|SUBJECT` with the value schema")
 	f.StringVar(&o.registry, "registry", "", registryHelp)
 	completeValues(c, "compress", codecNames...)
 	completeValues(c, "acks", "all", "1", "0")
@@ -162,11 +165,11 @@ func (o *produceOptions) options(cmd *cobra.Command, values []string) ([]kgo.Opt
 	}
 	switch {
 	case ways > 1:
-		return nil, errors.New("use only one of --json, --format, --key-delimiter and --whole")
+		return nil, errors.New("use only one of --json, --format, --key-delimiter or --whole")
 	case len(values) > 0 && len(o.files) > 0:
 		return nil, errors.New("give records either as arguments or with --file")
 	case len(values) > 0 && (o.formatGiven || o.whole):
-		return nil, errors.New("--format and --whole are for files and standard input, not for records in arguments")
+		return nil, errors.New("--format and --whole apply to files and standard input, not to arguments")
 	}
 	for _, h := range o.headers {
 		if key, _, ok := strings.Cut(h, "="); !ok || key == "" {
@@ -212,7 +215,7 @@ func (o *produceOptions) source(in *produceInput, limit int) (recordSource, erro
 	return &lineSource{s, delimiter}, nil
 }
 
-// produceInput is the source of the records: arguments, files one after the other, or standard input.
+// produceInput is the source of the records: arguments, a sequence of files, or standard input.
 type produceInput struct {
 	io.Reader
 	values   []string    // arguments
@@ -250,7 +253,7 @@ func (o *produceOptions) open(ctx context.Context, cmd *cobra.Command, values []
 	if len(in.parts) == 0 {
 		in.parts = []io.Reader{newInterruptibleReader(ctx, cmd.InOrStdin())}
 		if in.terminal = isTerminal(cmd.InOrStdin()); in.terminal {
-			fmt.Fprintln(cmd.ErrOrStderr(), "gregor: type one record per line; Ctrl-D ends")
+			fmt.Fprintln(cmd.ErrOrStderr(), "gregor: type one record per line; press Ctrl-D to finish")
 		}
 	}
 	in.Reader = io.MultiReader(in.parts...)
@@ -262,7 +265,7 @@ const (
 	largestBatch    = 64 << 20
 )
 
-// prepare makes sure that the topic exists, and looks up its requirements for records.
+// prepare makes sure that the topic exists and looks up the rules that its records must satisfy.
 func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic string) (rules admin.RecordRules, err error) {
 	client, err := o.dial(ctx)
 	if err != nil {

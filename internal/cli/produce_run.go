@@ -51,7 +51,7 @@ func (p *production) run(ctx context.Context, source recordSource) error {
 	go p.watch(work, fail)
 	err := p.send(work, source, done)
 	if work.Err() == nil {
-		_ = p.client.Flush(work) // errors go to the callbacks of the records
+		_ = p.client.Flush(work) // errors are reported to each record's callback
 	}
 	p.progress.end()
 	acknowledged := plural(p.acknowledged.Load(), "record") + " acknowledged"
@@ -69,11 +69,11 @@ func (p *production) run(ctx context.Context, source recordSource) error {
 
 var errNoAcknowledgement = errors.New("no acknowledgement")
 
-// stalledAfter is how long the command waits for an acknowledgement before it looks for the reason for the delay.
+// stalledAfter is how long the command waits for an acknowledgement before it investigates the delay.
 const stalledAfter = 2 * time.Second
 
-// watch fails the command if records are pending and none is acknowledged within the timeout. The client has a limit
-// too, but it counts from a record's timestamp, and a record can have any timestamp.
+// watch fails the command if records are pending and none is acknowledged within the timeout. The client has its own
+// timeout, but measures it from the record's timestamp, which can be arbitrary.
 func (p *production) watch(work context.Context, fail context.CancelCauseFunc) {
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
@@ -99,7 +99,7 @@ func (p *production) watch(work context.Context, fail context.CancelCauseFunc) {
 }
 
 // explainStall prints a message for each disk that is full or has failed. The client itself reports no error: it keeps
-// trying, because the partition may get a new leader, or the disk may have space again.
+// retrying, because the partition may get a new leader or disk space may be freed.
 func (p *production) explainStall(work context.Context) {
 	for _, problem := range p.diskProblems(work) {
 		fmt.Fprintf(p.notices, "gregor: %s; retrying for %v\n", problem, p.o.timeout)

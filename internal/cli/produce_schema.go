@@ -11,13 +11,13 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// schemaEncoder converts keys or values from JSON to the format of a schema, as serializers with a schema registry do.
+// schemaEncoder converts JSON keys or values to a schema's wire format, as schema registry serializers do.
 type schemaEncoder struct {
 	id     int
 	schema *schema.Schema
 }
 
-// encode returns null as it is. A nil encoder does not change anything.
+// encode converts JSON text to the wire format. It returns text unchanged if text or e is nil.
 func (e *schemaEncoder) encode(text []byte) ([]byte, error) {
 	if e == nil || text == nil {
 		return text, nil
@@ -37,8 +37,8 @@ func (o *produceOptions) encoders(ctx context.Context, cmd *cobra.Command, topic
 	return key, value, err
 }
 
-// encoder returns an encoder for a schema. If there is a file with this name, encoder registers the schema in it for the subject.
-// Otherwise, the name is that of another subject, and encoder uses its latest schema.
+// encoder returns an encoder for the named schema. If name is a file, encoder registers the schema in that file under
+// subject. Otherwise it treats name as a subject and uses that subject's latest schema.
 func (o *produceOptions) encoder(ctx context.Context, cmd *cobra.Command, name, subject string) (*schemaEncoder, error) {
 	if name == "" {
 		return nil, nil
@@ -68,7 +68,7 @@ func (o *produceOptions) encoder(ctx context.Context, cmd *cobra.Command, name, 
 	}
 	e.schema, err = schemaByID(ctx, client, e.id)
 	if err == nil && e.schema == nil {
-		err = fmt.Errorf("schema %d has just been deleted", e.id)
+		err = fmt.Errorf("schema %d was just deleted", e.id)
 	}
 	return e, err
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// progress shows the number of records and the speed of a command, on standard error and only if that is a terminal.
+// progress shows a command's record count and throughput on standard error, if that is a terminal.
 type progress struct {
 	out     io.Writer
 	shown   bool

@@ -20,7 +20,7 @@ type recordSource interface {
 	next(r *kgo.Record) error
 }
 
-// valueSource makes a record of each argument.
+// valueSource makes a record from each argument.
 type valueSource struct {
 	values       []string
 	keyDelimiter []byte
@@ -35,7 +35,7 @@ func (s *valueSource) next(r *kgo.Record) error {
 	return nil
 }
 
-// wholeSource makes a record of each file, or of all of standard input.
+// wholeSource makes a record from each file, or from all of standard input.
 type wholeSource struct {
 	parts []io.Reader
 	limit int
@@ -54,7 +54,7 @@ func (s *wholeSource) next(r *kgo.Record) error {
 	return err
 }
 
-// lineSource makes a record of each line: a value, or a key and a value.
+// lineSource makes a record from each line: a value, or a key and a value.
 type lineSource struct {
 	*scanner
 	keyDelimiter []byte
@@ -74,7 +74,8 @@ func (s *lineSource) next(r *kgo.Record) error {
 	return nil
 }
 
-// setKeyAndValue splits a text at the first delimiter. Without one, the text is the value.
+// setKeyAndValue splits text into a key and a value at the first delimiter. If there is no delimiter, all of text is
+// the value.
 func setKeyAndValue(r *kgo.Record, text, delimiter []byte) {
 	r.Partition = -1
 	if len(delimiter) > 0 {
@@ -86,7 +87,7 @@ func setKeyAndValue(r *kgo.Record, text, delimiter []byte) {
 	r.Value = text
 }
 
-// formatSource reads records in the format that the flag --format defines, such as '%k\t%v\n'.
+// formatSource reads records in the format given by --format, such as '%k\t%v\n'.
 type formatSource struct {
 	*scanner
 	steps []step
@@ -100,8 +101,8 @@ type step struct {
 	last  bool   // the last step: at the end of the input, the text after it may be missing
 }
 
-// newFormatSource compiles a format for reading. The end of each field must be known, from the text after it or from
-// a length before it.
+// newFormatSource compiles a format for reading. Each field must be delimited, either by the literal text after it or
+// by a length before it.
 func newFormatSource(s *scanner, format string) (*formatSource, error) {
 	pieces, err := parseFormat(format)
 	if err != nil {
@@ -239,8 +240,8 @@ func parseHeaders(r *kgo.Record, text string) error {
 }
 
 // jsonSource reads records as "consume -o json" writes them. All fields are optional. A JSON null is a null key or
-// value. Numbers, booleans, objects and arrays are sent as their JSON text. Strings are sent without quotes, unless the key or
-// value has a schema.
+// value. Numbers, booleans, objects and arrays are sent as their JSON text. Strings are sent unquoted, unless the key
+// or value has a schema.
 type jsonSource struct {
 	decoder                *json.Decoder
 	keySchema, valueSchema bool
@@ -300,7 +301,8 @@ func (s *jsonSource) next(r *kgo.Record) error {
 	return nil
 }
 
-// fromJSON returns a key or value, which is either JSON in text or base64 in base. If quoted is true, a string stays JSON.
+// fromJSON decodes a key or value, given either as JSON (text) or as base64 (base). If quoted is true, strings keep
+// their JSON encoding.
 func fromJSON(text json.RawMessage, base string, quoted bool) ([]byte, error) {
 	switch {
 	case base != "":

@@ -12,8 +12,8 @@ import (
 // recordPrinter appends the text of a record to a buffer.
 type recordPrinter func(ctx context.Context, to []byte, r *kgo.Record) ([]byte, error)
 
-// newFormatPrinter returns a printer that writes records in a format. The parameter null is the text for a key or
-// value that is nil.
+// newFormatPrinter returns a printer that writes records in the given format. The null parameter is printed in place of
+// a nil key or value.
 func newFormatPrinter(format, null string, d *browse.Decoder) (recordPrinter, error) {
 	pieces, err := parseFormat(format)
 	if err != nil {

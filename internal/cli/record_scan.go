@@ -12,11 +12,11 @@ import (
 // them. Only fields that span two buffers are copied.
 type scanner struct {
 	in    io.Reader
-	data  []byte // data[start:end] was read and not yet returned
+	data  []byte // data[start:end] has been read but not yet returned
 	start int
 	end   int
 	err   error // why reading ended
-	limit int   // the length of the longest allowed field
+	limit int   // maximum field length
 	chunk int   // how much to read at a time; 0 for scanChunk
 }
 
@@ -81,7 +81,7 @@ func (s *scanner) take(n int) ([]byte, error) {
 	return field, nil
 }
 
-// finished reports whether all input was returned.
+// finished reports whether all input has been consumed.
 func (s *scanner) finished() bool {
 	return s.start == s.end && !s.more()
 }
@@ -119,8 +119,8 @@ func (s *scanner) more() bool {
 	}
 }
 
-// interruptibleReader reads ahead in a goroutine, so that waiting for a terminal or a pipe ends with the context. A
-// read that never returns keeps the goroutine until the process ends.
+// interruptibleReader reads ahead in a goroutine, so that canceling the context interrupts a wait on a terminal or
+// pipe. If a read never returns, the goroutine lives until the process exits.
 type interruptibleReader struct {
 	ctx    context.Context
 	chunks chan []byte

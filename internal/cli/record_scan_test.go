@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 )
 
-// split does the same as the scanner, with the whole input in memory.
+// split is a reference implementation of the scanner that holds the whole input in memory.
 func split(input, delimiter []byte) [][]byte {
 	fields := bytes.Split(input, delimiter)
 	if len(fields[len(fields)-1]) == 0 {
@@ -45,7 +45,7 @@ func FuzzScanner(f *testing.F) {
 			}
 			got = append(got, field)
 		}
-		// Fields are compared only now, because they must stay valid while the scanner reads on.
+		// Compare the fields only at the end, to check that they stay valid as the scanner advances.
 		want := split(input, delimiter)
 		if len(got) != len(want) {
 			t.Fatalf("%d fields, want %d", len(got), len(want))
@@ -73,7 +73,7 @@ type forever struct{}
 
 func (forever) Read(p []byte) (int, error) { return len(p), nil }
 
-// FuzzFormat reads any input with any format, prints the records, and reads the output again.
+// FuzzFormat reads arbitrary input with an arbitrary format, prints the records, and reads the output again.
 func FuzzFormat(f *testing.F) {
 	f.Add(`%K %k%V %v\n`, []byte("1 k5 hello\n"))
 	f.Add(`%k\t%h\t%T %v\n`, []byte("a\tx=1\t5 v\n"))

@@ -58,7 +58,7 @@ func roleAllow(c *connection) *cobra.Command {
 func roleRevoke(c *connection) *cobra.Command {
 	return revoke(c, c.roles(), &cobra.Command{
 		Use:   "revoke ROLE",
-		Short: "Remove permissions that \"allow\" has given",
+		Short: "Remove permissions granted with \"allow\"",
 		Long:  grantHelp,
 		Example: `  gregor role revoke billing --consume 'orders*'
   gregor role revoke billing --all`,
@@ -66,11 +66,13 @@ func roleRevoke(c *connection) *cobra.Command {
 }
 
 func roleAdd(c *connection) *cobra.Command {
-	return roleMembers(c, true, &cobra.Command{Use: "add ROLE USER…", Short: "Give a role to users", Example: `  gregor role add billing alice bob`})
+	return roleMembers(c, true, &cobra.Command{Use: "add ROLE USER…", Short: "Add users to a role",
+		Example: `  gregor role add billing alice bob`})
 }
 
 func roleRemove(c *connection) *cobra.Command {
-	return roleMembers(c, false, &cobra.Command{Use: "remove ROLE USER…", Short: "Take a role away from users", Example: `  gregor role remove billing bob`})
+	return roleMembers(c, false, &cobra.Command{Use: "remove ROLE USER…", Short: "Remove users from a role",
+		Example: `  gregor role remove billing bob`})
 }
 
 func roleMembers(c *connection, add bool, use *cobra.Command) *cobra.Command {
@@ -96,7 +98,7 @@ func roleMembers(c *connection, add bool, use *cobra.Command) *cobra.Command {
 func roleShow(c *connection) *cobra.Command {
 	return c.command(&cobra.Command{
 		Use:   "show ROLE",
-		Short: "Show the members and the permissions of a role",
+		Short: "Show a role's members and permissions",
 		Long: `JSON fields: role, members, built_in, acls (permission, principal, host,
 operation, resource, name).`,
 		Example:           `  gregor role show billing`,
@@ -126,9 +128,8 @@ func roleList(c *connection) *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List roles",
-		Long: `The built-in roles are admin, which may do everything, reader, which may read
-everything except internal topics, and monitor, which may see everything except
-records.
+		Long: `There are three built-in roles: admin can do anything, reader can read everything except internal topics,
+and monitor can see everything except records.
 
 JSON fields of each item: role, members, built_in.`,
 		Example: `  gregor role list`,
@@ -152,7 +153,7 @@ func roleDelete(c *connection) *cobra.Command {
 	return c.command(&cobra.Command{
 		Use:               "delete ROLE",
 		Aliases:           []string{"rm"},
-		Short:             "Delete a role with its permissions",
+		Short:             "Delete a role and its permissions",
 		Long:              `JSON fields: role.`,
 		Example:           `  gregor role delete billing`,
 		Args:              exactly(1, "role name"),

@@ -16,7 +16,8 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// registryFlags select the schema registry. Commands log in to it as they do to brokers.
+// registryFlags holds the flags that locate the schema registry. Commands use the same credentials for the registry as
+// for brokers.
 type registryFlags struct {
 	connection
 	url string
@@ -33,7 +34,7 @@ func (r *registryFlags) flag(c *cobra.Command) {
 	_ = c.RegisterFlagCompletionFunc("registry", cobra.NoFileCompletions)
 }
 
-// client returns a client of the schema registry.
+// client returns a schema registry client.
 func (r *registryFlags) client() (*sr.Client, error) {
 	to, err := r.service(r.url, registryVariable, daemon.RegistryAddress)
 	if err != nil {
@@ -76,8 +77,8 @@ func (r *registryFlags) command(c *cobra.Command, run func(s *registrySession, a
 	return c
 }
 
-// explainRegistry replaces an error code by the message that came with it, and says what to do if no registry runs at the
-// address.
+// explainRegistry replaces an error code with the accompanying message. If no registry is listening at the address, it
+// suggests what to do.
 func explainRegistry(err error) error {
 	var response *sr.ResponseError
 	var answer struct {
@@ -95,10 +96,10 @@ func explainRegistry(err error) error {
 	if json.Unmarshal(response.Raw, &answer) == nil && answer.Message != "" {
 		return errors.New(answer.Message)
 	}
-	return fmt.Errorf("the schema registry refuses the request: %s", strings.TrimSpace(string(response.Raw)))
+	return fmt.Errorf("the schema registry rejected the request: %s", strings.TrimSpace(string(response.Raw)))
 }
 
-// schemaByID returns a schema with those that it refers to, or nil if the registry does not have it.
+// schemaByID returns a schema with its references resolved, or nil if the registry does not have that schema.
 func schemaByID(ctx context.Context, client *sr.Client, id int) (*schema.Schema, error) {
 	text, err := client.SchemaByID(ctx, id)
 	var response *sr.ResponseError
@@ -136,7 +137,7 @@ func schemaCommand() *cobra.Command {
 		Short: "List, show, register, check and delete schemas",
 		Long: `Schemas belong to subjects. By default, serializers use the subject TOPIC-value for the values of a topic, and TOPIC-key for its keys.
 
-The commands work with any schema registry that has the REST API of Confluent Schema Registry.`,
+These commands work with any registry that implements the Confluent Schema Registry REST API.`,
 		Example: `  gregor schema register orders-value order.avsc
   gregor schema list
   gregor schema show orders-value`,

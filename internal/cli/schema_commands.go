@@ -67,14 +67,15 @@ func schemaList(r *registryFlags) *cobra.Command {
 	})
 }
 
-// schemaPage is how many schemas a registry returns at most.
+// schemaPage is the maximum number of schemas that a registry returns per request.
 const schemaPage = 1000
 
 // latest returns the latest version of each subject.
 func (s *registrySession) latest() (all []sr.SubjectSchema, err error) {
 	for {
 		page, err := s.client.AllSchemas(sr.WithParams(s.ctx, sr.LatestOnly, sr.Offset(len(all)), sr.Limit(schemaPage)))
-		if err != nil || len(all) > 0 && len(page) > 0 && page[0].Subject == all[0].Subject { // an old registry, which has no pages
+		// Old registries do not paginate, and return the first page again.
+		if err != nil || len(all) > 0 && len(page) > 0 && page[0].Subject == all[0].Subject {
 			return all, err
 		}
 		if all = append(all, page...); len(page) < schemaPage {
@@ -112,7 +113,7 @@ func schemaShow(r *registryFlags) *cobra.Command {
 			return nil
 		})
 	})
-	c.Flags().IntVar(&version, "version", 0, "`NUMBER` of the version (default: the latest)")
+	c.Flags().IntVar(&version, "version", 0, "version `NUMBER` (default: the latest)")
 	return c
 }
 
@@ -129,7 +130,7 @@ type schemaFile struct {
 	references []string
 }
 
-// schemaTypes maps the extensions of file names, and the values of --type, to types.
+// schemaTypes maps file extensions and --type values to schema types.
 var schemaTypes = map[string]sr.SchemaType{"avsc": sr.TypeAvro, "avro": sr.TypeAvro, "proto": sr.TypeProtobuf, "protobuf": sr.TypeProtobuf, "json": sr.TypeJSON}
 
 func (f *schemaFile) flags(c *cobra.Command) {
@@ -138,7 +139,7 @@ func (f *schemaFile) flags(c *cobra.Command) {
 	completeValues(c, "type", "avro", "protobuf", "json")
 }
 
-// read returns the schema in a file, or in standard input if the name is "-".
+// read reads a schema from the named file, or from standard input if name is "-".
 func (f *schemaFile) read(cmd *cobra.Command, name string) (s sr.Schema, err error) {
 	kind := strings.ToLower(f.format)
 	if kind == "" {
@@ -176,7 +177,8 @@ func schemaRegister(r *registryFlags) *cobra.Command {
 	c := r.command(&cobra.Command{
 		Use:   "register SUBJECT FILE",
 		Short: "Add a schema to a subject",
-		Long: `If the subject has the schema already, nothing changes. FILE is - for standard input.
+		Long: `If the schema is already registered under the subject, nothing changes. Use - as FILE to read standard
+input.
 
 JSON fields: subject, version, id, type, references, schema.`,
 		Example: `  gregor schema register orders-value order.avsc
@@ -196,7 +198,7 @@ JSON fields: subject, version, id, type, references, schema.`,
 			return err
 		}
 		return printResult(s.cmd, s.flags.output, newSubjectSchema(created), func(w *strings.Builder) error {
-			fmt.Fprintf(w, "%s has the schema as version %d, with id %d\n", args[0], created.Version, created.ID)
+			fmt.Fprintf(w, "registered the schema as %s version %d, id %d\n", args[0], created.Version, created.ID)
 			return nil
 		})
 	})
@@ -204,8 +206,8 @@ JSON fields: subject, version, id, type, references, schema.`,
 	return c
 }
 
-// problem matches a message of the registry about an incompatible part. The other messages only repeat the old schema, so
-// the text output leaves them out.
+// problem matches a registry message that describes an incompatibility. The other messages only repeat the old schema,
+// so the text output omits them.
 var problem = regexp.MustCompile(`(?s)^\{errorType:.*?, description:'(.*)', additionalInfo:`)
 
 // compatibility is the result of "schema check".
@@ -219,7 +221,8 @@ func schemaCheck(r *registryFlags) *cobra.Command {
 	c := r.command(&cobra.Command{
 		Use:   "check SUBJECT FILE",
 		Short: "Check whether a schema is compatible with a subject, without adding it",
-		Long: `The compatibility level of the subject determines what is compatible. The exit status is 1 if the schema is not. FILE is - for standard input.
+		Long: `The check uses the subject's compatibility level. The exit status is 1 if the schema is incompatible. Use
+- as FILE to read standard input.
 
 JSON fields: compatible, problems.`,
 		Example:           `  gregor schema check orders-value order.avsc`,
@@ -230,7 +233,7 @@ JSON fields: compatible, problems.`,
 		if err != nil {
 			return err
 		}
-		const covered = -2 // compare with all versions that the level of the subject covers
+		const covered = -2 // check against all versions that the subject's compatibility level covers
 		result, err := s.client.CheckCompatibility(sr.WithParams(s.ctx, sr.Verbose), args[0], covered, sent)
 		if err != nil {
 			return err
@@ -261,7 +264,8 @@ func schemaDelete(r *registryFlags) *cobra.Command {
 		Use:     "delete SUBJECT",
 		Aliases: []string{"rm"},
 		Short:   "Delete a subject or one of its versions",
-		Long: `Programs can still read records with deleted schemas. With --permanent, they cannot, and the versions are gone for good.
+		Long: `Applications can still read records that use a deleted schema. With --permanent, the versions are removed
+for good and those records can no longer be decoded.
 
 JSON: the numbers of the deleted versions.`,
 		Example: `  gregor schema delete orders-value --version 2
@@ -291,11 +295,11 @@ JSON: the numbers of the deleted versions.`,
 		})
 	})
 	c.Flags().IntVar(&version, "version", 0, "delete only this version `NUMBER`")
-	c.Flags().BoolVar(&permanent, "permanent", false, "delete for good")
+	c.Flags().BoolVar(&permanent, "permanent", false, "delete permanently")
 	return c
 }
 
-// isDeleted reports whether err means that a subject or version is already deleted, but not permanently.
+// isDeleted reports whether err means that a subject or version has already been soft-deleted.
 func isDeleted(err error) bool {
 	var e *sr.ResponseError
 	return errors.As(err, &e) && (e.ErrorCode == 40404 || e.ErrorCode == 40406)
@@ -309,7 +313,7 @@ func schemaLevel(r *registryFlags) *cobra.Command {
 	subject := ""
 	c := r.command(&cobra.Command{
 		Use:   "level [LEVEL]",
-		Short: "Show or set which changes of schemas are compatible",
+		Short: "Show or set the schema compatibility level",
 		Long: `The levels are:
 
   none                 any change
@@ -317,7 +321,8 @@ func schemaLevel(r *registryFlags) *cobra.Command {
   forward              programs with the old schema can read new records
   full                 both
 
-They compare a new schema with the latest version. backward-transitive, forward-transitive and full-transitive compare it with all versions.
+These levels compare a new schema with the latest version. backward-transitive, forward-transitive and full-transitive
+compare it with all versions.
 
 JSON fields: subject, level.`,
 		Example: `  gregor schema level

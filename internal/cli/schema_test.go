@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/registry"
 )
 
-// startRegistry returns the address of a new schema registry for the cluster of a broker.
+// startRegistry starts a schema registry for the broker's cluster and returns its URL.
 func startRegistry(t *testing.T, broker *gregortest.Broker) string {
 	t.Helper()
 	g := registry.New(registry.Options{Client: admin.Clients(broker.Addr(), nil), Logger: slog.New(slog.DiscardHandler)})
@@ -25,7 +25,7 @@ func startRegistry(t *testing.T, broker *gregortest.Broker) string {
 	return web.URL
 }
 
-func TestCompletionOfSubjects(t *testing.T) {
+func TestSubjectCompletion(t *testing.T) {
 	broker := gregortest.Start(t)
 	t.Setenv("GREGOR_BOOTSTRAP", broker.Addr())
 	t.Setenv(registryVariable, startRegistry(t, broker))

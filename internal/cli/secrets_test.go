@@ -19,8 +19,8 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// TestSecretsStaySecret uses passwords, keys and tokens in many ways. After that, none of them may be in the log, in the
-// audit log, in messages, in configs or in a dump of the metadata.
+// TestSecretsStaySecret uses passwords, keys and tokens in many ways. It then checks that none of them appears in the
+// log, the audit log, messages, configs or a metadata dump.
 func TestSecretsStaySecret(t *testing.T) {
 	h := host{t, t.TempDir()}
 	inHome := func(name string) string { return filepath.Join(h.home, name) }
@@ -54,7 +54,7 @@ func TestSecretsStaySecret(t *testing.T) {
 	for !strings.Contains(read("log"), "msg=serving") {
 		select {
 		case err := <-ended:
-			t.Fatalf("the node has ended: %v\n%s", err, read("log"))
+			t.Fatalf("the node exited: %v\n%s", err, read("log"))
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
@@ -67,7 +67,7 @@ func TestSecretsStaySecret(t *testing.T) {
 		h.gregor("user", "list"), h.gregor("cluster", "describe"),
 	}
 	planted := []string{"planted-", h.password(secrets + "admin.properties"), h.password("bob/java.properties")}
-	messages[1] = "" // the password of a new user is shown once
+	messages[1] = "" // a new user's password is shown once
 	for _, name := range []string{"ca.key", "node.pem"} {
 		key, _ := pem.Decode([]byte(read(secrets + name)))
 		for line := range strings.Lines(string(pem.EncodeToMemory(&pem.Block{Type: "KEY", Bytes: key.Bytes}))) {

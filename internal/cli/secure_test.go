@@ -55,7 +55,8 @@ func (h host) gregor(arguments ...string) string {
 	return string(out)
 }
 
-// start starts a node and waits until it serves clients. If kill is not 0, it kills the node after that time instead.
+// start starts a node and waits until it serves clients. If kill is not 0, it kills the node after that duration
+// instead.
 func (h host) start(kill time.Duration, arguments ...string) *exec.Cmd {
 	h.t.Helper()
 	if !slices.Contains(arguments, "--listen") {
@@ -89,11 +90,11 @@ func (h host) start(kill time.Duration, arguments ...string) *exec.Cmd {
 			return c
 		}
 	}
-	h.t.Fatalf("the node has not started:\n%s", seen.String())
+	h.t.Fatalf("the node did not start:\n%s", seen.String())
 	return nil
 }
 
-// options returns the client options for settings in a Java properties file.
+// options returns the client options for the settings in a Java properties file.
 func (h host) options(file string) []kgo.Opt {
 	h.t.Helper()
 	text, err := os.ReadFile(filepath.Join(h.home, file))
@@ -111,8 +112,8 @@ func (h host) options(file string) []kgo.Opt {
 	return options
 }
 
-// TestSecureCluster kills each of three nodes again and again while it starts for the first time. After that, they must
-// form a cluster, and a new user must be able to use it.
+// TestSecureCluster repeatedly kills each of three nodes during its first startup. Afterwards, the nodes must form a
+// cluster, and a new user must be able to use it.
 func TestSecureCluster(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -146,8 +147,8 @@ func TestSecureCluster(t *testing.T) {
 	}
 }
 
-// load writes and reads records without a pause, as a client without a login. The test fails if a request fails, or if a record
-// is lost, duplicated or out of order.
+// load continuously produces and consumes records as an unauthenticated client. The test fails if a request fails, or
+// if a record is lost, duplicated or out of order.
 type load struct {
 	client  *kgo.Client
 	stop    atomic.Bool
@@ -196,7 +197,7 @@ func startLoad(t *testing.T, addresses []string) *load {
 	return l
 }
 
-// end stops the load when all records have arrived.
+// end stops producing and waits until all records have been consumed.
 func (l *load) end() {
 	l.stop.Store(true)
 	l.running.Wait()
@@ -231,7 +232,7 @@ func (h host) adminSalt() string {
 	return regexp.MustCompile(`,s=[^,]*`).FindString(login.challenge.Load().(string))
 }
 
-// recordedLogin keeps the first message of the broker.
+// recordedLogin records the broker's first SASL challenge.
 type recordedLogin struct {
 	sasl.Mechanism
 	challenge atomic.Value
@@ -252,7 +253,7 @@ func (s recordedSession) Challenge(message []byte) (bool, []byte, error) {
 	return s.Session.Challenge(message)
 }
 
-// TestOpenClusterBecomesSecure restarts each of three nodes once, while clients without a login use the cluster.
+// TestOpenClusterBecomesSecure restarts each of three nodes once, while unauthenticated clients use the cluster.
 func TestOpenClusterBecomesSecure(t *testing.T) {
 	var hosts []host
 	var addresses []string
@@ -322,7 +323,8 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 	}
 
 	salt := hosts[0].adminSalt()
-	// delegationTokens returns the number of delegation tokens of the admin, after it has created some more.
+	// delegationTokens creates the given number of delegation tokens as the admin, and returns how many the admin then
+	// has.
 	delegationTokens := func(more int) int {
 		t.Helper()
 		client, err := kgo.NewClient(hosts[0].options(".local/share/gregor/secrets/admin.properties")...)
@@ -352,12 +354,12 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 		t.Errorf("%d delegation tokens from the open cluster still work", n)
 	}
 	if hosts[0].adminSalt() == salt {
-		t.Error("the admin still has the credentials that have crossed the open network")
+		t.Error("the admin still has the credentials that were sent over the unencrypted network")
 	}
 	restart(1) // with its old configuration
 	for i, address := range addresses {
 		if open := openAddresses(t.Context(), []string{address}); len(open) > 0 {
-			t.Errorf("node %d accepts clients without a login", i)
+			t.Errorf("node %d accepts unauthenticated clients", i)
 		}
 		hosts[i].gregor("health")
 	}
@@ -372,8 +374,8 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 	}
 }
 
-// TestNamedListenersCannotBecomeSecure checks that the command refuses before it creates keys with which the node would
-// not start.
+// TestNamedListenersCannotBecomeSecure checks that the command fails before creating keys that would prevent the node
+// from starting.
 func TestNamedListenersCannotBecomeSecure(t *testing.T) {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -388,6 +390,6 @@ func TestNamedListenersCannotBecomeSecure(t *testing.T) {
 		t.Errorf("%v: %s", err, text)
 	}
 	if keys, _ := filepath.Glob(filepath.Join(h.home, ".local/share/gregor*/secrets*")); len(keys) > 0 {
-		t.Errorf("the command has created %v", keys)
+		t.Errorf("the command created %v", keys)
 	}
 }

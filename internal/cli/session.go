@@ -16,13 +16,13 @@ import (
 
 // session is one run of a command that is connected to a cluster.
 type session struct {
-	ctx   context.Context // ends on Ctrl-C and, unless the command may take a long time, after --timeout
+	ctx   context.Context // canceled on Ctrl-C and, except for long-running commands, after --timeout
 	cmd   *cobra.Command
 	flags *connection
 	admin *admin.Client
 }
 
-// command adds the flag -o to a command, and connects it to the cluster before it runs. Once it is connected, the
+// command adds the -o flag to a command and connects it to the cluster before it runs. Once it is connected, the
 // command has to finish within --timeout.
 func (c *connection) command(cmd *cobra.Command, run func(s *session, args []string) error) *cobra.Command {
 	return c.longCommand(cmd, func(s *session, args []string) error {
@@ -33,7 +33,8 @@ func (c *connection) command(cmd *cobra.Command, run func(s *session, args []str
 	})
 }
 
-// longCommand is like command, for commands that may take longer than --timeout. The timeout then limits each step.
+// longCommand is like command, for commands that may take longer than --timeout. The timeout applies to each step
+// instead.
 func (c *connection) longCommand(cmd *cobra.Command, run func(s *session, args []string) error) *cobra.Command {
 	c.outputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -67,7 +68,7 @@ func (c *connection) checkOutput() error {
 // interruptGrace is how long a command may take to clean up after Ctrl-C.
 const interruptGrace = time.Second
 
-// interruptible runs f with a context that ends on Ctrl-C and SIGTERM. If f does not return soon after that,
+// interruptible runs f with a context that is canceled on Ctrl-C or SIGTERM. If f does not return soon after that,
 // interruptible stops waiting for it: the process is about to exit, and the network must not delay that.
 func interruptible(cmd *cobra.Command, f func(context.Context) error) error {
 	signal.Ignore(syscall.SIGPIPE) // writing to a closed pipe returns an error instead
@@ -79,7 +80,7 @@ func interruptible(cmd *cobra.Command, f func(context.Context) error) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		stop() // a second Ctrl-C ends the process
+		stop() // a second Ctrl-C kills the process
 	}
 	select {
 	case err := <-done:
@@ -89,7 +90,7 @@ func interruptible(cmd *cobra.Command, f func(context.Context) error) error {
 	}
 }
 
-// print writes a result to standard output: v with -o json, else the text that the function builds.
+// print writes a result to standard output: v as JSON with -o json, and otherwise the output of the text function.
 func (s *session) print(v any, text func(w *strings.Builder) error) error {
 	return printResult(s.cmd, s.flags.output, v, text)
 }
@@ -111,8 +112,8 @@ func (s *session) notice(format string, args ...any) {
 	fmt.Fprintf(s.cmd.ErrOrStderr(), "gregor: "+format+"\n", args...)
 }
 
-// printList prints a list: v with -o json, else the table that rows returns. If the list has n = 0 items, it prints the
-// notice "no WHAT" instead of an empty table.
+// printList prints a list: v as JSON with -o json, and otherwise the table returned by rows. n is the number of items;
+// if it is 0, printList prints the notice "no WHAT" instead of an empty table.
 func (s *session) printList(what string, n int, v any, rows func() *table) error {
 	if n == 0 && s.flags.output != "json" {
 		s.notice("no %s", what)

@@ -26,7 +26,7 @@ A single node is a complete Kafka cluster and needs no configuration. With --joi
 the node becomes a member of an existing cluster; it remembers that, so --join is
 only needed once.
 
-Settings have Kafka's names. In order of precedence, they come from:
+Settings use the same names as in Kafka. In order of precedence, they come from:
   --set key=value
   the flags below
   the environment: GREGOR_LOG_RETENTION_MS sets log.retention.ms, and
@@ -66,12 +66,14 @@ Settings have Kafka's names. In order of precedence, they come from:
 	f := c.Flags()
 	f.StringVar(&o.DataDir, "data-dir", "", "directory for all data (default: in your home directory)")
 	f.StringArrayVar(&o.Listen, "listen", nil, "listen on `HOST:PORT` (default 127.0.0.1:9092)")
-	f.StringArrayVar(&o.Advertise, "advertise", nil, "send clients to `HOST:PORT` (default: the address\nthat they have connected to)")
+	f.StringArrayVar(&o.Advertise, "advertise", nil,
+		"advertise `HOST:PORT` to clients (default: the address\nthey connected to)")
 	f.StringVar(&o.HTTP, "http", "", "serve metrics and health on `HOST:PORT`, or \"off\"\n(default "+daemon.DefaultHTTP+")")
 	f.IntVar(&o.NodeID, "node-id", -1, "id of this node (default: the next free one)")
-	f.StringSliceVar(&o.Join, "join", nil, "join the cluster of the node at `HOST:PORT`, or a\nsecure one with an invitation")
-	f.BoolVar(&o.Secure, "secure", false, "make a new cluster secure: with TLS and passwords")
-	f.BoolVar(&o.Insecure, "insecure", false, "let clients on other machines use a new cluster\nwithout a login")
+	f.StringSliceVar(&o.Join, "join", nil,
+		"join the cluster of the node at `HOST:PORT`, or use an\ninvitation to join a secure cluster")
+	f.BoolVar(&o.Secure, "secure", false, "secure a new cluster with TLS and passwords")
+	f.BoolVar(&o.Insecure, "insecure", false, "let clients on other machines use a new cluster\nwithout logging in")
 	hideDefaults(f, "node-id")
 	f.StringVar(&o.File, "config", "", "read a Kafka server.properties `FILE`")
 	f.StringArrayVar(&o.Set, "set", nil, "set one `key=value`")
@@ -82,8 +84,8 @@ Settings have Kafka's names. In order of precedence, they come from:
 	return c
 }
 
-// flagsFromEnvironment sets each flag that is not on the command line from its variable, such as GREGOR_DATA_DIR for
-// --data-dir. It returns GREGOR_SET, and the GREGOR_ variables that belong to no flag.
+// flagsFromEnvironment sets each flag that is not on the command line from its environment variable, such as
+// GREGOR_DATA_DIR for --data-dir. It returns GREGOR_SET and any GREGOR_ variables that do not correspond to a flag.
 func flagsFromEnvironment(flags *pflag.FlagSet, environ []string) (rest []string, err error) {
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
@@ -128,13 +130,13 @@ func welcome(out io.Writer, d *daemon.Daemon, dir string) {
 	fmt.Fprintf(out, "Gregor is ready for Kafka clients on %s (node %d).\n", strings.Join(addresses, ", "), d.Node().ID())
 	fmt.Fprintf(out, "Its data is in %s", dir)
 	if url := d.HTTPURL(); url != "" {
-		fmt.Fprintf(out, ", and its metrics are on %s", url)
+		fmt.Fprintf(out, ", and its metrics are at %s", url)
 	}
-	fmt.Fprintf(out, ".\nTry %q in another terminal. Ctrl-C stops the node.\n", firstCommand(addresses))
+	fmt.Fprintf(out, ".\nTry %q in another terminal. Press Ctrl-C to stop the node.\n", firstCommand(addresses))
 }
 
-// firstCommand returns a command to try first. It contains the address of the node, unless that is defaultBootstrap,
-// which clients use by default.
+// firstCommand returns a command to try first. It includes the node's address, unless that is defaultBootstrap, which
+// clients use by default.
 func firstCommand(addresses []string) string {
 	command := "gregor topic create hello"
 	if len(addresses) == 0 || slices.Contains(addresses, defaultBootstrap) {
@@ -143,7 +145,7 @@ func firstCommand(addresses []string) string {
 	return command + " -b " + addresses[0]
 }
 
-// welcomeAdmin explains how to use a secure cluster. settings is the file with which the admin connects.
+// welcomeAdmin explains how to use a secure cluster. settings is the file that holds the admin's connection settings.
 func welcomeAdmin(out io.Writer, d *daemon.Daemon, settings string) {
 	if d.Open() {
 		fmt.Fprintf(out, "Gregor is ready (node %d). The cluster is not secure yet: run \"gregor cluster secure\" for the next step.\n\n", d.Node().ID())
@@ -160,5 +162,6 @@ func welcomeAdmin(out io.Writer, d *daemon.Daemon, settings string) {
 	if url := d.HTTPURL(); url != "" {
 		fmt.Fprintf(out, "  metrics                   %s/metrics\n", url)
 	}
-	fmt.Fprintf(out, "\nOther tools can log in as the admin with the settings in\n%s\nCtrl-C stops the node.\n", settings)
+	fmt.Fprintf(out, "\nOther tools can log in as the admin with the settings in\n%s\nPress Ctrl-C to stop the node.\n",
+		settings)
 }

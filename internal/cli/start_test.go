@@ -25,13 +25,15 @@ func TestFlagsFromEnvironment(t *testing.T) {
 	}
 	for name, want := range map[string]string{"data-dir": "/flag", "listen": "[a:1,b:2]", "join": "[c:3]", "log-level": "debug"} {
 		if got := c.Flag(name).Value.String(); got != want {
-			t.Errorf("--%s is %q, not %q", name, got, want)
+			t.Errorf("--%s is %q, want %q", name, got, want)
 		}
 	}
-	if _, err := flagsFromEnvironment(c.Flags(), []string{"GREGOR_INSECURE=perhaps"}); err == nil || err.Error() != `GREGOR_INSECURE: --insecure is true or false, not "perhaps"` {
+	if _, err := flagsFromEnvironment(c.Flags(), []string{"GREGOR_INSECURE=perhaps"}); err == nil ||
+		err.Error() != `GREGOR_INSECURE: --insecure must be true or false, not "perhaps"` {
 		t.Errorf("a variable with an invalid boolean: %v", err)
 	}
-	if _, err := flagsFromEnvironment(c.Flags(), []string{"GREGOR_NODE_ID=first"}); err == nil || err.Error() != `GREGOR_NODE_ID: --node-id is a number, not "first"` {
+	if _, err := flagsFromEnvironment(c.Flags(), []string{"GREGOR_NODE_ID=first"}); err == nil ||
+		err.Error() != `GREGOR_NODE_ID: --node-id must be a number, not "first"` {
 		t.Errorf("an invalid value: %v", err)
 	}
 }
@@ -66,7 +68,8 @@ func TestVariablesRankBelowFlags(t *testing.T) {
 
 func TestTimeoutMustBePositive(t *testing.T) {
 	for _, value := range []string{"0s", "-1s"} {
-		if r := run("", "topic", "list", "--timeout", value); r.status != statusUsage || !strings.Contains(r.stderr, "more than 0") {
+		if r := run("", "topic", "list", "--timeout", value); r.status != statusUsage ||
+			!strings.Contains(r.stderr, "greater than 0") {
 			t.Errorf("%s: %d, %s", value, r.status, r.stderr)
 		}
 	}
@@ -78,7 +81,7 @@ func TestImportedCertificatesGetAbsolutePaths(t *testing.T) {
 	if err := os.WriteFile("client.properties", []byte("security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=ca.pem\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// The file ca.pem does not exist, so the error shows the path at which the command looks for it.
+	// ca.pem does not exist, so the error shows where the command looked for it.
 	r := run("", "context", "create", "java", "-b", "a:1", "--command-config", "client.properties")
 	if here, err := os.Getwd(); err != nil || !strings.Contains(r.stderr, filepath.Join(here, "ca.pem")) {
 		t.Errorf("%v, %s", err, r.stderr)

@@ -102,9 +102,12 @@ func healthCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "health",
 		Short: "Check the health of one node, for example in a container",
-		Long: `A node is healthy if it answers Kafka requests and its disk works and has space. The rest of the cluster does not matter; for that, see "gregor status".
+		Long: `A node is healthy if it responds to Kafka requests and its disk is working and has free space. The rest
+of the cluster does not matter; for that, see "gregor status".
 
-Without -b, --context and --command-config, this checks the secure node on this machine, if there is one, or the address in $GREGOR_LISTEN, $GREGOR_LISTENERS or $GREGOR_BOOTSTRAP, else 127.0.0.1:9092.
+Without -b, --context or --command-config, the command checks the secure node on this machine, if there is one.
+Otherwise it uses the address in $GREGOR_LISTEN, $GREGOR_LISTENERS or $GREGOR_BOOTSTRAP, and falls back to
+127.0.0.1:9092.
 
 Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 		Example: `  gregor health
@@ -140,7 +143,7 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 }
 
 // localAddress returns the address on which a node with the same environment variables listens. If there are several, it
-// prefers one without TLS and SASL.
+// prefers one that uses neither TLS nor SASL.
 func localAddress() string {
 	protocols := config.ListenerProtocols(os.Getenv("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP"))
 	secure := ""

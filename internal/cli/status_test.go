@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// within repeats a command until its result is as expected, because a cluster's answers can be slightly out of date.
+// within repeats a command until its result is as expected, because a cluster's responses can be slightly stale.
 func within(t *testing.T, limit time.Duration, expected func(result) bool, args ...string) result {
 	t.Helper()
 	r := run("", args...)
@@ -46,7 +46,7 @@ func TestStatusAndHealth(t *testing.T) {
 		t.Errorf("status of a stopped cluster: status %d, stderr %s", r.status, r.stderr)
 	}
 	if r := run("", "status", "now"); r.status != 2 {
-		t.Errorf("status with a wrong argument: status %d", r.status)
+		t.Errorf("status with an invalid argument: status %d", r.status)
 	}
 }
 

@@ -23,7 +23,7 @@ func topicCommand() *cobra.Command {
 	return group
 }
 
-// parseSettings parses key=value words. It returns the values by key, and the keys in the order of the words.
+// parseSettings parses key=value words. It returns the values by key, and the keys in their original order.
 func parseSettings(words []string) (values map[string]*string, keys []string, err error) {
 	values = map[string]*string{}
 	for _, word := range words {
@@ -83,7 +83,7 @@ func topicList(c *connection) *cobra.Command {
 			return t
 		})
 	})
-	cmd.Flags().BoolVar(&internal, "internal", false, "include the topics that Kafka keeps for its own use")
+	cmd.Flags().BoolVar(&internal, "internal", false, "include Kafka's internal topics")
 	return cmd
 }
 
@@ -92,7 +92,7 @@ func topicDelete(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:     "delete TOPIC…",
 		Aliases: []string{"rm"},
-		Short:   "Delete topics with all their records",
+		Short:   "Delete topics and all their records",
 		Long: `This cannot be undone.
 
 JSON fields of each item: topic, deleted, error.`,

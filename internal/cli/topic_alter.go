@@ -15,7 +15,8 @@ func topicAlter(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:   "alter TOPIC",
 		Short: "Add partitions to a topic, or change its configs",
-		Long: `Partitions cannot be removed. After you add some, new records of a key may go to a different partition than the old ones.
+		Long: `Partitions cannot be removed. After you add partitions, new records may go to a different partition than
+older records with the same key.
 
 JSON fields: topic, partitions, set (keys), unset (keys).`,
 		Example: `  gregor topic alter orders -p 12

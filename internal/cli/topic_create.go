@@ -61,7 +61,8 @@ JSON fields of each item: topic, created, partitions, replication, id, error.`,
 	})
 	f := cmd.Flags()
 	f.Int32VarP(&partitions, "partitions", "p", partitions, "`NUMBER` of partitions (default: the broker's num.partitions)")
-	f.Int16VarP(&replication, "replication", "r", replication, "`NUMBER` of replicas of each partition (default: the broker's)")
+	f.Int16VarP(&replication, "replication", "r", replication,
+		"`NUMBER` of replicas per partition (default: the broker's setting)")
 	f.StringArrayVarP(&configs, "config", "c", nil, "set `KEY=VALUE` for the topic; can be repeated")
 	hideDefaults(f, "partitions", "replication")
 	f.BoolVar(&ifNotExists, "if-not-exists", false, "succeed if a topic already exists")
@@ -69,8 +70,8 @@ JSON fields of each item: topic, created, partitions, replication, id, error.`,
 	return argumentFlag(cmd, "topic", cobra.NoFileCompletions)
 }
 
-// createTopic creates a topic. With ifNotExists, it returns the existing topic if there is one. keys are the config
-// keys that the user has typed. If one is misspelt, the error suggests the right one.
+// createTopic creates a topic. With ifNotExists, it returns the existing topic if there is one. keys lists the config
+// keys that the user typed. If one is misspelt, the error suggests the right one.
 func (s *session) createTopic(t admin.NewTopic, keys []string, ifNotExists bool) (admin.CreatedTopic, error) {
 	created, err := s.admin.CreateTopic(s.ctx, t)
 	switch {

@@ -27,7 +27,8 @@ func topicDescribe(c *connection) *cobra.Command {
 	return argumentFlag(c.command(&cobra.Command{
 		Use:   "describe TOPIC…",
 		Short: "Show partitions, replicas, offsets, sizes and changed configs of topics",
-		Long: `START is the offset of the first record, END the one after the last. SIZE is the space on disk of all replicas together.
+		Long: `START is the offset of the first record, and END is the offset after the last record. SIZE is the total
+disk space used by all replicas.
 
 JSON fields of each item: topic, id, internal, partitions, replication, size, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, error).`,
 		Example: `  gregor topic describe orders
@@ -57,7 +58,7 @@ JSON fields of each item: topic, id, internal, partitions, replication, size, co
 	}), "topic", c.completeTopics)
 }
 
-// describeTopic leaves out values that it cannot get, so that a topic can be described while some brokers are down.
+// describeTopic omits values that it cannot fetch, so that a topic can be described while some brokers are down.
 func (s *session) describeTopic(topic admin.Topic) describedTopic {
 	d := describedTopic{topicSummary: summarize(topic), Configs: []admin.Config{}, Partitions: []describedPartition{}}
 	starts, _ := s.admin.StartOffsets(s.ctx, topic.Name)

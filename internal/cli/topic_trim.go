@@ -25,8 +25,8 @@ func topicTrim(c *connection) *cobra.Command {
 
 ` + browse.TimeHelp + `
 
-The command fails if offset N is after the end of all partitions, and for topics
-with cleanup.policy=compact.
+The command fails if offset N is past the end of every partition, or if the topic has
+cleanup.policy=compact.
 
 This cannot be undone. Use --dry-run first.
 

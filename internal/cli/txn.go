@@ -29,7 +29,7 @@ func txnList(c *connection) *cobra.Command {
 		Use:     "list [TEXT]",
 		Aliases: []string{"ls"},
 		Short:   "List transactional ids, or those that contain TEXT",
-		Long: `STATE is that of the latest transaction. Ongoing means that it is open.
+		Long: `STATE is the state of the latest transaction. Ongoing means that the transaction is still open.
 
 JSON fields of each item: id, state, coordinator, producer.`,
 		Example: `  gregor txn list
@@ -59,7 +59,7 @@ JSON fields of each item: id, state, coordinator, producer.`,
 func txnDescribe(c *connection) *cobra.Command {
 	return c.command(&cobra.Command{
 		Use:   "describe ID…",
-		Short: "Show the latest transaction of transactional ids",
+		Short: "Show the latest transaction for each transactional id",
 		Long:  `JSON fields of each item: id, state, coordinator, producer, epoch, timeout_ms, started, partitions (topic, partition).`,
 		Example: `  gregor txn describe billing-1
   gregor txn describe billing-1 -o json | jq '.[0].partitions'`,
@@ -109,8 +109,9 @@ func writeTransaction(w *strings.Builder, t admin.Transaction) error {
 func txnAbort(c *connection) *cobra.Command {
 	return c.command(&cobra.Command{
 		Use:   "abort ID…",
-		Short: "Abort the open transactions of transactional ids",
-		Long: `The producers of these ids can no longer write until they are restarted. Without this command, a transaction whose producer has failed is aborted after its timeout.
+		Short: "Abort the open transaction for each transactional id",
+		Long: `Producers that use these ids are fenced and cannot write until they are restarted. Without this command,
+a transaction whose producer has failed is aborted after its timeout.
 
 JSON fields of each item: id, aborted, error.`,
 		Example:           `  gregor txn abort billing-1`,
@@ -134,7 +135,7 @@ JSON fields of each item: id, aborted, error.`,
 		err := s.print(outcomes, func(w *strings.Builder) error {
 			for _, o := range outcomes {
 				if o.Aborted {
-					fmt.Fprintf(w, "%s has no open transaction any more\n", cell(o.ID))
+					fmt.Fprintf(w, "%s no longer has an open transaction\n", cell(o.ID))
 				}
 			}
 			return nil
@@ -147,8 +148,9 @@ func txnHanging(c *connection) *cobra.Command {
 	quiet, abort := 15*time.Minute, false
 	cmd := c.command(&cobra.Command{
 		Use:   "hanging [TOPIC…]",
-		Short: "Find transactions that no coordinator will end",
-		Long: `Consumers with isolation.level=read_committed do not get past such a transaction. OFFSET is that of its first record.
+		Short: "Find transactions that no coordinator will ever complete",
+		Long: `Consumers with isolation.level=read_committed cannot read past a hanging transaction. OFFSET is the
+offset of the transaction's first record.
 
 JSON fields of each item: topic, partition, producer, epoch, coordinator_epoch, offset, last_write.`,
 		Example: `  gregor txn hanging
@@ -180,7 +182,7 @@ JSON fields of each item: topic, partition, producer, epoch, coordinator_epoch, 
 		s.notice("aborted %s", plural(len(list)-len(failures), "transaction"))
 		return errors.Join(failures...)
 	})
-	cmd.Flags().DurationVar(&quiet, "quiet", quiet, "ignore transactions whose last write is less than `TIME` ago")
-	cmd.Flags().BoolVar(&abort, "abort", false, "abort the transactions that are found")
+	cmd.Flags().DurationVar(&quiet, "quiet", quiet, "ignore transactions whose last write was less than `TIME` ago")
+	cmd.Flags().BoolVar(&abort, "abort", false, "abort the hanging transactions")
 	return cmd
 }

@@ -54,8 +54,8 @@ func TestTransactionCommands(t *testing.T) {
 	}
 }
 
-// The test writes a batch of a transaction that no coordinator knows, so the transaction hangs. Brokers that verify
-// transactions reject such a batch, so the test turns verification off.
+// The test writes a batch for a transaction that no coordinator knows about, so the transaction hangs. Brokers that
+// verify transactions reject such a batch, so the test turns verification off.
 func TestHangingTransactionIsAborted(t *testing.T) {
 	b := start(t, gregortest.With("transaction.partition.verification.enable", "false"))
 	must(t, "", "topic", "create", "orders")

@@ -20,7 +20,7 @@ func userCommand() *cobra.Command {
 	c := &connection{}
 	user := commandFamily(&cobra.Command{
 		Use:   "user",
-		Short: "Manage users who log in with a password, and what users may do",
+		Short: "Manage users, their passwords and their permissions",
 		Example: `  gregor user create alice
   gregor user allow alice --consume orders --group billing
   gregor user why alice read orders`,
@@ -29,7 +29,7 @@ func userCommand() *cobra.Command {
 	return user
 }
 
-// plainName matches user names that have no special meaning in a path, or in any of the files with settings.
+// plainName matches user names that have no special meaning in a path or in any of the generated settings files.
 var plainName = regexp.MustCompile(`^[\w@-][\w.@-]*$`)
 
 func userCreate(c *connection) *cobra.Command {
@@ -39,9 +39,10 @@ func userCreate(c *connection) *cobra.Command {
 		Short: "Create a user and print the generated password",
 		Long: `The cluster stores only a hash of the password, so the password cannot be shown again.
 
-If this command itself logs in and generates the password, it also writes the settings with which the user's programs connect: for Java, for librdkafka and kcat, and as environment variables.
+If the command connects with a login of its own and generates the password, it also writes connection settings for the
+user's applications: for Java, for librdkafka and kcat, and as environment variables.
 
-JSON fields: user, password (unless it is from a file), settings (the directory, if it was written).`,
+JSON fields: user, password (unless read from a file), settings (the directory, if it was written).`,
 		Example: `  gregor user create alice
   gregor user create alice --password-file alice.txt
   gregor user create alice --replace`,
@@ -89,9 +90,10 @@ JSON fields: user, password (unless it is from a file), settings (the directory,
 			}
 			return err
 		}
-		if created.Settings != "" && replace { // the old settings must stay until the cluster has accepted the new password
+		if created.Settings != "" && replace { // keep the old settings until the cluster accepts the new password
 			if err := connection.WriteSettings(created.Settings, true); err != nil {
-				return fmt.Errorf("the user has a new password, but no settings: %w; run the command again with another --dir", err)
+				return fmt.Errorf("changed the password but could not write the settings: %w; "+
+					"run the command again with another --dir", err)
 			}
 		}
 		return s.print(created, func(w *strings.Builder) error {
@@ -100,7 +102,8 @@ JSON fields: user, password (unless it is from a file), settings (the directory,
 				fmt.Fprintf(w, "password  %s\n", created.Password)
 			}
 			if d := created.Settings; d != "" {
-				fmt.Fprintf(w, "settings  %s\n\nLet the user do something:  gregor user allow %s --produce TOPIC --consume TOPIC --group GROUP\n", d, cell(created.User))
+				fmt.Fprintf(w, "settings  %s\n\nGrant the user permissions: "+
+					"gregor user allow %s --produce TOPIC --consume TOPIC --group GROUP\n", d, cell(created.User))
 				fmt.Fprintf(w, "Then try the settings:      kcat -F %s -L\n", filepath.Join(d, "librdkafka.conf"))
 			}
 			return nil

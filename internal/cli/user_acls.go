@@ -12,7 +12,7 @@ import (
 )
 
 const grantHelp = `A TOPIC or GROUP may end in * to include all names with that prefix. The rules are
-ordinary ACLs, which kafka-acls shows, too.
+ordinary ACLs, so kafka-acls lists them too.
 
 JSON fields: user or role, acls (the number of rules).`
 
@@ -25,7 +25,7 @@ func grantFlags(cmd *cobra.Command, g *admin.Grant) {
 	f.BoolVar(&g.Admin, "admin", false, "do everything")
 }
 
-// rightsFlag is the value of the flag --right, which can be repeated.
+// rightsFlag is the value of the repeatable --right flag.
 type rightsFlag []admin.Right
 
 func (*rightsFlag) String() string { return "" }
@@ -41,9 +41,9 @@ func isEmpty(g *admin.Grant) bool {
 	return len(g.Produce)+len(g.Consume)+len(g.Groups)+len(g.Others) == 0 && !g.Admin
 }
 
-// holder is what has permissions: users or roles.
+// holder is a kind of principal that can hold permissions: users or roles.
 type holder struct {
-	kind     string // the type of principal in ACLs
+	kind     string // the principal type in ACLs
 	word     string // user or role
 	complete func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective)
 }
@@ -94,7 +94,7 @@ func userAllow(c *connection) *cobra.Command {
 func userDeny(c *connection) *cobra.Command {
 	return grant(c, c.users(), auth.Deny, &cobra.Command{
 		Use:   "deny USER",
-		Short: "Deny a user something, even if another rule allows it",
+		Short: "Deny a user access, even if another rule allows it",
 		Long:  grantHelp,
 		Example: `  gregor user deny alice --consume orders-secret
   gregor user deny '*' --produce audit`,
@@ -104,7 +104,7 @@ func userDeny(c *connection) *cobra.Command {
 func userRevoke(c *connection) *cobra.Command {
 	return revoke(c, c.users(), &cobra.Command{
 		Use:   "revoke USER",
-		Short: "Remove rules that \"allow\" and \"deny\" have added",
+		Short: "Remove rules added with \"allow\" or \"deny\"",
 		Long:  grantHelp,
 		Example: `  gregor user revoke alice --produce orders
   gregor user revoke alice --all`,
@@ -116,7 +116,7 @@ func revoke(c *connection, h holder, use *cobra.Command) *cobra.Command {
 	use.Args, use.ValidArgsFunction = exactly(1, h.word+" name"), h.complete
 	cmd := c.command(use, func(s *session, args []string) error {
 		if isEmpty(g) != all {
-			return errors.New("use either --all, or some of --produce, --consume, --group, --right and --admin")
+			return errors.New("use either --all or at least one of --produce, --consume, --group, --right or --admin")
 		}
 		deleted, err := s.admin.RevokeACLs(s.ctx, h.principal(args[0]), *g)
 		if err != nil {
@@ -132,14 +132,13 @@ func revoke(c *connection, h holder, use *cobra.Command) *cobra.Command {
 func userWhy(c *connection) *cobra.Command {
 	return c.command(&cobra.Command{
 		Use:   "why USER OPERATION RESOURCE",
-		Short: "Show whether a user may do something, and which rules say so",
-		Long: `OPERATION is one of Kafka's, such as read, write, create, delete, describe or
+		Short: "Show whether a user may perform an operation, and which rules apply",
+		Long: `OPERATION is a Kafka operation, such as read, write, create, delete, describe or
 alter. RESOURCE is the name of a topic, group:NAME, transactional-id:NAME,
-user:NAME or cluster. Write topic:cluster for a topic with the name "cluster".
+user:NAME or cluster. Write topic:cluster for a topic named "cluster".
 
-The answer is for clients at any address, and includes the rules for the user's
-roles. It can be wrong for super users, who may do everything: only the
-configuration of the brokers contains their names.
+The answer ignores host-specific rules and includes the rules for the user's roles. It can be wrong for super users, who
+may do anything, because their names appear only in the broker configuration.
 
 JSON fields: allowed, acls (permission, principal, host, operation, resource,
 name).`,

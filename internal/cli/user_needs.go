@@ -14,12 +14,11 @@ func userNeeds(c *connection) *cobra.Command {
 	last := time.Hour
 	cmd := c.command(&cobra.Command{
 		Use:   "needs USER",
-		Short: "Print the command that allows what a user was refused",
-		Long: `Print the command that allows what a user was refused recently. Check the command
-before you run it: a program may ask for more than it should get.
+		Short: "Print the command that grants the permissions a user was denied",
+		Long: `Only recent denials are included. Review the command before you run it: an
+application may ask for more than it should be given.
 
-With the config authorizer.mode=observe, the cluster refuses nothing, and this
-command shows what it would refuse.
+With authorizer.mode=observe, the cluster denies nothing, and this command shows what it would have denied.
 
 JSON fields of each item: operation, resource, name, times, last.`,
 		Example: `  gregor user needs alice
@@ -32,7 +31,7 @@ JSON fields of each item: operation, resource, name, times, last.`,
 			return err
 		}
 		for _, id := range silent {
-			s.notice("broker %d has not answered; it may have refused more", id)
+			s.notice("broker %d did not respond; it may have denied other requests", id)
 		}
 		if needs == nil {
 			needs = []admin.Need{}
@@ -40,7 +39,8 @@ JSON fields of each item: operation, resource, name, times, last.`,
 		return s.print(needs, func(w *strings.Builder) error {
 			g := admin.GrantFor(needs)
 			if isEmpty(&g) {
-				_, err := fmt.Fprintf(w, "nothing that user %s needs was refused in the last %v\n", cell(args[0]), last)
+				_, err := fmt.Fprintf(w, "user %s was not denied anything it needs in the last %v\n",
+					cell(args[0]), last)
 				return err
 			}
 			fmt.Fprint(w, "gregor user allow "+shellWord(args[0]))
@@ -59,12 +59,12 @@ JSON fields of each item: operation, resource, name, times, last.`,
 			return nil
 		})
 	})
-	cmd.Flags().Var((*positiveDuration)(&last), "last", "cover refusals in the last `TIME`")
+	cmd.Flags().Var((*positiveDuration)(&last), "last", "include denials from the last `TIME`")
 	return cmd
 }
 
-// listItem returns the value of a flag that accepts several names with commas between them. Clients choose the names that
-// they ask for, so a comma in one of them must not split it.
+// listItem quotes a name for a flag that takes a comma-separated list. The names come from clients, so a comma inside a
+// name must not be treated as a separator.
 func listItem(name string) string {
 	if strings.ContainsAny(name, `,"`) {
 		return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`

@@ -5,20 +5,20 @@ import (
 	"strings"
 )
 
-// Configs of topics and brokers can be changed while the cluster is running (KIP-226, KIP-339). The changes are stored
-// in the cluster's metadata.
+// Topic and broker configs can be changed while the cluster is running (KIP-226, KIP-339). The changes are stored in
+// the cluster's metadata.
 //
-// As in Kafka, clients can also set broker keys that Gregor does not know or use, such as those of plug-ins, of
-// listeners and of other versions. Such keys have no effect, and never prevent a broker from starting.
+// As in Kafka, clients can also set broker keys that Gregor does not know or use, such as plug-in keys, listener keys
+// and keys from other versions. Such keys have no effect, and never prevent a broker from starting.
 
-// maxStoredBytes limits the length of a key together with its value. The number is Kafka's.
+// maxStoredBytes limits the combined length of a key and its value. Kafka uses the same limit.
 const maxStoredBytes = 1<<15 - 1
 
-// listenerPrefix is the prefix of keys for a single listener. The listener's name comes after it.
+// listenerPrefix is the prefix of per-listener keys. It is followed by the listener name.
 const listenerPrefix = "listener.name."
 
-// changeError is the error message for a client that tries an invalid change. The test suites of clients compare it with
-// Kafka's message.
+// changeError is the error returned to a client that requests an invalid change. Client test suites compare its text
+// with Kafka's.
 type changeError string
 
 func (e changeError) Error() string { return string(e) }
@@ -47,7 +47,8 @@ func CheckBrokerChange(name, value string, one bool) error {
 	case k.Type == Class && k.Unsupported && strings.TrimSpace(value) != k.Default:
 		return unsupported(name, k)
 	case k.holdsSecret():
-		return refuse("Secrets are not stored in the cluster's metadata: set %s in the configuration with which the broker starts", name)
+		return refuse("Secrets are not stored in the cluster's metadata: "+
+			"set %s in the broker's startup configuration", name)
 	case k.Scope == OneListener && !ofListener:
 		return refuse("These security configs can be dynamically updated only per-listener using the listener prefix: [%s]", name)
 	case !one && (k.Scope == OneBroker || ofListener):
@@ -57,7 +58,7 @@ func CheckBrokerChange(name, value string, one bool) error {
 }
 
 // CheckGroupChange validates the new value of a group key. The value must lie between the minimum and the maximum that
-// the brokers' configuration contains for this key.
+// the broker configuration sets for this key.
 func CheckGroupChange(name, value string, brokers Layers) error {
 	k := GroupKey(name)
 	if k == nil {
@@ -81,8 +82,8 @@ func (k *Key) checkChange(value string) error {
 	return k.Check(value)
 }
 
-// StoredKey returns the key for a name that the metadata may contain: a broker key, the key of a listener, or a key of
-// the type Unknown.
+// StoredKey returns the key for a name that the metadata may contain: a broker key, a per-listener key, or a key of
+// type Unknown.
 func StoredKey(name string) *Key {
 	if k := BrokerKey(name); k != nil {
 		return k
@@ -91,7 +92,7 @@ func StoredKey(name string) *Key {
 	if of, ok := strings.CutPrefix(name, listenerPrefix); ok {
 		_, of, _ = strings.Cut(of, ".")
 		k := BrokerKey(of)
-		if k == nil { // the SASL mechanism can be between the listener and the key
+		if k == nil { // a SASL mechanism may appear between the listener name and the key
 			_, of, _ = strings.Cut(of, ".")
 			k = BrokerKey(of)
 		}

@@ -1,9 +1,9 @@
 // Package config contains the table of all configuration keys. It parses properties files, validates values, finds the
 // effective value of a key, and suggests the nearest key for a misspelt one.
 //
-// Keys, types, valid values and defaults are those of Apache Kafka, except where a note in docs/decisions explains a
+// Keys, types, valid values and defaults match Apache Kafka's, except where a note in docs/decisions explains a
 // difference. Keys that only Kafka uses are in the table too, marked as ignored or unsupported. Unknown keys are
-// errors, except those of plug-ins, and those that clients set for running brokers.
+// errors, except for plug-in keys and keys that clients set on running brokers.
 //
 // Any package may read the table. The package itself reads no files and no environment variables, and does not know
 // what a key does.
@@ -18,7 +18,7 @@ import (
 	"strings"
 )
 
-// Type is a key's type. Its values are those of DescribeConfigs.
+// Type is a key's type. The values match the DescribeConfigs API.
 type Type int8
 
 const (
@@ -83,7 +83,7 @@ var tableText string
 
 var brokerKeys, topicKeys, groupKeys = parseTable(tableText)
 
-// BrokerKeys and TopicKeys return all keys of brokers and topics, ordered by name.
+// BrokerKeys and TopicKeys return all broker keys and all topic keys, sorted by name.
 func BrokerKeys() []*Key { return brokerKeys }
 func TopicKeys() []*Key  { return topicKeys }
 
@@ -100,7 +100,7 @@ func find(keys []*Key, name string) *Key {
 	return keys[i]
 }
 
-// unsupportedPrefix is the prefix of the documentation of unsupported keys. The reason comes after it.
+// unsupportedPrefix starts the description of an unsupported key. It is followed by the reason.
 const unsupportedPrefix = "Not supported: "
 
 func parseTable(text string) (brokers, topics, groups []*Key) {
@@ -239,7 +239,7 @@ func (k *Key) checkNumber(value string, bits int) error {
 	return nil
 }
 
-// bounds parses the valid range of a number, and one more valid value outside of it.
+// bounds parses the valid range of a numeric key, and an optional extra valid value outside that range.
 func (k *Key) bounds() (low, high float64, also *int64, ok bool) {
 	span, extra, hasExtra := strings.Cut(k.Valid, "|")
 	from, to, ok := strings.Cut(span, "..")
@@ -298,7 +298,7 @@ func checkReplica(value string) error {
 	return nil
 }
 
-// checkList rejects invalid, empty and duplicate elements (KIP-1161). If the key accepts any text, it checks nothing.
+// checkList rejects invalid, empty and duplicate elements (KIP-1161). If the key accepts any string, it checks nothing.
 func (k *Key) checkList(value string) error {
 	var seen []string
 	for _, word := range SplitList(value) {

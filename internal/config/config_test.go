@@ -77,7 +77,7 @@ func TestCanonicalValues(t *testing.T) {
 	}
 }
 
-func TestLayersHavePrecedence(t *testing.T) {
+func TestLayerPrecedence(t *testing.T) {
 	set := func(pairs ...string) Layer {
 		m := Static{}
 		for i := 0; i < len(pairs); i += 2 {
@@ -92,7 +92,7 @@ func TestLayersHavePrecedence(t *testing.T) {
 	l.DefaultBroker = set("log.retention.ms", "5")
 	l.Broker = set("log.retention.ms", "6")
 	if v := l.TopicInt("retention.ms"); v != 6 {
-		t.Fatalf("the broker's value does not override the one for all brokers: %d", v)
+		t.Fatalf("the broker's value does not override the cluster-wide value: %d", v)
 	}
 	l.Topic = set("retention.ms", "7")
 	var sources []Source
@@ -133,8 +133,8 @@ func TestUnknownKeysSuggestTheNearest(t *testing.T) {
 	}
 }
 
-// TestConfigsCannotNameClasses checks that neither the file of a broker nor a client can make it load a class. In Kafka,
-// login modules for JNDI and LDAP ran the code of attackers (CVE-2025-27818, CVE-2025-27819).
+// TestConfigsCannotNameClasses checks that neither a broker's config file nor a client can make the broker load a
+// class. In Kafka, the JNDI and LDAP login modules allowed remote code execution (CVE-2025-27818, CVE-2025-27819).
 func TestConfigsCannotNameClasses(t *testing.T) {
 	const module = `com.sun.security.auth.module.JndiLoginModule required user.provider.url="ldap://127.0.0.1/x";`
 	for key, value := range map[string]string{
@@ -143,7 +143,7 @@ func TestConfigsCannotNameClasses(t *testing.T) {
 		"listener.name.external.ssl.engine.factory.class": "com.example.Factory",
 	} {
 		if _, err := (Static{key: value}).Check(); err == nil || !strings.Contains(err.Error(), key+" is not supported") {
-			t.Errorf("%s at the start: %v", key, err)
+			t.Errorf("%s at startup: %v", key, err)
 		}
 		if err := CheckBrokerChange(key, value, true); err == nil {
 			t.Errorf("a client can set %s", key)
@@ -162,7 +162,7 @@ func TestSecuritySettingsAreRefused(t *testing.T) {
 			t.Errorf("%v: %v", s, err)
 		}
 	}
-	// The default values ask for no protection, so they are accepted.
+	// The default values do not request any protection, so they are accepted.
 	if _, err := (Static{"ssl.client.auth": "none", "security.inter.broker.protocol": "PLAINTEXT", "authorizer.class.name": ""}).Check(); err != nil {
 		t.Error(err)
 	}
@@ -198,14 +198,14 @@ func TestNearest(t *testing.T) {
 }
 
 // Kafka's own tests set these keys.
-func TestKeysOfKafkasTestsAreAccepted(t *testing.T) {
+func TestKeysUsedByKafkaTestsAreAccepted(t *testing.T) {
 	notices, err := Static{"log.initial.task.delay.ms": "500", "producer.id.expiration.check.interval.ms": "500", "unclean.leader.election.interval.ms": "5000"}.Check()
 	if err != nil || len(notices) != 3 {
 		t.Error(notices, err)
 	}
 }
 
-func TestKeysOfListeners(t *testing.T) {
+func TestListenerKeys(t *testing.T) {
 	s := Static{"ssl.client.auth": "required", "ssl.key.password": "a", "listener.name.out.ssl.client.auth": "none", "listener.name.other.ssl.key.password": "b"}
 	if _, err := s.Check(); err != nil {
 		t.Error(err)

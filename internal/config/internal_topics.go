@@ -8,7 +8,7 @@ import (
 )
 
 // InternalTopic is a topic that holds the state of a Kafka coordinator. The active controller creates it when a
-// client first looks for the coordinator.
+// client first looks up the coordinator.
 type InternalTopic struct {
 	Name        string
 	Coordinator int8 // the coordinator type in FindCoordinator requests
@@ -40,7 +40,7 @@ var internalTopics = []*InternalTopic{
 // minSegmentBytes is the smallest valid segment.bytes of a topic.
 const minSegmentBytes = 1 << 20
 
-// Configs returns the topic's own configs, as pairs of a key and a value.
+// Configs returns the topic-level configs as key-value pairs.
 func (t *InternalTopic) Configs(l Layers) [][2]string {
 	configs := [][2]string{
 		{"cleanup.policy", "compact"},
@@ -55,12 +55,12 @@ func (t *InternalTopic) Configs(l Layers) [][2]string {
 	return configs
 }
 
-// InternalTopicNamed returns the internal topic with a name, or nil if there is none.
+// InternalTopicNamed returns the internal topic with the given name, or nil if there is none.
 func InternalTopicNamed(name string) *InternalTopic {
 	return internalTopic(func(t *InternalTopic) bool { return t.Name == name })
 }
 
-// CoordinatorTopic returns the topic of a coordinator type, or nil if there is no such coordinator.
+// CoordinatorTopic returns the topic for a coordinator type, or nil if there is no such coordinator.
 func CoordinatorTopic(coordinator int8) *InternalTopic {
 	return internalTopic(func(t *InternalTopic) bool { return t.Coordinator == coordinator })
 }

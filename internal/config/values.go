@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// Source is where a value was set. Its values are those of DescribeConfigs.
+// Source is where a value was set. The values match the DescribeConfigs API.
 type Source int8
 
 const (
@@ -25,7 +25,7 @@ const (
 	FromGroup         Source = 8
 )
 
-// maxPropertiesBytes is the largest properties file that is accepted.
+// maxPropertiesBytes is the maximum size of a properties file.
 const maxPropertiesBytes = 1 << 20
 
 // Layer looks up the value of a key in one of the places where it can be set. A nil Layer contains no values.
@@ -61,8 +61,8 @@ func (s Synonym) valueOf(raw string, source Source) Value {
 	return Value{Name: s.Name, Value: scaled(raw, s.Scale), Raw: raw, Source: source}
 }
 
-// Values returns all values of a key. The first is effective, the last is the default (KIP-226). topic tells whether k
-// is a topic key or a broker key.
+// Values returns all values of a key. The first is the effective value, and the last is the default (KIP-226). If topic
+// is true, k is a topic key; otherwise it is a broker key.
 func (l Layers) Values(k *Key, topic bool) []Value {
 	var all []Value
 	if topic {
@@ -87,8 +87,8 @@ func (l Layers) Values(k *Key, topic bool) []Value {
 	return append(all, l.fallback(k, topic))
 }
 
-// fallback returns the default of a key. The default of a topic key is that of its broker key, and is reported under
-// the broker key's name.
+// fallback returns the default of a key. A topic key inherits the default of its broker key, and that default is
+// reported under the broker key's name.
 func (l Layers) fallback(k *Key, topic bool) Value {
 	if topic {
 		for _, s := range k.Synonyms {
@@ -138,7 +138,8 @@ func Convert(key, synonym, value string) string {
 	return value
 }
 
-// Canonical returns a valid value as Kafka writes it after parsing it: 5 for " 5 ", and 1.0 for the double 1.
+// Canonical normalizes a valid value the way Kafka does when it parses and prints it: 5 for " 5 ", and 1.0 for the
+// double 1.
 func (k *Key) Canonical(value string) string {
 	value = strings.TrimSpace(value)
 	switch k.Type {
@@ -215,8 +216,8 @@ func asInt(value string, k *Key) int64 {
 	return v
 }
 
-// ListenerProtocols returns the security protocol of each listener name, in capitals. The argument is the value of
-// listener.security.protocol.map.
+// ListenerProtocols returns the security protocol for each listener name. Names and protocols are in upper case. The
+// argument is the value of listener.security.protocol.map.
 func ListenerProtocols(text string) map[string]string {
 	protocols := map[string]string{}
 	for _, pair := range SplitList(strings.ToUpper(text)) {
@@ -257,7 +258,7 @@ func (s Static) override(prefix string) Static {
 }
 
 // SplitListenerKey splits a key with the prefix listener.name.NAME. into the name and the rest. For other keys, the
-// name is empty. If the prefix of a SASL mechanism comes next, the rest does not contain it.
+// name is empty. A SASL mechanism prefix after the listener name is dropped.
 func SplitListenerKey(key string) (listener, rest string) {
 	if own, ok := strings.CutPrefix(key, listenerPrefix); ok {
 		listener, rest, _ = strings.Cut(own, ".")
@@ -282,7 +283,8 @@ func (s Static) Check() (notices []string, err error) {
 		if k == nil {
 			switch {
 			case strings.HasSuffix(name, ".oauthbearer.sasl.jaas.config"):
-				notices = append(notices, fmt.Sprintf("ignoring %s: the settings sasl.oauthbearer.* are sufficient", name))
+				notices = append(notices,
+					fmt.Sprintf("ignoring %s: the sasl.oauthbearer.* settings are sufficient", name))
 				continue
 			case strings.Contains(name, ".sasl."):
 				return nil, unsupported(name, BrokerKey("sasl.jaas.config"))
@@ -307,7 +309,7 @@ func (s Static) Check() (notices []string, err error) {
 	return notices, nil
 }
 
-// OfListener reports whether a key can have the prefix of a listener.
+// OfListener reports whether a key can take a listener prefix.
 func OfListener(key string) bool {
 	switch key {
 	case "sasl.enabled.mechanisms", "sasl.server.callback.handler.class", "connections.max.reauth.ms":
@@ -316,7 +318,8 @@ func OfListener(key string) bool {
 	return strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.oauthbearer.")
 }
 
-// keysOfListener returns the keys that can have the prefix of a listener. Their names contain this prefix.
+// keysOfListener returns the keys that can take a listener prefix, with the given listener's prefix added to their
+// names.
 func keysOfListener(listener string) (keys []*Key) {
 	for _, k := range brokerKeys {
 		if OfListener(k.Name) {
@@ -332,8 +335,8 @@ func unsupported(name string, k *Key) error {
 		name, strings.TrimSuffix(strings.TrimPrefix(k.Doc, unsupportedPrefix), "."))
 }
 
-// prefixed reports whether a key has one of the prefixes after which Kafka accepts any name, such as those of listeners
-// and plug-ins.
+// prefixed reports whether a key has one of the prefixes after which Kafka accepts any name, such as the listener and
+// plug-in prefixes.
 func prefixed(name string) bool {
 	for _, prefix := range []string{"listener.name.", "rlmm.config.", "rsm.config.", "config.providers.", "zookeeper.", "confluent."} {
 		if strings.HasPrefix(name, prefix) {
@@ -343,8 +346,8 @@ func prefixed(name string) bool {
 	return false
 }
 
-// ParseProperties parses a Java properties file: lines with key=value, comments after # or !, and continuation lines
-// after a backslash.
+// ParseProperties parses a Java properties file: key=value lines, comments that start with # or !, and lines continued
+// with a backslash.
 func ParseProperties(text string) (Static, error) {
 	if len(text) > maxPropertiesBytes {
 		return nil, fmt.Errorf("the file is larger than %d bytes", maxPropertiesBytes)
@@ -360,7 +363,8 @@ func ParseProperties(text string) (Static, error) {
 			continue
 		}
 		line = pending + trimmed
-		if backslashes := len(line) - len(strings.TrimRight(line, `\`)); backslashes%2 == 1 { // an even number of backslashes stands for literal ones
+		// A pair of backslashes is a literal backslash, not a continuation.
+		if backslashes := len(line) - len(strings.TrimRight(line, `\`)); backslashes%2 == 1 {
 			pending = line[:len(line)-1]
 			continue
 		}
@@ -392,7 +396,7 @@ func splitProperty(line string) (key, value string, err error) {
 
 // unescape replaces Java's escape sequences. A backslash before any other character is removed.
 func unescape(s string) string {
-	var units []uint16 // of UTF-16, because \u stands for one such unit
+	var units []uint16 // UTF-16 code units, because that is what \u encodes
 	for i := 0; i < len(s); {
 		r, size := utf8.DecodeRuneInString(s[i:])
 		i += size
@@ -419,8 +423,8 @@ func unescape(s string) string {
 
 var controls = map[rune]rune{'t': '\t', 'n': '\n', 'r': '\r', 'f': '\f'}
 
-// EscapeProperty returns a value as a Java properties file contains it. Java reads such files as ISO 8859-1, so all
-// characters outside of ASCII are escaped.
+// EscapeProperty escapes a value for use in a Java properties file. Java reads such files as ISO 8859-1, so all
+// non-ASCII characters are escaped.
 func EscapeProperty(value string) string {
 	var b strings.Builder
 	for _, unit := range utf16.Encode([]rune(value)) {

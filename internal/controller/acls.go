@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// maxACLs and maxACLText limit the memory that ACLs need on every node. maxACLText is for the name of the resource and
-	// the principal together.
+	// maxACLs and maxACLText limit the memory that ACLs need on every node. maxACLText is the maximum combined length
+	// of the resource name and the principal.
 	maxACLs    = 50_000
 	maxACLText = 2048
-	// maxACLComparisons limits how long DeleteACLs keeps the controller busy: for each filter, it looks at all ACLs.
+	// maxACLComparisons limits how long DeleteACLs keeps the controller busy: for each filter, it scans all ACLs.
 	maxACLComparisons = 10_000_000
 )
 
-// CreateACLs creates ACLs. An ACL that exists already is not an error. If one ACL of the request is invalid, the others
-// are created.
+// CreateACLs creates ACLs. Creating an ACL that already exists is not an error. If some ACLs in the request are
+// invalid, the valid ones are still created.
 func (c *Controller) CreateACLs(req *kmsg.CreateACLsRequest, reply func(*kmsg.CreateACLsResponse)) {
 	failed := make([]*apiError, len(req.Creations))
 	c.decide(func(m *machine) (records []metadata.Record) {
@@ -61,7 +61,8 @@ func (m *machine) checkACL(a *auth.ACL, added int) *apiError {
 	}
 	switch {
 	case len(a.Name)+len(a.Principal) > maxACLText:
-		return errorf(kafka.InvalidRequest, "the resource name and the principal of an ACL may have up to %d bytes together", maxACLText)
+		return errorf(kafka.InvalidRequest,
+			"an ACL's resource name and principal must not exceed %d bytes in total", maxACLText)
 	case added >= maxRecords:
 		return errorf(kafka.PolicyViolation, "the request creates more than %d ACLs; split it into smaller requests", maxRecords)
 	case m.image().ACLCount()+added >= maxACLs && !m.image().HasACL(a):

@@ -26,7 +26,7 @@ func (c *cluster) createACLs(from, n int) (codes map[kafka.ErrorCode]int) {
 	return codes
 }
 
-// Brokers of older versions cannot read the records of ACLs.
+// Older brokers cannot read ACL records.
 func TestACLsNeedNewBrokers(t *testing.T) {
 	c := newCluster(t, 0)
 	c.options.Features = append(c.options.Features, metadata.FeatureRange{Name: metadata.ACLFeature})
@@ -42,7 +42,7 @@ func TestACLsNeedNewBrokers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := c.createACLs(0, 1); got[kafka.None] != 1 {
-		t.Errorf("after its upgrade: %v", got)
+		t.Errorf("after the upgrade: %v", got)
 	}
 }
 

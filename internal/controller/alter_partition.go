@@ -9,10 +9,11 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// AlterPartition decides on the ISRs that leaders propose (KIP-497, KIP-903). An accepted proposal always increments
-// the partition epoch, even if the ISR stays the same. Leaders rely on that: they may send a proposal more than once, so
-// a copy of a refused proposal may arrive later, and could then be accepted. So after a refusal, the leader proposes the
-// current ISR. Once that is accepted, the copy has an old partition epoch, and is refused.
+// AlterPartition accepts or rejects the ISR changes that leaders propose (KIP-497, KIP-903). An accepted proposal
+// always increments the partition epoch, even if the ISR stays the same. Leaders rely on this. They may send a proposal
+// more than once, so a duplicate of a rejected proposal could arrive later and be accepted. To prevent that, the leader
+// proposes the current ISR after a rejection. Once this proposal is accepted, the duplicate has a stale partition epoch
+// and is rejected.
 func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, reply func(*kmsg.AlterPartitionResponse)) {
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	resp.Version = req.Version
@@ -52,7 +53,7 @@ func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, reply func(
 	})
 }
 
-// alterPartition decides on one proposal.
+// alterPartition accepts or rejects one proposal.
 func (m *machine) alterPartition(
 	leader *metadata.Broker, t *metadata.Topic, asked *kmsg.AlterPartitionRequestTopicPartition,
 ) (*metadata.PartitionChange, kafka.ErrorCode) {
@@ -64,7 +65,7 @@ func (m *machine) alterPartition(
 	case p == nil:
 		return nil, kafka.UnknownTopicOrPartition
 	case asked.LeaderEpoch > p.LeaderEpoch || asked.PartitionEpoch > p.PartitionEpoch:
-		return nil, kafka.NotController // the leader has metadata of a later controller
+		return nil, kafka.NotController // the leader has seen metadata from a newer controller
 	case asked.LeaderEpoch < p.LeaderEpoch:
 		return nil, kafka.FencedLeaderEpoch
 	case p.Leader != leader.ID:
@@ -87,7 +88,7 @@ func (m *machine) alterPartition(
 	return m.changeISR(t, p, isr), kafka.None
 }
 
-// validISR reports whether an ISR contains the leader, and otherwise only replicas of the partition, each once.
+// validISR reports whether an ISR contains the leader, contains only replicas of the partition, and has no duplicates.
 func validISR(isr []kafka.NodeID, p *metadata.Partition, leader kafka.NodeID) bool {
 	for n, id := range isr {
 		if !slices.Contains(p.Replicas, id) || slices.Contains(isr[:n], id) {
@@ -103,8 +104,8 @@ func (m *machine) canJoinISR(id kafka.NodeID, epoch int64) bool {
 	return b.Active() && b.Epoch == epoch
 }
 
-// changeISR returns the record that gives a partition an accepted ISR. It also completes a reassignment when all new
-// replicas are in sync.
+// changeISR returns the record that applies an accepted ISR to a partition. It also completes a reassignment when all
+// new replicas are in sync.
 func (m *machine) changeISR(t *metadata.Topic, p *metadata.Partition, isr []kafka.NodeID) *metadata.PartitionChange {
 	least := m.minISR(t, p)
 	next := *p

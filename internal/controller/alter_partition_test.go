@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// proposal returns the request with which the leader of a partition proposes an ISR.
+// proposal returns the request that a partition's leader would send to propose an ISR.
 func (c *cluster) proposal(topic string, number int32, isr ...kafka.NodeID) *kmsg.AlterPartitionRequest {
 	t := c.image().Topic(topic)
 	p := t.Partition(number)
@@ -78,20 +78,20 @@ func TestAlterPartitionErrors(t *testing.T) {
 	c.expectAlter("a proposal", c.proposal("t", 0, 1, 2), kafka.None)
 	c.expectAlter("a proposal made before the last change", old, kafka.InvalidUpdateVersion)
 	c.expectAlter("an ISR without its leader", c.proposal("t", 0, 2), kafka.InvalidRequest)
-	c.expectAlter("an ISR with a broker without a replica", c.proposal("t", 0, 1, 4), kafka.InvalidRequest)
+	c.expectAlter("an ISR with a broker that is not a replica", c.proposal("t", 0, 1, 4), kafka.InvalidRequest)
 	c.expectAlter("an ISR with a duplicate broker", c.proposal("t", 0, 1, 2, 2), kafka.InvalidRequest)
 	earlier := c.proposal("t", 0, 1, 2, 3)
 	earlier.Topics[0].Partitions[0].NewEpochISR[2].BrokerEpoch--
 	c.expectAlter("an ISR with an old broker epoch", earlier, kafka.IneligibleReplica)
 	stale := c.proposal("t", 0, 1, 2)
 	stale.BrokerEpoch--
-	c.expectAlter("a proposal with an old epoch of the leader's broker", stale, kafka.StaleBrokerEpoch)
+	c.expectAlter("a proposal with a stale broker epoch for the leader", stale, kafka.StaleBrokerEpoch)
 	ahead := c.proposal("t", 0, 1, 2)
 	ahead.Topics[0].Partitions[0].PartitionEpoch++
 	c.expectAlter("a proposal with a partition epoch that the controller does not know", ahead, kafka.NotController)
 	other := c.proposal("t", 0, 1, 2)
 	other.BrokerID, other.BrokerEpoch = 2, c.epoch[2]
-	c.expectAlter("a proposal of a follower", other, kafka.InvalidRequest)
+	c.expectAlter("a proposal from a follower", other, kafka.InvalidRequest)
 	gone := c.proposal("t", 0, 1, 2)
 	gone.Topics[0].TopicID = [16]byte{42}
 	c.expectAlter("a proposal for an unknown topic", gone, kafka.UnknownTopicID)

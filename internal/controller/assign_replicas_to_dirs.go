@@ -9,11 +9,11 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// AssignReplicasToDirs handles reports of brokers about the log directories of their replicas (KIP-858).
+// AssignReplicasToDirs handles brokers' reports of which log directories hold their replicas (KIP-858).
 //
-// A Gregor broker has only one log directory. It uses this request to report replicas that have lost records which were
-// on disk: their directory is DirectoryLost. The controller removes such a replica from the ISR and the ELR, and starts
-// a new leader epoch, in which the leader does not rely on what the replica had before. If no other replica has all
+// A Gregor broker has only one log directory. It uses this request to report replicas that have lost records from disk,
+// by assigning them to DirectoryLost. The controller removes such a replica from the ISR and the ELR and starts a new
+// leader epoch, so that the leader no longer relies on the replica's earlier progress. If no other replica has all
 // committed records, and no unclean election is possible, the response is ELIGIBLE_LEADERS_NOT_AVAILABLE and nothing
 // changes.
 func (c *Controller) AssignReplicasToDirs(
@@ -58,8 +58,8 @@ func (c *Controller) AssignReplicasToDirs(
 	})
 }
 
-// assignDirectory handles the report about one replica. Nothing changes if the replica is in a directory of the
-// broker.
+// assignDirectory handles the report about one replica. Nothing changes if the replica is in one of the broker's
+// directories.
 func (m *machine) assignDirectory(
 	b *metadata.Broker, directory metadata.DirectoryID, id metadata.PartitionID,
 ) (*metadata.PartitionChange, kafka.ErrorCode) {
@@ -82,7 +82,7 @@ func (m *machine) assignDirectory(
 }
 
 // removeLostReplica removes a damaged replica from the ISR and the ELR. If a broker has lost all its replicas,
-// removeReplicas removes them instead.
+// removeReplicas is used instead.
 func (m *machine) removeLostReplica(
 	t *metadata.Topic, p *metadata.Partition, id kafka.NodeID,
 ) (*metadata.PartitionChange, kafka.ErrorCode) {

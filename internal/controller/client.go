@@ -13,52 +13,52 @@ import (
 )
 
 const (
-	// minRetryDelay is the first delay between two attempts to reach the active controller. Later, the delay is a tenth
-	// of the time that the request has waited, up to maxRetryDelay.
+	// minRetryDelay is the initial delay between attempts to reach the active controller. The delay then grows to a
+	// tenth of the time that the request has waited, up to maxRetryDelay.
 	minRetryDelay = 2 * time.Millisecond
 	maxRetryDelay = 250 * time.Millisecond
 	// callTimeout is how long Call looks for an active controller.
 	callTimeout = 2 * time.Second
-	// barrierTimeout is how long a request for a barrier (see Client.Barrier) may take. A caller may also have to wait
-	// until the request of earlier callers is finished. If there is no active controller, the node answers Metadata
-	// requests from its own metadata after this timeout.
+	// barrierTimeout is how long a barrier request (see Client.Barrier) may take. A caller may also have to wait for an
+	// earlier request to complete. If there is no active controller, the node answers Metadata requests from its own
+	// metadata after this timeout.
 	barrierTimeout = 250 * time.Millisecond
-	// leaderPoll is how often a request that waits for an answer checks whether another node has become the controller.
+	// leaderPoll is how often an in-flight request checks whether another node has become the controller.
 	leaderPoll = 200 * time.Millisecond
 )
 
 // Client sends requests to the active controller, on this node or another.
 //
 // The active controller moves to another node when its node fails. A Client then looks for the new one and resends the
-// request, until it gets a response or the request times out. A controller may fail after it has carried out a request
-// but before it has answered, so a request may be carried out more than once.
+// request, until it gets a response or the request times out. A controller may fail after executing a request but
+// before responding, so a request may be executed more than once.
 type Client struct {
 	o    ClientOptions
 	loop loop.Loop
 
 	// The fields below are used on the loop only.
 
-	barriers       []*wait // callers of Barrier that wait for the next request to be sent
-	barrierPending bool    // the request of earlier callers is pending
+	barriers       []*wait // Barrier callers waiting for the next request to be sent
+	barrierPending bool    // a barrier request is in flight
 }
 
 // ClientOptions configures a Client.
 type ClientOptions struct {
 	Runtime    loop.Runtime
 	Node       kafka.NodeID
-	Controller *Controller // of this node
+	Controller *Controller // this node's controller
 
-	// The fields below are for nodes that may be part of a cluster. Without them, this node's controller gets every
+	// The fields below are for nodes that may be part of a cluster. Without them, this node's controller handles every
 	// request.
 
 	// Leader returns the leader of the metadata quorum, as far as this node knows. The active controller runs there.
 	Leader func() (kafka.NodeID, peer.Address)
-	// ConfirmLeader asks a majority of the voters whether this node leads the quorum. It answers true when they have
-	// confirmed it and this node has applied everything that was committed before the call.
+	// ConfirmLeader asks a majority of the voters whether this node leads the quorum. It calls answer with true once
+	// they have confirmed this and this node has applied everything that was committed before the call.
 	ConfirmLeader func(answer func(leads bool))
 	// AfterOffset runs f when this node has applied the metadata up to an offset.
 	AfterOffset func(offset int64, f func())
-	// Network reaches other nodes; nil if there can be none.
+	// Network reaches other nodes; it is nil if this node cannot have peers.
 	Network peer.Network
 }
 
@@ -73,15 +73,15 @@ type attempt struct {
 	began    time.Time
 	deadline time.Time
 	class    peer.Class
-	// local makes this node's controller handle the request. remote returns the message for the controller of another
+	// local makes this node's controller handle the request. remote builds the request for a controller on another
 	// node.
 	local    func(answered func(kmsg.Response, error))
 	remote   func(left time.Duration) kmsg.Request
 	answered func(kmsg.Response, error)
 }
 
-// Call sends a request of this node itself, such as a heartbeat. The function answered is called exactly once, from any
-// goroutine, but never by Call itself. Without a response from a controller, it gets the last error.
+// Call sends one of this node's own requests, such as a heartbeat. The answered callback is called exactly once, from
+// any goroutine, but never synchronously. If no controller responds, the callback receives the last error.
 func (c *Client) Call(request kmsg.Request, answered func(kmsg.Response, error)) {
 	now := c.o.Runtime.Now()
 	a := &attempt{client: c, began: now, deadline: now.Add(callTimeout), class: peer.Control, answered: answered,
@@ -98,13 +98,14 @@ type Forward struct {
 	// Request contains the client's frame and address. Client.Forward sets its timeout.
 	Request wire.ForwardRequest
 	Timeout time.Duration
-	// Local carries out the request on this node's controller. After an error, the Client looks for another controller.
+	// Local executes the request on this node's controller. After an error, the Client looks for another controller.
 	Local func(answered func(kmsg.Response, error))
 }
 
-// Forward makes the active controller handle a client's request. If that controller is on this node, the function
-// answered gets its response unchanged. Otherwise it gets a *wire.ForwardResponse, after this node has applied the
-// metadata that the response is based on. If that takes too long, it gets the response and an error.
+// Forward makes the active controller handle a client's request. If that controller is on this node, the answered
+// callback receives its response unchanged. Otherwise the callback receives a *wire.ForwardResponse once this node has
+// applied the metadata that the response is based on. If that takes too long, the callback receives both the response
+// and an error.
 func (c *Client) Forward(f Forward, answered func(kmsg.Response, error)) {
 	c.forward(peer.Forwarded, f, answered)
 }
@@ -136,14 +137,14 @@ func (c *Client) forward(class peer.Class, f Forward, answered func(kmsg.Respons
 }
 
 // Barrier runs f when this node has applied everything that the active controller had applied at the time of the call,
-// and so every change that a client may have seen before. f gets false if that takes too long.
+// which includes every change that a client may already have seen. It calls f with false if that takes too long.
 //
 // A node that is cut off from the other nodes considers its metadata current for a while. Callers use the barrier
-// before they send a permanent error that may then be wrong: that a topic does not exist, or that an offset is out of
-// range.
+// before returning a non-retriable error that could be based on stale metadata, such as an unknown topic or an
+// out-of-range offset.
 //
-// There may be thousands of callers at once, so they share requests. The response to a request that was sent before a
-// call may be too old for that caller. So while a request is pending, new callers wait for the next one.
+// There may be thousands of callers at once, so they share requests. A request sent before a call could return a
+// response that is too old for that caller, so while a request is in flight, new callers wait for the next one.
 func (c *Client) Barrier(f func(upToDate bool)) {
 	if c.o.Leader == nil {
 		f(true)
@@ -158,7 +159,7 @@ func (c *Client) Barrier(f func(upToDate bool)) {
 	})
 }
 
-// sendBarrier sends one request for all callers in barriers, if there are any.
+// sendBarrier sends one request for all callers in c.barriers, if there are any.
 func (c *Client) sendBarrier() {
 	callers := c.barriers
 	c.barriers, c.barrierPending = nil, len(callers) > 0
@@ -201,8 +202,8 @@ func (c *Client) ConfirmLocal(f func(active bool)) {
 	}
 }
 
-// wait waits for the first of several possible results, such as a response or a timeout. It calls result with it, on the
-// client's loop.
+// wait waits for the first of several possible results, such as a response or a timeout. It passes that result to its
+// callback on the client's loop.
 type wait struct {
 	loop   loop.Loop
 	done   bool
@@ -268,7 +269,7 @@ func (a *attempt) result(response kmsg.Response, err error) {
 }
 
 // callLeader sends a request to the leader of the quorum, and stops waiting when another node becomes the leader: a
-// process that is frozen does not answer, and its connection stays open.
+// frozen process does not respond, but its connection stays open.
 func (c *Client) callLeader(
 	leader kafka.NodeID, to peer.Address, class peer.Class, request kmsg.Request, answered func(kmsg.Response, error),
 ) {

@@ -15,8 +15,8 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// forwardServer is the node with the active controller. It answers forwarded requests with the current offset of the
-// metadata, which grows constantly.
+// forwardServer is the node with the active controller. It answers forwarded requests with the current metadata offset,
+// which increases continuously.
 type forwardServer struct {
 	world    *sim.World
 	requests int
@@ -112,7 +112,7 @@ func TestBarrierFailsWithoutActiveController(t *testing.T) {
 	c, s, _ := newForwardingClient(t)
 	c.o.Leader = func() (kafka.NodeID, peer.Address) { return kafka.NoNode, peer.Address{} }
 	answered := 0
-	for range 5 { // the later barriers wait while the request of the first one is pending
+	for range 5 { // the later barriers wait while the first request is in flight
 		called := s.world.Now()
 		c.Barrier(func(upToDate bool) {
 			if took := s.world.Now().Sub(called); upToDate || took > 2*barrierTimeout {

@@ -110,14 +110,14 @@ func (c *Controller) alterConfigs(resources []resourceEdit, validateOnly bool, d
 	})
 }
 
-// maxConfigs limits the configs of one resource. Brokers accept unknown keys, so a client could otherwise store any
-// number of them.
+// maxConfigs limits the number of configs per resource. Brokers accept unknown keys, so a client could otherwise store
+// any number of them.
 const maxConfigs = 1000
 
-// editConfigs returns the records for the changes to one resource: all or none. If several things are wrong, it returns
-// the same error as Kafka. In particular, a missing topic is the last thing that Kafka checks.
+// editConfigs returns the records for the changes to one resource, which succeed or fail together. If there are several
+// problems, it reports the same one as Kafka. In particular, a missing topic is the last thing that Kafka checks.
 func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *apiError) {
-	named, added := map[string]bool{}, 0 // added is negative if more configs are removed
+	named, added := map[string]bool{}, 0 // added is the net change, which may be negative
 	var unknown *apiError
 	for _, e := range r.edits {
 		if e.op < kmsg.IncrementalAlterConfigOpSet || e.op > kmsg.IncrementalAlterConfigOpSubtract {
@@ -186,7 +186,7 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *apiError) {
 	return records, nil
 }
 
-// checkOperation returns an error if the operation is not possible for the key.
+// checkOperation returns an error if the operation is not valid for the key.
 func (m *machine) checkOperation(kind metadata.ResourceType, e configEdit) *apiError {
 	edits := e.op == kmsg.IncrementalAlterConfigOpAppend || e.op == kmsg.IncrementalAlterConfigOpSubtract
 	if edits && !m.options.Configs.IsList(kind, e.key) {
@@ -246,7 +246,7 @@ func splitList(list string) (parts []string) {
 	return parts
 }
 
-// checkResource returns the resource, and also an error if it cannot have configs.
+// checkResource returns the named resource, along with an error if that resource cannot have configs.
 func (m *machine) checkResource(kind kmsg.ConfigResourceType, name string) (metadata.Resource, *apiError) {
 	r := metadata.Resource{Type: metadata.ResourceType(kind), Name: name}
 	switch r.Type {
@@ -280,7 +280,7 @@ func (m *machine) checkResource(kind kmsg.ConfigResourceType, name string) (meta
 	case metadata.RoleResource:
 		return r, m.checkRole(name)
 	default:
-		return r, errorf(kafka.InvalidRequest, "the controller has no configs of resource type %d", kind)
+		return r, errorf(kafka.InvalidRequest, "the controller does not store configs for resource type %d", kind)
 	}
 	return r, nil
 }

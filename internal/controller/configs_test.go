@@ -116,7 +116,7 @@ func TestEditList(t *testing.T) {
 	}
 }
 
-func TestResourceHasLimitedNumberOfConfigs(t *testing.T) {
+func TestConfigsPerResourceAreLimited(t *testing.T) {
 	c := newCluster(t, 1)
 	var edits, replacement []any
 	for n := range maxConfigs {

@@ -5,9 +5,9 @@
 // other nodes. A change is one atomic batch in the metadata log. Every response, including an error, waits until the
 // metadata that it is based on is committed.
 //
-// Package api passes on the requests of clients and nodes, and package node calls Lead and Resign. The controller
-// does not apply its decisions to this node: they reach all nodes, including this one, through the metadata log.
-// Client sends requests to the active controller.
+// Package api forwards requests from clients and nodes to the controller, and package node calls Lead and Resign. The
+// controller does not apply its decisions to this node: they reach all nodes, including this one, through the metadata
+// log. Client sends requests to the active controller.
 package controller
 
 import (
@@ -30,10 +30,10 @@ type Configs interface {
 	Check(kind metadata.ResourceType, name, key, value string) error
 	// IsList reports whether the value is a comma-separated list.
 	IsList(kind metadata.ResourceType, key string) bool
-	// Default returns the value of a key for a resource that does not set it.
+	// Default returns the value that a key has if the resource does not set it.
 	Default(image *metadata.Image, kind metadata.ResourceType, name, key string) string
-	// TopicConfigs returns all effective configs of a topic that sets the given ones, as in the response to
-	// CreateTopics v5 (KIP-525).
+	// TopicConfigs returns all effective configs of a topic with the given overrides, as in a CreateTopics v5 response
+	// (KIP-525).
 	TopicConfigs(image *metadata.Image, set *metadata.Configs) []kmsg.CreateTopicsResponseTopicConfig
 	// NumPartitions and ReplicationFactor return the defaults for new topics (KIP-464).
 	NumPartitions(image *metadata.Image) int32
@@ -52,14 +52,14 @@ type Options struct {
 	Configs Configs
 	// SessionTimeout is the time without heartbeats after which a broker is fenced (broker.session.timeout.ms).
 	SessionTimeout time.Duration
-	// LeaderRebalanceInterval is the time between two checks whether preferred replicas can become leaders again
-	// (leader.imbalance.check.interval.seconds). 0 disables them (auto.leader.rebalance.enable=false).
+	// LeaderRebalanceInterval is how often the controller checks whether preferred replicas can become leaders again
+	// (leader.imbalance.check.interval.seconds). 0 disables the check (auto.leader.rebalance.enable=false).
 	LeaderRebalanceInterval time.Duration
 	// ReplicaRebalanceDelay is how long the controller waits before it moves replicas to new brokers
-	// (auto.replica.rebalance.delay.ms). The time starts when the last of them has joined and no broker is down. 0
+	// (auto.replica.rebalance.delay.ms). The delay starts once the last new broker has joined and no broker is down. 0
 	// disables these moves (auto.replica.rebalance.enable=false).
 	ReplicaRebalanceDelay time.Duration
-	// MaxPartitions is the number of partitions for which this node has memory; 0 is no limit.
+	// MaxPartitions is the number of partitions that fit in this node's memory; 0 means no limit.
 	MaxPartitions int
 	Tokens        TokenOptions
 	// Features are the feature levels that this version of Gregor supports.
@@ -71,8 +71,8 @@ type Options struct {
 // larger decision would delay heartbeats, and the quorum rejects batches of more than 8 MiB.
 const maxRecords = 10_000
 
-// Controller is the controller of one node, active or not. Its methods may be called from any goroutine. They call the
-// function reply on the controller's loop, or immediately if the controller is not active.
+// Controller is the controller of one node, active or not. Its methods may be called from any goroutine. They run their
+// reply callback on the controller's loop, or immediately if the controller is not active.
 type Controller struct {
 	options Options
 
@@ -145,7 +145,7 @@ func (c *Controller) Active() bool {
 	return s != nil && !s.Loading() && !s.Ended()
 }
 
-// decide runs a decision on the controller's loop, and calls the function answered when its records are committed. The
+// decide runs a decision on the controller's loop, and runs the answered callback once its records are committed. The
 // error is NOT_CONTROLLER if this is not the active controller, or if it is replaced before the records are committed.
 func (c *Controller) decide(decide func(m *machine) []metadata.Record, answered func(error)) {
 	s := c.shard()

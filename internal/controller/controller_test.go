@@ -18,7 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// memoryLog is the quorum's log in memory. Offsets start at 10. Batches are committed immediately unless held is set.
+// memoryLog is an in-memory quorum log. Offsets start at 10. Batches are committed immediately unless held is set.
 // Append fails if over is set, as after the loss of leadership.
 type memoryLog struct {
 	batches  [][]byte
@@ -119,7 +119,7 @@ type cluster struct {
 	epoch  map[kafka.NodeID]int64
 }
 
-// newCluster returns a cluster with the registered and unfenced brokers 1 to n.
+// newCluster returns a cluster with the given number of brokers, numbered from 1, all registered and unfenced.
 func newCluster(t testing.TB, brokers int) *cluster {
 	c := &cluster{
 		t: t, world: sim.New(1), log: &memoryLog{}, starts: map[kafka.NodeID]uint64{}, epoch: map[kafka.NodeID]int64{},
@@ -281,7 +281,7 @@ func TestTooManyPartitionsCreateNoTopic(t *testing.T) {
 	}
 }
 
-func TestLastValueOfRepeatedConfigCounts(t *testing.T) {
+func TestLastValueOfRepeatedConfigWins(t *testing.T) {
 	c := newCluster(t, 1)
 	c.mustCreate(topic("t", 1, 1, "retention.ms", "soon", "retention.ms", "5"))
 	if got := c.configs(metadata.TopicResource, "t"); got != "retention.ms=5" {
@@ -383,8 +383,8 @@ func TestCreateTopicsErrors(t *testing.T) {
 	}
 }
 
-// Tests of clients, and some tools, compare these texts.
-func TestErrorsHaveKafkasTexts(t *testing.T) {
+// Client test suites and some tools match on these messages.
+func TestErrorMessagesMatchKafka(t *testing.T) {
 	c := newCluster(t, 2)
 	c.mustCreate(topic("t", 3, 1), topic("a.b", 1, 1), assigned("two", []int32{1, 2}))
 	create := func(topics ...kmsg.CreateTopicsRequestTopic) *string {
@@ -597,7 +597,7 @@ func TestEnsureTopicCreatesTopicOnce(t *testing.T) {
 	}
 }
 
-// limitPartitions elects a new controller that has memory for this number of partitions.
+// limitPartitions elects a new controller that has enough memory for only limit partitions.
 func (c *cluster) limitPartitions(limit int) {
 	c.options.MaxPartitions = limit
 	c.Resign()
@@ -619,7 +619,7 @@ func TestPartitionsAreLimitedByMemory(t *testing.T) {
 	}
 }
 
-// The topics of a repeated request need no more memory, even if the cluster has more partitions than it should.
+// A retried request needs no additional memory, so it succeeds even if the cluster is over its partition limit.
 func TestRepeatedCreateTopicsSucceedsAtPartitionLimit(t *testing.T) {
 	c := newCluster(t, 1)
 	for _, limit := range []int{10, 10, 5} {

@@ -10,22 +10,22 @@ import (
 
 // TokenOptions are the limits for delegation tokens.
 type TokenOptions struct {
-	MaxLifetime   time.Duration // until a token can no longer be renewed (delegation.token.max.lifetime.ms)
-	Lifetime      time.Duration // until a token expires if it is not renewed (delegation.token.expiry.time.ms)
-	CheckInterval time.Duration // between two removals of expired tokens (delegation.token.expiry.check.interval.ms)
+	MaxLifetime   time.Duration // how long a token can be renewed for (delegation.token.max.lifetime.ms)
+	Lifetime      time.Duration // how long a token lasts unless it is renewed (delegation.token.expiry.time.ms)
+	CheckInterval time.Duration // how often to remove expired tokens (delegation.token.expiry.check.interval.ms)
 }
 
 // maxTokens limits the memory that delegation tokens need on every node. A single user can request at most
-// maxTokensPerUser of them, so that others can still get some. maxTokenText limits the total length of the names of all
-// principals of a token, in bytes.
+// maxTokensPerUser of them, so that one user cannot exhaust the limit. maxTokenText limits the total length of a
+// token's principal names, in bytes.
 const (
 	maxTokens        = maxRecords // so one decision can remove all of them
 	maxTokensPerUser = maxTokens / 4
 	maxTokenText     = 2048
 )
 
-// CreateToken creates a delegation token for the owner, requester and renewers in t. The token cannot be renewed after
-// lifetime; 0 is the longest possible one.
+// CreateToken creates a delegation token for the owner, requester and renewers in t. The token cannot be renewed beyond
+// the given lifetime; 0 selects the maximum.
 func (c *Controller) CreateToken(t metadata.DelegationToken, lifetime time.Duration, reply func(*metadata.DelegationToken, kafka.ErrorCode)) {
 	code := kafka.None
 	c.decide(func(m *machine) []metadata.Record {
@@ -84,8 +84,8 @@ func (m *machine) requestedTokens(user auth.Principal) (n int) {
 	return n
 }
 
-// RenewToken makes a delegation token expire after a period, or at the end of its maximum lifetime if that is earlier. A
-// period of 0 stands for the longest possible one. RenewToken replies with the new time, in ms since 1970.
+// RenewToken makes a delegation token expire after a period, or at the end of its maximum lifetime if that is earlier.
+// A period of 0 selects the maximum. RenewToken replies with the new expiry time in Unix milliseconds.
 func (c *Controller) RenewToken(id string, by auth.Principal, period time.Duration, reply func(end int64, code kafka.ErrorCode)) {
 	if most := c.options.Tokens.Lifetime; period <= 0 || period > most {
 		period = most
@@ -94,8 +94,8 @@ func (c *Controller) RenewToken(id string, by auth.Principal, period time.Durati
 }
 
 // ExpireToken makes a delegation token expire after a period of any length, or at the end of its maximum lifetime if that
-// is earlier. With a period of 0, the token expires now. With a negative period, ExpireToken removes it. It replies with
-// the new time, in ms since 1970.
+// is earlier. With a period of 0, the token expires immediately. With a negative period, the token is removed.
+// ExpireToken replies with the new expiry time in Unix milliseconds.
 func (c *Controller) ExpireToken(id string, by auth.Principal, period time.Duration, reply func(end int64, code kafka.ErrorCode)) {
 	end, code := int64(0), kafka.None
 	c.decide(func(m *machine) []metadata.Record {
@@ -130,8 +130,7 @@ func (m *machine) removeTokens() []metadata.Record {
 	return m.tokenRemovals(func(t *metadata.DelegationToken) bool { return t.End <= now })
 }
 
-// tokenRemovals returns the records that remove the delegation tokens for which the function remove returns true, but at most
-// maxRecords of them.
+// tokenRemovals returns up to maxRecords records that remove the delegation tokens matching the remove predicate.
 func (m *machine) tokenRemovals(remove func(*metadata.DelegationToken) bool) (records []metadata.Record) {
 	m.image().Tokens(func(t *metadata.DelegationToken) bool {
 		if remove(t) {

@@ -13,7 +13,7 @@ import (
 
 func user(name string) auth.Principal { return auth.Principal{Type: "User", Name: name} }
 
-// tokenCluster returns a controller with delegation tokens, and a function that creates one.
+// tokenCluster returns a cluster with delegation tokens enabled, and a function that creates a token.
 func tokenCluster(t *testing.T) (c *cluster, create func(owner string, renewers ...auth.Principal) (*metadata.DelegationToken, kafka.ErrorCode)) {
 	c = newCluster(t, 0)
 	c.options.Features = append(c.options.Features, metadata.FeatureRange{Name: metadata.DelegationTokens}, metadata.FeatureRange{Name: metadata.UserCredentials})
@@ -54,8 +54,8 @@ func TestDelegationTokens(t *testing.T) {
 		{"requester, too long", token.ID, "scheduler", true, 2 * time.Hour, time.Hour, kafka.None},
 		{"other user", token.ID, "carol", true, 0, 0, kafka.DelegationTokenOwnerMismatch},
 		{"unknown", "unknown", "alice", true, 0, 0, kafka.DelegationTokenNotFound},
-		{"latest end", token.ID, "alice", false, 100 * time.Hour, 7 * time.Hour, kafka.None},
-		{"earlier end", token.ID, "alice", false, time.Minute, time.Minute, kafka.None},
+		{"latest expiry", token.ID, "alice", false, 100 * time.Hour, 7 * time.Hour, kafka.None},
+		{"earlier expiry", token.ID, "alice", false, time.Minute, time.Minute, kafka.None},
 		{"remove", token.ID, "alice", false, -1, 0, kafka.None},
 		{"removed", token.ID, "alice", false, -1, 0, kafka.DelegationTokenNotFound},
 	} {
@@ -69,7 +69,7 @@ func TestDelegationTokens(t *testing.T) {
 	}
 }
 
-func TestTokensOfDeletedUsersAreRemoved(t *testing.T) {
+func TestDeletingUserRemovesTokens(t *testing.T) {
 	c, create := tokenCluster(t)
 	for _, name := range []string{"alice", "bob", "certificate"} {
 		if _, code := create(name); code != kafka.None {

@@ -9,15 +9,14 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// Types of elections (KIP-460).
+// Election types (KIP-460).
 const (
 	preferredElection int8 = 0
 	uncleanElection   int8 = 1
 )
 
-// ElectLeaders holds the elections that a client requests. A preferred election makes the preferred replicas the
-// leaders again. An unclean election is for partitions without a leader, and accepts replicas that lack committed
-// records.
+// ElectLeaders runs the elections that a client requests. A preferred election makes the preferred replicas the leaders
+// again. An unclean election is for partitions without a leader, and accepts replicas that lack committed records.
 func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, reply func(*kmsg.ElectLeadersResponse)) {
 	resp := kmsg.NewPtrElectLeadersResponse()
 	resp.Version = req.Version
@@ -44,7 +43,7 @@ func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, reply func(*kms
 	})
 }
 
-// refuseElection answers a request with an unknown type of election.
+// refuseElection rejects a request that has an unknown election type.
 func refuseElection(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse) {
 	apiErr := errorf(kafka.InvalidRequest, "Unknown election type %d", req.ElectionType)
 	resp.ErrorCode = apiErr.code.Code()
@@ -84,7 +83,7 @@ func (m *machine) electNamed(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLead
 	return records
 }
 
-// electAll elects leaders for all partitions that need one. The response contains only those.
+// electAll elects leaders for all partitions that need one. The response lists only those partitions.
 func (m *machine) electAll(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse) (records []metadata.Record) {
 	m.image().Topics(func(t *metadata.Topic) bool {
 		result := kmsg.NewElectLeadersResponseTopic()

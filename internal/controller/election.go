@@ -7,10 +7,10 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// outcome is the result of an election or of another change: the ISR and the ELR of a partition, and its leader.
+// outcome is the result of an election or another change: a partition's ISR, ELR and leader.
 //
-// The replicas in the ISR have all committed records, so each of them can become the leader. The controller chooses
-// the first one in the order of assignment whose broker is running (see chooseLeader for an exception).
+// The replicas in the ISR have all committed records, so any of them can become the leader. The controller chooses the
+// first one in assignment order whose broker is running (see chooseLeader for an exception).
 //
 // But what if no in-sync replica is running? Kafka used to keep the last member in the ISR, and only that broker
 // could lead again. Often other replicas had all committed records as well, because they had left the ISR only moments
@@ -18,12 +18,11 @@ import (
 // election.
 //
 // The eligible leader replicas (ELR, KIP-966) solve this problem. Nothing is committed while the ISR is smaller than
-// min.insync.replicas. So a replica that leaves the ISR in that state still has all committed records, and goes to the
-// ELR. When the ISR is empty, the controller elects a member of the ELR. When the ISR is large enough again, new
-// records are committed that the members of the ELR lack, and the ELR is emptied.
+// min.insync.replicas. So a replica that leaves the ISR in that state still has all committed records, and moves to the
+// ELR. When the ISR is empty, the controller elects a member of the ELR. When the ISR is large enough again, the
+// partition commits new records that the ELR members lack, so the ELR is cleared.
 //
-// removeFromISR, elect and electUnclean are pure functions. They call the function live to find out whether a
-// broker can lead.
+// removeFromISR, elect and electUnclean are pure functions. Their live callback reports whether a broker can lead.
 type outcome struct {
 	isr, elr []kafka.NodeID
 	leader   kafka.NodeID
@@ -35,7 +34,7 @@ func unchanged(p *metadata.Partition) outcome {
 	return outcome{isr: p.ISR, elr: p.ELR, leader: p.Leader, recovery: p.Recovery}
 }
 
-// removeFromISR returns the outcome when the broker of a replica is fenced or shuts down. min is min.insync.replicas.
+// removeFromISR returns the outcome when a replica's broker is fenced or shuts down. min is min.insync.replicas.
 func removeFromISR(p *metadata.Partition, replica kafka.NodeID, min int, live func(kafka.NodeID) bool) outcome {
 	isr := without(p.ISR, replica)
 	elr := p.ELR
@@ -52,8 +51,8 @@ func removeFromISR(p *metadata.Partition, replica kafka.NodeID, min int, live fu
 	return elect(p, outcome{isr: isr, elr: elr, leader: p.Leader, recovery: p.Recovery}, effectiveMinISR(p, min), stillLive)
 }
 
-// elect adds the leader to an outcome. The current leader stays if it can. If the new leader comes from the ELR, it
-// becomes the only member of the ISR.
+// elect chooses the leader for an outcome, keeping the current leader if possible. If the new leader comes from the
+// ELR, it becomes the only member of the ISR.
 func elect(p *metadata.Partition, o outcome, min int, live func(kafka.NodeID) bool) outcome {
 	if o.leader != kafka.NoNode && live(o.leader) && slices.Contains(o.isr, o.leader) {
 		return o
@@ -131,7 +130,7 @@ type changeSet struct {
 	changed map[metadata.PartitionID]bool
 }
 
-// add adds a change. It returns INVALID_REQUEST if the request has changed the partition before, and
+// add adds a change. It returns INVALID_REQUEST if the request has already changed the partition, and
 // OPERATION_NOT_ATTEMPTED if the request makes too many changes.
 func (s *changeSet) add(c *metadata.PartitionChange) kafka.ErrorCode {
 	id := metadata.PartitionID{Topic: c.Topic, Partition: c.Partition}

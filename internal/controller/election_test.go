@@ -141,8 +141,8 @@ func TestElectLeaders(t *testing.T) {
 	}
 }
 
-// A request for no partitions succeeds, as in Kafka, whatever the type of the election is.
-func TestElectLeadersOfNoPartitions(t *testing.T) {
+// A request for no partitions succeeds, as in Kafka, regardless of the election type.
+func TestElectLeadersWithNoPartitions(t *testing.T) {
 	c := newCluster(t, 1)
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.ElectionType, req.Topics = 2, []kmsg.ElectLeadersRequestTopic{}
@@ -184,7 +184,7 @@ func TestFailoverSparesRecentlyStartedBrokers(t *testing.T) {
 			c.expectAlter("the restarted replica is in sync", c.proposal("t", n, c.image().Partition("t", n).Replicas...), kafka.None)
 		}
 	}
-	restart(1, "[2 2 3 2 2 3]") // in the order of assignment
+	restart(1, "[2 2 3 2 2 3]") // in assignment order
 	c.expectPartition("single", 0, "replicas=[1 2] isr=[2] elr=[] leader=2/1 epoch=1")
 	for n := range int32(2) {
 		c.expectPartition("alone", n, "replicas=[1 4] isr=[4] elr=[] leader=4/1 epoch=1") // the only candidate

@@ -11,7 +11,7 @@ import (
 )
 
 // apiError is an error for a client: a code, and a message for the user. If Kafka has a message for the same error,
-// Gregor uses its words, because tests of clients compare them.
+// Gregor uses the same wording, because client test suites match on it.
 type apiError struct {
 	code    kafka.ErrorCode
 	message string

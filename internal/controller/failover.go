@@ -9,8 +9,8 @@ import (
 )
 
 // moveLeadersOff moves leadership away from a broker whose disk is full, to in-sync replicas that can append. The
-// broker stays in the ISR until the new leaders remove it. When it has space again, it becomes the leader again where
-// it is the preferred one.
+// broker stays in the ISR until the new leaders remove it. Once it has free space, it regains leadership of the
+// partitions for which it is the preferred leader.
 func (m *machine) moveLeadersOff(id kafka.NodeID) (records []metadata.Record) {
 	live := func(other kafka.NodeID) bool { return other != id && m.active(other) && !m.diskFull(other) }
 	m.image().Topics(func(t *metadata.Topic) bool {
@@ -79,13 +79,13 @@ const recentStart = 30 * time.Second
 
 // chooseLeader chooses a new leader from the ISR when a leader has failed or cannot append.
 //
-// The simple choice is the first live in-sync replica in the order of assignment. But in a rolling restart, this is
-// often the broker that has just restarted. Clients still have connections to its previous process. They notice that
-// such a connection is closed only when they use it, and then wait for their retry backoff (250 ms). Its page cache is
-// cold, too. So a broker that started within the last 30 s, and after the others, gets only one in eight of a topic's
-// partitions that need a new leader.
+// The simple choice is the first live in-sync replica in assignment order. But in a rolling restart, this is often the
+// broker that has just restarted. Clients still have connections to its previous process. They notice that such a
+// connection is closed only when they use it, and then wait for their retry backoff (250 ms). The broker's page cache
+// is also cold. So a broker that started within the last 30 s, and later than the other in-sync replicas, takes over
+// only one in eight of a topic's partitions that need a new leader.
 func (m *machine) chooseLeader(h *failover, p *metadata.Partition, o outcome, live func(kafka.NodeID) bool) kafka.NodeID {
-	started := m.options.Runtime.Now() // the start of the broker that has been up the longest
+	started := m.options.Runtime.Now() // start time of the longest-running broker
 	for _, id := range o.isr {
 		if began := m.registeredAt(id); live(id) && began.Before(started) {
 			started = began
@@ -144,8 +144,8 @@ func (m *machine) electAfterUnfencing(id kafka.NodeID) []metadata.Record {
 }
 
 // removeReplicas removes a broker from all ISRs and ELRs because its data is lost. A fenced broker, in contrast,
-// can go to the ELR. If no other replica is eligible, the broker stays in the ELR: only an operator can give up the
-// records.
+// can move to the ELR. If no other replica is eligible, the broker stays in the ELR: only an operator can decide to
+// accept the data loss.
 func (m *machine) removeReplicas(id kafka.NodeID) []metadata.Record {
 	var records []metadata.Record
 	image := m.image()
