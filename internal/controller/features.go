@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// Types of updates (KIP-778).
+// Upgrade types (KIP-778).
 const (
 	upgrade         int8 = 1
 	safeDowngrade   int8 = 2
@@ -64,8 +64,8 @@ func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, reply func(
 	})
 }
 
-// checkLevel returns an error if the feature cannot be set to the level. Some features have only level 0. To check whether
-// all brokers know such a feature, callers pass level 0 and the kind upgrade.
+// checkLevel returns an error if the feature cannot be set to the level. Some features only have level 0; to check that
+// every broker knows such a feature, call checkLevel(name, 0, upgrade).
 func (m *machine) checkLevel(name string, level int16, kind int8) *apiError {
 	bad := func(text string, args ...any) *apiError { return errorf(kafka.InvalidUpdateVersion, text, args...) }
 	now := m.image().Feature(name)
@@ -92,8 +92,8 @@ func (m *machine) checkLevel(name string, level int16, kind int8) *apiError {
 	return apiErr
 }
 
-// supports reports whether a broker with these features can run at a level. At level 0 the feature is disabled, and
-// the broker only has to know it. metadata.version cannot be disabled.
+// supports reports whether a broker with the given features supports the named feature at the given level. At level 0
+// the feature is disabled, and the broker only has to recognize its name. metadata.version cannot be disabled.
 func supports(features []metadata.FeatureRange, name string, level int16) bool {
 	for _, f := range features {
 		if f.Name == name {

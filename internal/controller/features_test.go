@@ -15,10 +15,10 @@ func (c *cluster) updateFeature(name string, level int16, kind int8) string {
 	u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
 	u.Feature, u.MaxVersionLevel, u.UpgradeType = name, level, kind
 	req.FeatureUpdates = append(req.FeatureUpdates, u)
-	got := "not answered"
+	got := "no response"
 	c.UpdateFeatures(req, func(r *kmsg.UpdateFeaturesResponse) {
 		got = kafka.ErrorCode(r.ErrorCode).Error()
-		// A response of this version has a result for each feature, but only on success.
+		// In this version, the response contains per-feature results only on success.
 		if want := map[bool]int{true: 1}[r.ErrorCode == 0]; len(r.Results) != want {
 			c.t.Errorf("got %s with %d results", got, len(r.Results))
 		}

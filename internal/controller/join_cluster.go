@@ -9,29 +9,29 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// reservationTime is the time for which an assigned node id is reserved. A node that loses its new data directory
-// before it has registered asks again with a new raft id, and the reservation blocks its node id. So the reservation
-// must end before the node stops repeating its request.
+// reservationTime is how long an assigned node id stays reserved. A node that loses its new data directory before
+// registering retries with a new raft id, and finds its node id blocked by its own earlier reservation. The reservation
+// must therefore expire before the node gives up retrying.
 const reservationTime = 10 * time.Second
 
-// JoinRequest is the request of a node to join the cluster. The node has no metadata: its data directory is new, or
-// contains only logs.
+// JoinRequest is a node's request to join the cluster. The node has no metadata: its data directory is new, or contains
+// only logs.
 type JoinRequest struct {
-	Cluster string       // the cluster id that it expects, or empty
-	Node    kafka.NodeID // the node id that it requests, or NoNode for any
-	RaftID  uint64       // identifies the node when it repeats the request
+	Cluster string       // the expected cluster id, or empty
+	Node    kafka.NodeID // the requested node id, or NoNode for any
+	RaftID  uint64       // identifies the node across retries
 	// Directory is the id of a log directory that the node already has, or zero.
 	Directory metadata.DirectoryID
-	// Machine is the SHA-256 hash of the certificate request of a node that joins with an invitation. RaftID then
-	// identifies the invitation. Machine is zero if the node has no invitation.
+	// Machine is the SHA-256 hash of the node's certificate request if the node joins with an invitation, in which case
+	// RaftID identifies the invitation. Machine is zero if the node has no invitation.
 	Machine [32]byte
-	Revoke  bool // the request ends the invitation, and no node joins
+	Revoke  bool // revoke the invitation instead of joining
 }
 
 func (a *JoinRequest) invited() bool { return a.Machine != [32]byte{} }
 
 // AssignNodeID replies with the id that a joining node can use. The node is not in the cluster until it registers.
-// The error contains a kafka.ErrorCode and a message for the operator of the node.
+// The error contains a kafka.ErrorCode and a message for the node's operator.
 func (c *Controller) AssignNodeID(a JoinRequest, reply func(node kafka.NodeID, err error)) {
 	var node kafka.NodeID
 	var apiErr *apiError
@@ -59,12 +59,12 @@ func (c *Controller) AssignNodeID(a JoinRequest, reply func(node kafka.NodeID, e
 	})
 }
 
-// invitationMemory is how long the cluster remembers that an invitation was used. It is longer than any invitation is
-// valid.
+// invitationMemory is how long the cluster remembers that an invitation was used. It exceeds the lifetime of any
+// invitation.
 const invitationMemory = 3 * time.Hour
 
-// useInvitation returns the records that reserve an invitation for the first machine that uses it, or that revoke it. The
-// same machine may repeat its request.
+// useInvitation returns the records that reserve an invitation for the first machine that uses it, or that revoke it.
+// The same machine may retry its request.
 func (m *machine) useInvitation(a *JoinRequest) (records []metadata.Record, apiErr *apiError) {
 	const create = "create a new one with \"gregor cluster invite\""
 	used := m.image().Invitation(a.RaftID)
@@ -107,7 +107,7 @@ func (m *machine) assignNodeID(a JoinRequest) (kafka.NodeID, *apiError) {
 		}
 	case old.RaftID == a.RaftID && a.RaftID != 0:
 	case a.invited() && !old.UsesTLS() && slices.Contains(old.Directories, a.Directory):
-		return a.Node, nil // a running node of an open cluster that becomes secure; it needs a certificate
+		return a.Node, nil // an open cluster is being secured, and this running node needs a certificate
 	case m.alive(old):
 		return kafka.NoNode, errorf(kafka.DuplicateBrokerRegistration,
 			"node id %d is in use by a live node; leave out --node-id to get a free one", a.Node)
@@ -128,8 +128,7 @@ type reservation struct {
 	until  time.Time
 }
 
-// freeNodeID reserves the lowest positive id that is not reserved, not used by a broker, and not in any list of
-// replicas.
+// freeNodeID reserves the lowest positive id that is not reserved, not used by a broker, and not in any replica list.
 func (m *machine) freeNodeID(raft uint64) kafka.NodeID {
 	taken := map[kafka.NodeID]bool{}
 	now := m.options.Runtime.Now()
@@ -138,7 +137,7 @@ func (m *machine) freeNodeID(raft uint64) kafka.NodeID {
 		switch {
 		case !now.Before(r.until):
 			delete(m.reservations, id)
-		case r.raftID == raft: // a repeated request
+		case r.raftID == raft: // a retry
 			m.reservations[id] = reserved
 			return id
 		default:
@@ -165,8 +164,8 @@ func (m *machine) freeNodeID(raft uint64) kafka.NodeID {
 	return id
 }
 
-// checkDataLoss returns an error if a broker that has returned with an empty disk had the only copy of a partition on
-// its previous disk.
+// checkDataLoss is called for a broker that has come back with an empty disk. It returns an error if the broker's
+// previous disk held the only copy of a partition.
 func (m *machine) checkDataLoss(id kafka.NodeID) *apiError {
 	topic, number, count := "", int32(0), 0
 	m.image().Topics(func(t *metadata.Topic) bool {
@@ -186,8 +185,8 @@ func (m *machine) checkDataLoss(id kafka.NodeID) *apiError {
 	if count > 1 {
 		others = fmt.Sprintf(" (and %d more)", count-1)
 	}
-	return errorf(kafka.InvalidRegistration, "node %d has an empty disk, but its previous disk had the only copy of partition %s-%d%s; "+
-		"restore the old data directory, or give the data up with: gregor cluster remove %d", id, topic, number, others, id)
+	return errorf(kafka.InvalidRegistration, "node %d has an empty disk, but its previous disk held the only copy of partition %s-%d%s; "+
+		"restore the old data directory, or discard the data with: gregor cluster remove %d", id, topic, number, others, id)
 }
 
 // hasOnlyCopy reports whether a broker is the only one that can lead the partition without losing records.

@@ -13,7 +13,7 @@ import (
 )
 
 func (c *cluster) assignNodeID(a JoinRequest) (node kafka.NodeID, err error) {
-	err = errors.New("not answered")
+	err = errors.New("no response")
 	c.AssignNodeID(a, func(n kafka.NodeID, failed error) { node, err = n, failed })
 	c.settle()
 	return node, err
@@ -42,7 +42,7 @@ func TestAssignNodeID(t *testing.T) {
 	c.start(1)
 	c.start(2)
 	if id, err := c.assignNodeID(JoinRequest{Node: kafka.NoNode, RaftID: 74}); err != nil || id != 3 {
-		t.Errorf("after the reservation: got node id %d, %v", id, err)
+		t.Errorf("after the reservation expired: got node id %d, %v", id, err)
 	}
 }
 
@@ -142,12 +142,12 @@ func TestSuspectTimeoutAdaptsToHeartbeatInterval(t *testing.T) {
 	c.heartbeat(Heartbeat{Broker: 2})
 	c.world.Run(2 * suspectTimeout)
 	if c.image().Broker(2).Fenced {
-		t.Error("the broker was fenced although its heartbeats come at their usual interval")
+		t.Error("the broker was fenced although its heartbeats arrived at the usual interval")
 	}
 	c.Suspect(2)
 	c.world.Run(maxSuspectTimeout + time.Millisecond)
 	if !c.image().Broker(2).Fenced {
-		t.Error("the broker sends no heartbeats and was not fenced")
+		t.Error("the broker stopped sending heartbeats but was not fenced")
 	}
 }
 
@@ -185,7 +185,7 @@ func TestRemoveAndAddRaftVoter(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !c.image().Broker(2).ExcludedFromQuorum {
-		t.Error("after a restart, the broker can be a voter again")
+		t.Error("the broker is no longer excluded from the quorum after a restart")
 	}
 	add := kmsg.NewPtrAddRaftVoterRequest()
 	add.VoterID, add.VoterDirectoryID = 2, [16]byte{2}
@@ -264,11 +264,11 @@ func TestInvitationsAreUsedOnce(t *testing.T) {
 	for _, s := range []struct {
 		name    string
 		request JoinRequest
-		want    string // a part of the error
+		want    string // substring of the expected error
 	}{
 		{"first machine", join(7, 1), ""}, {"second machine", join(7, 2), "has been used"}, {"first machine again", join(7, 1), ""},
 		{"revoke", revoke, ""}, {"revoke again", revoke, ""}, {"revoked", join(8, 1), "was revoked"},
-		{"revoke after the use", JoinRequest{RaftID: 7, Revoke: true}, "has been used"},
+		{"revoke after use", JoinRequest{RaftID: 7, Revoke: true}, "has been used"},
 	} {
 		if _, err := c.assignNodeID(s.request); (err == nil) != (s.want == "") || err != nil && !strings.Contains(err.Error(), s.want) {
 			t.Errorf("%s: %v", s.name, err)
@@ -288,8 +288,8 @@ func TestInvitationsAreUsedOnce(t *testing.T) {
 	}
 }
 
-// A running node of an open cluster can use an invitation to get its certificate. No machine can join with the id of a node that
-// is already secure.
+// A running node in an open cluster can use an invitation to obtain its certificate. No machine can join using the id
+// of a node that is already secured.
 func TestOpenNodeGetsCertificate(t *testing.T) {
 	c := newCluster(t, 0)
 	feature := metadata.FeatureRange{Name: metadata.InvitationFeature}

@@ -7,18 +7,18 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// This file contains the elections that the controller starts by itself. Preferred replicas become leaders again. If a
-// topic allows it, its partitions without a leader get one that may lack records.
+// This file implements the elections that the controller starts on its own: it returns leadership to preferred
+// replicas, and holds unclean elections for leaderless partitions whose topic allows them.
 
 const (
-	// leaderlessInterval is the time between two checks for partitions without a leader.
+	// leaderlessInterval is how often the controller checks for leaderless partitions.
 	leaderlessInterval = 5 * time.Second
-	// maxElections limits the elections in one decision.
+	// maxElections limits the number of elections per decision.
 	maxElections = 1000
 )
 
-// startLeaderTimers starts the timers with which an active controller regularly elects leaders for leaderless partitions
-// and makes preferred replicas the leaders again.
+// startLeaderTimers starts the active controller's timers, which periodically elect leaders for leaderless partitions
+// and return leadership to preferred replicas.
 func startLeaderTimers(s *shard, m *machine) {
 	repeat(s, leaderlessInterval, (*machine).electLeaderless)
 	if d := m.options.LeaderRebalanceInterval; d > 0 {
@@ -26,7 +26,7 @@ func startLeaderTimers(s *shard, m *machine) {
 	}
 }
 
-// repeat runs a decision at intervals as long as the controller is active.
+// repeat runs decide every d for as long as the controller is active.
 func repeat(s *shard, d time.Duration, decide func(*machine) []metadata.Record) {
 	var watch func()
 	watch = func() {
@@ -38,7 +38,7 @@ func repeat(s *shard, d time.Duration, decide func(*machine) []metadata.Record) 
 	watch()
 }
 
-// rebalanceLeaders makes preferred replicas the leaders again where they are running and in sync.
+// rebalanceLeaders returns leadership to preferred replicas that are running and in sync.
 func (m *machine) rebalanceLeaders() (records []metadata.Record) {
 	m.image().Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
@@ -73,8 +73,8 @@ func (m *machine) electLeaderless() (records []metadata.Record) {
 	return records
 }
 
-// electUncleanIfAllowed adds a leader that may lack records to an outcome without a leader, if the topic has
-// unclean.leader.election.enable=true.
+// electUncleanIfAllowed holds an unclean election if o has no leader and the topic has
+// unclean.leader.election.enable=true. The new leader may be missing records.
 func (m *machine) electUncleanIfAllowed(
 	t *metadata.Topic, p *metadata.Partition, o outcome, live func(kafka.NodeID) bool,
 ) outcome {

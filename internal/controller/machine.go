@@ -8,15 +8,16 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// machine is the controller's state. The fields current, delta and topicByMetricName contain the metadata, which comes
-// from the metadata log. Everything else exists only on the active controller, and a new controller starts without it.
+// machine is the controller's state. The fields current, delta and topicByMetricName hold the metadata, which is
+// replayed from the metadata log. Everything else exists only on the active controller, and a new controller starts
+// without it.
 type machine struct {
 	options *Options
 	current *metadata.Image
 	delta   *metadata.Delta // changes that are not in current yet; may be nil
 
 	// topicByMetricName finds topics whose names differ only in '.' and '_'. A cluster cannot have two such topics,
-	// because they would have the same name in metrics.
+	// because they would have the same metric name.
 	topicByMetricName map[string]string
 
 	sessions map[kafka.NodeID]*session
@@ -54,7 +55,7 @@ func (m *machine) Replay(offset int64, record metadata.Record) {
 	m.delta.Replay(offset, record)
 }
 
-// image returns the metadata with all decisions so far, including uncommitted ones.
+// image returns the metadata that reflects all decisions so far, including uncommitted ones.
 func (m *machine) image() *metadata.Image {
 	if m.delta != nil {
 		m.current, m.delta = m.delta.Image(), nil
@@ -62,7 +63,7 @@ func (m *machine) image() *metadata.Image {
 	return m.current
 }
 
-// metricName returns the name of a topic in metrics.
+// metricName returns the name under which a topic appears in metrics.
 func metricName(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
 // active reports whether a broker can lead partitions and join an ISR.
@@ -81,8 +82,8 @@ func (m *machine) newTopicID() kafka.TopicID {
 	}
 }
 
-// topicIDFor derives the id of a new topic from the token of the request (see CreateTopicsOnce). It returns the zero id
-// if there is no token.
+// topicIDFor derives a new topic's id from the request's token (see CreateTopicsOnce). It returns the zero id if there
+// is no token.
 func topicIDFor(token [16]byte, name string) (id kafka.TopicID) {
 	if token == ([16]byte{}) {
 		return id
@@ -92,8 +93,8 @@ func topicIDFor(token [16]byte, name string) (id kafka.TopicID) {
 	return toUUIDv4(id)
 }
 
-// toUUIDv4 turns random bytes into a random UUID (RFC 9562). Its text never starts with '-', so that command-line
-// tools do not mistake it for a flag.
+// toUUIDv4 turns random bytes into a version 4 UUID (RFC 9562). Its string form never starts with '-', so that
+// command-line tools do not mistake it for a flag.
 func toUUIDv4(id kafka.TopicID) kafka.TopicID {
 	id[6] = id[6]&0x0f | 0x40
 	id[8] = id[8]&0x3f | 0x80

@@ -11,23 +11,22 @@ import (
 // placeReplicas assigns the replicas of new partitions to brokers. There must be at least as many brokers as
 // replicas.
 //
-// The preferred leaders of consecutive partitions are consecutive brokers, so that each leads the same number. The
-// first one is random, so that not all small topics start on the same broker. The replicas of a partition are in
-// different racks as far as possible.
+// Preferred leaders are assigned round-robin, so that each broker leads the same number of partitions. The first broker
+// is chosen at random, so that small topics do not all land on the same one. A partition's replicas are placed in
+// different racks where possible.
 func placeReplicas(rng *rand.Rand, brokers []*metadata.Broker, partitions, replicas int) [][]kafka.NodeID {
 	ring := interleaveRacks(brokers)
 	start := rng.IntN(len(ring))
 	placed := make([][]kafka.NodeID, partitions)
 	for n := range placed {
-		// Shift the followers after each round, so that the load of a failed leader is distributed over all other
-		// brokers.
+		// Shift the followers after each round, so that a failed leader's load is spread across all other brokers.
 		first, shift := (start+n)%len(ring), n/len(ring)
 		placed[n] = placePartition(ring, first, shift, replicas)
 	}
 	return placed
 }
 
-// interleaveRacks orders brokers so that neighbours are in different racks as far as possible.
+// interleaveRacks orders brokers so that adjacent brokers are in different racks where possible.
 func interleaveRacks(brokers []*metadata.Broker) []*metadata.Broker {
 	var racks []string
 	of := map[string][]*metadata.Broker{}
@@ -83,8 +82,8 @@ func (m *machine) brokers() (active, inactive []*metadata.Broker) {
 
 // placeNewPartitions assigns replicas to new partitions, or returns an error if there are too few brokers.
 //
-// As in Kafka, brokers that are down get replicas only if the running ones are not enough. They are last in the order
-// of assignment, and join the ISR when they are back. So topics can be created during a rolling restart.
+// As in Kafka, brokers that are down are assigned replicas only if too few brokers are running. They come last in the
+// replica list and join the ISR when they return. This allows topics to be created during a rolling restart.
 func (m *machine) placeNewPartitions(partitions, replicas int) ([][]kafka.NodeID, *apiError) {
 	active, inactive := m.brokers()
 	if registered := len(active) + len(inactive); registered < replicas {
@@ -106,7 +105,7 @@ func (m *machine) placeNewPartitions(partitions, replicas int) ([][]kafka.NodeID
 	return placed, nil
 }
 
-// checkAssignment checks the replicas that a client has assigned to a partition, and their number.
+// checkAssignment validates a client's manual replica assignment for a partition, including the replica count.
 func (m *machine) checkAssignment(replicas []kafka.NodeID, number int) *apiError {
 	if len(replicas) == 0 {
 		return errorf(kafka.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")

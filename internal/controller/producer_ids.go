@@ -9,7 +9,7 @@ import (
 const producerIDBlock = 1000
 
 // AllocateProducerIDs allocates a block of producer ids to a broker, and replies with the first id and the number of
-// ids. The block is never allocated again.
+// ids. No block is ever allocated twice.
 func (c *Controller) AllocateProducerIDs(
 	broker kafka.NodeID, epoch int64, reply func(first int64, count int32, err error),
 ) {

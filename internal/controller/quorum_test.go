@@ -20,7 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// quorumController is a controller with a real quorum of one node. Its disk is simulated, so that tests can cut the
+// quorumController is a controller with a real single-node quorum. Its disk is simulated, so that tests can cut the
 // power.
 type quorumController struct {
 	*Controller
@@ -71,8 +71,8 @@ func dump(t *testing.T, i *metadata.Image) (all string) {
 	return all
 }
 
-// TestAcknowledgedChangesSurvivePowerCuts sends pipelined requests and cuts the power, several times. Afterwards, all
-// acknowledged changes are there, and the log and the follower have the same metadata.
+// TestAcknowledgedChangesSurvivePowerCuts repeatedly sends pipelined requests and cuts the power. Every acknowledged
+// change must survive, and replaying the log must yield the same metadata as the follower's.
 func TestAcknowledgedChangesSurvivePowerCuts(t *testing.T) {
 	world, disk := sim.New(1), vfs.NewMemory()
 	answered := map[string]bool{}
@@ -130,7 +130,7 @@ func TestAcknowledgedChangesSurvivePowerCuts(t *testing.T) {
 	}
 }
 
-// TestConcurrentRequestsOnRealQuorum runs on the real runtime, with many callers at once.
+// TestConcurrentRequestsOnRealQuorum runs on the real runtime, with many concurrent callers.
 func TestConcurrentRequestsOnRealQuorum(t *testing.T) {
 	quiet := slog.New(slog.NewTextHandler(io.Discard, nil))
 	follower := metadata.NewFollower()

@@ -18,7 +18,7 @@ func (c *Controller) AddRaftVoter(req *kmsg.AddRaftVoterRequest, reply func(*kms
 	})
 }
 
-// RemoveRaftVoter removes a node from the voters. The quorum replaces it with another node if there is one.
+// RemoveRaftVoter removes a node from the voter set. The quorum replaces it with another node if one is available.
 func (c *Controller) RemoveRaftVoter(req *kmsg.RemoveRaftVoterRequest, reply func(*kmsg.RemoveRaftVoterResponse)) {
 	c.setQuorumExclusion(kafka.NodeID(req.VoterID), req.ClusterID, req.VoterDirectoryID, true, func(apiErr *apiError) {
 		resp := kmsg.NewPtrRemoveRaftVoterResponse()

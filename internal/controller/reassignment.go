@@ -11,17 +11,18 @@ import (
 
 // AlterPartitionReassignments starts, replaces and cancels reassignments (KIP-455).
 //
-// A reassignment moves a partition to other replicas. If the controller simply replaced the list of replicas, the new
-// ones would be empty, and the partition would lose its records or its fault tolerance. So there are two steps:
+// A reassignment moves a partition to other replicas. If the controller simply replaced the replica list, the new
+// replicas would be empty, and the partition would lose its records or its fault tolerance. A reassignment therefore
+// takes two steps:
 //
 //  1. The new replicas are added to the old ones, and copy the log like any follower. Partition.Adding and
 //     Partition.Removing show how the list will change.
 //  2. When the leader proposes an ISR that contains all new replicas, the controller removes the old ones (see
-//     changeISR). If the leader is among them, it elects another one.
+//     changeISR). If the leader is among them, the controller elects a new leader.
 //
-// If the target replicas are in sync already, the first step is skipped. Cancelling a reassignment means reassigning
-// the partition to its original replicas. A new reassignment replaces the current one, and replicas that only the old
-// one would have added are removed immediately.
+// If the target replicas are already in sync, the first step is skipped. Cancelling a reassignment means reassigning
+// the partition to its original replicas. A new reassignment replaces the current one, and replicas that only the
+// superseded reassignment was adding are removed immediately.
 func (c *Controller) AlterPartitionReassignments(
 	req *kmsg.AlterPartitionAssignmentsRequest, reply func(*kmsg.AlterPartitionAssignmentsResponse),
 ) {
@@ -55,7 +56,7 @@ func (c *Controller) AlterPartitionReassignments(
 		if len(changes.records) == 0 {
 			return nil
 		}
-		return append(changes.records, m.stopRebalance("an operator reassigns partitions")...)
+		return append(changes.records, m.stopRebalance("an operator reassigned partitions")...)
 	}, func(err error) {
 		if err != nil {
 			resp.Topics = nil
@@ -101,7 +102,7 @@ func (m *machine) planReassignment(name string, t *metadata.Topic, a kmsg.AlterP
 }
 
 // tryReassignment returns the change that moves a partition to the target replicas immediately, or nil if the partition
-// already has exactly these replicas. It returns false if the move has to wait for new replicas to get in sync.
+// already has exactly these replicas. It returns false if the move has to wait for new replicas to catch up.
 func (m *machine) tryReassignment(
 	t *metadata.Topic, p *metadata.Partition, target []kafka.NodeID,
 ) (*metadata.PartitionChange, bool) {
@@ -159,8 +160,8 @@ func (m *machine) completeReassignment(
 	return c
 }
 
-// startReassignment returns the change that starts a reassignment. Replicas to be removed stay until the new ones are
-// in sync.
+// startReassignment returns the change that starts a reassignment. The replicas being removed stay until the new ones
+// are in sync.
 func (m *machine) startReassignment(
 	t *metadata.Topic, p *metadata.Partition, target []kafka.NodeID,
 ) *metadata.PartitionChange {
@@ -189,7 +190,8 @@ func (m *machine) startReassignment(
 	return c
 }
 
-// directoriesOf returns the log directories of replicas. Replicas that stay keep theirs.
+// directoriesOf returns the log directory for each of the given replicas. Existing replicas keep their current
+// directory.
 func (m *machine) directoriesOf(p *metadata.Partition, replicas []kafka.NodeID) []metadata.DirectoryID {
 	directories := m.newDirectories(replicas)
 	for n, id := range replicas {
@@ -200,7 +202,7 @@ func (m *machine) directoriesOf(p *metadata.Partition, replicas []kafka.NodeID) 
 	return directories
 }
 
-// ListPartitionReassignments lists the current reassignments, of the given topics or of all.
+// ListPartitionReassignments lists the ongoing reassignments for the requested topics, or for all topics.
 func (c *Controller) ListPartitionReassignments(
 	req *kmsg.ListPartitionReassignmentsRequest, reply func(*kmsg.ListPartitionReassignmentsResponse),
 ) {
@@ -255,8 +257,8 @@ func toInt32s(ids []kafka.NodeID) []int32 {
 	return list
 }
 
-// cancelReassignmentsTo cancels reassignments that wait for a broker that is being unregistered, because they would
-// never complete.
+// cancelReassignmentsTo cancels reassignments that are waiting for a broker that is being unregistered, because they
+// would never complete.
 func (m *machine) cancelReassignmentsTo(gone kafka.NodeID) (records []metadata.Record) {
 	m.image().Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {

@@ -60,7 +60,7 @@ func TestAlterPartitionReassignments(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 	c.expectPartition("t", 0, "replicas=[2] isr=[2] elr=[] leader=2/1 epoch=1")
-	// A reassignment to other replicas starts, and is cancelled.
+	// Start a reassignment to other replicas, then cancel it.
 	if got := c.reassign("t", 0, []int32{3, 1}); got != "NONE" {
 		t.Errorf("got %s", got)
 	}

@@ -9,18 +9,18 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// Registration is the request with which a new process of a broker joins the cluster. The controller ignores the fields
-// Epoch, Fenced and ShuttingDown of Broker.
+// Registration is the request that a newly started broker process sends to join the cluster. The controller ignores
+// Broker.Epoch, Broker.Fenced and Broker.ShuttingDown.
 type Registration struct {
 	Broker  metadata.Broker
 	Cluster string // the cluster id that the broker has stored
 }
 
-// RegisterBroker registers a new process of a broker and replies with its epoch. The broker is fenced until a
-// heartbeat shows that it has applied its own registration.
+// RegisterBroker registers a new broker process and replies with its epoch. The broker is fenced until a heartbeat
+// shows that it has applied its own registration.
 //
-// A process may repeat its request, with the same boot sequence number and incarnation. With a different incarnation,
-// it would look like a second process that uses a copy of the data directory. The error contains a kafka.ErrorCode.
+// A process may retry the request with the same boot sequence number and incarnation. With a different incarnation, it
+// would look like a second process that uses a copy of the data directory. The error contains a kafka.ErrorCode.
 func (c *Controller) RegisterBroker(r Registration, reply func(epoch int64, err error)) {
 	var apiErr *apiError
 	var state *machine
@@ -39,7 +39,7 @@ func (c *Controller) RegisterBroker(r Registration, reply func(epoch int64, err 
 		}
 		b := state.image().Broker(r.Broker.ID)
 		if b == nil || b.Incarnation != r.Broker.Incarnation {
-			reply(-1, errorf(kafka.StaleBrokerEpoch, "a newer process of broker %d has registered", r.Broker.ID))
+			reply(-1, errorf(kafka.StaleBrokerEpoch, "a newer process has registered as broker %d", r.Broker.ID))
 			return
 		}
 		reply(b.Epoch, nil)
@@ -62,18 +62,20 @@ func (m *machine) register(r Registration) ([]metadata.Record, *apiError) {
 		switch {
 		case b.BootSequence == old.BootSequence && b.Incarnation == old.Incarnation:
 			m.session(old)
-			return nil, nil // repeated request
+			return nil, nil // a retry
 		case b.BootSequence == old.BootSequence && sameDirectories(&b, old):
 			return nil, errorf(kafka.DuplicateBrokerRegistration,
-				"another process runs as broker %d with a copy of this data directory; start one of the two with an empty data directory",
+				"broker %d is already running from a copy of this data directory; "+
+					"start one of the two with an empty data directory",
 				b.ID)
 		case m.alive(old) && !sameDirectories(&b, old):
 			return nil, errorf(kafka.DuplicateBrokerRegistration,
-				"another process runs as broker %d; use a different node.id, or retry %v after that process has stopped",
+				"another process is running as broker %d; use a different node.id, "+
+					"or retry %v after that process has stopped",
 				b.ID, m.options.SessionTimeout)
 		case b.BootSequence < old.BootSequence && sameDirectories(&b, old):
 			return nil, errorf(kafka.DuplicateBrokerRegistration,
-				"a newer process of broker %d has registered (its boot sequence number is %d; this process has %d)",
+				"a newer process has registered as broker %d (its boot sequence number is %d; this process has %d)",
 				b.ID, old.BootSequence, b.BootSequence)
 		}
 		records = m.removeFromISRs(b.ID)

@@ -10,48 +10,48 @@ import (
 )
 
 const (
-	// rebalanceInterval is the time between two decisions about new brokers.
+	// rebalanceInterval is how often the controller checks whether to move replicas to new brokers.
 	rebalanceInterval = time.Second
-	// maxReassignments limits the partitions that move at the same time.
+	// maxReassignments limits how many partitions move at the same time.
 	maxReassignments = 20
-	// rebalanceStallTimeout is the time without progress after which the controller gives up.
+	// rebalanceStallTimeout is how long a rebalance may go without progress before the controller gives up.
 	rebalanceStallTimeout = 15 * time.Minute
 )
 
-// replicaRebalance is the progress of a rebalance, in which the controller moves replicas to new brokers.
+// replicaRebalance tracks the progress of a rebalance, in which the controller moves replicas to new brokers.
 //
-// In Kafka, a broker that joins a cluster with partitions stays empty until an operator reassigns partitions. In
-// Gregor, the controller marks it in the metadata (Broker.AwaitingReplicas), and moves its fair share of replicas and
-// leaders to it. The moves are normal reassignments, at most 20 at a time.
+// In Kafka, a broker that joins a cluster with existing partitions stays empty until an operator reassigns partitions.
+// In Gregor, the controller marks it in the metadata (Broker.AwaitingReplicas), and moves its fair share of replicas
+// and leaders to it. The moves are normal reassignments, at most 20 at a time.
 //
-// The controller does not store a plan. Every second, it computes a new one from the current state and starts
-// its first moves. So a new controller continues where the old one stopped, and partitions that were created or deleted
-// in the meantime need no special treatment.
+// The controller does not store a plan. Every second, it computes a new one from the current state and starts the first
+// moves in it. That way a new controller picks up where the old one left off, and partitions that were created or
+// deleted in the meantime need no special treatment.
 //
 //   - A rebalance starts when no other broker has joined for a while, and pauses while any broker is down.
 //   - It ends when the new brokers have their share, or after 15 minutes in which nothing could be moved.
 //   - It also ends when an operator reassigns partitions, because the operator and the controller would undo each
-//     other's moves. So if an operator drains a new broker, it stays empty.
+//     other's moves. A new broker that an operator drains therefore stays empty.
 //
-// When the replicas are in place, the new brokers become the leaders of the partitions whose preferred replicas they
-// have.
+// Once the replicas are in place, each new broker takes over leadership of the partitions for which it is the preferred
+// replica.
 type replicaRebalance struct {
 	brokers      []kafka.NodeID // the new brokers, sorted
 	stableSince  time.Time      // when the list of new brokers last changed, or any broker was last down
 	lastProgress time.Time      // when a reassignment was last started or in progress
 	moved        int            // number of reassignments started
-	logged       bool           // whether the controller has logged that the rebalance waits for a broker
+	logged       bool           // whether the controller has logged that it is waiting for a broker
 }
 
-// startReplicaRebalance checks for new brokers at intervals while the controller is active.
+// startReplicaRebalance periodically checks for new brokers while the controller is active.
 func startReplicaRebalance(s *shard, m *machine) {
 	if m.options.ReplicaRebalanceDelay > 0 {
 		repeat(s, rebalanceInterval, (*machine).rebalanceReplicas)
 	}
 }
 
-// joinsExistingPartitions reports whether there is a partition of which a newly registered broker has no replica. The broker
-// may already have replicas if it was unregistered before.
+// joinsExistingPartitions reports whether any existing partition has no replica on a newly registered broker. The
+// broker may already have replicas if it was previously unregistered.
 func (m *machine) joinsExistingPartitions(id kafka.NodeID) (joins bool) {
 	m.image().Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
@@ -152,8 +152,8 @@ func (m *machine) activeReassignments() (count int) {
 	return count
 }
 
-// newPlan returns a plan for the current state. Partitions that are being reassigned count as if they had moved
-// already. They do not move again, and neither do partitions without a leader or with replicas that are not in sync.
+// newPlan returns a plan for the current state. Partitions that are being reassigned count as if they had already
+// moved. They do not move again, and neither do partitions without a leader or with replicas that are not in sync.
 // stuck reports whether there is a partition that cannot move.
 func (m *machine) newPlan() (plan *placement.Plan, stuck bool) {
 	var brokers []placement.Broker
@@ -179,8 +179,8 @@ func (m *machine) newPlan() (plan *placement.Plan, stuck bool) {
 	return placement.New(brokers, partitions), stuck
 }
 
-// moveReplicas starts a limited number of reassignments. It also adds replicas to internal topics that were created
-// when there were too few brokers.
+// moveReplicas starts at most limit reassignments. It also adds replicas to internal topics that were created when
+// there were too few brokers.
 func (m *machine) moveReplicas(plan *placement.Plan, limit int) (records []metadata.Record) {
 	left := limit
 	m.image().Topics(func(t *metadata.Topic) bool {
@@ -205,7 +205,7 @@ func (m *machine) moveReplicas(plan *placement.Plan, limit int) (records []metad
 	return records
 }
 
-// electNewBrokers makes the new brokers the leaders of partitions whose preferred replicas they have.
+// electNewBrokers elects each new broker leader of the partitions for which it is the preferred replica.
 func (m *machine) electNewBrokers(brokers []kafka.NodeID) (records []metadata.Record) {
 	m.image().Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
@@ -230,7 +230,7 @@ func (m *machine) stopRebalance(reason string) []metadata.Record {
 	return m.finishRebalance(brokers)
 }
 
-// finishRebalance returns the records that clear AwaitingReplicas of the new brokers.
+// finishRebalance returns the records that clear AwaitingReplicas on the new brokers.
 func (m *machine) finishRebalance(brokers []kafka.NodeID) (records []metadata.Record) {
 	for _, id := range brokers {
 		epoch := m.image().Broker(id).Epoch

@@ -44,7 +44,7 @@ func (c *cluster) completeReassignments() (moved int) {
 	return len(all)
 }
 
-// distribution returns the number of replicas and the number of led partitions of each broker.
+// distribution returns how many replicas each broker holds and how many partitions it leads.
 func (c *cluster) distribution() string {
 	replicas, leads := map[kafka.NodeID]int{}, map[kafka.NodeID]int{}
 	c.image().Topics(func(t *metadata.Topic) bool {
@@ -78,9 +78,9 @@ func TestNewBrokerReceivesReplicasAndLeaders(t *testing.T) {
 	c.expect(t, c.reassignments())
 	c.heartbeats(3, 1, 2, 3)
 	if n := len(c.reassignments()); n != maxReassignments {
-		t.Errorf("%d partitions move at the same time, want %d", n, maxReassignments)
+		t.Errorf("%d partitions are moving at once, want %d", n, maxReassignments)
 	}
-	c.Lead(3, c.log) // the next controller continues
+	c.Lead(3, c.log) // the next controller resumes the rebalance
 	c.settle()
 	for range 10 {
 		c.heartbeats(3, 1, 2, 3)
@@ -91,7 +91,7 @@ func TestNewBrokerReceivesReplicasAndLeaders(t *testing.T) {
 		t.Errorf("replicas and leaders: got %s, want %s", got, want)
 	}
 	if c.awaitingReplicas(3) {
-		t.Error("the broker still awaits replicas")
+		t.Error("the broker is still awaiting replicas")
 	}
 	// The controller does not undo a later reassignment.
 	if got := c.reassign("t", 0, []int32{1, 2}); got != "NONE" {
@@ -129,7 +129,7 @@ func TestUnregisteringNewBrokerCancelsItsReassignments(t *testing.T) {
 	c.start(2)
 	c.heartbeats(12, 1, 2)
 	if n := len(c.reassignments()); n != maxReassignments {
-		t.Fatalf("%d partitions move at the same time, want %d", n, maxReassignments)
+		t.Fatalf("%d partitions are moving at once, want %d", n, maxReassignments)
 	}
 	c.heartbeats(10, 1) // broker 2 fails before it has copied anything
 	c.start(3)
@@ -189,7 +189,7 @@ func TestManualReassignmentStopsRebalance(t *testing.T) {
 		t.Error(got)
 	}
 	if c.awaitingReplicas(2) {
-		t.Error("the broker still awaits replicas")
+		t.Error("the broker is still awaiting replicas")
 	}
 	c.completeReassignments()
 	c.heartbeats(30, 1, 2)
@@ -201,7 +201,7 @@ func TestBrokerRegisteredBeforeTopicsIsNotRebalanced(t *testing.T) {
 	c := newRebalancingCluster(t, 2)
 	c.mustCreate(assigned("t", []int32{1}, []int32{1}))
 	if c.awaitingReplicas(2) {
-		t.Error("the broker awaits replicas")
+		t.Error("the broker is awaiting replicas")
 	}
 	c.heartbeats(20, 1, 2)
 	c.expect(t, c.reassignments())
@@ -224,10 +224,10 @@ func TestInternalTopicsGainMissingReplicas(t *testing.T) {
 	for n := range int32(2) {
 		p := c.image().Partition(kafka.GroupMetadataTopic, n)
 		if replicas := slices.Sorted(slices.Values(p.Replicas)); !slices.Equal(replicas, []kafka.NodeID{1, 2, 3}) {
-			t.Errorf("partition %d has the replicas %v", n, p.Replicas)
+			t.Errorf("partition %d has replicas %v", n, p.Replicas)
 		}
 	}
 	if got := c.image().Partition("t", 0).Replicas; len(got) != 1 {
-		t.Errorf("a topic that was created with one replica has %v", got)
+		t.Errorf("a topic that was created with one replica has replicas %v", got)
 	}
 }

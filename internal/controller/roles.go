@@ -8,9 +8,8 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// The metadata stores a role as a resource with configs. The keys of these configs are the members of the role (see
-// metadata.RoleResource). So the requests that change configs also change roles, and maxConfigs limits the members of a
-// role.
+// A role is stored in the metadata as a config resource whose keys are the role's members (see metadata.RoleResource).
+// Roles are therefore changed by the same requests as configs, and maxConfigs limits how many members a role can have.
 
 const (
 	maxRoles    = 1000
@@ -20,7 +19,8 @@ const (
 // checkRole returns an error if the role cannot be created or changed.
 func (m *machine) checkRole(name string) *apiError {
 	if name == "" || len(name) > maxRoleName || strings.ContainsAny(name, ":*\x00") {
-		return errorf(kafka.InvalidRequest, "invalid role name %q: use up to %d bytes without ':' and '*'", name, maxRoleName)
+		return errorf(kafka.InvalidRequest,
+			"invalid role name %q: use up to %d bytes, with no ':' or '*'", name, maxRoleName)
 	}
 	if m.image().Configs(metadata.RoleResource, name).Len() > 0 {
 		return nil
@@ -43,7 +43,7 @@ func (m *machine) checkRole(name string) *apiError {
 func checkBuiltIn(a *auth.ACL) *apiError {
 	p, err := auth.ParsePrincipal(a.Principal)
 	if err == nil && p.Type == auth.RoleType && auth.BuiltInRoles[p.Name] != nil {
-		return errorf(kafka.InvalidRequest, "the role %s is built in and cannot be changed: create another role", p.Name)
+		return errorf(kafka.InvalidRequest, "role %s is built in and cannot be changed; create a new role", p.Name)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// Gregor's own tagged fields in Kafka's requests and responses between brokers and the controller.
+// Gregor's own tagged fields in the Kafka requests and responses exchanged between brokers and the controller.
 const (
 	tagBootSequence = 10_000 // in a registration request: uint64
 	tagRaftID       = 10_001 // in a registration request: uint64

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// suspectTimeout is the time within which a suspected broker must send a heartbeat.
+	// suspectTimeout is how long a suspected broker has to send a heartbeat before it is fenced.
 	suspectTimeout = 200 * time.Millisecond
-	// maxSuspectTimeout limits that time on a slow network.
+	// maxSuspectTimeout caps that timeout, which grows on a slow network.
 	maxSuspectTimeout = time.Second
 )
 
@@ -19,23 +19,25 @@ const (
 // Each heartbeat renews the broker's session. When the session expires (broker.session.timeout.ms, 9 s), the
 // controller fences the broker: it removes the broker from all ISRs and elects new leaders.
 //
-// Nine seconds is a long time for clients that produce to a broker that was killed. But in most cases its connections
-// break immediately, and the failure detectors of the nodes notice that. This does not prove that the broker has
+// Nine seconds is a long time for clients that produce to a broker that was killed. In most cases, though, its
+// connections break immediately, and the nodes' failure detectors notice. This does not prove that the broker has
 // failed, because the network may have failed instead. So the controller only suspects the broker, and fences it if no
-// heartbeat arrives within 200 ms. Brokers send one every 100 ms. On a slow network, it waits for twice the average
-// time between heartbeats, up to 1 s. A mistake costs a change of leaders, and the next heartbeat unfences the broker.
+// heartbeat arrives within 200 ms. Brokers send one every 100 ms. On a slow network, the controller waits for twice the
+// average time between heartbeats, up to 1 s. A false positive costs a leader change, and the next heartbeat unfences
+// the broker.
 //
 // Sessions are not replicated. A new controller starts a session for each broker as soon as it has loaded the
 // metadata. So if a broker fails together with the old controller, its partitions get new leaders only after the
-// election and a whole session. To make up for the election, these first sessions are an eighth shorter.
+// controller election plus a full session timeout. To make up for the election, these first sessions are an eighth
+// shorter.
 type session struct {
-	epoch          int64     // of the broker's registration
-	registered     time.Time // zero if it was before this controller became active
+	epoch          int64     // the broker's registration epoch
+	registered     time.Time // zero if the broker registered before this controller became active
 	lastHeartbeat  time.Time
 	interval       time.Duration // average time between heartbeats
 	appliedOffset  int64         // the metadata offset that the broker has applied
-	shutdownOffset int64         // since this metadata offset, the broker leads nothing; -1 if not shutting down
-	suspected      bool          // a connection to the broker has broken, and a timer that may fence the broker is running
+	shutdownOffset int64         // metadata offset at which it had no partitions left to lead, or -1
+	suspected      bool          // a connection to the broker broke, and the suspect timer is running
 	diskFull       bool          // as of the last heartbeat
 }
 
@@ -58,7 +60,7 @@ func (m *machine) alive(b *metadata.Broker) bool {
 // Heartbeat is a broker's heartbeat.
 type Heartbeat struct {
 	Broker       kafka.NodeID
-	Epoch        int64 // of the registration
+	Epoch        int64 // the broker's registration epoch
 	Applied      int64 // the metadata offset that the broker has applied
 	WantFence    bool  // the broker cannot serve clients yet
 	WantShutdown bool  // the broker has started a controlled shutdown
@@ -72,8 +74,8 @@ type HeartbeatReply struct {
 	ShouldShutDown bool // the controlled shutdown is complete
 }
 
-// Heartbeat renews a broker's session and unfences the broker when it is ready. If the broker shuts down or its disk is
-// full, Heartbeat elects other leaders for its partitions. The error is a kafka.ErrorCode.
+// Heartbeat renews a broker's session and unfences the broker when it is ready. If the broker is shutting down or its
+// disk is full, Heartbeat elects new leaders for its partitions. The error is a kafka.ErrorCode.
 func (c *Controller) Heartbeat(h Heartbeat, reply func(HeartbeatReply, error)) {
 	var apiErr *apiError
 	var state *machine
@@ -135,8 +137,8 @@ func (m *machine) fence(b *metadata.Broker) []metadata.Record {
 	return append(m.removeFromISRs(b.ID), &metadata.BrokerChange{ID: b.ID, Epoch: b.Epoch, Fenced: metadata.Set})
 }
 
-// canShutDown reports whether all other brokers know that a broker that is shutting down no longer leads any partition.
-// Until then they may redirect clients to it.
+// canShutDown reports whether all other brokers know that b, which is shutting down, no longer leads any partition.
+// Until then they may redirect clients to b.
 func (m *machine) canShutDown(b *metadata.Broker) bool {
 	if b.Fenced {
 		return true
@@ -155,10 +157,10 @@ func (m *machine) canShutDown(b *metadata.Broker) bool {
 	return known
 }
 
-// startSessionTimer starts the first sessions, and fences brokers when their sessions expire.
+// startSessionTimer starts the initial sessions, and fences brokers when their sessions expire.
 func startSessionTimer(s *shard, m *machine) {
 	m.image().Brokers(func(b *metadata.Broker) bool {
-		// No heartbeat could arrive during the election, so part of the session counts as over.
+		// No heartbeat could arrive during the election, so treat part of the session as already elapsed.
 		session := m.session(b)
 		session.registered = time.Time{}
 		session.lastHeartbeat = session.lastHeartbeat.Add(-m.options.SessionTimeout / 8)
@@ -186,10 +188,10 @@ func (m *machine) untilNextExpiry() time.Duration {
 	return max(least, most)
 }
 
-// fenceExpired fences one broker whose session has expired. If there are more, the next calls fence them, so that
-// each decision stays small.
+// fenceExpired fences one broker whose session has expired. If there are more, later calls fence them, so that each
+// decision stays small.
 //
-// It does not fence the controller's own node while no other broker is alive. The heartbeats of that node stop when its
+// It does not fence the controller's own node while no other broker is alive. That node's heartbeats stop when its
 // process or its disk hangs, but no other broker could lead its partitions.
 func (m *machine) fenceExpired() (records []metadata.Record) {
 	m.image().Brokers(func(b *metadata.Broker) bool {

@@ -26,7 +26,7 @@ func TestRestartedBrokerLeadsItsPartitionsAgain(t *testing.T) {
 	}
 	c.expectPartition("t", 0, "replicas=[1] isr=[] elr=[1] leader=-1/1 epoch=1")
 	if _, err := c.heartbeat(Heartbeat{Broker: 1}); !errors.Is(err, kafka.StaleBrokerEpoch) {
-		t.Errorf("heartbeat of the old process: %v", err)
+		t.Errorf("heartbeat from the old process: %v", err)
 	}
 	c.epoch[1] = epoch
 	if r, err := c.heartbeat(Heartbeat{Broker: 1, Epoch: epoch, Applied: epoch - 1}); err != nil || !r.Fenced || r.CaughtUp {
@@ -57,11 +57,11 @@ func TestRegisterBrokerErrors(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	err := errors.New("not answered")
+	err := errors.New("no response")
 	c.RegisterBroker(Registration{foreign, "other cluster"}, func(_ int64, e error) { err = e })
 	c.settle()
 	if !errors.Is(err, kafka.InconsistentClusterID) {
-		t.Errorf("broker of another cluster: %v", err)
+		t.Errorf("broker from another cluster: %v", err)
 	}
 	c.updateFeature("group.version", 1, upgrade)
 	if _, err := c.register(old); !errors.Is(err, kafka.UnsupportedVersion) {
@@ -92,7 +92,7 @@ func TestExpiredSessionFencesBroker(t *testing.T) {
 	c.expectPartition("t", 0, "replicas=[1 2 3] isr=[2 3] elr=[] leader=2/1 epoch=1")
 	c.expectPartition("alone", 0, "replicas=[1] isr=[] elr=[1] leader=-1/1 epoch=1")
 	if r, err := c.heartbeat(Heartbeat{Broker: 1}); err != nil || r.Fenced {
-		t.Errorf("heartbeat of the fenced broker: %+v, %v", r, err)
+		t.Errorf("heartbeat from the fenced broker: %+v, %v", r, err)
 	}
 	c.expectPartition("alone", 0, "replicas=[1] isr=[1] elr=[] leader=1/2 epoch=2")
 	c.expectPartition("t", 0, "replicas=[1 2 3] isr=[2 3] elr=[] leader=2/1 epoch=1")
@@ -112,8 +112,8 @@ func TestControllerDoesNotFenceItselfWithoutOtherBrokers(t *testing.T) {
 	c.expectPartition("t", 0, "replicas=[1 2] isr=[1] elr=[] leader=1/0 epoch=1")
 }
 
-// A new controller starts a new session for each broker. It counts an eighth of the session as over, because brokers could
-// not send heartbeats during the election.
+// A new controller starts a new session for each broker. It treats an eighth of the session as already elapsed, because
+// brokers could not send heartbeats during the election.
 func TestNewControllerShortensSessionsByElectionTime(t *testing.T) {
 	c := newCluster(t, 1)
 	c.world.Run(5 * time.Second)
@@ -121,7 +121,7 @@ func TestNewControllerShortensSessionsByElectionTime(t *testing.T) {
 	c.Lead(2, c.log)
 	c.world.Run(5 * time.Second)
 	if c.image().Broker(1).Fenced {
-		t.Error("the broker was fenced after 5 s of a session of 6 s")
+		t.Error("the broker was fenced 5 s into a 6 s session")
 	}
 	c.world.Run(time.Second)
 	if !c.image().Broker(1).Fenced {
@@ -162,7 +162,7 @@ func TestUnregisterBroker(t *testing.T) {
 	unregister := func(id int32) string {
 		req := kmsg.NewPtrUnregisterBrokerRequest()
 		req.BrokerID = id
-		got := "not answered"
+		got := "no response"
 		c.UnregisterBroker(req, func(r *kmsg.UnregisterBrokerResponse) { got = kafka.ErrorCode(r.ErrorCode).Error() })
 		c.settle()
 		return got
@@ -172,7 +172,7 @@ func TestUnregisterBroker(t *testing.T) {
 	}
 	c.expectPartition("t", 0, "replicas=[1 2] isr=[2] elr=[] leader=2/1 epoch=1")
 	if _, err := c.heartbeat(Heartbeat{Broker: 1}); !errors.Is(err, kafka.BrokerIDNotRegistered) {
-		t.Errorf("heartbeat of the unregistered broker: %v", err)
+		t.Errorf("heartbeat from the unregistered broker: %v", err)
 	}
 }
 
@@ -192,10 +192,10 @@ func TestProducerIDBlocksNeverOverlap(t *testing.T) {
 	c.Lead(2, c.log)
 	c.settle()
 	if first, _, err := allocate(c.epoch[1]); first != 3000 || err != nil {
-		t.Errorf("the block of a new controller starts at %d, %v", first, err)
+		t.Errorf("the new controller's first block starts at %d, %v", first, err)
 	}
 	if _, _, err := allocate(c.epoch[1] + 1); !errors.Is(err, kafka.StaleBrokerEpoch) {
-		t.Errorf("another broker epoch: %v", err)
+		t.Errorf("wrong broker epoch: %v", err)
 	}
 }
 

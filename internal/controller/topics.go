@@ -16,9 +16,8 @@ func (c *Controller) CreateTopics(req *kmsg.CreateTopicsRequest, reply func(*kms
 }
 
 // CreateTopicsOnce is like CreateTopics for requests that may be sent more than once, always with the same token. The
-// ids of the new topics are derived from the token. So the controller recognizes a topic that the same request has
-// created before, and reports success again. In Kafka, the response to such a repeated request is
-// TOPIC_ALREADY_EXISTS.
+// ids of the new topics are derived from the token. This makes the request idempotent: the controller recognizes a
+// topic created by an earlier attempt and reports success again. Kafka answers such a retry with TOPIC_ALREADY_EXISTS.
 func (c *Controller) CreateTopicsOnce(
 	token [16]byte, req *kmsg.CreateTopicsRequest, reply func(*kmsg.CreateTopicsResponse),
 ) {
@@ -45,11 +44,11 @@ func (c *Controller) CreateTopicsOnce(
 	})
 }
 
-// topicPlan is the decision about one topic of a request.
+// topicPlan is the controller's decision for one topic in a request.
 type topicPlan struct {
 	name       string
 	err        *apiError
-	id         kafka.TopicID // zero if the request only validates
+	id         kafka.TopicID // zero for a validate-only request
 	partitions int
 	replicas   int
 	configs    []kmsg.CreateTopicsResponseTopicConfig
@@ -70,7 +69,7 @@ func (p *topicPlan) response() kmsg.CreateTopicsResponseTopic {
 
 func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []topicPlan {
 	seen, planned := map[string]int{}, map[string]string{}
-	total, partitions := 0, 0 // records and new partitions of the topics so far
+	total, partitions := 0, 0 // running totals of records and new partitions
 	for _, t := range req.Topics {
 		seen[t.Topic]++
 	}
@@ -95,7 +94,7 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 			plan = topicPlan{name: t.Topic, err: errorf(kafka.PolicyViolation,
 				"the request creates more than %d partitions and configs; split it into smaller requests", maxRecords)}
 		}
-		if len(plan.records) > 0 { // there are none if the same request has created the topic before
+		if len(plan.records) > 0 { // empty if an earlier attempt already created the topic
 			if err := m.checkMemory(partitions + plan.partitions); err != nil {
 				plan = topicPlan{name: t.Topic, err: err}
 			}
@@ -114,7 +113,8 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 }
 
 // checkPartitionCount rejects a request that would create too many partitions. As in Kafka, it then creates no topic.
-// times contains how often the request names each topic. Duplicate topics do not count, because they are not created.
+// times counts the occurrences of each topic in the request. Duplicate topics do not count, because they are not
+// created.
 func (m *machine) checkPartitionCount(topics []kmsg.CreateTopicsRequestTopic, times map[string]int) *apiError {
 	count := 0
 	for _, t := range topics {
@@ -134,7 +134,7 @@ func (m *machine) checkPartitionCount(topics []kmsg.CreateTopicsRequestTopic, ti
 	return nil
 }
 
-// checkMemory rejects new partitions if this node has no memory for them.
+// checkMemory rejects new partitions if this node does not have enough memory for them.
 func (m *machine) checkMemory(added int) *apiError {
 	limit, existing := m.options.MaxPartitions, m.image().PartitionCount()
 	if limit == 0 || existing+added <= limit {
@@ -144,8 +144,9 @@ func (m *machine) checkMemory(added int) *apiError {
 		existing, limit)
 }
 
-// planTopic plans the creation of one topic: it sets the fields of plan, or plan.err. There are no records if the same
-// request has created the topic before. planned contains the earlier new topics of the request, by their names in metrics.
+// planTopic plans the creation of one topic: it fills in plan, or sets plan.err. The plan has no records if an earlier
+// attempt of the same request already created the topic. planned holds the topics planned earlier in this request,
+// keyed by metric name.
 func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, planned map[string]string) {
 	if t.Topic == kafka.ClusterMetadataTopic {
 		plan.err = errorf(kafka.InvalidRequest, "Creation of internal topic %s is prohibited.", kafka.ClusterMetadataTopic)
@@ -316,9 +317,9 @@ func (c *Controller) EnsureTopic(spec TopicSpec, reply func(error)) {
 	})
 }
 
-// DeleteTopics deletes topics by name, or by id (KIP-516). may reports whether the client may describe and delete a
-// topic. If the client may not describe it, the response does not reveal whether the name exists, or which name
-// belongs to the id.
+// DeleteTopics deletes topics by name, or by id (KIP-516). The callback may reports whether the client is allowed to
+// describe and delete a topic. If the client is not allowed to describe it, the response reveals neither whether the
+// topic exists nor which name the id maps to.
 func (c *Controller) DeleteTopics(
 	req *kmsg.DeleteTopicsRequest, may func(topic string) (describe, remove bool), reply func(*kmsg.DeleteTopicsResponse),
 ) {
@@ -412,7 +413,7 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 		results = append(results, t)
 	}
 	c.decide(func(m *machine) (records []metadata.Record) {
-		seen, partitions := map[string]int{}, 0 // partitions counts the new ones so far
+		seen, partitions := map[string]int{}, 0 // partitions is the number added so far
 		for _, t := range req.Topics {
 			seen[t.Topic]++
 		}
@@ -448,7 +449,7 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 }
 
 // addPartitions returns the records for the new partitions of a topic. planned is the number of partitions that the
-// request adds to the topics before this one.
+// request adds to earlier topics.
 func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned int) ([]metadata.Record, *apiError) {
 	topic := m.image().Topic(t.Topic)
 	if topic == nil {

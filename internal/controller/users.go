@@ -11,14 +11,14 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// maxUserName limits the length of user names, so that they fit into the messages of a login.
+// maxUserName limits the length of user names, so that they fit in the authentication messages.
 const maxUserName = 1024
 
-// maxUsers limits the memory that users need on every node.
+// maxUsers bounds the memory that user credentials take up on every node.
 const maxUsers = 100_000
 
-// AlterUserScramCredentials sets and deletes credentials of users (KIP-554). The response has one result for each user.
-// If one change to a user is invalid, none of that user's credentials change. Unlike in Kafka, a request may change a
+// AlterUserScramCredentials sets and deletes user credentials (KIP-554). The response has one result for each user. If
+// one change to a user is invalid, none of that user's credentials change. Unlike in Kafka, a request may change a
 // user's credentials for both mechanisms.
 func (c *Controller) AlterUserScramCredentials(
 	req *kmsg.AlterUserSCRAMCredentialsRequest, reply func(*kmsg.AlterUserSCRAMCredentialsResponse),
@@ -95,11 +95,11 @@ func (c *Controller) AlterUserScramCredentials(
 	})
 }
 
-// tokensOfDeletedUsers returns the records that remove the delegation tokens of all users whose last credential is
-// removed. They include tokens of other users that a deleted user has requested or could renew, because the deleted user
-// may know the passwords of these tokens.
+// tokensOfDeletedUsers returns the records that remove the delegation tokens of every user whose last credential is
+// being deleted. This includes other users' tokens that a deleted user requested or could renew, because the deleted
+// user may know their passwords.
 func (m *machine) tokensOfDeletedUsers(changes []metadata.Record) []metadata.Record {
-	left := map[string]int{} // credentials by user
+	left := map[string]int{} // number of remaining credentials, by user
 	for _, r := range changes {
 		e := r.(*metadata.UserCredential)
 		old := m.image().Credentials(e.User)
@@ -122,12 +122,13 @@ func (m *machine) tokensOfDeletedUsers(changes []metadata.Record) []metadata.Rec
 	})
 }
 
-// checkCredential returns an error if the change is not possible. invalid is the error of the new password, or nil.
+// checkCredential returns an error if the change cannot be applied. invalid is the error from validating the new
+// password, or nil.
 func (m *machine) checkCredential(e *metadata.UserCredential, invalid error) *apiError {
 	same := func(other *metadata.UserCredential) bool { return other.Mechanism == e.Mechanism }
 	switch mechanism := auth.Mechanism(e.Mechanism); {
 	case e.User == "" || len(e.User) > maxUserName || strings.ContainsRune(e.User, 0):
-		return errorf(kafka.UnacceptableCredential, "a user name must have 1 to %d bytes, none of them zero", maxUserName)
+		return errorf(kafka.UnacceptableCredential, "a user name must be 1 to %d bytes, with no NUL bytes", maxUserName)
 	case mechanism != auth.ScramSHA256 && mechanism != auth.ScramSHA512:
 		return errorf(kafka.UnsupportedSaslMechanism, "unknown SCRAM mechanism %d", mechanism)
 	case invalid != nil:

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// Brokers of older versions cannot read the records of users.
+// Older brokers cannot read user credential records.
 func TestUsersNeedNewBrokers(t *testing.T) {
 	c := newCluster(t, 0)
 	c.options.Features = append(c.options.Features, metadata.FeatureRange{Name: metadata.UserCredentials})
@@ -33,6 +33,6 @@ func TestUsersNeedNewBrokers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := create(); got != kafka.None {
-		t.Errorf("after its upgrade: %v", got)
+		t.Errorf("after upgrading the broker: %v", got)
 	}
 }

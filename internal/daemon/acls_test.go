@@ -19,11 +19,11 @@ import (
 
 const standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-// A node must not start if its authorizer would do less than the settings promise.
+// A node must not start if its authorizer would enforce less than its settings imply.
 func TestAuthorizerSettings(t *testing.T) {
 	for _, c := range []struct {
 		static config.Static
-		want   string // a part of the error
+		want   string // substring of the expected error
 	}{
 		{config.Static{"authorizer.class.name": "com.example.Authorizer"}, "com.example.Authorizer is not supported"},
 		{config.Static{"authorizer.class.name": standardAuthorizer, "super.users": "admin"}, `super.users: invalid principal "admin"`},
@@ -117,8 +117,8 @@ func TestPermissionsInCluster(t *testing.T) {
 	}
 	superUser := connect(second)
 	admin := kadm.NewClient(superUser)
-	// known waits until both nodes have the given number of ACLs. The node that has answered the request knows a change
-	// immediately, and the other one a little later.
+	// known waits until both nodes have the given number of ACLs. The node that served the request sees a change
+	// immediately; the other node sees it a little later.
 	known := func(acls int) {
 		t.Helper()
 		all := kmsg.NewPtrDescribeACLsRequest()

@@ -20,8 +20,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// auditLog writes events to files in the data directory, and to a topic. Requests never wait for it: if it cannot keep up,
-// it drops events, and a later entry says how many.
+// auditLog writes events to files in the data directory, and to a topic. Requests never wait for it: if it cannot keep
+// up, it drops events, and a later entry records how many.
 type auditLog struct {
 	fs       vfs.FS
 	name     string // the name of the current file; older files have the suffixes .1, .2 and so on
@@ -31,16 +31,16 @@ type auditLog struct {
 
 	queue     chan queued
 	dropped   atomic.Int64
-	lastError atomic.Pointer[error] // why the latest failed entry could not be written
+	lastError atomic.Pointer[error] // the most recent write error
 	stop      chan struct{}
 	stopped   chan struct{}
 
-	// The fields below belong to the goroutine run.
+	// The fields below are owned by the run goroutine.
 	file     vfs.File // nil if it is not open
 	size     int64
 	entries  int64
-	reported int64                        // the value of dropped when its last increase was reported
-	refused  map[api.AuditEvent]*repeated // refusals in the last auditInterval
+	reported int64                        // the value of dropped as of the last report
+	refused  map[api.AuditEvent]*repeated // denials in the last auditInterval
 }
 
 type queued struct {
@@ -48,20 +48,21 @@ type queued struct {
 	time time.Time
 }
 
-// repeated counts how often a refusal has occurred since it was written.
+// repeated counts how many times a denial has recurred since it was last written.
 type repeated struct{ times int }
 
 const (
 	auditFiles = 5
-	// auditInterval is how often a repeated refusal is written.
+	// auditInterval is how often a recurring denial is written.
 	auditInterval = time.Minute
-	// maxAuditQueue limits the events that wait to be written.
+	// maxAuditQueue limits the number of events waiting to be written.
 	maxAuditQueue = 1024
-	// maxAuditRefusals limits the refusals that are counted instead of written.
+	// maxAuditRefusals limits the number of distinct denials that are tracked for deduplication.
 	maxAuditRefusals = 1000
 )
 
-// openAudit starts the audit log, or returns nil if there is none. own is the address at which this node reaches itself.
+// openAudit starts the audit log, or returns nil if it is disabled. own is the address at which this node reaches
+// itself.
 func (d *Daemon) openAudit(c Config, l config.Layers, own metadata.Endpoint) (*auditLog, error) {
 	maxBytes, topic := l.Int("audit.log.max.bytes"), l.String("audit.topic")
 	if maxBytes == 0 {
@@ -78,7 +79,8 @@ func (d *Daemon) openAudit(c Config, l config.Layers, own metadata.Endpoint) (*a
 	return log, nil
 }
 
-// dialAsNode connects a Kafka client of this node to a broker. The connection identifies the client as a node.
+// dialAsNode connects one of this node's internal Kafka clients to a broker. The connection identifies the client as a
+// node.
 func (d *Daemon) dialAsNode(ctx context.Context, network, host string) (net.Conn, error) {
 	to, err := node.ParseAddress(host)
 	if err != nil {
@@ -100,7 +102,7 @@ func newAuditLog(fs vfs.FS, dir string, maxBytes int64, logger *slog.Logger) *au
 		queue: make(chan queued, maxAuditQueue), stop: make(chan struct{}), stopped: make(chan struct{}), refused: map[api.AuditEvent]*repeated{}}
 }
 
-// add adds an event. It never blocks.
+// add enqueues an event. It never blocks.
 func (l *auditLog) add(e api.AuditEvent) {
 	select {
 	case l.queue <- queued{e, time.Now()}:
@@ -109,7 +111,7 @@ func (l *auditLog) add(e api.AuditEvent) {
 	}
 }
 
-// close writes the events that are queued, and closes the file.
+// close writes out the queued events and closes the file.
 func (l *auditLog) close() {
 	if l != nil {
 		close(l.stop)
@@ -144,7 +146,7 @@ func (l *auditLog) run() {
 	}
 }
 
-// handle writes an event, or counts it if it is a refusal or a failed login that was written in the last auditInterval.
+// handle writes an event. A denial or failed login that was already written in the last auditInterval is only counted.
 func (l *auditLog) handle(e queued) {
 	if e.Type == api.AuditAuthorization || e.Type == api.AuditAuthentication {
 		if known := l.refused[e.AuditEvent]; known != nil {
@@ -182,7 +184,7 @@ func (l *auditLog) reportDropped() {
 	}
 }
 
-// write writes an entry. The names of its fields are those of CloudEvents.
+// write writes an entry. The field names follow CloudEvents.
 func (l *auditLog) write(e queued, times int) {
 	l.entries++
 	line, err := json.Marshal(struct {
@@ -205,7 +207,7 @@ func (l *auditLog) write(e queued, times int) {
 	}
 	if l.topic != nil {
 		l.topic.Append(line, func(failure error) {
-			if err == nil { // otherwise, the entry has been counted
+			if err == nil { // otherwise the entry was already counted as dropped
 				l.failed(failure)
 			}
 		})
@@ -218,7 +220,7 @@ func (l *auditLog) failed(err error) {
 	l.dropped.Add(1)
 }
 
-// append writes to the current file. If the file is full, it begins a new one.
+// append writes to the current file. If the file is full, append rotates it first.
 func (l *auditLog) append(line []byte) (err error) {
 	if l.file == nil {
 		if l.file, err = l.fs.Open(l.name); err == nil {

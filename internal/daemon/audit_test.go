@@ -33,7 +33,7 @@ func TestAuditLogCountsWhatItDrops(t *testing.T) {
 	log.close()
 	text := auditText(t, fs, "/data/audit.log")
 	if lines := strings.Count(text, "\n"); lines != maxAuditQueue+1 || !strings.Contains(text, "7 entries were dropped") {
-		t.Errorf("%d lines, and the last one is %s", lines, text[strings.LastIndex(strings.TrimSpace(text), "\n"):])
+		t.Errorf("got %d lines, ending with %s", lines, text[strings.LastIndex(strings.TrimSpace(text), "\n"):])
 	}
 }
 
@@ -59,7 +59,7 @@ func TestAuditLogRotates(t *testing.T) {
 		t.Fatal(err)
 	}
 	const maxBytes = 1000
-	for start := range 2 { // the second log continues the file of the first
+	for start := range 2 { // the second log appends to the first one's file
 		log := newAuditLog(fs, "/data", maxBytes, slog.New(slog.DiscardHandler))
 		go log.run()
 		for i := range 50 {
@@ -75,7 +75,7 @@ func TestAuditLogRotates(t *testing.T) {
 		}
 		text := auditText(t, fs, name)
 		if len(text) > maxBytes {
-			t.Errorf("%s has %d bytes", name, len(text))
+			t.Errorf("%s is %d bytes", name, len(text))
 		}
 		all += text
 	}

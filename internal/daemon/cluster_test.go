@@ -18,8 +18,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// TestRollingRestart restarts the nodes of a cluster one after the other while a client produces. The restarted nodes
-// must find the other nodes without the setting join.
+// TestRollingRestart restarts the nodes of a cluster one at a time while a client produces. The restarted nodes must
+// find their peers without the join setting.
 func TestRollingRestart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -34,7 +34,7 @@ func TestRollingRestart(t *testing.T) {
 		daemons[i] = start(t, Config{FS: disks[i], Dir: "/data", Static: static})
 		addresses = append(addresses, daemons[i].Addresses()[0].String())
 		if id := int(daemons[i].Node().ID()); id != i {
-			t.Errorf("the node that joined as number %d has the id %d", i, id)
+			t.Errorf("node %d in join order has id %d", i, id)
 		}
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.DefaultProduceTopic("t"), kgo.MetadataMinAge(50*time.Millisecond))
@@ -93,7 +93,7 @@ func inSync(ctx context.Context, t *testing.T, admin *kadm.Client) {
 	}
 }
 
-// fetchedFrom is a client hook that remembers from which broker the last batch came.
+// fetchedFrom is a client hook that records which broker served the last batch.
 type fetchedFrom struct{ node atomic.Int32 }
 
 func (f *fetchedFrom) OnFetchBatchRead(m kgo.BrokerMetadata, _ string, _ int32, _ kgo.FetchBatchMetrics) {
@@ -163,8 +163,8 @@ func TestNodeCannotJoinItself(t *testing.T) {
 	}
 }
 
-// A client gets the addresses of the listener that it is connected to, for all nodes. Other nodes use the listener in
-// inter.broker.listener.name.
+// For every node, a client is given the address of the listener that the client connected through. Nodes connect to
+// each other through the listener named in inter.broker.listener.name.
 func TestClientsStayOnTheirListener(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -219,7 +219,7 @@ func TestClientsStayOnTheirListener(t *testing.T) {
 	if self.Listener != "IN" || int(self.Port) != second.Addresses()[1].(*net.TCPAddr).Port {
 		t.Errorf("other nodes connect to %+v", self)
 	}
-	// For a node that is down, a client also gets the address of the listener that it is connected to.
+	// The same holds for a node that is down.
 	client, err := kgo.NewClient(kgo.SeedBrokers(first.Addresses()[0].String()))
 	if err != nil {
 		t.Fatal(err)
@@ -237,7 +237,7 @@ func TestClientsStayOnTheirListener(t *testing.T) {
 		}
 		for _, b := range response.Brokers {
 			if fenced = b.IsFenced; fenced && int(b.Port) != second.Addresses()[0].(*net.TCPAddr).Port {
-				t.Errorf("DescribeCluster: the node that is down has port %d, want that of %s", b.Port, second.Addresses()[0])
+				t.Errorf("DescribeCluster: the node that is down has port %d, want the port of %s", b.Port, second.Addresses()[0])
 			}
 		}
 	}

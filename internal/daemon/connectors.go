@@ -30,23 +30,23 @@ const (
 
 	// connectorsInterval is how often an idle node checks whether the cluster has connectors.
 	connectorsInterval = time.Second
-	// connectorsRetry is the time between two attempts to start the worker.
+	// connectorsRetry is the delay between attempts to start the worker.
 	connectorsRetry = time.Second
-	// connectorsTimeout limits how long a node that stops waits for its connectors.
+	// connectorsTimeout limits how long a stopping node waits for its connectors.
 	connectorsTimeout = 10 * time.Second
 )
 
-// connectorsTopic contains the configurations of all connectors. It exists if the cluster has connectors, or had some.
+// connectorsTopic contains the configurations of all connectors. It exists if the cluster has ever had a connector.
 const connectorsTopic = "_connect-configs"
 
-// connectors is the Kafka Connect worker of this node. It starts when the cluster has connectors, or gets the first one.
+// connectors is this node's Kafka Connect worker. It starts as soon as the cluster has a connector.
 //
-// Its group and its topics do not have Kafka Connect's usual names. If Kafka Connect uses the same cluster, the nodes would
-// otherwise run its connectors, too.
+// The worker's group and topics deliberately avoid Kafka Connect's usual names. Otherwise, if a Kafka Connect
+// deployment shared the cluster, the nodes would run its connectors too.
 type connectors struct {
 	daemon  *Daemon
 	options worker.Options
-	ctx     context.Context // ends when the node stops
+	ctx     context.Context // cancelled when the node stops
 	cancel  context.CancelFunc
 	stopped chan struct{} // closed when the worker has stopped
 
@@ -55,15 +55,15 @@ type connectors struct {
 	running bool
 }
 
-// newConnectors returns the worker of this node. files is the directory whose files it may use, and path the list of directories
-// with plugins.
+// newConnectors returns this node's worker. files is the directory that connectors may access, and path is the list of
+// plugin directories.
 func (d *Daemon) newConnectors(plugins []*connect.Plugin, files, path string) *connectors {
 	options, _, _, err := worker.ParseOptions(map[string]string{
 		"group.id": "gregor-connect", "config.storage.topic": connectorsTopic, "offset.storage.topic": "_connect-offsets", "status.storage.topic": "_connect-status",
 		"offset.storage.partitions": "5", "status.storage.partitions": "1",
 		"config.providers": "file", "config.providers.file.class": "FileConfigProvider", "plugin.path": path,
 	})
-	must.NoError(err, "settings of connectors")
+	must.NoError(err, "connector settings")
 	options.Logger, options.Plugins, options.Version, options.Files = d.logger, plugins, kafka.Level+".0", files
 	options.Registry = convert.Registry{URL: "http://registry", Transport: ownRegistry{d}}
 	c := &connectors{daemon: d, options: options, stopped: make(chan struct{})}
@@ -80,7 +80,7 @@ func (c *connectors) connect(own metadata.Endpoint) {
 // idle reports whether the cluster has never had connectors.
 func (c *connectors) idle() bool { return c.daemon.node.Image().Topic(connectorsTopic) == nil }
 
-// get returns the worker, which may not run yet.
+// get returns the worker, which may not be running yet.
 func (c *connectors) get() (_ *worker.Worker, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -90,7 +90,7 @@ func (c *connectors) get() (_ *worker.Worker, err error) {
 	return c.worker, err
 }
 
-// start makes the worker run, unless it does already.
+// start starts the worker if it is not already running.
 func (c *connectors) start() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +131,7 @@ func (c *connectors) watch() {
 	}
 }
 
-// metrics returns nil if the worker does not run, or if its plugins are just starting.
+// metrics returns nil if the worker is not running or its plugins are still starting.
 func (c *connectors) metrics() *worker.Metrics {
 	if c == nil || !c.mu.TryRLock() {
 		return nil
@@ -149,7 +149,7 @@ func (c *connectors) close() {
 	if c == nil {
 		return
 	}
-	c.cancel() // before the lock, which get holds while plugins start
+	c.cancel() // before locking: c.get holds c.mu while plugins start
 	c.mu.Lock()
 	running, own := c.running, c.worker // these fields no longer change
 	c.mu.Unlock()
@@ -165,7 +165,7 @@ func (c *connectors) close() {
 	}
 }
 
-// serveConnectors serves the REST API of Kafka Connect to clients with the same logins and permissions as on the Kafka port.
+// serveConnectors serves the Kafka Connect REST API, with the same authentication and authorization as the Kafka port.
 func (d *Daemon) serveConnectors(w http.ResponseWriter, r *http.Request) {
 	client := d.clientWhenReady(w, r)
 	if client == nil {
@@ -183,8 +183,8 @@ func (c *connectors) serve(w http.ResponseWriter, r *http.Request, may func(auth
 	own.Serve(w, r, may)
 }
 
-// RoundTrip implements http.RoundTripper for requests to the worker of another node. They use the connections between nodes,
-// because the HTTP port of a node may not be open to other machines.
+// RoundTrip implements http.RoundTripper for requests to another node's worker. The requests travel over the inter-node
+// connections, because a node's HTTP port may not be reachable from other machines.
 func (c *connectors) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer r.Body.Close()
 	to, err := node.ParseAddress(r.URL.Host)
@@ -200,12 +200,12 @@ func (c *connectors) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if response.ErrorCode != 0 {
-		return nil, errors.New("the other node runs no connectors")
+		return nil, errors.New("the other node does not run connectors")
 	}
 	return (&recorder{status: int(response.Status), body: *bytes.NewBuffer(response.Body)}).response(r), nil
 }
 
-// ownRegistry is an http.RoundTripper for converters, which use the schema registry of this node.
+// ownRegistry is an http.RoundTripper that sends converters' requests to this node's schema registry.
 type ownRegistry struct{ *Daemon }
 
 // RoundTrip implements http.RoundTripper.
@@ -218,7 +218,7 @@ func (o ownRegistry) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.response(r), nil
 }
 
-// answer answers a request that the worker of another node has forwarded. That node has checked the client's permissions.
+// answer handles a request forwarded by another node's worker. That node has already checked the client's permissions.
 func (c *connectors) answer(method, path string, body []byte) *wire.RegistryResponse {
 	refused := &wire.RegistryResponse{ErrorCode: kafka.UnsupportedVersion.Code()}
 	if c == nil {
@@ -231,11 +231,11 @@ func (c *connectors) answer(method, path string, body []byte) *wire.RegistryResp
 	request.Header.Set(worker.Forwarded, "node")
 	w := &recorder{header: http.Header{}}
 	c.serve(w, request, func(auth.Operation) bool { return true })
-	status := cmp.Or(w.status, http.StatusServiceUnavailable) // the worker may stop without an answer
+	status := cmp.Or(w.status, http.StatusServiceUnavailable) // the worker may stop without responding
 	return &wire.RegistryResponse{Status: int16(status), Body: w.body.Bytes()}
 }
 
-// recorder is an http.ResponseWriter that keeps the response.
+// recorder is an http.ResponseWriter that records the response.
 type recorder struct {
 	header http.Header
 	status int

@@ -28,7 +28,7 @@ func withConnectors(c Config, files string) Config {
 	return c
 }
 
-// until repeats a request until the answer contains a text.
+// until retries a request until the response contains the wanted string.
 func until(t *testing.T, web *http.Client, d *Daemon, user, request, body, want string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
@@ -42,7 +42,7 @@ func until(t *testing.T, web *http.Client, d *Daemon, user, request, body, want 
 	}
 }
 
-// fileConnector returns the configuration of a connector that uses the schema registry of its node.
+// fileConnector returns the configuration of a connector that uses its node's schema registry.
 func fileConnector(kind, name, topic string) string {
 	return fmt.Sprintf(`{"connector.class":"FileStream%s","file":%q,"topic":%q,"topics":%[3]q,"value.converter":"AvroConverter"}`, kind, name, topic)
 }
@@ -72,8 +72,8 @@ func appendLine(t *testing.T, name, line string) {
 	}
 }
 
-// TestConnectorsOfCluster creates connectors through all nodes, and then stops a node.
-func TestConnectorsOfCluster(t *testing.T) {
+// TestConnectorsInCluster creates connectors through each node, and then stops a node.
+func TestConnectorsInCluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
@@ -91,14 +91,14 @@ func TestConnectorsOfCluster(t *testing.T) {
 		until(t, web, nodes[1], "", request, "", want)
 	}
 	if !nodes[1].connectors.idle() || nodes[1].connectors.running {
-		t.Error("GET requests have started the worker")
+		t.Error("GET requests started the worker")
 	}
 	until(t, web, nodes[1], "", "PUT /connectors/read/config", fileConnector("Source", in, "lines"), "201")
 	until(t, web, nodes[2], "", "PUT /connectors/write/config", fileConnector("Sink", out, "lines"), "201")
 	until(t, web, nodes[0], "", "GET /connectors", "", `["read","write"]`)
 	appendLine(t, in, "one")
 	untilFile(t, out, "one\n")
-	for i, d := range nodes { // only one of them leads the group of workers; the others forward the request to it
+	for i, d := range nodes { // one node leads the worker group; the others forward the request to it
 		until(t, web, d, "", fmt.Sprintf("PUT /connectors/more-%d/config", i), fileConnector("Sink", fmt.Sprint(out, i), "lines"), "201")
 		untilFile(t, fmt.Sprint(out, i), "one\n")
 	}
@@ -111,8 +111,8 @@ func TestConnectorsOfCluster(t *testing.T) {
 	}
 }
 
-// TestMetricsOfConnectors reads the metrics of a node with a source, and with a sink that fails.
-func TestMetricsOfConnectors(t *testing.T) {
+// TestConnectorMetrics reads the metrics of a node that runs a source and a failing sink.
+func TestConnectorMetrics(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	in := filepath.Join(dir, "in")
@@ -121,7 +121,7 @@ func TestMetricsOfConnectors(t *testing.T) {
 	appendLine(t, in, "one\ntwo")
 	until(t, http.DefaultClient, d, "", "PUT /connectors/write/config", `{"connector.class":"FileStreamSink","file":"`+dir+`/out","topics":"lines","value.converter":"JsonConverter"}`, "201")
 	until(t, http.DefaultClient, d, "", "GET /connectors/write/status", "", "FAILED")
-	d.connectors.mu.RLock() // like another request for the metrics at the same time
+	d.connectors.mu.RLock() // simulate a concurrent metrics request
 	defer d.connectors.mu.RUnlock()
 	_, page := get(t, http.DefaultClient, d.HTTPURL()+"/metrics", "", "")
 	for _, want := range []string{
@@ -131,12 +131,12 @@ func TestMetricsOfConnectors(t *testing.T) {
 		`gregor_connector_last_commit_timestamp_seconds{connector="write",task="0"} 0`,
 	} {
 		if !strings.Contains(page, want+"\n") {
-			t.Errorf("the page lacks %s", want)
+			t.Errorf("the metrics page is missing %s", want)
 		}
 	}
 }
 
-// TestConnectorsAfterRestart checks that the connectors run again after a node has restarted, without a request for them.
+// TestConnectorsAfterRestart checks that connectors resume after a node restarts, without waiting for an API request.
 func TestConnectorsAfterRestart(t *testing.T) {
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
@@ -154,8 +154,8 @@ func TestConnectorsAfterRestart(t *testing.T) {
 	untilFile(t, out, "one\ntwo\n")
 }
 
-// TestConnectorsOfSecureCluster checks the permissions of users, and that connectors and nodes can use the cluster.
-func TestConnectorsOfSecureCluster(t *testing.T) {
+// TestConnectorsInSecureCluster checks user permissions, and that connectors and nodes can use the cluster.
+func TestConnectorsInSecureCluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
@@ -214,7 +214,7 @@ func TestConnectorsOfSecureCluster(t *testing.T) {
 	}
 }
 
-// TestConnectorsMayNotUseFiles tries to read and write files outside of the directory for connectors.
+// TestConnectorsMayNotUseFiles tries to read and write files outside connector.files.dir.
 func TestConnectorsMayNotUseFiles(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
 	appendLine(t, secret, "password=x")

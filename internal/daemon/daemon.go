@@ -1,7 +1,7 @@
 // Package daemon runs a node in a process: it provides files, sockets, signals and HTTP.
 //
-// Start returns when the node serves clients. Close shuts it down cleanly. After a fatal error of the node, Run returns
-// an error that says what to do. The command line, gregortest and the examples use this package.
+// Start returns once the node is serving clients, and Close shuts it down cleanly. If the node fails, Run returns an
+// error that tells the operator what to do. The command line, gregortest and the examples use this package.
 package daemon
 
 import (
@@ -56,13 +56,13 @@ type Daemon struct {
 	logger     *slog.Logger
 	advertised map[string]listener
 	secrets    *secrets                // nil if the node is not secure
-	hosts      []string                // the names and addresses in the certificate of a secure node
-	admission  *node.Admission         // of a node that has just joined with an invitation
+	hosts      []string                // the names and addresses in a secure node's certificate
+	admission  *node.Admission         // set if the node has just joined with an invitation
 	open       atomic.Bool             // as in Config
-	audit      *auditLog               // nil if there is none
+	audit      *auditLog               // nil if the audit log is disabled
 	tls        map[string]*tlsIdentity // by listener
 	sasl       map[string]saslSettings // by listener
-	users      chan struct{}           // gets a value when users change
+	users      chan struct{}           // signalled when users change
 	passwords  processorShare          // limits password checks
 	addresses  []net.Addr
 	requests   requestCounts
@@ -81,23 +81,24 @@ type Config struct {
 	Dir    string // the data directory; "" for the one in Static
 	HTTP   string // as in Options
 	Logger *slog.Logger
-	// Connectors are the kinds of connectors that the node can run. Without them, or without HTTP, it takes no part in running
-	// the connectors of the cluster.
+	// Connectors lists the connector plugins that the node can run. If it is empty or HTTP is off, the node does not
+	// run any of the cluster's connectors.
 	Connectors []*connect.Plugin
-	// Secure makes a new cluster secure. A node of a secure cluster stays secure without it.
+	// Secure makes a new cluster secure. A node in a secure cluster stays secure even if Secure is false.
 	Secure bool
 	// Insecure allows a new cluster to have listeners that clients on other machines can use without a login.
 	Insecure bool
-	// Secrets is the directory with the keys of a secure node, on the real disk; "" for the one in the data directory.
+	// Secrets is the directory that holds a secure node's keys, always on the real disk. If empty, it defaults to the
+	// secrets directory inside the data directory.
 	Secrets string
 
-	invitation       *auth.Invitation // from the setting join
-	open             bool             // clients may still connect without a login, because the cluster is only becoming secure
-	progressInterval time.Duration    // for tests; 0 for the constant progressInterval
+	invitation       *auth.Invitation // from the join setting
+	open             bool             // logins are still optional because the cluster is being secured
+	progressInterval time.Duration    // for tests; 0 for the default
 }
 
-// Start starts a node and waits until it serves clients. If ctx ends first, it shuts the node down cleanly and returns
-// the error of ctx, or the error of the shutdown if that fails.
+// Start starts a node and waits until it is serving clients. If ctx is done first, Start shuts the node down cleanly
+// and returns ctx.Err(), or the shutdown error if the shutdown fails.
 func Start(ctx context.Context, c Config) (*Daemon, error) {
 	var err error
 	if c.Dir == "" {
@@ -137,7 +138,7 @@ func Start(ctx context.Context, c Config) (*Daemon, error) {
 	for _, notice := range unknownListeners(layers, listens, d.advertised) {
 		d.logger.Warn(notice)
 	}
-	// Bind the ports first, so that a second node with the same settings does not touch the files of the first one.
+	// Bind the ports first, so that a second node with the same settings does not touch the first node's files.
 	sockets, err := d.listen(listens)
 	if err != nil {
 		return nil, err
@@ -192,7 +193,7 @@ func (d *Daemon) closeHTTP() {
 	}
 }
 
-// authenticate loads the settings with which this node, other nodes and clients authenticate each other.
+// authenticate loads the TLS and SASL settings for client and inter-node authentication.
 func (d *Daemon) authenticate(static config.Static, listens []listener) (err error) {
 	if d.tls, err = loadTLS(static, listens); err != nil {
 		return err
@@ -211,7 +212,7 @@ func (d *Daemon) listen(listens []listener) ([]net.Listener, error) {
 		if err != nil {
 			closeAll(sockets)
 			if errors.Is(err, syscall.EADDRINUSE) {
-				return nil, fmt.Errorf("cannot listen on %s: another program uses this port; choose a different one with --listen HOST:PORT", net.JoinHostPort(l.host, strconv.Itoa(l.port)))
+				return nil, fmt.Errorf("cannot listen on %s: the port is in use by another program; choose a different one with --listen HOST:PORT", net.JoinHostPort(l.host, strconv.Itoa(l.port)))
 			}
 			return nil, fmt.Errorf("cannot listen: %w", err)
 		}
@@ -248,7 +249,7 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 			o.Config = c.Static
 		}
 	}
-	own := o.Endpoints[len(o.Endpoints)-len(listens)] // for other nodes; those from openEndpoints come before it
+	own := o.Endpoints[len(o.Endpoints)-len(listens)] // the inter-node endpoint; any openEndpoints precede it
 	if d.audit, err = d.openAudit(c, layers, own); err != nil {
 		return err
 	}
@@ -267,9 +268,9 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 	}
 	switch {
 	case formatted:
-		// The node already belongs to a cluster. That may be older than the option Insecure, so the node only warns.
+		// The node already belongs to a cluster. The cluster may predate the Insecure option, so only warn.
 		if len(open) > 0 {
-			d.logger.Warn("clients on other machines need no login: run \"gregor cluster secure\" to change that without an interruption, or add --insecure to accept it", "listeners", open)
+			d.logger.Warn("clients on other machines need no login: run \"gregor cluster secure\" to require logins without downtime, or add --insecure to accept the risk", "listeners", open)
 		}
 	case d.admission != nil:
 		o.Admission = d.admission
@@ -306,15 +307,15 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 	return nil
 }
 
-// explainLock says what to do if another process uses the data directory.
+// explainLock turns a data directory lock error into one that tells the operator what to do.
 func explainLock(err error, dir string) error {
 	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("another gregor process uses the data directory %s: stop it, or choose a different directory with --data-dir", dir)
+		return fmt.Errorf("another gregor process is using the data directory %s: stop it, or choose a different directory with --data-dir", dir)
 	}
 	return err
 }
 
-// openListeners returns the listeners that other machines can reach and that need neither a login nor a client
+// openListeners returns the listeners that other machines can reach and that require neither a login nor a client
 // certificate.
 func (d *Daemon) openListeners(listens []listener) (open []string) {
 	for _, l := range listens {
@@ -325,28 +326,28 @@ func (d *Daemon) openListeners(listens []listener) (open []string) {
 	return open
 }
 
-// authenticates reports whether all clients of a listener need a login or a certificate.
+// authenticates reports whether a listener requires every client to log in or present a certificate.
 func (d *Daemon) authenticates(l listener) bool {
 	return usesSASL(l.protocol) || usesTLS(l.protocol) && d.tls[l.name].current.Load().ClientAuth == tls.RequireAndVerifyClientCert
 }
 
-// checkVoters refuses to start a new cluster with the configuration of a Kafka cluster with several nodes. Otherwise,
-// each of these nodes would start its own cluster.
+// checkVoters refuses to start a new cluster from the configuration of a multi-node Kafka cluster. Otherwise, each of
+// these nodes would start its own cluster.
 func checkVoters(static config.Static, l config.Layers) error {
-	const join = "start it with --join HOST:PORT of a node of that cluster"
+	const join = "start it with --join HOST:PORT, pointing at a node in that cluster"
 	if roles := l.List("process.roles"); len(roles) > 0 && !slices.Contains(roles, "controller") {
-		return fmt.Errorf("process.roles=%s is for a node of an existing cluster: %s", strings.Join(roles, ","), join)
+		return fmt.Errorf("process.roles=%s is for a node in an existing cluster: %s", strings.Join(roles, ","), join)
 	}
 	own := cmp.Or(static["node.id"], static["broker.id"])
 	if voters := l.List("controller.quorum.voters"); len(voters) == 1 && own != "" {
 		if id, _, _ := strings.Cut(voters[0], "@"); id != own {
-			return fmt.Errorf("controller.quorum.voters=%s does not name this node, which has the id %s, so the node belongs to an existing cluster: %s", voters[0], own, join)
+			return fmt.Errorf("controller.quorum.voters=%s does not name this node (id %s), so the node belongs to an existing cluster: %s", voters[0], own, join)
 		}
 	}
 	for _, key := range []string{"controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
 		if n := len(l.List(key)); n > 1 {
-			return fmt.Errorf("%s names %d nodes, but Gregor does not use this setting to form a cluster: remove it from the configuration of the first node, "+
-				"and start the other nodes with --join HOST:PORT of the first", key, n)
+			return fmt.Errorf("%s names %d nodes, but Gregor does not use this setting to form a cluster: remove it from the first node's configuration, "+
+				"and start the other nodes with --join HOST:PORT, pointing at the first", key, n)
 		}
 	}
 	return nil
@@ -396,12 +397,12 @@ func (d *Daemon) endpoints(layers config.Layers, listens []listener) []metadata.
 	internal := forNodes(layers, listens)
 	all = slices.Concat(all[internal:internal+1], all[:internal], all[internal+1:])
 	if d.open.Load() {
-		all = append(openEndpoints(all), all...) // older versions of Gregor use the protocol of the first one
+		all = append(openEndpoints(all), all...) // older versions of Gregor use the first endpoint's protocol
 	}
 	return all
 }
 
-// ownAddress reports whether an address leads to a listener of this process.
+// ownAddress reports whether an address refers to one of this process's listeners.
 func (d *Daemon) ownAddress(a peer.Address) bool {
 	for _, address := range d.addresses {
 		listener := address.(*net.TCPAddr)
@@ -425,7 +426,7 @@ func (d *Daemon) ownAddress(a peer.Address) bool {
 	return false
 }
 
-// resolveTimeout limits the lookup of the IP addresses of a host name.
+// resolveTimeout limits how long a host name lookup may take.
 const resolveTimeout = 2 * time.Second
 
 func (d *Daemon) advertisedFor(name string) (listener, bool) {
@@ -439,7 +440,8 @@ func (d *Daemon) advertisedFor(name string) (listener, bool) {
 	return a, ok
 }
 
-// advertise returns the address for a client: the configured one, or else the one that the client has connected to.
+// advertise returns the address to advertise to a client: the configured one, or else the one that the client connected
+// to.
 func (d *Daemon) advertise(peer server.Peer) (host string, port int32) {
 	if a, ok := d.advertisedFor(peer.Listener); ok {
 		return a.host, int32(a.port)
@@ -451,7 +453,8 @@ func (d *Daemon) advertise(peer server.Peer) (host string, port int32) {
 // to other nodes, checkpoints, and the HTTP server.
 const spareFiles = 64
 
-// maxConnections returns max.connections, or less if the process can open few files. Half of them are left for logs.
+// maxConnections returns max.connections, or less if the process's open file limit is low. Half of the file descriptors
+// are reserved for logs.
 func maxConnections(l config.Layers) int {
 	return int(min(l.Int("max.connections"), max(vfs.MaxOpenFiles()/2-spareFiles, spareFiles)))
 }
@@ -469,8 +472,8 @@ func (d *Daemon) newServer(fs vfs.FS, layers config.Layers) *server.Server {
 	}, protocol{d})
 }
 
-// protocol implements server.Protocol. The server exists before the node does, but serves Kafka's protocol only when the
-// node is open.
+// protocol implements server.Protocol. The server exists before the node does, but serves the Kafka protocol only once
+// the node has been opened.
 type protocol struct{ *Daemon }
 
 func (p protocol) Open(peer server.Peer) server.Session { return p.node.API.Open(peer) }
@@ -492,7 +495,7 @@ func (d *Daemon) serve(ctx context.Context, c Config, layers config.Layers, list
 		}
 	}
 	d.node.Start(func() { close(d.ready) })
-	// In a cluster, other nodes have to reach this one before it is ready.
+	// In a cluster, other nodes must be able to reach this one before it is ready.
 	early := d.node.Clustered()
 	if early {
 		if err := d.link.check(); err != nil {
@@ -514,8 +517,8 @@ func (d *Daemon) serve(ctx context.Context, c Config, layers config.Layers, list
 // progressInterval is how often a starting node logs what it is waiting for.
 const progressInterval = 10 * time.Second
 
-// awaitReady waits until the node serves clients. There is no time limit: the recovery of many logs takes a long time,
-// and a node of a cluster may have to wait until other nodes are started.
+// awaitReady waits until the node is serving clients. There is no time limit: recovering many logs is slow, and a node
+// in a cluster may have to wait for other nodes to start.
 func (d *Daemon) awaitReady(ctx context.Context, interval time.Duration) error {
 	began, progress := time.Now(), time.NewTicker(interval)
 	defer progress.Stop()
@@ -558,7 +561,7 @@ func (d *Daemon) accept(listens []listener, sockets []net.Listener) error {
 		}
 	}
 	if d.open.Load() {
-		d.logger.Info("clients can connect with and without a login, until you run \"gregor cluster secure --finish\"")
+		d.logger.Info("clients can connect with or without a login until you run \"gregor cluster secure --finish\"")
 		go d.awaitLoginRequired()
 	}
 	return nil
@@ -580,8 +583,7 @@ func (d *Daemon) Addresses() []net.Addr { return d.addresses }
 // HTTPURL returns the URL of the HTTP port, which serves metrics and other pages, or "" if the node has no such port.
 func (d *Daemon) HTTPURL() string { return d.http.url() }
 
-// AdminSettings returns the name of the file with which the admin of a secure cluster connects, or "" if there is none on
-// this node.
+// AdminSettings returns the path of the client settings file for a secure cluster's admin, or "" if this node has none.
 func (d *Daemon) AdminSettings() string {
 	if d.secrets != nil {
 		if file := filepath.Join(d.secrets.dir, adminFile); exists(file) {
@@ -591,7 +593,7 @@ func (d *Daemon) AdminSettings() string {
 	return ""
 }
 
-// Open reports whether clients may still connect without a login, because the cluster is only becoming secure.
+// Open reports whether clients may still connect without logging in because the cluster is being secured.
 func (d *Daemon) Open() bool { return d.open.Load() }
 
 // Node returns the node.
@@ -601,9 +603,9 @@ func (d *Daemon) Node() *node.Node { return d.node }
 func (d *Daemon) Close() error {
 	d.closeOnce.Do(func() {
 		close(d.closing)
-		d.connectors.close() // while brokers still accept their last records and offsets
-		// New connections are refused, and clients then try another node. The node serves existing connections until
-		// other nodes lead its partitions.
+		d.connectors.close() // first, so that connectors can still write their last records and offsets
+		// Refuse new connections so that clients try another node. Existing connections are served until other nodes
+		// have taken over this node's partitions.
 		d.server.StopAccepting()
 		d.leave()
 		d.registry.Close()
@@ -618,14 +620,15 @@ func (d *Daemon) Close() error {
 	return d.closeErr
 }
 
-// firstResponseTimeout limits how long Close waits until clients that have just connected receive their first response.
+// firstResponseTimeout limits how long Close waits for clients that have just connected to receive their first
+// response.
 const firstResponseTimeout = 500 * time.Millisecond
 
-// leaveTimeout limits the transfer of leadership. The node itself has a shorter timeout, but that does not help if the
-// node hangs.
+// leaveTimeout limits how long the leadership transfer may take. The node itself has a shorter timeout, but that does
+// not help if the node hangs.
 const leaveTimeout = 30 * time.Second
 
-// leave moves the leadership of this node's partitions to other nodes, while it still serves.
+// leave transfers leadership of this node's partitions to other nodes while the node is still serving.
 func (d *Daemon) leave() {
 	left := make(chan struct{})
 	d.node.Leave(func() { close(left) })
@@ -635,8 +638,8 @@ func (d *Daemon) leave() {
 	}
 }
 
-// stopTimeout limits a clean shutdown. If the node takes longer, the process ends anyway, and the next start has to
-// recover the logs.
+// stopTimeout limits how long a clean shutdown may take. If the node takes longer, the process exits anyway, and the
+// next start has to recover the logs.
 const stopTimeout = 2 * time.Minute
 
 func (d *Daemon) stopNode() error {
@@ -650,9 +653,9 @@ func (d *Daemon) stopNode() error {
 	}
 }
 
-// Run runs a node until ctx ends or the process gets SIGINT or SIGTERM, which may happen while the node starts. Then it
-// shuts the node down cleanly. When the node serves clients, Run calls the function started with the node and its data
-// directory. started may be nil.
+// Run runs a node until ctx is done or the process receives SIGINT or SIGTERM, even during startup, and then shuts the
+// node down cleanly. If started is not nil, Run calls it with the node and its data directory once the node is serving
+// clients.
 func Run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Daemon, dir string)) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
@@ -671,18 +674,18 @@ func Run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 				stopping = time.Now()
 				stop()
 			} else if s == syscall.SIGINT && time.Since(stopping) > minInterruptDelay {
-				return errors.New("interrupted before the node had stopped: the next start recovers its logs")
+				return errors.New("interrupted before the node had stopped: it will recover its logs on the next start")
 			}
 		}
 	}
 }
 
-// minInterruptDelay is the time after the first signal in which another Ctrl-C has no effect. A later one ends the
-// process without a clean shutdown. Programs such as timeout(1) send their signal twice in quick succession, but expect a
-// clean shutdown.
+// minInterruptDelay is how long further Ctrl-Cs are ignored after the first signal. After that, Ctrl-C exits the
+// process without a clean shutdown. Programs such as timeout(1) send their signal twice in quick succession, but expect
+// a clean shutdown.
 const minInterruptDelay = 300 * time.Millisecond
 
-// run runs a node until ctx ends or the node fails.
+// run runs a node until ctx is done or the node fails.
 func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Daemon, dir string)) error {
 	began := time.Now()
 	static, notices, err := o.Resolve()
@@ -725,8 +728,8 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	return nil
 }
 
-// tune adapts the Go runtime to a broker. With more threads than processors, network I/O continues while some threads
-// wait for the disk. Buffers are pooled, so frequent garbage collections would only cost time.
+// tune tunes the Go runtime for a broker workload. With more threads than processors, network I/O continues while some
+// threads wait for the disk. Buffers are pooled, so frequent garbage collections would only cost time.
 func tune() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.NumCPU() + 2)

@@ -58,7 +58,7 @@ func TestNodeStopsWhenItsDiskFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code := health(d); code != http.StatusOK {
-		t.Errorf("the health of a working node is %d", code)
+		t.Errorf("/healthz returned %d for a healthy node", code)
 	}
 	disk.Add(vfs.Rule{Op: "sync", Name: "*.log", Err: errors.New("input/output error")})
 	if err := produce(t, d); err == nil {
@@ -67,16 +67,16 @@ func TestNodeStopsWhenItsDiskFails(t *testing.T) {
 	select {
 	case err := <-d.Failed():
 		if !strings.Contains(err.Error(), "/data/logs") || !strings.Contains(err.Error(), "input/output error") {
-			t.Errorf("the error does not say what has failed: %v", err)
+			t.Errorf("the error does not say what failed: %v", err)
 		}
 	case <-time.After(10 * time.Second):
 		t.Fatal("the node did not report the error within 10 s")
 	}
 	if code := health(d); code != http.StatusServiceUnavailable {
-		t.Errorf("the health of a node without its disk is %d", code)
+		t.Errorf("/healthz returned %d after the disk failed", code)
 	}
 	if err := d.Close(); err == nil {
-		t.Error("Close reports a clean shutdown")
+		t.Error("Close reported a clean shutdown")
 	}
 }
 
@@ -100,7 +100,8 @@ func TestNodesCannotSharePortOrDirectory(t *testing.T) {
 	}
 }
 
-// These are configurations of Kafka clusters. If Gregor accepted them, each node would start its own cluster.
+// These configurations describe multi-node Kafka clusters. If Gregor accepted them, each node would start its own
+// cluster.
 func TestKafkaClusterConfigurationsAreRefused(t *testing.T) {
 	for _, static := range []config.Static{
 		{"controller.quorum.voters": "1@a:9093,2@b:9093,3@c:9093"}, {"controller.quorum.bootstrap.servers": "a:9093,b:9093"},
@@ -111,20 +112,20 @@ func TestKafkaClusterConfigurationsAreRefused(t *testing.T) {
 			t.Errorf("%v: %v", static, err)
 		}
 	}
-	// Kafka clusters with a single node are the exception.
+	// Single-node Kafka clusters are the exception.
 	start(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0", "controller.quorum.voters": "1@localhost:9093"}})
 	start(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0", "process.roles": "broker,controller", "node.id": "1",
 		"controller.quorum.voters": "1@localhost:9093"}})
 }
 
-// The listeners use the host LOCALHOST, so that the test does not open ports to the network. The node assumes that other
-// machines can reach this host, because it recognizes only the spelling "localhost" as a loopback address.
+// The listeners use the host LOCALHOST, so that the test does not open ports to the network. The node assumes that
+// other machines can reach this host, because it recognizes only the spelling "localhost" as a loopback address.
 func TestNewClusterNeedsLogins(t *testing.T) {
 	ca := newAuthority(t)
 	server := ca.issue(t, certificateFor("server", time.Now().Add(time.Hour)))
 	for _, c := range []struct {
 		static  config.Static
-		refused string // a listener in the error
+		refused string // the listener that the error must name
 	}{
 		{config.Static{"listeners": "LOCALHOST:0"}, "PLAINTEXT://LOCALHOST:0 "},
 		{config.Static{"listeners": "127.0.0.1:0,OUT://LOCALHOST:0", "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,OUT:PLAINTEXT"}, "use OUT://LOCALHOST:0 "},
@@ -155,7 +156,7 @@ func TestNewClusterNeedsLogins(t *testing.T) {
 	}
 }
 
-func TestOpenNodeWarnsWhenItStartsAgain(t *testing.T) {
+func TestOpenNodeWarnsOnRestart(t *testing.T) {
 	disk := vfs.NewMemory()
 	for _, c := range []struct {
 		insecure bool
@@ -167,12 +168,12 @@ func TestOpenNodeWarnsWhenItStartsAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := strings.Count(log.String(), "--insecure"); n != c.warnings {
-			t.Errorf("with Insecure=%v, the node warns %d times: %s", c.insecure, n, log.String())
+			t.Errorf("with Insecure=%v, the node warned %d times: %s", c.insecure, n, log.String())
 		}
 	}
 }
 
-func TestDataDirectoryOfKafkaIsRefused(t *testing.T) {
+func TestKafkaDataDirectoryIsRefused(t *testing.T) {
 	disk := vfs.NewMemory()
 	if err := vfs.MkdirAllSync(disk, "/data"); err != nil {
 		t.Fatal(err)
@@ -210,7 +211,7 @@ func TestAdvertisedAddress(t *testing.T) {
 		}
 		d := &Daemon{advertised: all}
 		if host, _ := d.advertise(server.Peer{Listener: "IN", LocalHost: "10.0.0.7", LocalPort: 9092}); host != want {
-			t.Errorf("%q: clients get %s, not %s", text, host, want)
+			t.Errorf("%q: advertised %s, want %s", text, host, want)
 		}
 	}
 }

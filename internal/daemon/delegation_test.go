@@ -54,7 +54,7 @@ func TestDelegationTokens(t *testing.T) {
 			t.Fatal(err)
 		}
 		if code := kafka.ErrorCode(create(worker, -1).ErrorCode); code != kafka.DelegationTokenRequestNotAllowed {
-			t.Errorf("a token creates another one: %v", code)
+			t.Errorf("creating a token after logging in with a token: %v", code)
 		}
 	}
 	if code := kafka.ErrorCode(create(anonymous, -1).ErrorCode); code != kafka.DelegationTokenRequestNotAllowed {
@@ -66,7 +66,7 @@ func TestDelegationTokens(t *testing.T) {
 	unmarked.IsToken = false
 	for name, a := range map[string]scram.Auth{"wrong password": wrong, "unmarked token": unmarked, "password as token": {User: "alice", Pass: "secret", IsToken: true}} {
 		if connect(1, a.AsSha256Mechanism()).Ping(t.Context()) == nil {
-			t.Errorf("%s: the node accepts the login", name)
+			t.Errorf("%s: the node accepted the login", name)
 		}
 	}
 	describe := func() int {
@@ -79,7 +79,7 @@ func TestDelegationTokens(t *testing.T) {
 		return len(resp.TokenDetails)
 	}
 	if got := describe(); got != 1 {
-		t.Errorf("%d tokens", got)
+		t.Errorf("got %d tokens, want 1", got)
 	}
 	worker := dialRaw(t, d.Addresses()[1].String())
 	if code, lifetime := worker.logIn(login(token).AsSha512Mechanism()); code != kafka.None || lifetime <= 0 || lifetime > 24*time.Hour.Milliseconds() {
@@ -90,7 +90,7 @@ func TestDelegationTokens(t *testing.T) {
 		t.Fatal(code)
 	}
 	if code, _ := guesser.logIn(logins("alice", "secret")["SCRAM-SHA-512"]); code != kafka.SaslAuthenticationFailed {
-		t.Errorf("a client with a token can try out the password of the owner: %v", code)
+		t.Errorf("a client with a token can guess the owner's password: %v", code)
 	}
 	expire := kmsg.NewPtrExpireDelegationTokenRequest()
 	expire.HMAC, expire.ExpiryPeriodMillis = token.HMAC, -1
@@ -99,7 +99,7 @@ func TestDelegationTokens(t *testing.T) {
 	}
 	worker.awaitClose()
 	if connect(1, login(token).AsSha256Mechanism()).Ping(t.Context()) == nil {
-		t.Error("the node accepts a token that was removed")
+		t.Error("the node accepted a removed token")
 	}
 	// The cluster removes expired tokens.
 	create(alice, 1)
@@ -108,7 +108,7 @@ func TestDelegationTokens(t *testing.T) {
 	}
 }
 
-// Without delegation.token.secret.key, a node cannot create tokens, so it must not advertise the APIs for them.
+// Without delegation.token.secret.key, a node cannot create tokens, so it must not advertise the token APIs.
 func TestDelegationTokensNeedSecret(t *testing.T) {
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0"})
 	resp, err := dialRaw(t, d.Addresses()[0].String()).call(kmsg.NewPtrApiVersionsRequest())
@@ -122,8 +122,8 @@ func TestDelegationTokensNeedSecret(t *testing.T) {
 	}
 }
 
-// TestOnlyManagersEndTokens checks that, as in Kafka, no ACL allows a user to expire the tokens of other users.
-func TestOnlyManagersEndTokens(t *testing.T) {
+// TestOtherUsersCannotExpireTokens checks that, as in Kafka, no ACL allows a user to expire other users' tokens.
+func TestOtherUsersCannotExpireTokens(t *testing.T) {
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "delegation.token.secret.key": "secret",
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"})
 	admin, alice, bob := dialRaw(t, d.Addresses()[0].String()), dialRaw(t, d.Addresses()[1].String()), dialRaw(t, d.Addresses()[1].String())

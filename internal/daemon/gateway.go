@@ -27,12 +27,12 @@ import (
 )
 
 const (
-	// gatewayPath is where the HTTP port lets programs read and write records.
+	// gatewayPath is where the HTTP port serves the gateway, which reads and writes records.
 	gatewayPath = "/rest"
 	// GatewayAddress is the default address of Confluent's REST proxy. The gateway also serves the proxy's APIs.
 	GatewayAddress = "127.0.0.1:8082"
-	// streamMemory is the estimated memory of a stream of records, in bytes. The node allows as many streams as fit into its memory
-	// for connections, but at most maxStreams.
+	// streamMemory is the estimated memory use of one record stream, in bytes. The node allows as many streams as fit
+	// in its connection memory budget, up to maxStreams.
 	streamMemory = 4 << 20
 	maxStreams   = 128
 	// forwardTimeout limits how long another node may take to answer a request, which may wait for records.
@@ -60,7 +60,7 @@ func (d *Daemon) newGateway(own metadata.Endpoint) *gateway.Gateway {
 	})
 }
 
-// peerOf describes a client of the gateway in the same way as a client of the Kafka port.
+// peerOf converts a gateway client to a server.Peer, as if it had connected to the Kafka port.
 func peerOf(c gateway.Client) server.Peer {
 	p := server.Peer{Listener: "HTTP", RemoteHost: c.Host}
 	if c.Principal != auth.Anonymous {
@@ -69,7 +69,7 @@ func peerOf(c gateway.Client) server.Peer {
 	return p
 }
 
-// dialAs connects to a broker with the permissions of a client that this node has identified.
+// dialAs connects to a broker with the permissions of a client that this node has authenticated.
 func (d *Daemon) dialAs(c gateway.Client) admin.Dial {
 	return func(ctx context.Context, network, host string) (net.Conn, error) {
 		conn, err := d.dialAsNode(ctx, network, host)
@@ -83,16 +83,16 @@ func (d *Daemon) dialAs(c gateway.Client) admin.Dial {
 		}
 		if err != nil {
 			_ = conn.Close()
-			return nil, fmt.Errorf("node %s does not accept a client of the HTTP gateway; it may have an older version: %w", host, err)
+			return nil, fmt.Errorf("node %s rejected an HTTP gateway client; it may be running an older version: %w", host, err)
 		}
 		return conn, conn.SetDeadline(time.Time{})
 	}
 }
 
-// serveGateway serves the gateway to clients with the same logins and permissions as on the Kafka port.
+// serveGateway serves the gateway, with the same authentication and authorization as the Kafka port.
 func (d *Daemon) serveGateway(w http.ResponseWriter, r *http.Request) {
 	conn, secure := r.Context().Value(httpConnKey{}).(*httpConn)
-	// Check accepts all GET requests, because pages of other sites cannot read the answers. But such pages could still
+	// Check accepts all GET requests, because cross-origin pages cannot read the responses. But such pages could still
 	// use up the user's streams, so check every request as if it were a POST.
 	strict := r.WithContext(r.Context())
 	strict.Method = http.MethodPost
@@ -131,15 +131,15 @@ func (d *Daemon) consumersOf(group string, s gateway.Session) http.RoundTripper 
 	return nil
 }
 
-// otherGateway is an http.RoundTripper for requests to the gateway of another node. Each request has its own connection, because it
-// may wait for records, and nodes answer the requests of a connection one after the other.
+// otherGateway is an http.RoundTripper for requests to another node's gateway. Each request uses its own connection,
+// because it may block waiting for records, and nodes answer the requests on a connection in order.
 type otherGateway struct {
 	*Daemon
 	to      peer.Address
 	session gateway.Session
 }
 
-// The headers in which a node tells another one which client has sent a request.
+// Headers that identify the original client of a forwarded request.
 const (
 	principalHeader = "Gregor-Principal"
 	hostHeader      = "Gregor-Host"
@@ -177,7 +177,7 @@ func (o *otherGateway) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	if response.ErrorCode != 0 {
-		return nil, errors.New("it may have an older version of Gregor")
+		return nil, errors.New("it may be running an older version of Gregor")
 	}
 	w := &recorder{header: headerOf(response.Header), status: int(response.Status), body: *bytes.NewBuffer(response.Body)}
 	return w.response(r), nil
@@ -192,7 +192,7 @@ func headerOf(pairs []string) http.Header {
 	return header
 }
 
-// answerForGateway answers a request that another node has forwarded to the gateway.
+// answerForGateway handles a request that another node has forwarded to the gateway.
 func (d *Daemon) answerForGateway(path string, r *wire.RegistryRequest) *wire.RegistryResponse {
 	refused := &wire.RegistryResponse{ErrorCode: kafka.InvalidRequest.Code()}
 	header := headerOf(r.Header)
@@ -213,10 +213,10 @@ func (d *Daemon) answerForGateway(path string, r *wire.RegistryRequest) *wire.Re
 	return &wire.RegistryResponse{Status: int16(cmp.Or(w.status, http.StatusOK)), Body: w.body.Bytes(), Header: []string{"Content-Type", w.header.Get("Content-Type")}}
 }
 
-// localName reports whether a request over the loopback interface uses a name that always belongs to this machine. The owner
-// of any other name can make it refer to 127.0.0.1 (DNS rebinding). A web page under that name could then read records and
-// change schemas and connectors without a login, because the browser would treat this node as part of the same site.
-// For requests over other interfaces, localName returns true.
+// localName reports whether a request over the loopback interface uses a name that always belongs to this machine. The
+// owner of any other name can point it at 127.0.0.1 (DNS rebinding). A web page under that name could then read records
+// and change schemas and connectors without a login, because the browser would treat this node as part of the same
+// site. For requests over other interfaces, localName returns true.
 func localName(r *http.Request) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if local == nil || !local.IP.IsLoopback() {

@@ -30,7 +30,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// startGateway starts a node that needs no login, and creates topics with two partitions.
+// startGateway starts a node that requires no login, and creates topics with two partitions.
 func startGateway(t *testing.T, topics ...string) (d *Daemon, url string) {
 	t.Helper()
 	d = startHTTP(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}})
@@ -123,8 +123,9 @@ func open(t *testing.T, web *http.Client, url, user string, headers ...string) *
 	return resp
 }
 
-// nextEvent connects to a stream of server-sent events that continues after an id. It returns the id and the data of the first
-// event. Without wantData, the event need not have data, so nextEvent also returns if there are no records yet.
+// nextEvent connects to a server-sent event stream, resuming after the given id, and returns the id and data of the
+// first event. If wantData is false, the event need not have data, so nextEvent returns even if there are no records
+// yet.
 func nextEvent(t *testing.T, url, id string, wantData bool) (next, data string) {
 	t.Helper()
 	headers := []string{"Accept", "text/event-stream"}
@@ -141,7 +142,7 @@ func nextEvent(t *testing.T, url, id string, wantData bool) (next, data string) 
 			return next, text
 		}
 	}
-	t.Fatalf("the stream after %q ends", id)
+	t.Fatalf("the stream ended after %q", id)
 	return "", ""
 }
 
@@ -200,20 +201,20 @@ func TestGatewayWebSocket(t *testing.T) {
 		t.Error(err)
 	}
 	if _, _, err := websocket.Dial(t.Context(), url, &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {"https://example.com"}}}); err == nil {
-		t.Error("a page of another site can read records")
+		t.Error("a cross-origin page can read records")
 	}
 	if resp := open(t, http.DefaultClient, url, "", "Host", "example.com"); resp.StatusCode != http.StatusMisdirectedRequest {
-		t.Errorf("with the name of another site: %s", resp.Status)
+		t.Errorf("with a foreign Host header: %s", resp.Status)
 	}
 	if resp := open(t, http.DefaultClient, url+"?until=end", "", "Host", "localhost:1"); resp.StatusCode != http.StatusOK {
 		t.Errorf("as localhost: %s", resp.Status)
 	}
 	if resp := open(t, http.DefaultClient, url+"?until=end", "", "Sec-Fetch-Site", "cross-site"); resp.StatusCode != http.StatusForbidden {
-		t.Errorf("a page of another site can open a stream: %s", resp.Status)
+		t.Errorf("a cross-origin page can open a stream: %s", resp.Status)
 	}
 	// Some HTTP clients, such as Java's, offer HTTP/2 in this way.
 	if resp := open(t, http.DefaultClient, url+"?until=end", "", "Connection", "Upgrade", "Upgrade", "h2c"); resp.StatusCode != http.StatusOK {
-		t.Errorf("with an offer of HTTP/2: %s", resp.Status)
+		t.Errorf("with an HTTP/2 upgrade offer: %s", resp.Status)
 	}
 }
 
@@ -237,7 +238,7 @@ func TestGatewayEndsStreamsWhenNodeStops(t *testing.T) {
 	}
 }
 
-// lostConnection closes all connections after a record was sent, and refuses new ones.
+// lostConnection closes all connections after a record has been sent, and refuses new ones.
 type lostConnection struct {
 	dial admin.Dial
 	mu   sync.Mutex
@@ -270,8 +271,8 @@ func (l *lostConnection) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _
 	}
 }
 
-// TestGatewayWriteEndsWithoutBroker loses the connection to the broker during a write. The gateway must stop waiting for the
-// broker when the HTTP client cancels the request.
+// TestGatewayWriteEndsWithoutBroker loses the connection to the broker during a write. The gateway must stop waiting
+// for the broker when the HTTP client cancels the request.
 func TestGatewayWriteEndsWithoutBroker(t *testing.T) {
 	d, _ := startGateway(t, "orders")
 	connect := d.gateway.Connect
@@ -300,8 +301,8 @@ func (m *metadataRequests) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, size i
 	}
 }
 
-// TestGatewayForgetsUnknownTopics writes to topics that do not exist. The gateway's metadata requests must not contain the
-// topics of earlier writes.
+// TestGatewayForgetsUnknownTopics writes to topics that do not exist. The gateway's metadata requests must not contain
+// the topics of earlier writes.
 func TestGatewayForgetsUnknownTopics(t *testing.T) {
 	d, url := startGateway(t)
 	var requests metadataRequests
@@ -318,11 +319,11 @@ func TestGatewayForgetsUnknownTopics(t *testing.T) {
 		}
 	}
 	if size := requests.largest.Load(); size == 0 || size > 600 {
-		t.Errorf("a metadata request has %d bytes", size)
+		t.Errorf("the largest metadata request was %d bytes", size)
 	}
 }
 
-// TestGatewayWaitsForSlowReaders writes more than fits into the buffers of a connection before the client reads anything.
+// TestGatewayWaitsForSlowReaders writes more than the connection's buffers can hold before the client reads anything.
 func TestGatewayWaitsForSlowReaders(t *testing.T) {
 	d, url := startGateway(t, "orders")
 	resp := open(t, http.DefaultClient, url+"/v1/topics/orders/records", "")
@@ -358,7 +359,8 @@ func (d *decompressed) OnFetchBatchRead(_ kgo.BrokerMetadata, _ string, _ int32,
 	d.bytes.Add(int64(m.UncompressedBytes))
 }
 
-// TestGatewayLimitsDecompression reads batches that are small until they are decompressed. A fetch returns all of them.
+// TestGatewayLimitsDecompression reads batches that are small until they are decompressed. A single fetch returns all
+// of them.
 func TestGatewayLimitsDecompression(t *testing.T) {
 	d, url := startGateway(t, "orders")
 	url += "/v1/topics/orders/records?until=end"
@@ -384,9 +386,9 @@ func TestGatewayLimitsDecompression(t *testing.T) {
 	if got := send(t, http.DefaultClient, url, "", "GET &limit=1", ""); !strings.HasPrefix(got, "200 {") {
 		t.Fatalf("%.200s", got)
 	}
-	// The client decompresses three batches for the record, and may begin with the next three before the stream ends.
+	// The client decompresses three batches for the record, and may start on the next three before the stream ends.
 	if n := read.bytes.Load(); n == 0 || n > 6*8<<20 {
-		t.Errorf("one record needs %d decompressed bytes", n)
+		t.Errorf("decompressed %d bytes to read one record", n)
 	}
 	if got := send(t, http.DefaultClient, url, "", "GET ", ""); strings.Count(got, `{"topic":"orders"`) != count {
 		t.Errorf("%d records: %.200s", strings.Count(got, `{"topic":"orders"`), got[max(0, len(got)-200):])
@@ -407,8 +409,8 @@ func TestGatewayLimitsStreams(t *testing.T) {
 	}
 }
 
-// TestGatewayActsAsItsClients uses a secure cluster in which each node leads one partition of each topic. Requests must have the
-// permissions of the user on both nodes.
+// TestGatewayActsAsItsClients uses a secure cluster in which each node leads one partition of each topic. Requests must
+// run with the user's permissions on both nodes.
 func TestGatewayActsAsItsClients(t *testing.T) {
 	first := startHTTP(t, secure(t, ""))
 	invitation, err := Invite(first.secrets.dir, []string{first.Addresses()[0].String()})
@@ -446,7 +448,7 @@ func TestGatewayActsAsItsClients(t *testing.T) {
 	}
 }
 
-// TestGatewayWhileClusterBecomesSecure uses a node that has TLS, but needs no login yet.
+// TestGatewayWhileClusterBecomesSecure uses a node that has TLS but does not require a login yet.
 func TestGatewayWhileClusterBecomesSecure(t *testing.T) {
 	c := secure(t, "")
 	if err := start(t, c).Close(); err != nil {
@@ -466,9 +468,9 @@ func TestGatewayWhileClusterBecomesSecure(t *testing.T) {
 	}
 }
 
-// TestConnectionsOfClientsCannotActAsNodes uses a connection that has taken the identity of a client. It must not get the
-// permissions of a node back.
-func TestConnectionsOfClientsCannotActAsNodes(t *testing.T) {
+// TestClientConnectionsCannotActAsNodes uses a connection that has assumed a client's identity. It must not be able to
+// regain node privileges.
+func TestClientConnectionsCannotActAsNodes(t *testing.T) {
 	d := startHTTP(t, secure(t, ""))
 	conn, err := d.dialAs(gateway.Client{Principal: auth.Principal{Type: "User", Name: "eve"}, Host: "10.0.0.1"})(context.Background(), "tcp", d.Addresses()[0].String())
 	if err != nil {
@@ -479,6 +481,6 @@ func TestConnectionsOfClientsCannotActAsNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if answer, err := wire.NewFrameReader(conn).Next(); err == nil {
-		t.Errorf("the node answers %q", answer)
+		t.Errorf("the node responded with %q", answer)
 	}
 }

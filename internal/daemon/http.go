@@ -21,7 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/server"
 )
 
-// httpHost serves everything that a node offers over HTTP, on one address. The method handle adds a page.
+// httpHost serves everything that a node offers over HTTP, on one address. Pages are registered with h.handle.
 type httpHost struct {
 	mux      *http.ServeMux
 	pages    []httpPage
@@ -32,11 +32,11 @@ type httpHost struct {
 	open     atomic.Bool  // whether the pages may use the node
 }
 
-// otherSites finds requests that change something and come from a web page of another site in a user's browser (CSRF). The
-// browser can reach the ports of this machine, and may know the password of the user.
+// otherSites detects state-changing requests that a cross-origin page sends through a user's browser (CSRF). The
+// browser can reach this machine's ports and may have the user's password.
 var otherSites = http.NewCrossOriginProtection()
 
-// ServeHTTP serves the pages. Until they may use the node, /healthz reports that the process works, and all other pages
+// ServeHTTP serves the pages. Until h.open is set, /healthz reports that the process is alive, and all other pages
 // report that the node is starting.
 func (h *httpHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.access != nil {
@@ -54,7 +54,7 @@ func (h *httpHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// httpPage is an entry of the index page.
+// httpPage is an entry on the index page.
 type httpPage struct{ Path, Title string }
 
 func newHTTPHost() *httpHost {
@@ -63,9 +63,9 @@ func newHTTPHost() *httpHost {
 	return h
 }
 
-// handle serves a page and adds a link to the index, unless the title is empty. The pattern has the format of
-// http.ServeMux. If the port is protected, clients need permission for the operation o on the cluster. If o is 0, handle does
-// not check permissions.
+// handle registers a page and, unless title is empty, links to it from the index. The pattern syntax is that of
+// http.ServeMux. If the port is protected, clients need permission to perform operation o on the cluster. If o is 0, no
+// permission is required.
 func (h *httpHost) handle(pattern, title string, o auth.Operation, handler http.HandlerFunc) {
 	if title != "" {
 		h.pages = append(h.pages, httpPage{pattern[strings.IndexByte(pattern, '/'):], title})
@@ -95,7 +95,7 @@ func (h *httpHost) index(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write(append(page, "</table></body></html>\n"...))
 }
 
-// listen binds the address. If it is empty, listen uses DefaultHTTP, or any free port if another program uses that one.
+// listen binds the address. If address is empty, listen uses DefaultHTTP, or any free port if that one is taken.
 func (h *httpHost) listen(address string) error {
 	chosen := address != ""
 	if !chosen {
@@ -115,7 +115,7 @@ func (h *httpHost) listen(address string) error {
 	return nil
 }
 
-// serve starts to serve the pages. No pages can be added after that.
+// serve starts serving the pages. No pages can be added after that.
 func (h *httpHost) serve() {
 	h.server = server.NewHTTP(h)
 	h.server.ConnContext = withConn
@@ -125,7 +125,7 @@ func (h *httpHost) serve() {
 	}
 }
 
-// url returns the address of the index, or "" if the host does not listen.
+// url returns the URL of the index page, or "" if the host is not listening.
 func (h *httpHost) url() string {
 	switch {
 	case h.listener == nil:
@@ -145,9 +145,9 @@ func (h *httpHost) close() {
 	}
 }
 
-// serveHTTP opens the HTTP port, unless the address is "off". The port serves metrics, health and profiles, and the APIs for
-// schemas, records and connectors. It is protected like the first listener with TLS whose clients authenticate. If there is no
-// such listener, the port needs no login.
+// serveHTTP opens the HTTP port, unless the address is "off". The port serves metrics, health and profiles, and the
+// APIs for schemas, records and connectors. It is protected in the same way as the first TLS listener that
+// authenticates its clients. If there is no such listener, the port requires no login.
 func (d *Daemon) serveHTTP(address string, listens []listener) error {
 	if i := slices.IndexFunc(listens, func(l listener) bool { return usesTLS(l.protocol) && d.authenticates(l) }); i >= 0 {
 		d.http.access = &httpAccess{d, listens[i]}
@@ -155,17 +155,17 @@ func (d *Daemon) serveHTTP(address string, listens []listener) error {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), newCollector(d))
 	d.http.handle("GET /metrics", "metrics for Prometheus", auth.Describe, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP)
-	d.http.handle("GET /healthz", "whether the node works", 0, d.healthz)
-	d.http.handle("GET /readyz", "whether the node serves clients", 0, d.readyz)
+	d.http.handle("GET /healthz", "whether the node is healthy", 0, d.healthz)
+	d.http.handle("GET /readyz", "whether the node is serving clients", 0, d.readyz)
 	if address == "off" {
 		return nil
 	}
 	if err := d.http.listen(address); err != nil {
 		return err
 	}
-	// Profiles slow the node down and show what it does, so only administrators and local users get them.
+	// Profiles slow the node down and expose its internals, so they are restricted to administrators and local users.
 	if tcp, ok := d.http.listener.Addr().(*net.TCPAddr); ok && tcp.IP.IsLoopback() || d.http.access != nil {
-		d.http.handle("/debug/pprof/", "profiles of the Go runtime", auth.Alter, pprof.Index)
+		d.http.handle("/debug/pprof/", "Go runtime profiles", auth.Alter, pprof.Index)
 		d.http.handle("/debug/pprof/cmdline", "", auth.Alter, pprof.Cmdline)
 		d.http.handle("/debug/pprof/profile", "", auth.Alter, pprof.Profile)
 		d.http.handle("/debug/pprof/symbol", "", auth.Alter, pprof.Symbol)
@@ -177,7 +177,7 @@ func (d *Daemon) serveHTTP(address string, listens []listener) error {
 		d.http.handle(connectPath+"/", "connectors", 0, http.StripPrefix(connectPath, http.HandlerFunc(d.serveConnectors)).ServeHTTP)
 	}
 	d.http.serve()
-	if strings.HasSuffix(address, ":0") { // any free port: several such nodes may run on this machine, and only one could have the usual addresses
+	if strings.HasSuffix(address, ":0") { // several such nodes may share a machine, so skip the well-known ports
 		return nil
 	}
 	d.serveAlone(RegistryAddress, registryPath, d.serveRegistry)
@@ -188,13 +188,13 @@ func (d *Daemon) serveHTTP(address string, listens []listener) error {
 	return nil
 }
 
-// healthz fails if the disk has failed. A full disk is only mentioned: an orchestrator restarts a node that is not
-// healthy, which would interrupt reads without freeing any space. Clients need no login for this page, so it has no
+// healthz fails if the disk has failed. A full disk is reported but does not fail the check: an orchestrator restarts
+// an unhealthy node, which would interrupt reads without freeing any space. The page requires no login, so it gives no
 // details.
 func (d *Daemon) healthz(w http.ResponseWriter, _ *http.Request) {
 	directory := d.node.Directory()
 	if directory.Failed() != nil {
-		http.Error(w, "disk failed: see the log of the node", http.StatusServiceUnavailable)
+		http.Error(w, "disk failed: see the node's log", http.StatusServiceUnavailable)
 		return
 	}
 	if total, free, err := directory.Usage(); err == nil && kafka.DiskFull(total, free) {

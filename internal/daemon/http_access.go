@@ -16,15 +16,15 @@ import (
 	"github.com/gregorhq/gregor/internal/server"
 )
 
-// httpAccess protects the HTTP port like a Kafka listener with TLS: clients authenticate in the same way, ACLs decide what
-// they may do, and the same limits apply to clients that have not logged in.
+// httpAccess protects the HTTP port like a Kafka listener with TLS: clients authenticate in the same way, ACLs decide
+// what they may do, and the same limits apply to clients that have not logged in.
 type httpAccess struct {
 	daemon *Daemon
 	like   listener
 }
 
-// listen returns a listener for clients that authenticate. While clients may also connect without a login because the
-// cluster becomes secure, there is a second listener for them.
+// listen returns a listener for clients that authenticate. While the cluster is being secured and logins are still
+// optional, it also returns a plaintext listener.
 func (a *httpAccess) listen(l net.Listener) (secure, plain net.Listener) {
 	if a.daemon.open.Load() {
 		l, plain = split(l, a.daemon.open.Load)
@@ -52,7 +52,7 @@ type httpConn struct {
 	peer    server.Peer // TLS is set after the handshake
 
 	login         *api.Login // the last successful login; nil for none
-	authorization string     // the Authorization header of this login
+	authorization string     // the Authorization header used for that login
 }
 
 func (c *httpConn) Read(b []byte) (int, error) {
@@ -63,7 +63,7 @@ func (c *httpConn) Read(b []byte) (int, error) {
 	if err != nil {
 		var plain tls.RecordHeaderError
 		if errors.As(err, &plain) && plain.Conn != nil {
-			_, _ = io.WriteString(plain.Conn, "HTTP/1.0 400 Bad Request\r\n\r\nThis port uses TLS: begin the address with https://\n")
+			_, _ = io.WriteString(plain.Conn, "HTTP/1.0 400 Bad Request\r\n\r\nThis port uses TLS: use an https:// URL\n")
 		}
 		c.attempt.Fail(err)
 		return 0, io.EOF
@@ -84,23 +84,23 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, httpConnKey{}, c)
 }
 
-// permit reports whether the client may do an operation on the cluster. If not, permit answers the request with an error.
+// permit reports whether the client may perform an operation on the cluster. If not, permit writes an error response.
 func (a *httpAccess) permit(w http.ResponseWriter, r *http.Request, o auth.Operation) bool {
 	client, ok := a.login(w, r)
 	if !ok {
 		return false
 	}
-	if client == nil { // while the cluster becomes secure
+	if client == nil { // the cluster is being secured
 		return o == auth.Describe || refuseHTTP(w, r, http.StatusForbidden, needsLogin)
 	}
 	return a.daemon.node.API.MayUseCluster(*client, o) ||
-		refuseHTTP(w, r, http.StatusForbidden, fmt.Sprintf("%s needs permission for the operation %v on the cluster", r.URL.Path, o))
+		refuseHTTP(w, r, http.StatusForbidden, fmt.Sprintf("%s requires the %v permission on the cluster", r.URL.Path, o))
 }
 
-const needsLogin = "begin the address with https://, and log in"
+const needsLogin = "use an https:// URL and log in"
 
-// login returns the client of a request, or nil if clients need no login yet because the cluster becomes secure. It answers
-// the request if the client has to log in first, and then returns false.
+// login returns the client that sent a request, or nil if logins are still optional because the cluster is being
+// secured. If the client has to log in first, login writes an error response and returns false.
 func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer, bool) {
 	c, secure := r.Context().Value(httpConnKey{}).(*httpConn)
 	if !secure {
@@ -113,7 +113,7 @@ func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer
 			w.Header().Set("WWW-Authenticate", `Basic realm="Gregor", charset="UTF-8"`)
 			return nil, refuseHTTP(w, r, http.StatusUnauthorized, "log in with a user name and a password")
 		}
-		// A proxy may send the requests of several clients on one connection.
+		// A proxy may send requests from several clients over one connection.
 		if header := r.Header.Get("Authorization"); c.login == nil || !hmac.Equal([]byte(c.authorization), []byte(header)) || c.login.Revoked() {
 			c.login = a.daemon.node.API.NewLogin(client, &api.LoginOptions{CheckPassword: a.daemon.passwords.run})
 			c.authorization = header
@@ -143,7 +143,7 @@ func (a *httpAccess) refuseLogin(w http.ResponseWriter, r *http.Request, c *http
 	return false
 }
 
-// refuseHTTP answers a request with an error, and returns false.
+// refuseHTTP writes an error response and returns false.
 func refuseHTTP(w http.ResponseWriter, r *http.Request, status int, reason string) bool {
 	_ = r.Context().Value(httpConnKey{}).(net.Conn).SetDeadline(time.Now().Add(time.Second)) // don't wait for the rest of the request
 	w.Header().Set("Connection", "close")

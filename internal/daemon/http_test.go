@@ -31,7 +31,7 @@ func startHTTP(t *testing.T, c Config) *Daemon {
 	return d
 }
 
-// get requests a page, and logs in if there is a user name.
+// get requests a page, logging in if user is not empty.
 func get(t *testing.T, c *http.Client, url, user, password string) (status int, page string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
@@ -53,7 +53,8 @@ func get(t *testing.T, c *http.Client, url, user, password string) (status int, 
 	return resp.StatusCode, string(text)
 }
 
-// webClient returns a client that trusts the cluster's certificates. It may have a certificate itself.
+// webClient returns a client that trusts the cluster's certificates. The client optionally presents its own
+// certificate.
 func webClient(t *testing.T, d *Daemon, own ...tls.Certificate) *http.Client {
 	ca, err := os.ReadFile(filepath.Join(d.secrets.dir, authorityFile))
 	if err != nil {
@@ -66,7 +67,7 @@ func webClient(t *testing.T, d *Daemon, own ...tls.Certificate) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-// TestOtherSitesCannotChangeSchemas sends requests like the browser of a user who visits a web page.
+// TestOtherSitesCannotChangeSchemas sends the requests that a browser would send on behalf of a web page.
 func TestOtherSitesCannotChangeSchemas(t *testing.T) {
 	d := startHTTP(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}})
 	for site, want := range map[string]int{"cross-site": http.StatusForbidden, "same-origin": http.StatusOK} {
@@ -86,7 +87,7 @@ func TestOtherSitesCannotChangeSchemas(t *testing.T) {
 	}
 }
 
-func TestHTTPOfSecureNode(t *testing.T) {
+func TestHTTPOnSecureNode(t *testing.T) {
 	d := startHTTP(t, secure(t, ""))
 	client, err := kgo.NewClient(append(asAdmin(t, d), kgo.SeedBrokers(d.Addresses()[0].String()))...)
 	if err != nil {
@@ -126,7 +127,7 @@ func TestHTTPOfSecureNode(t *testing.T) {
 			"/debug/pprof/cmdline": c.profile, "/debug/pprof/": c.profile, "/debug/pprof/heap": c.profile, "/console": c.missing} {
 			status, page := get(t, web, d.HTTPURL()+path, c.user, c.password)
 			if status != want {
-				t.Errorf("%s as %q with the password %q: status %d instead of %d", path, c.user, c.password, status, want)
+				t.Errorf("%s as %q with password %q: got status %d, want %d", path, c.user, c.password, status, want)
 			}
 			if path == "/metrics" && strings.Contains(page, "gregor_") != (want == 200) {
 				t.Errorf("%s as %q shows %.100q", path, c.user, page)
@@ -142,7 +143,7 @@ func TestHTTPOfSecureNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if status, _ := get(t, webClient(t, d, node), d.HTTPURL()+"/metrics", "", ""); status != 200 {
-		t.Errorf("a node gets status %d", status)
+		t.Errorf("as a node: got status %d", status)
 	}
 }
 
@@ -157,17 +158,17 @@ func TestHTTPWithClientCertificates(t *testing.T) {
 	for name, want := range map[string]int{"carol": 200, "eve": 403} {
 		web := &http.Client{Transport: &http.Transport{TLSClientConfig: ca.client(t, ca.issue(t, certificateFor(name, time.Now().Add(time.Hour))))}}
 		if status, _ := get(t, web, d.HTTPURL()+"/metrics", "", ""); status != want {
-			t.Errorf("%s gets status %d", name, status)
+			t.Errorf("as %s: got status %d", name, status)
 		}
 	}
 	web := &http.Client{Transport: &http.Transport{TLSClientConfig: ca.client(t, "")}}
 	if resp, err := web.Get(d.HTTPURL() + "/healthz"); err == nil {
 		_ = resp.Body.Close()
-		t.Error("the node accepts a client without a certificate")
+		t.Error("the node accepted a client without a certificate")
 	}
 }
 
-// TestHTTPSharesLimitsForLogins opens idle connections to both ports. They must not keep other clients out.
+// TestHTTPSharesLimitsForLogins opens idle connections to both ports. They must not lock out other clients.
 func TestHTTPSharesLimitsForLogins(t *testing.T) {
 	d := startHTTP(t, secure(t, ""))
 	for i := range 400 {
@@ -188,7 +189,7 @@ func TestHTTPSharesLimitsForLogins(t *testing.T) {
 		t.Errorf("status %d", status)
 	}
 	if closed := d.server.Stats.ProtocolErrors.Load(); closed < 100 {
-		t.Errorf("the node has closed %d connections", closed)
+		t.Errorf("the node closed only %d connections", closed)
 	}
 }
 
@@ -205,7 +206,7 @@ func TestHTTPWhileClusterBecomesSecure(t *testing.T) {
 			t.Errorf("%s: status %d", url, status)
 		}
 	}
-	d.open.Store(false) // as when clients have to log in
+	d.open.Store(false) // as if logins had become mandatory
 	if status, page := get(t, http.DefaultClient, plain+"/metrics", "", ""); status != 400 || !strings.Contains(page, "https://") {
 		t.Errorf("metrics without a login: status %d, %s", status, page)
 	}

@@ -35,8 +35,8 @@ import (
 // invitationLifetime is how long a new node can use an invitation.
 const invitationLifetime = time.Hour
 
-// Invite returns an invitation for one new node, as the value of --join. secrets is the directory with the keys of any
-// node in the cluster, and addresses are those of some nodes.
+// Invite returns an invitation for one new node, as the value of --join. The secrets argument is the secrets directory
+// of any node in the cluster, and addresses lists one or more of the cluster's nodes.
 func Invite(secrets string, addresses []string) (string, error) {
 	s, err := openSecrets(secrets)
 	if err != nil {
@@ -46,8 +46,8 @@ func Invite(secrets string, addresses []string) (string, error) {
 	return i.String() + "@" + strings.Join(addresses, ","), nil
 }
 
-// takeInvitation removes the invitation from the setting join, which then contains only addresses. It returns nil if there
-// is none.
+// takeInvitation removes the invitation from the join setting, leaving only addresses, and returns it. It returns nil
+// if there is no invitation.
 func takeInvitation(static config.Static) (*auth.Invitation, error) {
 	seeds := config.SplitList(static["join"])
 	if at := slices.IndexFunc(seeds, auth.IsInvitation); at < 0 {
@@ -67,9 +67,9 @@ func takeInvitation(static config.Static) (*auth.Invitation, error) {
 
 var errInvitationExpired = errors.New("the invitation has expired: create a new one with \"gregor cluster invite\"")
 
-// redeem joins the cluster that has issued the invitation, and creates the secrets of this node. The private key of the
-// node stays here: the cluster only gets a request for a certificate. self are the addresses of this node, and marks are
-// the names of empty files to create in the directory with the secrets.
+// redeem joins the cluster that issued the invitation and creates this node's secrets. The node's private key never
+// leaves this machine: the cluster only receives a certificate request. self lists this node's addresses, and marks
+// names empty marker files to create in the secrets directory.
 func (d *Daemon) redeem(ctx context.Context, c Config, self []metadata.Endpoint, marks ...string) error {
 	i := *c.invitation
 	key, request, err := joiningKey(joiningFile(c), d.hosts)
@@ -95,7 +95,7 @@ func (d *Daemon) redeem(ctx context.Context, c Config, self []metadata.Endpoint,
 	}
 	authorityKey, ok := issued.PrivateKey.(*ecdsa.PrivateKey)
 	if !ok || len(issued.Certificate) != 2 {
-		return errors.New("secrets from the cluster: they have an unknown format")
+		return errors.New("secrets from the cluster: unknown format")
 	}
 	if d.secrets, err = withAuthority(c.Secrets, issued.Leaf, authorityKey); err != nil {
 		return err
@@ -117,14 +117,15 @@ func (d *Daemon) redeem(ctx context.Context, c Config, self []metadata.Endpoint,
 	return d.secrets.create(files)
 }
 
-// joiningFile returns the name of the file with the private key of a node that has not joined yet. It is deleted when the
-// node opens its data directory.
+// joiningFile returns the path of the file that holds a node's private key until the node has joined. The file is
+// deleted when the node opens its data directory.
 func joiningFile(c Config) string { return filepath.Join(filepath.Dir(c.Secrets), "joining.key") }
 
 const requestBlock = "CERTIFICATE REQUEST"
 
-// joiningKey returns the private key of a new node and its request for a certificate. They stay the same if the node is
-// stopped before it has joined. Otherwise, the cluster would mistake it for another node that uses the same invitation.
+// joiningKey returns a new node's private key and certificate request. Both are persisted, so they stay the same if the
+// node is stopped before it has joined. Otherwise, the cluster would mistake it for a second node using the same
+// invitation.
 func joiningKey(file string, hosts []string) (key *ecdsa.PrivateKey, request []byte, err error) {
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -140,7 +141,7 @@ func joiningKey(file string, hosts []string) (key *ecdsa.PrivateKey, request []b
 				return key, saved.Bytes, nil
 			}
 		}
-		return nil, nil, fmt.Errorf("%s is damaged: delete it, and use a new invitation", file)
+		return nil, nil, fmt.Errorf("%s is corrupt: delete it and use a new invitation", file)
 	}
 	if key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
 		return nil, nil, err
@@ -160,8 +161,8 @@ func joiningKey(file string, hosts []string) (key *ecdsa.PrivateKey, request []b
 	return key, request, err
 }
 
-// invitedPeers returns a peer.Network that authenticates with an invitation. The returned context ends if the invitation cannot
-// be used.
+// invitedPeers returns a peer.Network that authenticates with an invitation. The returned context is cancelled if the
+// invitation cannot be used.
 func invitedPeers(ctx context.Context, i auth.Invitation) (context.Context, *peer.Sockets, error) {
 	own, err := i.Certificate()
 	if err != nil {
@@ -175,13 +176,14 @@ func invitedPeers(ctx context.Context, i auth.Invitation) (context.Context, *pee
 			return nil, errInvitationExpired
 		}
 		secured := tls.Client(conn, &tls.Config{
-			MinVersion:           tls.VersionTLS13, // which sends the client's certificate after the check below
+			MinVersion:           tls.VersionTLS13, // sends the client certificate only after the check below
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil },
 			InsecureSkipVerify:   true, // VerifyConnection checks the certificate instead
 			VerifyConnection: func(state tls.ConnectionState) error {
 				err := checkAuthority(state, i.Authority)
 				if err != nil {
-					refuse(fmt.Errorf("the node at %s does not belong to the cluster of the invitation: %w", to, err))
+					refuse(fmt.Errorf("the node at %s does not belong to the cluster that issued the invitation: %w",
+						to, err))
 				}
 				return err
 			},
@@ -191,7 +193,7 @@ func invitedPeers(ctx context.Context, i auth.Invitation) (context.Context, *pee
 	return ctx, peers, nil
 }
 
-// Revoke ends an invitation, which has the form that Invite returns.
+// Revoke revokes an invitation returned by Invite.
 func Revoke(ctx context.Context, invitation string) error {
 	static := config.Static{"join": invitation}
 	i, err := takeInvitation(static)
@@ -231,11 +233,11 @@ func Revoke(ctx context.Context, invitation string) error {
 	return err
 }
 
-// passwordBlock is the type of the PEM block with the password of the admin, among the secrets for a new node.
+// passwordBlock is the type of the PEM block that carries the admin password in the secrets sent to a new node.
 const passwordBlock = "GREGOR ADMIN PASSWORD"
 
-// checkAuthority returns an error unless the certificate at the other end is that of a node, and was issued by the authority
-// whose public key has the given hash.
+// checkAuthority returns an error unless the peer's certificate identifies a node and was issued by the authority whose
+// public key has the given hash.
 func checkAuthority(state tls.ConnectionState, hash [sha256.Size]byte) error {
 	roots := x509.NewCertPool()
 	for _, c := range state.PeerCertificates {
@@ -249,14 +251,14 @@ func checkAuthority(state tls.ConnectionState, hash [sha256.Size]byte) error {
 	return verifyChain(state, x509.VerifyOptions{Roots: roots})
 }
 
-// admit issues the secrets for a new node with an invitation.
+// admit issues the secrets for a new node that presents an invitation.
 func (d *Daemon) admit(n auth.NodeIdentity, r *wire.JoinClusterRequest) ([]byte, error) {
 	request, err := x509.ParseCertificateRequest(r.CertificateRequest)
 	if err == nil {
 		err = request.CheckSignature()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("request for a certificate: %w", err)
+		return nil, fmt.Errorf("certificate request: %w", err)
 	}
 	hosts := request.DNSNames
 	for _, ip := range request.IPAddresses {

@@ -12,11 +12,11 @@ import (
 	"github.com/gregorhq/gregor/internal/memory"
 )
 
-// unknownMemory is used on machines that do not report the size of their memory.
+// unknownMemory is the memory size assumed for machines that do not report one.
 const unknownMemory = 2 << 30
 
-// AvailableMemory returns the memory limit of the container and true. If there is no limit, it returns the memory of
-// the machine and false.
+// AvailableMemory returns the container's memory limit and true. If there is no limit, it returns the machine's total
+// memory and false.
 func AvailableMemory() (bytes int64, limited bool) {
 	machine, err := memlimit.FromSystem()
 	if err != nil || machine == 0 {
@@ -44,11 +44,11 @@ func memoryBudget(l config.Layers) *memory.Budget {
 	return budget
 }
 
-// heapShare is the part of a container's memory, in percent, above which the garbage collector works harder. The rest
-// is for memory that Go does not manage, such as page tables and socket buffers.
+// heapShare is the percentage of a container's memory above which the garbage collector works harder. The rest is for
+// memory that Go does not manage, such as page tables and socket buffers.
 const heapShare = 80
 
-// limitHeap sets GOMEMLIMIT from the limit of the container, unless the user has set it.
+// limitHeap sets GOMEMLIMIT from the container's memory limit, unless the user has set it.
 func limitHeap() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
@@ -58,5 +58,5 @@ func limitHeap() {
 	}
 }
 
-// startupTime is how long a node runs before releaseStartup frees the memory of the code that only startup needs.
+// startupTime is how long a node runs before releaseStartup frees the memory occupied by startup-only code.
 const startupTime = 2 * time.Second

@@ -33,13 +33,13 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	descConnections = describe("connections", "Open client connections.")
-	descAccepted    = describe("connections_accepted_total", "Connections that were accepted.")
-	descRefused     = describe("connections_refused_total", "Connections that were refused because of a limit.")
+	descAccepted    = describe("connections_accepted_total", "Connections accepted.")
+	descRefused     = describe("connections_refused_total", "Connections refused because of a limit.")
 	descAuditDrops  = describe("audit_entries_dropped_total", "Entries that are missing from the audit log.")
-	descStalled     = describe("connections_stalled_total", "Connections that were closed because they used memory and made no progress while memory was short.")
+	descStalled     = describe("connections_stalled_total", "Connections closed for holding memory without making progress while memory was low.")
 	descMemory      = describe("memory_used_bytes", "Memory that the node uses for its clients, by purpose.", "use")
-	descMemoryLimit = describe("memory_budget_bytes", "Limit of gregor_memory_used_bytes.", "use")
-	descRejected    = describe("connections_rejected_total", "Connections that were closed because of invalid input, a timeout or an I/O error.")
+	descMemoryLimit = describe("memory_budget_bytes", "Limit on gregor_memory_used_bytes.", "use")
+	descRejected    = describe("connections_rejected_total", "Connections closed because of invalid input, a timeout or an I/O error.")
 	descNetworkIn   = describe("network_in_bytes_total", "Bytes read from clients.")
 	descNetworkOut  = describe("network_out_bytes_total", "Bytes sent to clients.")
 	descRequests    = describe("requests_total", "Requests, by API.", "api")
@@ -47,24 +47,24 @@ var (
 	descBatchesIn   = describe("batches_in_total", "Record batches appended.")
 	descBytesIn     = describe("bytes_in_total", "Bytes of record batches appended.")
 	descBytesOut    = describe("bytes_out_total", "Bytes of record batches sent to consumers and followers.")
-	descProduceFail = describe("produce_errors_total", "Partitions that failed in produce requests.")
-	descFetchFail   = describe("fetch_errors_total", "Partitions that failed in fetch requests.")
+	descProduceFail = describe("produce_errors_total", "Partition errors in produce requests.")
+	descFetchFail   = describe("fetch_errors_total", "Partition errors in fetch requests.")
 	descSessions    = describe("fetch_sessions", "Incremental fetch sessions.")
 	descTopics      = describe("topics", "Topics in the cluster.")
 	descPartitions  = describe("partitions", "Partitions in the cluster.")
-	descDiskFree    = describe("log_dir_free_bytes", "Free bytes on the disk of a log directory.", "directory")
-	descDiskFull    = describe("log_dir_full", "1 if the disk of a log directory is full, or else 0.", "directory")
-	descJournalSize = describe("journal_size_bytes", "Size of the journal of a log directory.", "directory")
-	descJournalUsed = describe("journal_used_bytes", "Bytes in the journal that are not synced to their logs yet.", "directory")
-	descOffline     = describe("offline_partitions", "Partitions of this node that cannot be served.")
-	descMetadata    = describe("metadata_offset", "Offset of the metadata that this node has applied.")
+	descDiskFree    = describe("log_dir_free_bytes", "Free bytes on a log directory's disk.", "directory")
+	descDiskFull    = describe("log_dir_full", "1 if a log directory's disk is full, 0 otherwise.", "directory")
+	descJournalSize = describe("journal_size_bytes", "Size of a log directory's journal.", "directory")
+	descJournalUsed = describe("journal_used_bytes", "Journal bytes not yet synced to their logs.", "directory")
+	descOffline     = describe("offline_partitions", "Partitions on this node that cannot be served.")
+	descMetadata    = describe("metadata_offset", "Metadata offset that this node has applied.")
 	descLogStart    = describe("log_start_offset", "First offset of a partition.", "topic", "partition")
 	descLogEnd      = describe("log_end_offset", "Offset after the last record of a partition.", "topic", "partition")
-	descWatermark   = describe("high_watermark", "Offset below which records of a partition are committed.", "topic", "partition")
-	descLogSize     = describe("log_size_bytes", "Bytes of a partition's log.", "topic", "partition")
-	descCertificate = describe("tls_certificate_expiry_seconds", "Time at which the certificate of a listener expires, in seconds since 1970.", "listener")
+	descWatermark   = describe("high_watermark", "Offset below which a partition's records are committed.", "topic", "partition")
+	descLogSize     = describe("log_size_bytes", "Size of a partition's log in bytes.", "topic", "partition")
+	descCertificate = describe("tls_certificate_expiry_seconds", "Expiry time of a listener's certificate, in Unix seconds.", "listener")
 	descGroupOffset = describe("consumer_group_offset", "Committed offset of a group.", "group", "topic", "partition")
-	descGroupLag    = describe("consumer_group_lag", "Records between the committed offset of a group and the high watermark.", "group", "topic", "partition")
+	descGroupLag    = describe("consumer_group_lag", "Records between a group's committed offset and the high watermark.", "group", "topic", "partition")
 )
 
 func (c *collector) Describe(descs chan<- *prometheus.Desc) { descs <- descConnections }
@@ -167,7 +167,7 @@ func (c *collector) partitions(gauge gaugeFunc) {
 func (c *collector) lag(gauge gaugeFunc) {
 	c.d.node.Groups.Offsets(func(group string, tp kafka.TopicPartition, offset int64) {
 		if !utf8.ValidString(group) {
-			return // older versions accepted such ids; a single one would make the whole page fail
+			return // older versions accepted such ids; a single one would fail the whole scrape
 		}
 		number := strconv.Itoa(int(tp.Partition))
 		gauge(descGroupOffset, offset, group, tp.Topic, number)

@@ -11,22 +11,22 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// maxConnectMetrics limits the connectors and the tasks for which a node has metrics.
+// maxConnectMetrics limits the number of connectors, and of tasks, for which a node exports metrics.
 const maxConnectMetrics = 1000
 
-// describeConnect describes a metric with a name that dashboards know from Kafka Connect.
+// describeConnect describes a metric that uses Kafka Connect's name, so that existing dashboards work.
 func describeConnect(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("kafka_connect_"+name, help, labels, nil)
 }
 
 var (
-	descWorkerConnectors = describeConnect("worker_connector_count", "Connectors, on the node that leads the group of workers.")
-	descWorkerTasks      = describeConnect("worker_task_count", "Tasks of connectors on this node.")
-	descConnectorStatus  = describeConnect("connector_status", "1 for the status that a connector has. Only the node that leads the group of workers reports it.", "connector", "status")
-	descTaskStatus       = describeConnect("connector_task_status", "1 for the status that a task has.", "connector", "task", "status")
+	descWorkerConnectors = describeConnect("worker_connector_count", "Number of connectors, as reported by the worker group's leader.")
+	descWorkerTasks      = describeConnect("worker_task_count", "Connector tasks on this node.")
+	descConnectorStatus  = describeConnect("connector_status", "1 for a connector's current status. Reported only by the worker group's leader.", "connector", "status")
+	descTaskStatus       = describeConnect("connector_task_status", "1 for a task's current status.", "connector", "task", "status")
 )
 
-// taskMetric is a metric that each running task has.
+// taskMetric is a metric that is exported for each running task.
 type taskMetric struct {
 	*prometheus.Desc
 	kind  prometheus.ValueType
@@ -43,36 +43,36 @@ func taskGauge(name, help string, value func(*worker.Activity) float64) taskMetr
 
 var (
 	allTaskMetrics = []taskMetric{
-		taskGauge("connector_task_batch_size_avg", "Average number of records in a batch that the task has read.", func(a *worker.Activity) float64 { return a.Reads.Average() }),
-		taskGauge("connector_task_offset_commit_avg_time_ms", "Average time for a commit, in milliseconds. For sources, it includes writing the records.", func(a *worker.Activity) float64 { return a.CommitDelays.Average() }),
-		taskCounter("task_error_total_record_errors", "Errors that concern a single record.", func(a *worker.Activity) int64 { return a.Errors.Load() }),
-		taskCounter("task_error_total_record_failures", "The same as kafka_connect_task_error_total_record_errors.", func(a *worker.Activity) int64 { return a.Errors.Load() }),
+		taskGauge("connector_task_batch_size_avg", "Average number of records per batch read by the task.", func(a *worker.Activity) float64 { return a.Reads.Average() }),
+		taskGauge("connector_task_offset_commit_avg_time_ms", "Average commit time in milliseconds. For sources, this includes writing the records.", func(a *worker.Activity) float64 { return a.CommitDelays.Average() }),
+		taskCounter("task_error_total_record_errors", "Record-level errors.", func(a *worker.Activity) int64 { return a.Errors.Load() }),
+		taskCounter("task_error_total_record_failures", "Same as kafka_connect_task_error_total_record_errors.", func(a *worker.Activity) int64 { return a.Errors.Load() }),
 		taskCounter("task_error_total_records_skipped", "Records that were skipped because of an error.", func(a *worker.Activity) int64 { return a.Skipped.Load() }),
-		taskCounter("task_error_total_errors_logged", "Errors of records that were logged.", func(a *worker.Activity) int64 { return a.Logged.Load() }),
-		taskCounter("task_error_total_retries", "Repeated operations, and restarts of the task after temporary errors.", func(a *worker.Activity) int64 { return a.Retries.Load() }),
+		taskCounter("task_error_total_errors_logged", "Record errors that were logged.", func(a *worker.Activity) int64 { return a.Logged.Load() }),
+		taskCounter("task_error_total_retries", "Retried operations and task restarts after transient errors.", func(a *worker.Activity) int64 { return a.Retries.Load() }),
 		taskCounter("task_error_deadletterqueue_produce_requests", "Records that the task has sent to the dead letter queue.", func(a *worker.Activity) int64 { return a.DeadLetters.Load() }),
 		taskCounter("task_error_deadletterqueue_produce_failures", "Records that could not be written to the dead letter queue.", func(a *worker.Activity) int64 { return a.LostDeadLetters.Load() }),
-		taskGauge("task_error_last_error_timestamp", "Time of the last error that concerned a record, in milliseconds since 1970, or 0.", func(a *worker.Activity) float64 { return float64(a.LastError.Load()) }),
-		{describe("connector_last_commit_timestamp_seconds", "Time of the last commit of a task, in seconds since 1970, or 0.", "connector", "task"), prometheus.GaugeValue, func(a *worker.Activity) float64 { return float64(a.LastCommit.Load()) / 1000 }},
+		taskGauge("task_error_last_error_timestamp", "Time of the last record error in Unix milliseconds, or 0.", func(a *worker.Activity) float64 { return float64(a.LastError.Load()) }),
+		{describe("connector_last_commit_timestamp_seconds", "Time of a task's last commit in Unix seconds, or 0.", "connector", "task"), prometheus.GaugeValue, func(a *worker.Activity) float64 { return float64(a.LastCommit.Load()) / 1000 }},
 	}
 	sourceTaskMetrics = []taskMetric{
-		taskCounter("source_task_source_record_poll_total", "Records that the task has read from the other system.", func(a *worker.Activity) int64 { return a.Read.Load() }),
+		taskCounter("source_task_source_record_poll_total", "Records that the task has read from the external system.", func(a *worker.Activity) int64 { return a.Read.Load() }),
 		taskGauge("source_task_source_record_poll_rate", "Average number of records that the task has read per second.", func(a *worker.Activity) float64 { return a.Reads.Rate() }),
 		taskCounter("source_task_source_record_write_total", "Records that the task has written to Kafka.", func(a *worker.Activity) int64 { return a.Written.Load() }),
 		taskGauge("source_task_source_record_write_rate", "Average number of records that the task has written per second.", func(a *worker.Activity) float64 { return a.Writes.Rate() }),
-		taskGauge("source_task_source_record_active_count", "Records that the task has read, but not written yet.", func(a *worker.Activity) float64 { return float64(a.Active.Load()) }),
-		taskGauge("source_task_poll_batch_avg_time_ms", "Average time until the other system had records, in milliseconds.", func(a *worker.Activity) float64 { return a.Transfers.Average() }),
+		taskGauge("source_task_source_record_active_count", "Records that the task has read but not yet written.", func(a *worker.Activity) float64 { return float64(a.Active.Load()) }),
+		taskGauge("source_task_poll_batch_avg_time_ms", "Average time spent waiting for records from the external system, in milliseconds.", func(a *worker.Activity) float64 { return a.Transfers.Average() }),
 	}
 	sinkTaskMetrics = []taskMetric{
 		taskCounter("sink_task_sink_record_read_total", "Records that the task has read from Kafka.", func(a *worker.Activity) int64 { return a.Read.Load() }),
 		taskGauge("sink_task_sink_record_read_rate", "Average number of records that the task has read per second.", func(a *worker.Activity) float64 { return a.Reads.Rate() }),
-		taskCounter("sink_task_sink_record_send_total", "Records that the task has written to the other system.", func(a *worker.Activity) int64 { return a.Written.Load() }),
+		taskCounter("sink_task_sink_record_send_total", "Records that the task has written to the external system.", func(a *worker.Activity) int64 { return a.Written.Load() }),
 		taskGauge("sink_task_sink_record_send_rate", "Average number of records that the task has written per second.", func(a *worker.Activity) float64 { return a.Writes.Rate() }),
 		taskGauge("sink_task_put_batch_avg_time_ms", "Average time to write a batch, in milliseconds.", func(a *worker.Activity) float64 { return a.Transfers.Average() }),
 	}
 )
 
-// connectors reports the tasks of connectors on this node.
+// connectors reports the connector and task metrics for this node.
 func (c *collector) connectors(out chan<- prometheus.Metric) {
 	m := c.d.connectors.metrics()
 	if m == nil {
@@ -85,7 +85,7 @@ func (c *collector) connectors(out chan<- prometheus.Metric) {
 	send(descWorkerTasks, prometheus.GaugeValue, float64(len(m.Tasks)))
 	names := slices.Sorted(maps.Keys(m.Connectors))
 	for _, name := range names[:min(len(names), maxConnectMetrics)] {
-		if utf8.ValidString(name) { // an invalid label would make the whole page fail
+		if utf8.ValidString(name) { // an invalid label would fail the whole scrape
 			send(descConnectorStatus, prometheus.GaugeValue, 1, name, m.Connectors[name])
 		}
 	}

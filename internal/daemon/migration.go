@@ -22,37 +22,38 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// An open cluster becomes secure in three steps, in which clients and nodes can always connect to all nodes:
+// An open cluster is secured in three steps, throughout which every node stays reachable by clients and other nodes:
 //
-//  1. PrepareSecrets creates the secrets of a node next to its data, while the node runs.
-//  2. The node finds them when it restarts. From then on, each of its ports accepts two kinds of connections: those with
-//     TLS and a login, and those of clients and nodes that do not use TLS yet.
-//  3. The config loginRequired ends the second kind on all nodes.
+//  1. PrepareSecrets creates a node's secrets next to its data while the node is running.
+//  2. The node finds them when it restarts. From then on, each of its ports accepts two kinds of connections:
+//     authenticated TLS connections, and plaintext ones from clients and nodes that do not use TLS yet.
+//  3. Setting the loginRequired config shuts off plaintext connections on all nodes.
 //
-// Both kinds have their own listener name, so that a client only gets the addresses of nodes that it can connect to.
+// Each kind has its own listener name, so that a client is only given the addresses of nodes that it can connect to.
 
 const (
-	// preparedSuffix is added to the name of the directory with the secrets until the node has restarted. Until then,
-	// commands on this machine must not use them.
+	// preparedSuffix is appended to the secrets directory's name until the node restarts, because commands on this
+	// machine must not use the secrets before then.
 	preparedSuffix = ".new"
-	// openFile exists among the secrets of a node whose cluster was open. Its content is closedMark once clients have to
-	// log in. The node then still accepts its old configuration with the protocol PLAINTEXT.
+	// openFile is a marker file in the secrets directory of a node whose cluster started out open. It contains
+	// closedMark once logins are required. Even then, the node accepts its old configuration, which specifies the
+	// PLAINTEXT protocol.
 	openFile   = "open"
 	closedMark = "closed\n"
 
 	loginRequired = "login.required"
 )
 
-// PrepareSecrets creates the secrets with which the node in a data directory becomes secure when it restarts. invitation
-// is from a node that has already restarted, or empty for the first node. It returns the password of the admin, and
-// whether the secrets existed before. cluster is the id of the cluster that the node must belong to.
+// PrepareSecrets creates secrets for the node whose data directory is dir, so that it becomes secure when it restarts.
+// The node must belong to the cluster with the given id. The invitation comes from a node that has already restarted,
+// and is empty for the first node. PrepareSecrets returns the admin password and whether the secrets already existed.
 func PrepareSecrets(ctx context.Context, dir, cluster, invitation string, logger *slog.Logger) (password string, existed bool, err error) {
 	c := Config{FS: vfs.OS(false), Dir: dir, Secrets: filepath.Join(dir, secretsName), Static: config.Static{"join": invitation}}
 	own, ok, err := storage.ReadMeta(c.FS, path.Join(dir, "logs"))
 	if err != nil {
 		return "", false, err
 	} else if !ok {
-		return "", false, fmt.Errorf("there is no node in %s: run this command on the machine of a node, with the same --data-dir", dir)
+		return "", false, fmt.Errorf("there is no node in %s: run this command on a node's machine, with the same --data-dir", dir)
 	}
 	if own.ClusterID != cluster {
 		return "", false, fmt.Errorf("the node in %s belongs to cluster %s, but this command is connected to cluster %s: use --data-dir and --bootstrap for the same node", dir, own.ClusterID, cluster)
@@ -68,7 +69,7 @@ func PrepareSecrets(ctx context.Context, dir, cluster, invitation string, logger
 		}
 	}
 	c.Secrets += preparedSuffix
-	// The node replaces the address in the settings of the admin when it restarts, and adds host names to its certificate.
+	// When the node restarts, it updates the address in the admin settings and adds host names to its certificate.
 	d := &Daemon{logger: logger, addresses: []net.Addr{&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092}}, hosts: []string{"localhost"}}
 	if invitation == "" {
 		err = d.createSecrets(c, auth.NodeIdentity{Cluster: own.ClusterID, Node: own.NodeID}, openFile)
@@ -89,8 +90,8 @@ func DiscardSecrets(dir string) error {
 	return os.RemoveAll(filepath.Join(dir, secretsName+preparedSuffix))
 }
 
-// adoptSecrets moves secrets from PrepareSecrets to their place. It reports whether the cluster of this node was open, and
-// whether clients still may connect without a login.
+// adoptSecrets moves the secrets created by PrepareSecrets into place. It reports whether this node's cluster started
+// out open, and whether clients may still connect without logging in.
 func adoptSecrets(dir string) (wasOpen, open bool, err error) {
 	if prepared := dir + preparedSuffix; exists(prepared) && !exists(dir) {
 		if err := errors.Join(os.Rename(prepared, dir), vfs.OS(false).SyncDir(filepath.Dir(dir))); err != nil {
@@ -104,8 +105,8 @@ func adoptSecrets(dir string) (wasOpen, open bool, err error) {
 	return true, string(mark) != closedMark, err
 }
 
-// secureAddresses changes the protocol of addresses from PLAINTEXT to SASL_SSL, for a node whose configuration is older
-// than its secrets.
+// secureAddresses changes the protocol of addresses from PLAINTEXT to SASL_SSL, for a node whose configuration predates
+// its secrets.
 func secureAddresses(static config.Static) {
 	for _, key := range []string{"listeners", "advertised.listeners"} {
 		addresses := config.SplitList(static[key])
@@ -133,10 +134,10 @@ func openEndpoints(secure []metadata.Endpoint) []metadata.Endpoint {
 	return all
 }
 
-// closeInterval is how often a node checks whether clients have to log in now.
+// closeInterval is how often a node checks whether logins have become mandatory.
 const closeInterval = time.Second
 
-// awaitLoginRequired ends all connections without a login when the config loginRequired is set.
+// awaitLoginRequired waits until the loginRequired config is set, then closes all unauthenticated connections.
 func (d *Daemon) awaitLoginRequired() {
 	ticker := time.NewTicker(closeInterval)
 	defer ticker.Stop()
@@ -145,11 +146,11 @@ func (d *Daemon) awaitLoginRequired() {
 		switch required := value == "true"; {
 		case required && d.open.Load():
 			if err := writeSecret(filepath.Join(d.secrets.dir, openFile), []byte(closedMark)); err != nil {
-				d.logger.Error("cannot save that clients have to log in; the next start accepts them without a login for a moment", "error", err)
+				d.logger.Error("cannot persist the login requirement; the node will briefly accept clients without a login after its next start", "error", err)
 			}
 			d.open.Store(false)
 			d.server.CloseConnections(protocolPlaintext)
-			d.logger.Info("all clients have to log in now")
+			d.logger.Info("all clients must now log in")
 		case required:
 			d.server.CloseConnections(protocolPlaintext) // connections that were just being accepted
 			return
@@ -162,7 +163,7 @@ func (d *Daemon) awaitLoginRequired() {
 	}
 }
 
-// splitListener is one of the two listeners that share a port: for connections with TLS, and for those without.
+// splitListener is one of the two listeners that share a port, one for TLS and one for plaintext connections.
 type splitListener struct {
 	*sharedPort
 	accepted chan accepted
@@ -188,18 +189,18 @@ type accepted struct {
 }
 
 const (
-	// firstByteTimeout is how long a client may wait before it sends something. After that, it counts as one without TLS,
-	// because a client with TLS sends its first message immediately.
+	// firstByteTimeout is how long the port waits for a client's first byte. After that, the connection is treated as
+	// plaintext, because a TLS client sends its first message immediately.
 	firstByteTimeout = 5 * time.Second
-	// maxUndecided limits the connections from which nothing has arrived yet. At the limit, the oldest one counts as one
-	// without TLS immediately, so that silent clients cannot keep others out.
+	// maxUndecided limits the number of connections that have not sent anything yet. At the limit, the oldest is
+	// immediately treated as plaintext, so that silent clients cannot lock out other clients.
 	maxUndecided = 1024
-	// maxWaiting limits the connections that wait until they may begin a TLS handshake. If there are more, the port closes
-	// new ones.
+	// maxWaiting limits the number of connections waiting to start a TLS handshake. Beyond that, new connections are
+	// closed.
 	maxWaiting = 1024
 )
 
-// undecided contains the connections from which nothing has arrived yet, the oldest first.
+// undecided holds the connections that have not sent anything yet, oldest first.
 type undecided struct {
 	mu    sync.Mutex
 	conns []*net.TCPConn
@@ -216,7 +217,7 @@ func (u *undecided) add(conn *net.TCPConn) {
 	u.conns = append(u.conns, conn)
 }
 
-// remove also removes the deadline of the connection.
+// remove removes conn from the list and clears its read deadline.
 func (u *undecided) remove(conn *net.TCPConn) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -226,7 +227,7 @@ func (u *undecided) remove(conn *net.TCPConn) {
 	_ = conn.SetReadDeadline(time.Time{})
 }
 
-// split returns the two listeners for a port. open reports whether connections without TLS are accepted.
+// split returns the two listeners for a port. open reports whether plaintext connections are accepted.
 func split(port net.Listener, open func() bool) (secure, plain net.Listener) {
 	shared := &sharedPort{Listener: port, done: make(chan struct{})}
 	s, p := &splitListener{shared, make(chan accepted, maxWaiting)}, &splitListener{shared, make(chan accepted)}
@@ -271,7 +272,7 @@ func (l *splitListener) pass(a accepted) {
 	}
 }
 
-// offer is like pass, but closes the connection if maxWaiting connections already wait.
+// offer is like pass, but closes the connection if maxWaiting connections are already waiting.
 func (l *splitListener) offer(conn net.Conn) {
 	select {
 	case l.accepted <- accepted{conn, nil}:
@@ -298,8 +299,8 @@ func (l *splitListener) Accept() (net.Conn, error) {
 	}
 }
 
-// beginsTLS waits for the first byte of a client, up to the deadline, and reports whether it begins a TLS handshake. It
-// does not take the byte out of the socket, so a connection without TLS remains a plain TCP connection, which is faster.
+// beginsTLS waits for a client's first byte, up to the read deadline, and reports whether it starts a TLS handshake. It
+// only peeks at the byte, so a plaintext connection remains a bare TCP connection, which is faster.
 func beginsTLS(conn *net.TCPConn) bool {
 	const handshake = 0x16
 	raw, err := conn.SyscallConn()

@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 )
 
-// TestSilentClientsGoToSecureListener connects without sending anything, after the cluster has become secure. The limits
-// for TLS handshakes must then apply to these clients, so the port must not wait for their first bytes.
+// TestSilentClientsGoToSecureListener connects without sending anything, after the cluster has become secure. The
+// limits for TLS handshakes must then apply to these clients, so the port must not wait for their first bytes.
 func TestSilentClientsGoToSecureListener(t *testing.T) {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -35,7 +35,7 @@ func TestSilentClientsGoToSecureListener(t *testing.T) {
 	}
 }
 
-// TestWaitingHandshakesAreLimited connects with more clients than may wait for a TLS handshake. One of them is closed.
+// TestWaitingHandshakesAreLimited opens more connections than may wait for a TLS handshake. One of them must be closed.
 func TestWaitingHandshakesAreLimited(t *testing.T) {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -60,7 +60,7 @@ func TestWaitingHandshakesAreLimited(t *testing.T) {
 		}()
 	}
 	if err := <-ended; errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("%d clients wait", maxWaiting+1)
+		t.Errorf("all %d clients are still waiting", maxWaiting+1)
 	}
 	if conn, err := secure.Accept(); err != nil {
 		t.Error(err)
@@ -69,8 +69,8 @@ func TestWaitingHandshakesAreLimited(t *testing.T) {
 	}
 }
 
-// TestSilentClientsDoNotKeepOthersOut connects with maxUndecided+1 clients that send nothing. When the last one connects, the
-// port must stop waiting for the oldest one, and treat it as a client without TLS.
+// TestSilentClientsDoNotKeepOthersOut connects with maxUndecided+1 clients that send nothing. When the last one
+// connects, the port must stop waiting for the oldest and treat it as a plaintext client.
 func TestSilentClientsDoNotKeepOthersOut(t *testing.T) {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -99,8 +99,8 @@ func TestSilentClientsDoNotKeepOthersOut(t *testing.T) {
 	}
 }
 
-// TestSecondStartKeepsPreparedSecrets starts a second node by mistake. The secrets for the next start of the first node stay
-// where they are.
+// TestSecondStartKeepsPreparedSecrets starts a second node by mistake. The secrets prepared for the first node's next
+// start must be left alone.
 func TestSecondStartKeepsPreparedSecrets(t *testing.T) {
 	c := Config{Dir: t.TempDir(), HTTP: "off", Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0"}}
 	d, err := Start(t.Context(), c)
@@ -116,6 +116,6 @@ func TestSecondStartKeepsPreparedSecrets(t *testing.T) {
 		t.Errorf("the second start returned %v", err)
 	}
 	if !exists(prepared) {
-		t.Error("the second start has used the secrets")
+		t.Error("the second start adopted the prepared secrets")
 	}
 }

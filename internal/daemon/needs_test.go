@@ -13,9 +13,9 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// A user without permissions uses a topic and a group. The cluster must know which permissions the user lacks, whether it
-// has refused the requests or not. When exactly these are granted, the same requests must succeed.
-func TestNeedsOfUser(t *testing.T) {
+// A user without permissions uses a topic and a group. The cluster must know which permissions the user lacks, whether
+// or not it denied the requests. Once exactly those permissions are granted, the same requests must succeed.
+func TestUserNeeds(t *testing.T) {
 	t.Parallel()
 	connect, root := startWithPermissions(t)
 	use := func() error {
@@ -42,7 +42,7 @@ func TestNeedsOfUser(t *testing.T) {
 	}
 	mode("observe")
 	if err := use(); err != nil {
-		t.Errorf("while the cluster only observes: %v", err)
+		t.Errorf("in observe mode: %v", err)
 	}
 	needs, silent, err := root.Needs(t.Context(), "alice", time.Now().Add(-time.Hour))
 	if err != nil || len(silent) > 0 {

@@ -20,14 +20,14 @@ import (
 )
 
 // tokenIssuer is the OAuth provider whose tokens a listener accepts. One goroutine fetches the provider's keys. Logins
-// use the keys that it has fetched last. If a token is signed with a different key, the login asks for newer keys, and
-// waits for a moment. So providers can change their keys, and clients with invalid tokens cause few requests.
+// use the most recently fetched keys. If a token is signed with an unknown key, the login requests a refresh and waits
+// briefly. This lets providers rotate their keys without letting clients with invalid tokens trigger many requests.
 type tokenIssuer struct {
 	rules      auth.TokenRules
-	keysURL    string        // where the provider's keys are; "" to ask the provider
+	keysURL    string        // the provider's JWKS URL; "" to use discovery
 	interval   time.Duration // between regular fetches
-	pause, max time.Duration // the shortest time between two fetches; it doubles while they bring nothing new, up to max
-	wanted     chan struct{} // gets a value when a login needs newer keys
+	pause, max time.Duration // minimum delay between fetches; doubles up to max while the keys are unchanged
+	wanted     chan struct{} // signalled when a login needs newer keys
 
 	mu      sync.Mutex // guards the fields below
 	keys    auth.TokenKeys
@@ -37,13 +37,12 @@ type tokenIssuer struct {
 const (
 	// maxKeyWait limits how long a login waits for new keys.
 	maxKeyWait = 2 * time.Second
-	// fetchTimeout and maxFetched limit a request to the provider.
+	// fetchTimeout and maxFetched limit the duration and response size of a request to the provider.
 	fetchTimeout = 10 * time.Second
 	maxFetched   = 1 << 20
 )
 
-// newTokenIssuer returns the provider that the settings of a listener describe. If the keys are in a file, it loads
-// them.
+// newTokenIssuer returns the provider described by a listener's settings. If the keys are in a file, it loads them.
 func newTokenIssuer(l config.Layers) (*tokenIssuer, error) {
 	ms := func(key string) time.Duration { return time.Duration(l.Int(key)) * time.Millisecond }
 	t := &tokenIssuer{
@@ -54,7 +53,7 @@ func newTokenIssuer(l config.Layers) (*tokenIssuer, error) {
 		wanted: make(chan struct{}, 1), fetched: make(chan struct{}),
 	}
 	if t.rules.Issuer == "" || len(t.rules.Audience) == 0 {
-		return nil, errors.New("OAUTHBEARER needs sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience: set them to the claims iss and aud of the tokens")
+		return nil, errors.New("OAUTHBEARER needs sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience: set them to the tokens' iss and aud claims")
 	}
 	if class := l.String("sasl.server.callback.handler.class"); class != "" && !strings.HasSuffix(class, ".OAuthBearerValidatorCallbackHandler") {
 		return nil, fmt.Errorf("sasl.server.callback.handler.class=%s is not supported: remove the setting", class)
@@ -76,19 +75,19 @@ func newTokenIssuer(l config.Layers) (*tokenIssuer, error) {
 	return t, nil
 }
 
-// checkProviderURL returns an error if an attacker on the network could replace the content of a URL.
+// checkProviderURL returns an error if an attacker on the network could tamper with the content served at a URL.
 func checkProviderURL(text string) error {
 	u, err := url.Parse(text)
 	if err != nil {
 		return err
 	}
 	if u.Host == "" || u.Scheme != "https" && (u.Scheme != "http" || !isLoopback(u.Hostname())) {
-		return fmt.Errorf("%q is not a URL that starts with https://", text)
+		return fmt.Errorf("%q is not an https:// URL", text)
 	}
 	return nil
 }
 
-// check verifies a token, as api.LoginOptions.CheckToken describes.
+// check verifies a token, as described for api.LoginOptions.CheckToken.
 func (t *tokenIssuer) check(token string) (user string, end time.Time, err error) {
 	timeout := time.NewTimer(maxKeyWait)
 	defer timeout.Stop()
@@ -112,7 +111,7 @@ func (t *tokenIssuer) check(token string) (user string, end time.Time, err error
 	}
 }
 
-// watch fetches the keys until closing is closed.
+// watch refreshes the keys until the closing channel is closed.
 func (t *tokenIssuer) watch(closing <-chan struct{}, logger *slog.Logger) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
@@ -127,9 +126,9 @@ func (t *tokenIssuer) watch(closing <-chan struct{}, logger *slog.Logger) {
 			return
 		}
 		if err != nil && !failing {
-			logger.Error("cannot fetch the keys of the OAuth provider; retrying", "error", err)
+			logger.Error("cannot fetch the OAuth provider's keys; retrying", "error", err)
 		} else if changed || err == nil && failing {
-			logger.Info("fetched the keys of the OAuth provider")
+			logger.Info("fetched the OAuth provider's keys")
 		}
 		failing = err != nil
 		if changed {
@@ -152,7 +151,7 @@ func (t *tokenIssuer) watch(closing <-chan struct{}, logger *slog.Logger) {
 	}
 }
 
-// sleep waits for a duration, or until there is a value in wake. It returns false if ctx has ended.
+// sleep waits until d has elapsed or a value arrives on wake. It returns false if ctx is done.
 func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -189,7 +188,7 @@ func (t *tokenIssuer) fetch(ctx context.Context) (keys auth.TokenKeys, err error
 	}
 	keysURL := t.keysURL
 	if keysURL == "" {
-		// The page has a fixed name (OpenID Connect Discovery).
+		// OpenID Connect Discovery defines this path.
 		page := strings.TrimSuffix(t.rules.Issuer, "/") + "/.well-known/openid-configuration"
 		text, err := download(ctx, page)
 		if err != nil {
@@ -203,7 +202,7 @@ func (t *tokenIssuer) fetch(ctx context.Context) (keys auth.TokenKeys, err error
 			return keys, fmt.Errorf("%s: %w", page, err)
 		}
 		if provider.Issuer != t.rules.Issuer {
-			return keys, fmt.Errorf("%s has the issuer %q: set sasl.oauthbearer.expected.issuer to the same text", page, provider.Issuer)
+			return keys, fmt.Errorf("%s reports issuer %q: set sasl.oauthbearer.expected.issuer to that value", page, provider.Issuer)
 		}
 		keysURL = provider.KeysURL
 	}
@@ -243,7 +242,7 @@ func download(ctx context.Context, from string) ([]byte, error) {
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxFetched+1))
 	if len(text) > maxFetched {
-		err = fmt.Errorf("%s has more than %d bytes", from, maxFetched)
+		err = fmt.Errorf("%s is larger than %d bytes", from, maxFetched)
 	}
 	return text, err
 }

@@ -61,7 +61,7 @@ func startProvider(t *testing.T) *provider {
 	return p
 }
 
-// rotate replaces the key of the provider.
+// rotate replaces the provider's key.
 func (p *provider) rotate(id string) {
 	private, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	p.mu.Lock()
@@ -119,7 +119,7 @@ func TestLoginWithToken(t *testing.T) {
 		"not a token": {Token: "x"}, "other user": {Token: p.token(t, "kafka", time.Hour), Zid: "bob"},
 	} {
 		if err := try(a); err == nil {
-			t.Errorf("%s: the node accepts the token", name)
+			t.Errorf("%s: the node accepted the token", name)
 		}
 	}
 	old := p.token(t, "kafka", time.Hour)
@@ -128,7 +128,7 @@ func TestLoginWithToken(t *testing.T) {
 		t.Errorf("with a new key: %v", err)
 	}
 	if err := try(oauth.Auth{Token: old}); err == nil {
-		t.Error("the node accepts a token with a key that the provider has removed")
+		t.Error("the node accepted a token with a key that the provider has removed")
 	}
 	p.setDown(true)
 	if err := try(oauth.Auth{Token: p.token(t, "kafka", time.Hour)}); err != nil {
@@ -136,7 +136,7 @@ func TestLoginWithToken(t *testing.T) {
 	}
 	p.rotate("third")
 	if err := try(oauth.Auth{Token: p.token(t, "kafka", time.Hour)}); err == nil {
-		t.Error("the node accepts a token with an unknown key")
+		t.Error("the node accepted a token with an unknown key")
 	}
 	p.setDown(false)
 	if err := try(oauth.Auth{Token: p.token(t, "kafka", time.Hour)}); err != nil {

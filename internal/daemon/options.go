@@ -23,29 +23,29 @@ import (
 // DefaultHTTP is the default address of the HTTP port, which serves metrics and other pages.
 const DefaultHTTP = "127.0.0.1:9464"
 
-// Options are the settings of a process. If several fields set the same key, Set has precedence over the fields for
-// individual keys, such as DataDir. These have precedence over Environ, and Environ has precedence over File.
+// Options are the settings of a process. If several fields set the same key, the order of precedence is Set, then the
+// fields for individual keys (such as DataDir), then Environ, then File.
 type Options struct {
 	DataDir    string
 	Listen     []string          // HOST:PORT or NAME://HOST:PORT
 	Advertise  []string          // HOST:PORT for all listeners, or NAME://HOST:PORT
 	HTTP       string            // HOST:PORT; "" for the default, "off" for none
 	NodeID     int               // -1 if not set
-	Join       []string          // HOST:PORT of nodes of the cluster to join
+	Join       []string          // HOST:PORT of nodes in the cluster to join
 	Secure     bool              // make a new cluster secure
 	Insecure   bool              // let clients on other machines use a new cluster without a login
 	File       string            // a Kafka server.properties
 	Set        []string          // key=value
 	Environ    []string          // as from os.Environ; GREGOR_SET has key=value pairs
 	Connectors []*connect.Plugin // as in Config
-	Flags      []string          // names of flags that can be set by variables; Resolve suggests them for unknown variables
+	Flags      []string          // flags that environment variables can set, for "did you mean" hints
 }
 
 // serviceVariable matches the variables that Kubernetes and Docker set in containers for a service whose name is gregor
 // or starts with "gregor-".
 var serviceVariable = regexp.MustCompile(`^GREGOR(_[A-Z0-9]+)*?_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP)(_(PROTO|PORT|ADDR))?)?|NAME|ENV_\w+)$`)
 
-// setVariable is the environment variable for the flag --set. As with all variables, flags have precedence over it.
+// setVariable is the environment variable for the --set flag. As with all variables, flags take precedence over it.
 const setVariable = "GREGOR_SET"
 
 // Resolve merges and validates all settings. The notices list settings that have no effect.
@@ -196,7 +196,7 @@ const (
 	protocolSASLSSL       = "SASL_SSL"
 )
 
-// protocolIDs are the numbers of the security protocols in Kafka's protocol and in the metadata.
+// protocolIDs maps each security protocol to its id in the Kafka protocol and in the metadata.
 var protocolIDs = map[string]int16{protocolPlaintext: 0, protocolSSL: 1, protocolSASLPlaintext: 2, protocolSASLSSL: 3}
 
 func usesTLS(protocol string) bool { return protocol == protocolSSL || protocol == protocolSASLSSL }
@@ -204,7 +204,7 @@ func usesSASL(protocol string) bool {
 	return protocol == protocolSASLPlaintext || protocol == protocolSASLSSL
 }
 
-// parseAddress reads NAME://HOST:PORT or HOST:PORT.
+// parseAddress parses NAME://HOST:PORT or HOST:PORT.
 func parseAddress(text string) (l listener, named bool, err error) {
 	name, rest, named := strings.Cut(strings.TrimSpace(text), "://")
 	if !named {
@@ -221,8 +221,7 @@ func parseAddress(text string) (l listener, named bool, err error) {
 	return listener{name: strings.ToUpper(name), host: host, port: int(n)}, named, nil
 }
 
-// listeners returns the configured addresses to listen on. It skips the listeners of controllers, which Gregor does
-// not need.
+// listeners returns the configured addresses to listen on. It skips controller listeners, which Gregor does not need.
 func listeners(l config.Layers) ([]listener, error) {
 	protocols := config.ListenerProtocols(l.String("listener.security.protocol.map"))
 	var all []listener
@@ -265,8 +264,9 @@ func advertised(l config.Layers) (map[string]listener, error) {
 	return all, nil
 }
 
-// forNodes returns the index of the listener for other nodes: the one in inter.broker.listener.name, or else the first
-// one with the protocol in security.inter.broker.protocol, or else the first one with TLS, or else the first one.
+// forNodes returns the index of the inter-node listener. In order of preference, that is the listener named in
+// inter.broker.listener.name, the first listener that uses security.inter.broker.protocol, the first TLS listener, or
+// the first listener.
 func forNodes(l config.Layers, listens []listener) int {
 	name, protocol := l.String("inter.broker.listener.name"), l.String("security.inter.broker.protocol")
 	for _, suits := range []func(listener) bool{
@@ -288,7 +288,7 @@ func checkProtocols(l config.Layers, listens []listener, advertised map[string]l
 			return errors.New("inter.broker.listener.name and security.inter.broker.protocol are both set: remove one of them")
 		}
 		if listens[forNodes(l, listens)].protocol != protocol {
-			return fmt.Errorf("security.inter.broker.protocol: there is no listener with the protocol %s", protocol)
+			return fmt.Errorf("security.inter.broker.protocol: there is no listener with protocol %s", protocol)
 		}
 	}
 	if a, ok := advertised[""]; ok && slices.ContainsFunc(listens, func(one listener) bool { return one.protocol != listens[0].protocol }) {
@@ -298,7 +298,7 @@ func checkProtocols(l config.Layers, listens []listener, advertised map[string]l
 	return nil
 }
 
-// unknownListeners returns a notice for each setting that names a listener which does not exist.
+// unknownListeners returns a notice for each setting that names a listener that does not exist.
 func unknownListeners(l config.Layers, listens []listener, advertised map[string]listener) (notices []string) {
 	check := func(key, name string) {
 		if name != "" && !slices.ContainsFunc(listens, func(one listener) bool { return strings.EqualFold(one.name, name) }) {

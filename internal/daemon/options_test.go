@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 )
 
-func TestPrecedenceOfSettings(t *testing.T) {
+func TestSettingsPrecedence(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "server.properties")
 	text := "node.id=1\nnum.partitions=1\nlog.dirs=/file\nlisteners=PLAINTEXT://file:1\nlog.retention.hours=1\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -37,7 +37,7 @@ func TestPrecedenceOfSettings(t *testing.T) {
 		}
 		for key, want := range step.want {
 			if static[key] != want {
-				t.Errorf("%s is %q, not %q", key, static[key], want)
+				t.Errorf("%s is %q, want %q", key, static[key], want)
 			}
 		}
 	}
@@ -50,7 +50,7 @@ func TestInvalidSettingsNameTheirSource(t *testing.T) {
 	} {
 		o.NodeID = -1
 		if static, _, err := o.Resolve(); err == nil {
-			t.Errorf("%+v is accepted: %v", o, static)
+			t.Errorf("%+v was accepted: %v", o, static)
 		}
 	}
 	file := filepath.Join(t.TempDir(), "server.properties")

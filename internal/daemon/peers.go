@@ -20,23 +20,23 @@ import (
 	"github.com/gregorhq/gregor/internal/peer"
 )
 
-// peerLink connects this node to other nodes, with TLS where they need it.
+// peerLink connects this node to other nodes, using TLS where they require it.
 //
 // Nodes authenticate each other with certificates. If a certificate names a node (see auth.NodeIdentity), it must be
 // the right one. Otherwise, as in Kafka, the certificate must contain the host name.
 type peerLink struct {
-	protocol   string       // of this node's listener for other nodes
-	identity   *tlsIdentity // the certificate for connections to other nodes; nil if there is no listener with TLS
+	protocol   string       // the protocol of this node's inter-node listener
+	identity   *tlsIdentity // the certificate for inter-node connections; nil if there is no TLS listener
 	settings   config.Layers
 	logger     *slog.Logger
-	lastNotice atomic.Int64 // when a failure was last logged, in ns since 1970
+	lastNotice atomic.Int64 // when a failure was last logged, in Unix nanoseconds
 }
 
 // noticeInterval is the minimum time between two log messages about failed TLS handshakes with other nodes.
 const noticeInterval = 10 * time.Second
 
-// newPeerLink returns the link of this node, or an error if the settings require connections to other nodes that are not
-// possible.
+// newPeerLink returns this node's peerLink, or an error if the settings call for inter-node connections that cannot
+// work.
 func (d *Daemon) newPeerLink(l config.Layers, listens []listener) (*peerLink, error) {
 	internal := listens[forNodes(l, listens)]
 	link := &peerLink{protocol: internal.protocol, identity: d.tls[internal.name], settings: l, logger: d.logger}
@@ -54,8 +54,8 @@ func (d *Daemon) newPeerLink(l config.Layers, listens []listener) (*peerLink, er
 // NodeClientID is the client id in requests between nodes.
 const NodeClientID = "gregor-node"
 
-// newSockets returns a peer.Network whose connections d.link secures. own returns this node, or nil while it joins a
-// cluster.
+// newSockets returns a peer.Network whose connections are secured by d.link. The own callback returns this node, or nil
+// while the node is joining a cluster.
 func (d *Daemon) newSockets(own func() *node.Node) *peer.Sockets {
 	s := peer.New(NodeClientID)
 	s.Secure = func(to peer.Address, conn net.Conn) (net.Conn, error) { return d.link.secure(own(), to, conn) }
@@ -74,12 +74,12 @@ func (l *peerLink) check() error {
 	authorized := l.settings.String("authorizer.class.name") != ""
 	switch {
 	case usesSASL(l.protocol):
-		return errors.New("other nodes cannot connect to this node, because nodes do not log in: use the protocol SASL_SSL with a certificate that has the URI gregor://CLUSTER/node/ID, " +
-			"or name a listener with the protocol SSL or PLAINTEXT in inter.broker.listener.name")
+		return errors.New("other nodes cannot connect to this node, because nodes do not log in: use SASL_SSL with a certificate that has the URI gregor://CLUSTER/node/ID, " +
+			"or name an SSL or PLAINTEXT listener in inter.broker.listener.name")
 	case l.protocol == protocolSSL:
 		current := l.identity.current.Load()
 		if !authorized || current.ClientAuth == tls.RequestClientCert || current.ClientAuth == tls.NoClientCert {
-			return fmt.Errorf("listener %s: other nodes cannot recognize the certificate of this one: use a certificate with the URI gregor://CLUSTER/node/ID, "+
+			return fmt.Errorf("listener %s: other nodes cannot recognize this node's certificate: use a certificate with the URI gregor://CLUSTER/node/ID, "+
 				"or set ssl.client.auth=required and an authorizer with super.users", l.identity.listener)
 		}
 		subject, err := auth.DistinguishedName(current.Certificates[0].Leaf.RawSubject)
@@ -95,13 +95,13 @@ func (l *peerLink) check() error {
 	if err == nil && !slices.Contains(superUsers, principal) {
 		err = fmt.Errorf("this node connects to other nodes as %v, which is not a super user: add %v to super.users on all nodes", principal, principal)
 		if principal == auth.Anonymous {
-			err = fmt.Errorf("%w, and make sure that only nodes can reach the listener with the protocol PLAINTEXT", err)
+			err = fmt.Errorf("%w, and make sure that only nodes can reach the PLAINTEXT listener", err)
 		}
 	}
 	return err
 }
 
-// certifiedNode returns the identity in the certificate for connections to other nodes, if it names a node.
+// certifiedNode returns the identity in the inter-node certificate, if the certificate names a node.
 func (l *peerLink) certifiedNode() (auth.NodeIdentity, bool) {
 	if l.identity == nil {
 		return auth.NodeIdentity{}, false
@@ -118,15 +118,15 @@ func (l *peerLink) secure(own *node.Node, to peer.Address, conn net.Conn) (net.C
 		for _, b := range own.BrokersAt(to) {
 			wanted = append(wanted, b.ID)
 			for _, e := range b.Endpoints {
-				// The address may have belonged to another node before, so the newest registration decides. While a cluster
-				// becomes secure, an address has two protocols: this node uses TLS if it can.
+				// The address may have belonged to another node before, so the newest registration wins. While a
+				// cluster is being secured, an address has two protocols, and this node uses TLS if it can.
 				plain := e.Protocol == protocolIDs[protocolPlaintext]
 				if e.Host == to.Host && e.Port == to.Port && (b.Epoch > newest || b.Epoch == newest && plain == (l.identity == nil)) {
 					newest, protocol = b.Epoch, e.Protocol
 				}
 			}
 		}
-		// Without a leader, nodes cannot register new addresses, so another node may have this address by now.
+		// Without a quorum leader, nodes cannot register new addresses, so another node may have this address by now.
 		if own.Quorum().LeaderNode == kafka.NoNode {
 			wanted = nil
 		}
@@ -135,7 +135,7 @@ func (l *peerLink) secure(own *node.Node, to peer.Address, conn net.Conn) (net.C
 		return conn, nil
 	}
 	if l.identity == nil {
-		return nil, errors.New("the other node uses TLS, but this one has no listener with TLS")
+		return nil, errors.New("the other node uses TLS, but this one has no TLS listener")
 	}
 	cluster := ""
 	if own != nil {
@@ -146,7 +146,7 @@ func (l *peerLink) secure(own *node.Node, to peer.Address, conn net.Conn) (net.C
 	if err == nil {
 		return quickConn{secured}, nil
 	}
-	// There is no log message if the other node may just have stopped. While this node joins, the caller logs all errors.
+	// Don't log if the other node may simply have stopped. While this node is joining, the caller logs all errors.
 	var network *net.OpError
 	stopped := errors.Is(err, io.EOF) || errors.As(err, &network) && network.Op != "remote error"
 	err = fmt.Errorf("TLS handshake: %w", err)
@@ -159,14 +159,14 @@ func (l *peerLink) secure(own *node.Node, to peer.Address, conn net.Conn) (net.C
 	return nil, err
 }
 
-// dialing returns the configuration for a connection to another node. cluster is the cluster of that node, or "" for any.
-// wanted are the nodes that may have the address, or nil for any.
+// dialing returns the TLS configuration for a connection to another node. cluster is the expected cluster id, or "" for
+// any. wanted lists the nodes expected at the address, or is nil for any.
 func (l *peerLink) dialing(to peer.Address, cluster string, wanted []kafka.NodeID) *tls.Config {
 	current := l.identity.current.Load()
 	return &tls.Config{
 		MinVersion: current.MinVersion, MaxVersion: current.MaxVersion, CipherSuites: current.CipherSuites, DynamicRecordSizingDisabled: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &current.Certificates[0], nil },
-		InsecureSkipVerify:   true, // VerifyConnection checks the certificate instead, because the tls package can only check host names
+		InsecureSkipVerify:   true, // VerifyConnection does the check; crypto/tls can only verify host names
 		VerifyConnection: func(state tls.ConnectionState) error {
 			options := x509.VerifyOptions{Roots: current.ClientCAs}
 			n, isNode := auth.CertifiedNode(state.PeerCertificates[0])
@@ -184,7 +184,7 @@ func (l *peerLink) dialing(to peer.Address, cluster string, wanted []kafka.NodeI
 	}
 }
 
-// verifyChain checks the signatures of the certificate at the other end of a connection.
+// verifyChain verifies the peer's certificate chain.
 func verifyChain(state tls.ConnectionState, options x509.VerifyOptions) error {
 	options.Intermediates = x509.NewCertPool()
 	for _, one := range state.PeerCertificates[1:] {
@@ -202,7 +202,8 @@ func (i *tlsIdentity) checkNode(c *tls.Config) error {
 	return nil
 }
 
-// identify tells all listeners which node they belong to. It returns an error if a certificate belongs to another one.
+// identify tells all listeners which node they belong to. It returns an error if a certificate belongs to a different
+// node.
 func (d *Daemon) identify(own auth.NodeIdentity) error {
 	for name, i := range d.tls { // any order
 		i.own, i.secrets, i.audit = own, d.secrets, d.audit

@@ -25,14 +25,15 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// issueNode returns the certificate of a node of the cluster "test". It contains no host name.
+// issueNode returns a certificate for a node in the "test" cluster. It contains no host name.
 func (a *authority) issueNode(t *testing.T, node int, expires time.Time) string {
 	template := certificateFor("node", expires)
 	template.IPAddresses, template.URIs = nil, []*url.URL{auth.NodeIdentity{Cluster: "test", Node: kafka.NodeID(node)}.URI()}
 	return a.issue(t, template)
 }
 
-// secureNodes starts the nodes of a cluster, each with one listener. files returns the settings for the certificates of a node.
+// secureNodes starts the nodes of a cluster, each with one listener. The files callback returns a node's certificate
+// settings.
 func secureNodes(t *testing.T, protocol string, disks []vfs.FS, files func(node int) config.Static) (nodes []*Daemon) {
 	t.Helper()
 	for i, disk := range disks {
@@ -46,7 +47,8 @@ func secureNodes(t *testing.T, protocol string, disks []vfs.FS, files func(node 
 	return nodes
 }
 
-// TestReplicationWithTLSWhileCertificatesAreReplaced replaces the authority of a cluster without stopping a producer.
+// TestReplicationWithTLSWhileCertificatesAreReplaced replaces a cluster's certificate authority without stopping a
+// producer.
 func TestReplicationWithTLSWhileCertificatesAreReplaced(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -70,7 +72,7 @@ func TestReplicationWithTLSWhileCertificatesAreReplaced(t *testing.T) {
 	}
 	nodes := secureNodes(t, "SSL", disks, settings)
 	if id := nodes[0].Node().ClusterID(); id != "test" {
-		t.Errorf("the cluster has the id %s, but the certificate is for the cluster test", id)
+		t.Errorf("the cluster id is %s, but the certificate is for cluster test", id)
 	}
 	both := old.client(t, "")
 	both.RootCAs.AddCert(renewed.certificate)
@@ -106,7 +108,7 @@ func TestReplicationWithTLSWhileCertificatesAreReplaced(t *testing.T) {
 		step()
 		load()
 		produce()
-		// A restarted node opens new connections to all others, and they to it.
+		// A restarted node opens new connections to all other nodes, and vice versa.
 		address := nodes[2].Addresses()[0].String()
 		if err := nodes[2].Close(); err != nil {
 			t.Error(err)
@@ -119,7 +121,7 @@ func TestReplicationWithTLSWhileCertificatesAreReplaced(t *testing.T) {
 	}
 }
 
-// TestClusterMovesToTLS restarts the nodes one by one: first so that they use TLS, and then without the old listener.
+// TestClusterMovesToTLS restarts the nodes one by one: first to switch them to TLS, then to remove the old listener.
 func TestClusterMovesToTLS(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -167,8 +169,8 @@ func TestClusterMovesToTLS(t *testing.T) {
 	inSync(ctx, t, admin)
 }
 
-// A node with a certificate of the cluster may use a listener with SASL without logging in. No other node can join.
-func TestOnlyNodesOfTheClusterCanJoin(t *testing.T) {
+// A node with a certificate issued for the cluster may use a SASL listener without logging in. No other node can join.
+func TestOnlyCertifiedNodesCanJoin(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
 	later := time.Now().Add(time.Hour)
 	static := func(pair, trusted string) config.Static {
@@ -178,10 +180,10 @@ func TestOnlyNodesOfTheClusterCanJoin(t *testing.T) {
 	elsewhere := certificateFor("node", later)
 	elsewhere.URIs = []*url.URL{auth.NodeIdentity{Cluster: "elsewhere", Node: 1}.URI()}
 	for _, c := range []struct {
-		name, pair, trusted, want string // want: a part of the error or of a log message, or "" if the node can join
+		name, pair, trusted, want string // want is part of the error or log message; "" if the node can join
 	}{
 		{"another authority", other.issueNode(t, 1, later), ca.pem, "certificate"},
-		{"another authority of the cluster", ca.issueNode(t, 1, later), other.pem, "signed by unknown authority"},
+		{"node trusts another authority", ca.issueNode(t, 1, later), other.pem, "signed by unknown authority"},
 		{"expired", ca.issueNode(t, 1, time.Now().Add(-time.Minute)), ca.pem, "certificate"},
 		{"another cluster", ca.issue(t, elsewhere), ca.pem, "cannot join"},
 		{"no node", ca.issue(t, certificateFor("node", later)), ca.pem, "gregor://"},
@@ -201,7 +203,7 @@ func TestOnlyNodesOfTheClusterCanJoin(t *testing.T) {
 			d, err := Start(ctx, Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "off", Static: keys, Logger: log})
 			if err == nil {
 				if id := d.Node().ID(); id != 5 {
-					t.Errorf("the node got the id %d, but its certificate is for node 5", id)
+					t.Errorf("the node got id %d, but its certificate is for node 5", id)
 				}
 				_ = d.Close()
 			}
@@ -212,7 +214,7 @@ func TestOnlyNodesOfTheClusterCanJoin(t *testing.T) {
 	}
 }
 
-func TestNodeRefusesTheCertificateOfAnotherNode(t *testing.T) {
+func TestNodeRefusesAnotherNodesCertificate(t *testing.T) {
 	ca, later, disk := newAuthority(t), time.Now().Add(time.Hour), vfs.NewMemory()
 	for node, want := range []string{"", "the certificate belongs to node 1", ""} {
 		d, err := Start(t.Context(), Config{FS: disk, Dir: "/data", HTTP: "off", Static: config.Static{
@@ -254,8 +256,8 @@ func TestNodeChecksWhichNodeItReaches(t *testing.T) {
 	}
 }
 
-// Only nodes and super users may use the APIs between nodes on a listener with TLS.
-func TestClientsCannotUseTheAPIsBetweenNodes(t *testing.T) {
+// Only nodes and super users may use the inter-node APIs on a TLS listener.
+func TestClientsCannotUseInterNodeAPIs(t *testing.T) {
 	ca, later := newAuthority(t), time.Now().Add(time.Hour)
 	keys := config.Static{"ssl.keystore.certificate.chain": ca.issue(t, certificateFor("node0", later)), "ssl.truststore.certificates": ca.pem,
 		"ssl.client.auth": "requested", "authorizer.class.name": standardAuthorizer,
@@ -266,7 +268,7 @@ func TestClientsCannotUseTheAPIsBetweenNodes(t *testing.T) {
 		allowed     bool
 	}{
 		{"", false}, {ca.issue(t, certificateFor("alice", later)), false}, {ca.issue(t, certificateFor("node1", later)), true},
-		{ca.issueNode(t, 1, later), false}, // of another cluster
+		{ca.issueNode(t, 1, later), false}, // a node from another cluster
 	} {
 		network := peer.New("test")
 		defer network.Close()
@@ -281,7 +283,7 @@ func TestClientsCannotUseTheAPIsBetweenNodes(t *testing.T) {
 		if err := <-answered; (err == nil) != c.allowed {
 			t.Errorf("allowed: %v, want %v: %v", err == nil, c.allowed, err)
 		}
-		if c.allowed { // the other node of this cluster joins with this certificate
+		if c.allowed { // the cluster's second node joins with this certificate
 			keys := maps.Clone(keys)
 			keys["ssl.keystore.certificate.chain"], keys["join"] = c.certificate, d.Addresses()[0].String()
 			start(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: keys})

@@ -30,8 +30,8 @@ const (
 	RegistryAddress = "127.0.0.1:8081"
 )
 
-// newRegistry returns the schema registry of this node. It connects when it gets its first request. own is the address at
-// which this node reaches itself.
+// newRegistry returns this node's schema registry, which connects on its first request. own is the address at which
+// this node reaches itself.
 func (d *Daemon) newRegistry(own metadata.Endpoint) *registry.Registry {
 	return registry.New(registry.Options{
 		Client: d.clientsAsNode(own), Logger: d.logger,
@@ -44,7 +44,8 @@ func (d *Daemon) newRegistry(own metadata.Endpoint) *registry.Registry {
 	})
 }
 
-// checkRecords returns the function that checks the records of a topic with these configs, or nil if the topic accepts all.
+// checkRecords returns the function that validates records for a topic with the given configs, or nil if the topic
+// accepts any record.
 func (d *Daemon) checkRecords(topic string, configs config.Layers) record.Check {
 	strategy := func(part string) *schema.Strategy {
 		s, err := schema.ParseStrategy(configs.TopicString("confluent." + part + ".subject.name.strategy"))
@@ -60,26 +61,27 @@ func (d *Daemon) checkRecords(topic string, configs config.Layers) record.Check 
 	return d.registry.Checker(rules)
 }
 
-// clientsAsNode returns a function that creates Kafka clients for this cluster. They identify this process as a node. own is the
-// address at which this node reaches itself.
+// clientsAsNode returns a function that creates Kafka clients for this cluster. The clients authenticate as this node.
+// own is the address at which this node reaches itself.
 func (d *Daemon) clientsAsNode(own metadata.Endpoint) admin.Connect {
 	return admin.Clients(peer.Address{Host: own.Host, Port: own.Port}.String(), d.dialAsNode)
 }
 
-// serveAlone serves an API of the HTTP port also at the address where tools expect it. path is its path on the HTTP port, for
-// the log. The node works without that address, for example if another program uses the port.
+// serveAlone additionally serves one of the HTTP port's APIs at the address where tools expect it. path is the API's
+// path on the HTTP port and is used only for logging. If the address is unavailable, for example because the port is
+// taken, the node carries on without it.
 func (d *Daemon) serveAlone(address, path string, handler http.HandlerFunc) {
 	h := &httpHost{mux: http.NewServeMux(), access: d.http.access}
 	h.handle("/", "", 0, handler)
 	if err := h.listen(address); err != nil {
-		d.logger.Info("a service is only on the HTTP port, because its usual port is not available", "path", path, "reason", err)
+		d.logger.Info("usual port unavailable; serving this API on the HTTP port only", "path", path, "reason", err)
 		return
 	}
 	h.serve()
 	d.alone = append(d.alone, h)
 }
 
-// forwardToRegistry sends a request to the registry of the node that leads the topic with the schemas.
+// forwardToRegistry sends a request to the registry on the node that leads the schemas topic.
 func (d *Daemon) forwardToRegistry(ctx context.Context, r registry.Request) (registry.Response, error) {
 	address, other := d.node.LeaderOf(registry.Topic, 0)
 	if !other || address.Host == "" {
@@ -90,14 +92,14 @@ func (d *Daemon) forwardToRegistry(ctx context.Context, r registry.Request) (reg
 	case errors.Is(err, peer.ErrNoConnection) || err == nil && response.ErrorCode != 0:
 		return registry.Response{}, registry.ErrNotLeader
 	case err != nil && ctx.Err() == nil:
-		return registry.Response{}, &registry.Error{Code: registry.ForwardingFailed, Message: "the node that leads the topic " + registry.Topic + " did not answer: " + err.Error()}
+		return registry.Response{}, &registry.Error{Code: registry.ForwardingFailed, Message: "the leader of topic " + registry.Topic + " did not respond: " + err.Error()}
 	case err != nil:
 		return registry.Response{}, err
 	}
 	return registry.Response{Status: int(response.Status), Body: response.Body}, nil
 }
 
-// forwardHTTP forwards the request of an HTTP client to another node, on the connection for the given class.
+// forwardHTTP forwards an HTTP client's request to another node, on the connection for the given class.
 func (d *Daemon) forwardHTTP(ctx context.Context, to peer.Address, class peer.Class, r *wire.RegistryRequest) (*wire.RegistryResponse, error) {
 	type result struct {
 		response kmsg.Response
@@ -114,7 +116,7 @@ func (d *Daemon) forwardHTTP(ctx context.Context, to peer.Address, class peer.Cl
 	}
 }
 
-// answerForwarded answers a request that another node has forwarded.
+// answerForwarded handles a request that another node has forwarded.
 func (d *Daemon) answerForwarded(r *wire.RegistryRequest, reply func(*wire.RegistryResponse)) {
 	go func() {
 		if path, ok := strings.CutPrefix(r.Path, connectPath); ok {
@@ -134,8 +136,9 @@ func (d *Daemon) answerForwarded(r *wire.RegistryRequest, reply func(*wire.Regis
 	}()
 }
 
-// httpClient returns the client of a request. Clients that need no login have the permissions of User:ANONYMOUS. If the client
-// has to log in first, or if a page of another site may have sent the request, httpClient answers it and returns nil.
+// httpClient returns the client that sent a request. Where no login is required, clients have the permissions of
+// User:ANONYMOUS. If the client has to log in first, or if the request may have come from a cross-origin page,
+// httpClient writes an error response and returns nil.
 func (d *Daemon) httpClient(w http.ResponseWriter, r *http.Request) *server.Peer {
 	if d.http.access != nil {
 		known, ok := d.http.access.login(w, r)
@@ -151,7 +154,7 @@ func (d *Daemon) httpClient(w http.ResponseWriter, r *http.Request) *server.Peer
 	return &server.Peer{Listener: "HTTP", RemoteHost: host}
 }
 
-// clientWhenReady is like httpClient, but also refuses requests while the node starts.
+// clientWhenReady is like httpClient, but also refuses requests while the node is starting.
 func (d *Daemon) clientWhenReady(w http.ResponseWriter, r *http.Request) *server.Peer {
 	client := d.httpClient(w, r)
 	select {
@@ -165,7 +168,7 @@ func (d *Daemon) clientWhenReady(w http.ResponseWriter, r *http.Request) *server
 	return nil
 }
 
-// serveRegistry serves the schema registry to clients with the same logins and permissions as on the Kafka port.
+// serveRegistry serves the schema registry, with the same authentication and authorization as the Kafka port.
 func (d *Daemon) serveRegistry(w http.ResponseWriter, r *http.Request) {
 	client := d.httpClient(w, r)
 	if client == nil {
@@ -174,7 +177,7 @@ func (d *Daemon) serveRegistry(w http.ResponseWriter, r *http.Request) {
 	d.registry.Serve(w, r, cmp.Or(strings.TrimPrefix(r.URL.EscapedPath(), registryPath), "/"), d.mayUseSchemas(*client))
 }
 
-// mayUseSchemas returns the function May of a registry.Request.
+// mayUseSchemas returns the registry.Request.May callback for a client.
 func (d *Daemon) mayUseSchemas(client server.Peer) func(auth.Operation, string, bool) bool {
 	return func(o auth.Operation, topic string, quiet bool) bool {
 		if topic == "" {

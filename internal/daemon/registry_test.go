@@ -18,7 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// schemas sends a request to the schema registry of a node, and returns the status and the body.
+// schemas sends a request to a node's schema registry, and returns the status and the body.
 func schemas(t *testing.T, web *http.Client, d *Daemon, user, request, body string) string {
 	t.Helper()
 	return send(t, web, d.HTTPURL()+registryPath, user, request, body)
@@ -47,7 +47,7 @@ func send(t *testing.T, web *http.Client, url, user, request, body string) strin
 	return fmt.Sprint(resp.StatusCode, " ", string(text))
 }
 
-func TestRegistryOfSecureNode(t *testing.T) {
+func TestRegistryOnSecureNode(t *testing.T) {
 	d := startHTTP(t, secure(t, ""))
 	client, err := kgo.NewClient(append(asAdmin(t, d), kgo.SeedBrokers(d.Addresses()[0].String()))...)
 	if err != nil {
@@ -82,8 +82,8 @@ func TestRegistryOfSecureNode(t *testing.T) {
 	}
 }
 
-// TestRegistryWithoutLoginUsesACLs uses an HTTP port without logins. Its clients must not be able to do more than those of the
-// Kafka port that do not log in.
+// TestRegistryWithoutLoginUsesACLs uses an HTTP port without logins. Its clients must not be able to do more than
+// anonymous clients on the Kafka port.
 func TestRegistryWithoutLoginUsesACLs(t *testing.T) {
 	d := startHTTP(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0",
 		"authorizer.class.name": standardAuthorizer, "super.users": "User:admin"}})
@@ -94,9 +94,9 @@ func TestRegistryWithoutLoginUsesACLs(t *testing.T) {
 	}
 }
 
-// TestRegistryOfCluster registers schemas through each node. All nodes know them immediately, also after the node that wrote
-// them has stopped.
-func TestRegistryOfCluster(t *testing.T) {
+// TestRegistryInCluster registers schemas through each node. All nodes must see them immediately, even after the node
+// that wrote them has stopped.
+func TestRegistryInCluster(t *testing.T) {
 	nodes := make([]*Daemon, 3)
 	for i := range nodes {
 		c := Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}}
@@ -118,7 +118,7 @@ func TestRegistryOfCluster(t *testing.T) {
 			}
 			for j, other := range nodes {
 				if got := schemas(t, web, other, "", fmt.Sprintf("GET /schemas/ids/%d/schema", id), ""); !strings.HasPrefix(got, "200 ") {
-					t.Errorf("node %d does not know a schema from node %d: %s", j, i, got)
+					t.Errorf("node %d cannot see a schema registered on node %d: %s", j, i, got)
 				}
 			}
 		}
@@ -129,7 +129,7 @@ func TestRegistryOfCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	// A new node votes after a while. Before that, the other nodes cannot continue without the first one.
+	// A new node becomes a voter only after a while. Until then, the other nodes cannot continue without the first one.
 	voters := func() (n int) {
 		if quorum := admin.New(client, time.Minute).Quorum(t.Context()); quorum != nil {
 			for _, m := range quorum.Members {
@@ -155,7 +155,7 @@ func TestRegistryOfCluster(t *testing.T) {
 	register()
 }
 
-// TestRegistryPortMayBeTaken starts two nodes that both want the usual port of a registry.
+// TestRegistryPortMayBeTaken starts two nodes that both want the default schema registry port.
 func TestRegistryPortMayBeTaken(t *testing.T) {
 	for range 2 {
 		d, err := Start(t.Context(), Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}})

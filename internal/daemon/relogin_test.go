@@ -22,7 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// rawClient sends single requests on one connection.
+// rawClient sends individual requests on one connection.
 type rawClient struct {
 	t    *testing.T
 	conn net.Conn
@@ -59,7 +59,7 @@ func (c *rawClient) call(req kmsg.Request) (kmsg.Response, error) {
 	return resp, resp.ReadFrom(body)
 }
 
-// logIn returns the error code of the broker, and the lifetime of the login in ms.
+// logIn authenticates, and returns the broker's error code and the session lifetime in milliseconds.
 func (c *rawClient) logIn(m sasl.Mechanism) (kafka.ErrorCode, int64) {
 	c.t.Helper()
 	handshake := kmsg.NewPtrSASLHandshakeRequest()
@@ -104,7 +104,7 @@ func (c *rawClient) metadata() error {
 	return err
 }
 
-func TestLoginAgain(t *testing.T) {
+func TestReauthentication(t *testing.T) {
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,SHORT://127.0.0.1:0,ENDLESS://127.0.0.1:0",
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,SHORT:SASL_PLAINTEXT,ENDLESS:SASL_PLAINTEXT",
 		"connections.max.reauth.ms":      "600000", "listener.name.short.plain.connections.max.reauth.ms": "1", "listener.name.endless.connections.max.reauth.ms": "0"})
@@ -156,14 +156,14 @@ func TestLoginAgain(t *testing.T) {
 		answers = append(answers, *resp.(*kmsg.SASLAuthenticateResponse).ErrorMessage)
 	}
 	if answers[0] != answers[1] {
-		t.Errorf("alice can try out the password of bob: %q", answers)
+		t.Errorf("alice can guess bob's password: %q", answers)
 	}
 	short := dialRaw(t, address(2))
 	if code, _ := short.logIn(alice); code != kafka.None {
 		t.Fatal(code)
 	}
 	for short.metadata() == nil {
-		time.Sleep(time.Millisecond) // until the login has ended
+		time.Sleep(time.Millisecond) // until the session expires
 	}
 	endless := dialRaw(t, address(3))
 	if code, lifetime := endless.logIn(alice); code != kafka.None || lifetime != 0 {
@@ -177,7 +177,7 @@ func TestLoginAgain(t *testing.T) {
 	}
 }
 
-// A token limits the session. franz-go logs in again before the end, so no record is delayed or lost.
+// The session expires with the token. franz-go reauthenticates before then, so no record is delayed or lost.
 func TestProduceWithShortTokens(t *testing.T) {
 	t.Parallel()
 	p := startProvider(t)
@@ -202,7 +202,7 @@ func TestProduceWithShortTokens(t *testing.T) {
 	}
 }
 
-func TestConnectionsOfChangedUsersEnd(t *testing.T) {
+func TestCredentialChangeClosesConnections(t *testing.T) {
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0"})
 	manager, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()))
 	if err != nil {
@@ -228,7 +228,7 @@ func TestConnectionsOfChangedUsersEnd(t *testing.T) {
 	alter(nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Password: "new"}})
 	alice.awaitClose()
 	if err := bob.metadata(); err != nil {
-		t.Errorf("bob has lost his connection, although only alice has a new password: %v", err)
+		t.Errorf("bob lost his connection although only alice's password changed: %v", err)
 	}
 	alter([]kadm.DeleteSCRAM{{User: "bob", Mechanism: kadm.ScramSha512}}, nil)
 	bob.awaitClose()

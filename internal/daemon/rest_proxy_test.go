@@ -23,9 +23,9 @@ var differing = []struct {
 	masked string
 }{{regexp.MustCompile(`("(?:timestamp|port)":)(?:"[^"]+"|\d+)`), `$1"*"`}, {regexp.MustCompile(`kgo-[0-9a-f-]{36}`), "MEMBER"}}
 
-// TestRESTProxy sends the requests in testdata/rest_proxy.txt, and compares the responses. A line has the method, the path, the
-// format of the records if there is one, and the body. If a text follows after a "|", the request is repeated until the response
-// contains that text.
+// TestRESTProxy sends the requests in testdata/rest_proxy.txt, and compares the responses. Each line gives the method,
+// the path, the record format (if any) and the body. If a string follows a "|", the request is retried until the
+// response contains that string.
 func TestRESTProxy(t *testing.T) {
 	const name = "testdata/rest_proxy.txt"
 	text, err := os.ReadFile(name)
@@ -77,7 +77,7 @@ func TestRESTProxy(t *testing.T) {
 
 var requestLine = regexp.MustCompile(`^(\S+) (\S+)(?: as (\S+))?(?: (.+))?$`)
 
-// sendJSON sends a request of the script, and returns the status and the body of the response.
+// sendJSON sends one request from the script and returns the response status and body.
 func sendJSON(t *testing.T, url, request string) string {
 	t.Helper()
 	parts := requestLine.FindStringSubmatch(request)
@@ -106,8 +106,8 @@ func sendJSON(t *testing.T, url, request string) string {
 	return fmt.Sprint(resp.StatusCode, " ", string(body))
 }
 
-// TestConsumersAreOnOneNode sends the requests for each consumer to two nodes in turn. The node that has the consumer must answer, with
-// the permissions of the user.
+// TestConsumersAreOnOneNode sends the requests for each consumer to two nodes in turn. The node that owns the consumer
+// must serve them, with the user's permissions.
 func TestConsumersAreOnOneNode(t *testing.T) {
 	t.Parallel()
 	first := startHTTP(t, secure(t, ""))
@@ -155,7 +155,8 @@ func TestConsumersAreOnOneNode(t *testing.T) {
 	ask("bob", "GET /consumers/a/instances/i/records", "", "403 ")
 }
 
-// TestRecordsAreAnsweredWhileTheRequestContinues writes records with one request, and waits for each response before the next record.
+// TestRecordsAreAnsweredWhileTheRequestContinues streams records in a single request, waiting for each response before
+// it sends the next record.
 func TestRecordsAreAnsweredWhileTheRequestContinues(t *testing.T) {
 	d, url := startGateway(t, "orders")
 	body, out := io.Pipe()

@@ -18,8 +18,9 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// startWithPermissions starts a node with the topic words and an authorizer. The function connect returns a client for one
-// of its listeners: 0 for the admin, and 1 for users, who log in. The client root belongs to the admin.
+// startWithPermissions starts a node with an authorizer and a topic named "words". The returned connect function
+// creates a client for one of the node's listeners: 0 for the admin, or 1 for users, who must log in. root is the
+// admin's client.
 func startWithPermissions(t *testing.T) (connect func(listener int, options ...kgo.Opt) *kgo.Client, root *admin.Client) {
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0",
 		"authorizer.class.name": standardAuthorizer, "super.users": "User:ANONYMOUS"})
@@ -67,7 +68,7 @@ func TestRoles(t *testing.T) {
 	}
 	do(root.ChangeMembers(t.Context(), "billing", []string{"alice"}, false))
 	if err := produce(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
-		t.Errorf("after the role was taken away: %v", err)
+		t.Errorf("after the role was revoked: %v", err)
 	}
 	do(root.ChangeMembers(t.Context(), "billing", []string{"alice"}, true))
 	do(root.DeleteRole(t.Context(), "billing"))
@@ -75,16 +76,16 @@ func TestRoles(t *testing.T) {
 		t.Errorf("after the role was deleted: %v", err)
 	}
 
-	// A user that may change configs must not be able to give itself a role, or to switch off permissions.
+	// A user that may change configs must not be able to give itself a role, or to disable authorization.
 	_, err = root.GrantACLs(t.Context(), "User:alice", admin.Grant{Others: []admin.Right{{Operation: auth.AlterConfigs, Resource: auth.Cluster, Name: auth.ClusterName},
 		{Operation: auth.Describe, Resource: auth.Cluster, Name: auth.ClusterName}}}, auth.Allow)
 	do(err)
 	asAlice, observe, retention := admin.New(alice, 10*time.Second), "observe", "1000"
 	if err := asAlice.ChangeMembers(t.Context(), "admin", []string{"alice"}, true); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		t.Errorf("add itself to a role: %v", err)
+		t.Errorf("grant itself a role: %v", err)
 	}
 	if err := asAlice.AlterConfigs(t.Context(), admin.AllBrokers, []admin.ConfigChange{{Key: "authorizer.mode", Value: &observe}}, false); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		t.Errorf("switch off permissions: %v", err)
+		t.Errorf("disable authorization: %v", err)
 	}
 	do(asAlice.AlterConfigs(t.Context(), admin.AllBrokers, []admin.ConfigChange{{Key: "log.retention.ms", Value: &retention}}, false))
 	enforce := "enforce"
@@ -94,7 +95,7 @@ func TestRoles(t *testing.T) {
 	replaced, err := replace.RequestWith(t.Context(), alice)
 	do(err)
 	if code := kafka.ErrorCode(replaced.Resources[0].ErrorCode); code != kafka.ClusterAuthorizationFailed {
-		t.Errorf("remove all configs of the brokers, with the one that enforces permissions: %v", code)
+		t.Errorf("remove all broker configs, including authorizer.mode: %v", code)
 	}
 
 	// Built-in roles

@@ -48,7 +48,7 @@ func TestSignalStopsNodeThatHasJustStarted(t *testing.T) {
 		}
 	}
 	if started != 2 {
-		t.Errorf("the node has started %d times", started)
+		t.Errorf("the node started %d times", started)
 	}
 }
 
@@ -59,12 +59,12 @@ func TestSignalStopsNodeThatWaitsForCluster(t *testing.T) {
 			terminate(t)
 		}
 	}), nil))
-	if err := Run(t.Context(), o, log, func(*Daemon, string) { t.Error("the node has started") }); err != nil {
+	if err := Run(t.Context(), o, log, func(*Daemon, string) { t.Error("the node started") }); err != nil {
 		t.Error(err)
 	}
 }
 
-// countingFS calls f just before the nth call of List or SyncDir. The field left starts at n and counts down.
+// countingFS calls f just before the nth call of List or SyncDir. c.left starts at n and counts down.
 type countingFS struct {
 	vfs.FS
 	left atomic.Int32
@@ -87,7 +87,7 @@ func (c *countingFS) SyncDir(dir string) error {
 	return c.FS.SyncDir(dir)
 }
 
-// A start that is cancelled at any moment ends with a clean shutdown.
+// Cancelling Start at any point must result in a clean shutdown.
 func TestStartCanBeCancelled(t *testing.T) {
 	disk := vfs.NewMemory()
 	first := start(t, Config{FS: disk, Dir: "/data"})
@@ -154,11 +154,11 @@ func TestPortInUseLeavesDataDirectoryUntouched(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if names, err := disk.List("/data"); err == nil {
-		t.Errorf("the data directory has been created: %q", names)
+		t.Errorf("the data directory was created: %q", names)
 	}
 }
 
-func TestHTTPPagesOfStartingNode(t *testing.T) {
+func TestHTTPPagesWhileStarting(t *testing.T) {
 	h := newHTTPHost()
 	for path, want := range map[string]int{"/healthz": http.StatusOK, "/readyz": http.StatusServiceUnavailable, "/metrics": http.StatusServiceUnavailable} {
 		w := httptest.NewRecorder()

@@ -20,17 +20,18 @@ import (
 
 const bearerMechanism = "OAUTHBEARER"
 
-// saslMechanisms are the supported mechanisms, the best one first. With the last two, the client sends a secret.
+// saslMechanisms are the supported mechanisms, strongest first. The last two send the client's secret over the
+// connection.
 var saslMechanisms = []string{auth.ScramSHA512.String(), auth.ScramSHA256.String(), "PLAIN", bearerMechanism}
 
-// saslSettings are the settings of a listener with SASL.
+// saslSettings are the settings of a SASL listener.
 type saslSettings struct {
 	mechanisms []string
 	issuer     *tokenIssuer             // nil without OAUTHBEARER
-	lifetimes  map[string]time.Duration // of logins, by mechanism; 0 for no limit
+	lifetimes  map[string]time.Duration // session lifetimes by mechanism; 0 for no limit
 }
 
-// loadSASL returns the settings of all listeners with SASL, by listener name.
+// loadSASL returns the settings of all SASL listeners, by listener name.
 func loadSASL(static config.Static, listens []listener) (map[string]saslSettings, error) {
 	all := map[string]saslSettings{}
 	for _, l := range listens {
@@ -57,8 +58,8 @@ func loadSASL(static config.Static, listens []listener) (map[string]saslSettings
 	return all, nil
 }
 
-// enabledMechanisms returns the configured mechanisms, or by default all that are safe. private tells whether only the
-// client and this node can read the secrets that the client sends.
+// enabledMechanisms returns the configured mechanisms, or all safe ones by default. The private argument says whether
+// the connection keeps the client's secrets from eavesdroppers.
 func enabledMechanisms(l config.Layers, private bool) ([]string, error) {
 	if l.Values(config.BrokerKey("sasl.enabled.mechanisms"), false)[0].Source == config.FromDefault {
 		switch {
@@ -98,13 +99,13 @@ type saslListener struct {
 	login  *api.LoginOptions
 }
 
-// NewLogin returns the login of a new connection.
+// NewLogin returns the login state for a new connection.
 func (l *saslListener) NewLogin(peer server.Peer) server.Login {
 	return l.daemon.node.API.NewLogin(peer, l.login)
 }
 
 // tokenSecret returns the secret for delegation tokens: the configured one, or else one that all nodes of a secure
-// cluster derive from its keys. It is empty if there is none.
+// cluster derive from the cluster's keys. It is empty if there is none.
 func (d *Daemon) tokenSecret(l config.Layers) auth.TokenSecret {
 	if secret := l.String("delegation.token.secret.key"); secret != "" || d.secrets == nil {
 		return auth.TokenSecret(secret)
@@ -114,11 +115,11 @@ func (d *Daemon) tokenSecret(l config.Layers) auth.TokenSecret {
 	return code.Sum(nil)
 }
 
-// revocationDelay is the time between a change of users and the end of their connections. A client that has changed its
-// own password gets the response first.
+// revocationDelay is the delay between a change to users and the closing of their connections. It lets a client that
+// changed its own password receive the response first.
 const revocationDelay = 250 * time.Millisecond
 
-// watchUsers closes the connections of users that are deleted, or have a new password.
+// watchUsers closes the connections of users who have been deleted or whose password has changed.
 func (d *Daemon) watchUsers() {
 	for {
 		select {
@@ -143,8 +144,8 @@ func (d *Daemon) usersChanged() {
 	}
 }
 
-// processorShare limits how many goroutines do the same kind of work at the same time to half of the processors, so that
-// logins cannot slow down other clients much.
+// processorShare is a semaphore that confines one kind of work to half of the processors, so that logins cannot slow
+// other clients down much.
 type processorShare chan struct{}
 
 func newProcessorShare() processorShare { return make(processorShare, max(1, runtime.NumCPU()/2)) }

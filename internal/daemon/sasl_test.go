@@ -86,15 +86,15 @@ func TestLogins(t *testing.T) {
 			}
 		}
 		if err := try(oauth.Auth{Token: "token"}.AsMechanism()); err == nil {
-			t.Errorf("%d: the node accepts OAUTHBEARER", i)
+			t.Errorf("%d: the node accepted OAUTHBEARER", i)
 		}
 		if err := ping(t, address, options...); err == nil {
-			t.Errorf("%d: the node accepts a client that does not log in", i)
+			t.Errorf("%d: the node accepted a client that did not log in", i)
 		}
 	}
 }
 
-// Nodes without certificates are the super user ANONYMOUS, so no other client may become this user.
+// Nodes without certificates connect as the super user ANONYMOUS, so no client may log in under that name.
 func TestNoLoginAsAnonymous(t *testing.T) {
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "connection.failed.authentication.delay.ms": "1"})
 	client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()))
@@ -118,7 +118,7 @@ func TestProduceAndConsumeAfterLogin(t *testing.T) {
 	defer cancel()
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0"})
 	address := d.Addresses()[1].String()
-	// Clients that connect and do nothing must not keep others out.
+	// Clients that connect and do nothing must not lock out other clients.
 	for range 300 {
 		c, err := net.Dial("tcp", address)
 		if err != nil {
@@ -145,7 +145,7 @@ func TestProduceAndConsumeAfterLogin(t *testing.T) {
 func TestEnabledMechanisms(t *testing.T) {
 	for _, c := range []struct {
 		host, key, value string
-		want             string // the mechanisms, or a part of the error
+		want             string // the mechanisms, or a substring of the error
 	}{
 		{"127.0.0.1", "", "", "SCRAM-SHA-512 SCRAM-SHA-256 PLAIN"},
 		{"0.0.0.0", "", "", "SCRAM-SHA-512 SCRAM-SHA-256"},

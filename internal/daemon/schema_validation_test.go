@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestTopicsAcceptOnlyTheirSchemas writes to topics that need schemas.
+// TestTopicsAcceptOnlyTheirSchemas produces to topics that have schema validation enabled.
 func TestTopicsAcceptOnlyTheirSchemas(t *testing.T) {
 	d, _ := startGateway(t, "free")
 	on, byType := "true", "io.confluent.kafka.serializers.subject.RecordNameStrategy"

@@ -22,15 +22,15 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// secrets is the directory with the keys of a secure node. Only the owner may read it.
+// secrets is the directory that holds a secure node's keys. Only its owner may read it.
 //
-// The cluster has its own certificate authority. Every node has the authority's key. So each of them can renew its
-// certificate and admit new nodes, even if all others are down.
+// The cluster has its own certificate authority. Every node holds the authority's key, so any node can renew its own
+// certificate and admit new nodes, even if all the others are down.
 type secrets struct {
 	dir       string
 	authority *x509.Certificate
-	key       *ecdsa.PrivateKey // of the authority
-	keyBytes  []byte            // key in PKCS #8
+	key       *ecdsa.PrivateKey // the authority's private key
+	keyBytes  []byte            // the same key in PKCS #8 form
 }
 
 // The files in the directory.
@@ -38,8 +38,8 @@ const (
 	authorityFile    = "ca.pem"
 	authorityKeyFile = "ca.key"
 	nodeFile         = "node.pem"         // the node's private key and certificate chain
-	adminFile        = "admin.properties" // settings with which the admin connects to this node
-	newAdminFile     = "admin.new"        // exists until createAdmin has created the user AdminUser
+	adminFile        = "admin.properties" // the admin's client settings for this node
+	newAdminFile     = "admin.new"        // exists until createAdmin has created AdminUser
 )
 
 const (
@@ -47,7 +47,7 @@ const (
 	nodeLifetime      = 90 * 24 * time.Hour
 	// renewBefore is how long before its expiry a certificate is replaced.
 	renewBefore = 30 * 24 * time.Hour
-	// clockDifference is how much the clocks of nodes and clients may differ.
+	// clockDifference is the clock skew tolerated between nodes and clients.
 	clockDifference = time.Hour
 )
 
@@ -72,7 +72,7 @@ func openSecrets(dir string) (*secrets, error) {
 		text = append(text, key...)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the certificate authority of the cluster: %w", err)
+		return nil, fmt.Errorf("read the cluster's certificate authority: %w", err)
 	}
 	pair, err := auth.Store{Data: text}.KeyPair()
 	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
@@ -97,7 +97,7 @@ func names(entries []fs.DirEntry) (all []string) {
 	return all
 }
 
-// newSecrets returns the keys of a new cluster. They are not written yet.
+// newSecrets generates the keys for a new cluster. It does not write them to disk.
 func newSecrets(dir, cluster string) (*secrets, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -131,7 +131,7 @@ func privateKeyPEM(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
 }
 
-// issue returns the certificate of a node. hosts are the names and IP addresses at which clients may connect to it.
+// issue issues a certificate for a node. hosts are the names and IP addresses at which clients may connect to it.
 func (s *secrets) issue(n auth.NodeIdentity, public any, hosts []string) (der []byte, err error) {
 	template := newTemplate("node "+n.Name(), nodeLifetime)
 	template.URIs = []*url.URL{n.URI()}
@@ -171,7 +171,7 @@ func (s *secrets) pair(key *ecdsa.PrivateKey, certificate []byte) ([]byte, error
 	return slices.Concat(privateKeyPEM(private), certificatePEM(certificate), certificatePEM(s.authority.Raw)), err
 }
 
-// renew replaces the certificate of this node if it expires soon or lacks one of the hosts.
+// renew replaces this node's certificate if it expires soon or does not cover all of the given hosts.
 func (s *secrets) renew(hosts []string, now time.Time) error {
 	leaf, err := s.certificate()
 	if err != nil {
@@ -189,7 +189,7 @@ func (s *secrets) renew(hosts []string, now time.Time) error {
 	return writeSecret(filepath.Join(s.dir, nodeFile), pair)
 }
 
-// certificate returns the certificate of this node.
+// certificate returns this node's certificate.
 func (s *secrets) certificate() (*x509.Certificate, error) {
 	file := filepath.Join(s.dir, nodeFile)
 	text, err := os.ReadFile(file)
@@ -203,8 +203,8 @@ func (s *secrets) certificate() (*x509.Certificate, error) {
 	return pair.Leaf, nil
 }
 
-// create replaces the directory with a new one. It contains the given files, to which create adds those of the
-// authority. After a crash, the directory either exists with all files or not at all.
+// create replaces the directory with a new one that contains the given files plus the authority's certificate and key.
+// After a crash, the directory either exists with all files or not at all.
 func (s *secrets) create(files map[string][]byte) error {
 	files[authorityFile], files[authorityKeyFile] = certificatePEM(s.authority.Raw), privateKeyPEM(s.keyBytes)
 	unfinished := s.dir + ".tmp"
@@ -228,7 +228,7 @@ func (s *secrets) create(files map[string][]byte) error {
 	return vfs.OS(false).SyncDir(filepath.Dir(s.dir))
 }
 
-// writeSecret replaces a file that only its owner can read, atomically and durably.
+// writeSecret atomically and durably replaces a file, making it readable only by its owner.
 func writeSecret(name string, data []byte) error {
 	f, err := os.OpenFile(name+".tmp", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {

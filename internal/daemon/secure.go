@@ -31,23 +31,22 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// A secure node has its own keys and certificates (see secrets), and uses TLS on every connection. Clients log in with a
-// password, and nodes with their certificates. The node is secure if it has the directory with the secrets, so later
-// starts need no flag.
+// A secure node has its own keys and certificates (see secrets), and uses TLS on every connection. Clients log in with
+// a password, and nodes with their certificates. A node is secure if its secrets directory exists, so later starts need
+// no flag.
 
-// secretsName is the name of the directory with the secrets in the data directory.
+// secretsName is the name of the secrets directory within the data directory.
 const secretsName = "secrets"
 
 // AdminUser is the first user of a secure cluster.
 const AdminUser = "admin"
 
-// secureSettings returns the settings of a secure node: those that the operator has set, and those that are derived from
-// the secrets.
+// secureSettings returns a secure node's settings: the operator's own, plus those derived from the secrets.
 func secureSettings(static config.Static, secrets string) (config.Static, error) {
 	all := config.Static{}
 	for _, key := range slices.Sorted(maps.Keys(static)) {
 		if _, rest := config.SplitListenerKey(key); strings.HasPrefix(rest, "ssl.keystore.") || strings.HasPrefix(rest, "ssl.truststore.") || rest == "ssl.client.auth" {
-			return nil, fmt.Errorf("%s: a secure node makes its own certificates: remove the setting", key)
+			return nil, fmt.Errorf("%s: a secure node issues its own certificates: remove the setting", key)
 		}
 		all[key] = static[key]
 	}
@@ -75,11 +74,11 @@ func secureSettings(static config.Static, secrets string) (config.Static, error)
 	return all, nil
 }
 
-// secureAuditBytes is audit.log.max.bytes of a secure node.
+// secureAuditBytes is the default audit.log.max.bytes for a secure node.
 const secureAuditBytes = "67108864"
 
-// useSecrets sets the fields Secrets, invitation and open of c. If the node is secure, or becomes secure with this start, it
-// also applies secureSettings to c.Static, and returns true.
+// useSecrets sets c.Secrets, c.invitation and c.open. If the node is secure, or becomes secure with this start, it also
+// applies secureSettings to c.Static, and returns true.
 func (c *Config) useSecrets() (secure bool, err error) {
 	if c.Secrets == "" {
 		c.Secrets = filepath.Join(c.Dir, secretsName)
@@ -90,7 +89,7 @@ func (c *Config) useSecrets() (secure bool, err error) {
 			return false, err
 		}
 	}
-	if exists(c.Secrets + preparedSuffix) { // for the next start of the node, not for a second process
+	if exists(c.Secrets + preparedSuffix) { // meant for the node's next start, not for a second process
 		if err := node.CheckUnused(c.FS, c.Dir); err != nil {
 			return false, explainLock(err, c.Dir)
 		}
@@ -118,8 +117,8 @@ func (c *Config) useSecrets() (secure bool, err error) {
 	return true, err
 }
 
-// AdminSettings returns the name of the file with which the admin of a secure cluster connects to the node on this machine,
-// or "" if there is none. It looks in the data directory of a node that starts without flags.
+// AdminSettings returns the path of the client settings file that a secure cluster's admin uses to connect to the node
+// on this machine, or "" if there is none. It looks in the data directory that a node uses when started without flags.
 func AdminSettings() string {
 	dir, err := DataDir()
 	if file := filepath.Join(dir, secretsName, adminFile); err == nil && exists(file) {
@@ -128,7 +127,7 @@ func AdminSettings() string {
 	return ""
 }
 
-// DataDir returns the data directory of a node that starts without flags.
+// DataDir returns the data directory that a node uses when started without flags.
 func DataDir() (string, error) {
 	if own := os.Getenv("GREGOR_DATA_DIR"); own != "" {
 		return own, nil
@@ -141,20 +140,20 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// checkSecure returns an error if the operator wants clients to use a secure node without logging in.
+// checkSecure returns an error if the configuration would let clients use a secure node without logging in.
 func checkSecure(listens []listener, insecure bool) error {
 	if insecure {
 		return errors.New("the cluster is secure: remove --insecure")
 	}
 	for _, l := range listens {
 		if l.protocol != protocolSASLSSL {
-			return fmt.Errorf("listener %s has the protocol %s, but the cluster is secure: use SASL_SSL", l.name, l.protocol)
+			return fmt.Errorf("listener %s uses protocol %s, but the cluster is secure: use SASL_SSL", l.name, l.protocol)
 		}
 	}
 	return nil
 }
 
-// prepareSecrets opens the secrets of this node, creates those of a new cluster, or gets them with an invitation.
+// prepareSecrets opens this node's secrets, creates them for a new cluster, or obtains them by redeeming an invitation.
 func (d *Daemon) prepareSecrets(ctx context.Context, c Config, listens []listener) (err error) {
 	formatted, err := node.Formatted(c.FS, c.Dir)
 	if err != nil {
@@ -192,13 +191,13 @@ func (d *Daemon) prepareSecrets(ctx context.Context, c Config, listens []listene
 		err = d.secrets.renew(d.hosts, time.Now())
 	}
 	if err != nil {
-		return fmt.Errorf("secrets of this node: %w", err)
+		return fmt.Errorf("node secrets: %w", err)
 	}
 	return d.updateAdmin()
 }
 
-// secureFile is an empty file in the data directory of a secure node. Without it, a node that has lost its secrets would
-// start without any protection.
+// secureFile is an empty file in the data directory of a secure node. Without it, a node that has lost its secrets
+// would start without any protection.
 const secureFile = "secure"
 
 func markSecure(c Config) error {
@@ -212,8 +211,8 @@ func markSecure(c Config) error {
 	return vfs.WriteFile(c.FS, name, nil)
 }
 
-// createSecrets creates the secrets of the first node of a cluster, and the settings of its admin. mark is the name of an
-// empty file that it adds to them.
+// createSecrets creates the secrets for a cluster's first node, including the admin settings. mark names an empty
+// marker file to create alongside them.
 func (d *Daemon) createSecrets(c Config, first auth.NodeIdentity, mark string) (err error) {
 	if d.secrets, err = newSecrets(c.Secrets, first.Cluster); err != nil {
 		return err
@@ -225,7 +224,7 @@ func (d *Daemon) createSecrets(c Config, first auth.NodeIdentity, mark string) (
 	return d.secrets.create(map[string][]byte{nodeFile: pair, mark: nil, adminFile: []byte(d.adminConnection(rand.Text()).JavaProperties())})
 }
 
-// adminConnection returns the settings with which the admin connects to this node from the same machine.
+// adminConnection returns the settings that the admin uses to connect to this node from the same machine.
 func (d *Daemon) adminConnection(password string) admin.Connection {
 	address := *d.addresses[0].(*net.TCPAddr)
 	if address.IP.IsUnspecified() {
@@ -235,7 +234,7 @@ func (d *Daemon) adminConnection(password string) admin.Connection {
 		SASL: &admin.SASL{Mechanism: auth.ScramSHA512.String(), User: AdminUser, Password: password}}
 }
 
-// adminPassword returns the password in the settings of the admin, or "" if the operator has removed the file.
+// adminPassword returns the password from the admin settings file, or "" if the operator has removed the file.
 func (s *secrets) adminPassword() (string, error) {
 	file := filepath.Join(s.dir, adminFile)
 	text, err := os.ReadFile(file)
@@ -254,7 +253,7 @@ func (s *secrets) adminPassword() (string, error) {
 	return saved.SASL.Password, nil
 }
 
-// updateAdmin changes the settings of the admin if the node has moved to another address or directory.
+// updateAdmin updates the admin settings file if the node has moved to another address or directory.
 func (d *Daemon) updateAdmin() error {
 	password, err := d.secrets.adminPassword()
 	if err != nil || password == "" {
@@ -267,8 +266,8 @@ func (d *Daemon) updateAdmin() error {
 	return writeSecret(file, []byte(text))
 }
 
-// createAdmin creates the admin of a new cluster, before any client can connect. If the node is killed, the next start
-// repeats it.
+// createAdmin creates a new cluster's admin user before any client can connect. If the node is killed partway through,
+// the next start tries again.
 func (d *Daemon) createAdmin(ctx context.Context) error {
 	if d.secrets == nil {
 		return nil
@@ -311,7 +310,7 @@ func (d *Daemon) createAdmin(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err != nil {
-		return fmt.Errorf("create the user %s: %w", AdminUser, err)
+		return fmt.Errorf("create user %s: %w", AdminUser, err)
 	}
 	if err := os.Remove(marker); err != nil {
 		return err

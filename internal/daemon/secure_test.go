@@ -30,7 +30,7 @@ func secure(t *testing.T, join string) Config {
 	return c
 }
 
-// asAdmin returns the options of a client that uses the settings of the admin.
+// asAdmin returns the client options for connecting with the admin settings.
 func asAdmin(t *testing.T, d *Daemon) []kgo.Opt {
 	t.Helper()
 	text, err := os.ReadFile(d.AdminSettings())
@@ -57,10 +57,10 @@ func TestSecureNodeStaysSecure(t *testing.T) {
 			t.Error(err)
 		}
 		if err := ping(t, address); err == nil {
-			t.Error("the node accepts a client without TLS")
+			t.Error("the node accepted a client without TLS")
 		}
 		if err := ping(t, address, kgo.DialTLSConfig(&tls.Config{InsecureSkipVerify: true})); err == nil {
-			t.Error("the node accepts a client that does not log in")
+			t.Error("the node accepted a client that did not log in")
 		}
 		if err := d.Close(); err != nil {
 			t.Error(err)
@@ -128,7 +128,7 @@ func TestSecureNodeRenewsItsCertificate(t *testing.T) {
 		identity.check(time.Now(), d.logger)
 		leaf := identity.current.Load().Certificates[0].Leaf
 		if renewed := !leaf.Equal(first); renewed != c.renewed {
-			t.Errorf("after %v, the certificate was renewed: %v", c.after, renewed)
+			t.Errorf("after %v: got renewed=%v", c.after, renewed)
 		}
 		if err := ping(t, d.Addresses()[0].String(), asAdmin(t, d)...); err != nil {
 			t.Error(err)
@@ -150,7 +150,7 @@ func TestInvitations(t *testing.T) {
 	expired := auth.NewInvitation(7, time.Now().Add(-time.Second), s.authority, s.keyBytes)
 	for _, c := range []struct{ name, join, want string }{
 		{"valid", valid, ""}, {"used", valid, "has been used"}, {"another one", invite(first), ""},
-		{"of another cluster", invite(other), "does not belong to the cluster of the invitation"},
+		{"from another cluster", invite(other), "does not belong to the cluster that issued the invitation"},
 		{"expired", expired.String() + "@" + address, "has expired"}, {"incomplete", valid[:20], "copy the whole text"},
 	} {
 		d, err := Start(t.Context(), secure(t, c.join))
@@ -177,7 +177,7 @@ func TestInvitationAdmitsOneMachine(t *testing.T) {
 		return (&Daemon{logger: first.logger, addresses: first.addresses}).redeem(t.Context(), c, nil)
 	}
 	one, other := secure(t, invitation), secure(t, invitation)
-	for range 2 { // the machine may have crashed before it has saved its secrets
+	for range 2 { // the machine may have crashed before saving its secrets
 		if err := join(one); err != nil {
 			t.Errorf("first machine: %v", err)
 		}
@@ -186,7 +186,7 @@ func TestInvitationAdmitsOneMachine(t *testing.T) {
 		t.Errorf("second machine: %v", err)
 	}
 	if err := Revoke(t.Context(), invitation); err == nil || !strings.Contains(err.Error(), "has been used") {
-		t.Errorf("revoke after the use: %v", err)
+		t.Errorf("revoke after use: %v", err)
 	}
 }
 
@@ -206,7 +206,7 @@ func TestRevokedInvitation(t *testing.T) {
 	}
 }
 
-// TestNewNodesMayOnlyJoin uses the client certificates of invitations directly.
+// TestNewNodesMayOnlyJoin connects directly with an invitation's client certificate.
 func TestNewNodesMayOnlyJoin(t *testing.T) {
 	d := start(t, secure(t, ""))
 	invitation := func(lifetime time.Duration) auth.Invitation {
@@ -222,7 +222,7 @@ func TestNewNodesMayOnlyJoin(t *testing.T) {
 		{"join", valid, &wire.JoinClusterRequest{Node: -1, RaftID: 7}, true},
 		{"expired", expired, &wire.JoinClusterRequest{Node: -1, RaftID: 7}, false},
 		{"describe the cluster", valid, kmsg.NewPtrDescribeClusterRequest(), false},
-		{"use an API between nodes", valid, kmsg.NewPtrBrokerHeartbeatRequest(), false},
+		{"use an inter-node API", valid, kmsg.NewPtrBrokerHeartbeatRequest(), false},
 	} {
 		own, err := c.invitation.Certificate()
 		if err != nil {
@@ -236,7 +236,7 @@ func TestNewNodesMayOnlyJoin(t *testing.T) {
 		answered := make(chan bool, 1)
 		network.Call(peer.Address{Host: "127.0.0.1", Port: uint16(d.Addresses()[0].(*net.TCPAddr).Port)}, peer.Control, c.request, func(r kmsg.Response, err error) {
 			if joined, ok := r.(*wire.JoinClusterResponse); ok && len(joined.Secrets) > 0 {
-				t.Errorf("%s: the node gets secrets without a request for a certificate", c.name)
+				t.Errorf("%s: received secrets without a certificate request", c.name)
 			}
 			answered <- err == nil
 		})
@@ -246,7 +246,7 @@ func TestNewNodesMayOnlyJoin(t *testing.T) {
 	}
 }
 
-// TestUnfinishedJoin starts a node that was killed after it got its secrets. It must not create its own cluster.
+// TestUnfinishedJoin starts a node that was killed after receiving its secrets. It must not create its own cluster.
 func TestUnfinishedJoin(t *testing.T) {
 	first := start(t, secure(t, ""))
 	invitation, err := Invite(first.secrets.dir, []string{first.Addresses()[0].String()})

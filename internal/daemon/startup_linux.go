@@ -8,16 +8,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// releaseStartup takes the pages of the executable out of this process's memory. Most of them contain code that runs only
-// while a node starts. The kernel keeps them in its cache as long as nothing else needs the memory, and maps a page again
-// when the process uses it, which takes less than a microsecond.
+// releaseStartup drops the executable's pages from this process's resident memory. Most of them hold code that runs
+// only during startup. The kernel keeps them in the page cache as long as nothing else needs the memory, and faults a
+// page back in on next use, which takes less than a microsecond.
 func releaseStartup() {
 	executable, err := os.Readlink("/proc/self/exe")
 	if err != nil {
 		return
 	}
-	// A mapping begins with a line such as "00400000-00c4f000 r-xp 00000000 08:01 1234 /usr/bin/gregor". Lines with its
-	// properties follow, such as "Anonymous: 0 kB".
+	// A mapping begins with a line such as "00400000-00c4f000 r-xp 00000000 08:01 1234 /usr/bin/gregor". It is followed
+	// by one line per property, such as "Anonymous: 0 kB".
 	mappings, err := os.ReadFile("/proc/self/smaps")
 	if err != nil {
 		return

@@ -22,13 +22,13 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 )
 
-// tlsIdentity is the certificate of a listener with TLS, and how it authenticates clients. The node also uses it when it
+// tlsIdentity holds a TLS listener's certificate and client authentication settings. The node also uses it when it
 // connects to other nodes.
 type tlsIdentity struct {
 	listener string
 	settings tlsSettings
 	rules    auth.NameRules
-	own      auth.NodeIdentity // of this node; set before the listener accepts connections
+	own      auth.NodeIdentity // this node's identity; set before the listener accepts connections
 	secrets  *secrets          // as in Daemon
 	audit    *auditLog         // as in Daemon
 	work     processorShare    // limits handshakes; see tlsSocket
@@ -36,10 +36,10 @@ type tlsIdentity struct {
 
 	checking    sync.Mutex        // held by check, which uses the fields below
 	files       [sha256.Size]byte // what settings.files returned at the last load
-	lastWarning time.Time         // when the node last warned that the certificate expires
+	lastWarning time.Time         // when the node last warned about the certificate's expiry
 }
 
-// loadTLS loads the certificates of all listeners with TLS. The result contains them by listener name.
+// loadTLS loads the certificates of all TLS listeners and returns them by listener name.
 func loadTLS(static config.Static, listens []listener) (map[string]*tlsIdentity, error) {
 	if err := checkSecurityKeys(static, listens); err != nil {
 		return nil, err
@@ -66,22 +66,22 @@ func loadTLS(static config.Static, listens []listener) (map[string]*tlsIdentity,
 }
 
 const (
-	// certificateInterval is how often the files with certificates are checked for changes.
+	// certificateInterval is how often certificate files are checked for changes.
 	certificateInterval = 10 * time.Second
-	// The node warns that a certificate expires soon when less than expiryNotice is left, or less than a quarter of its
-	// lifetime if that is shorter. It repeats the warning every expiryRepeat.
+	// The node warns about an expiring certificate when it has less than expiryNotice left, or less than a quarter of
+	// its lifetime if that is shorter. It repeats the warning every expiryRepeat.
 	expiryNotice = 14 * 24 * time.Hour
 	expiryRepeat = 24 * time.Hour
 )
 
-// watchCertificates loads new certificates until the daemon closes.
+// watchCertificates reloads changed certificates until the daemon closes.
 func (d *Daemon) watchCertificates() {
 	ticker := time.NewTicker(certificateInterval)
 	defer ticker.Stop()
 	for now := time.Now(); ; {
 		if d.secrets != nil {
 			if err := d.secrets.renew(d.hosts, now); err != nil {
-				d.logger.Error("cannot renew the certificate of this node", "error", err)
+				d.logger.Error("cannot renew this node's certificate", "error", err)
 			}
 		}
 		for _, i := range d.tls { // any order
@@ -95,8 +95,8 @@ func (d *Daemon) watchCertificates() {
 	}
 }
 
-// check loads the certificates if their files have changed, and warns if the listener's certificate is about to expire. If the
-// new files are invalid, the listener keeps the old certificates. Open connections are not affected.
+// check loads the certificates if their files have changed, and warns if the listener's certificate is about to expire.
+// If the new files are invalid, the listener keeps the old certificates. Open connections are not affected.
 func (i *tlsIdentity) check(now time.Time, logger *slog.Logger) {
 	i.checking.Lock()
 	defer i.checking.Unlock()
@@ -151,7 +151,7 @@ func expiry(c *tls.Config) time.Time {
 	return expires
 }
 
-// checkSecurityKeys returns an error for settings of TLS and SASL that no listener uses. Otherwise, the cluster would
+// checkSecurityKeys returns an error for TLS and SASL settings that no listener uses. Otherwise, the cluster would
 // silently lack the protection that its operator has configured.
 func checkSecurityKeys(static config.Static, listens []listener) error {
 	for _, key := range slices.Sorted(maps.Keys(static)) {
@@ -168,14 +168,14 @@ func checkSecurityKeys(static config.Static, listens []listener) error {
 			return uses(l.protocol) && (name == "" || strings.EqualFold(l.name, name))
 		})
 		if !used {
-			return fmt.Errorf("%s has no effect, because there is no listener %swith the protocol %s: add one, or remove the setting",
+			return fmt.Errorf("%s has no effect, because there is no listener %swith protocol %s: add one, or remove the setting",
 				key, strings.TrimPrefix(strings.ToUpper(name)+" ", " "), protocols)
 		}
 	}
 	return nil
 }
 
-// tlsListener accepts connections with TLS.
+// tlsListener accepts TLS connections.
 type tlsListener struct {
 	net.Listener
 	identity *tlsIdentity
@@ -189,13 +189,13 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	return &tlsConn{quickConn{tls.Server(&tlsSocket{Conn: nc, work: l.identity.work}, l.identity.current.Load())}, l.identity}, nil
 }
 
-// tlsSocket is the socket of a client that uses TLS. When a message of the client has arrived, a handshake computes keys and
-// signatures. If hundreds of clients connect at once, requests of other clients would have to wait for all of this work, so
-// only some handshakes may do it at the same time.
+// tlsSocket is the socket underneath a client's TLS connection. Each handshake message from the client triggers key and
+// signature computations. If hundreds of clients connected at once, other clients' requests would queue behind all of
+// that work, so only a limited number of handshakes may compute at a time.
 type tlsSocket struct {
 	net.Conn
 	work    processorShare
-	working bool // the handshake has a share of the processors
+	working bool // the handshake holds a slot in s.work
 	done    bool // the handshake has ended
 }
 
@@ -206,8 +206,8 @@ func (s *tlsSocket) endWork() {
 	}
 }
 
-// Read waits until the handshake may process what has arrived. A handshake that waits for its client has no share of the
-// processors, so slow clients do not keep others out.
+// Read reads from the client and, during the handshake, acquires a slot in s.work before it returns. No slot is held
+// while waiting for the client, so slow clients cannot lock out other clients.
 func (s *tlsSocket) Read(data []byte) (int, error) {
 	s.endWork()
 	n, err := s.Conn.Read(data)
@@ -218,7 +218,7 @@ func (s *tlsSocket) Read(data []byte) (int, error) {
 	return n, err
 }
 
-// Write gives back the share of the processors, and sends data to the client.
+// Write releases the slot in s.work and sends data to the client.
 func (s *tlsSocket) Write(data []byte) (int, error) {
 	s.endWork()
 	return s.Conn.Write(data)
@@ -230,7 +230,7 @@ type tlsConn struct {
 	identity *tlsIdentity
 }
 
-// Authenticate is like authenticate, and reports failures to the audit log.
+// Authenticate is like authenticate, but also reports failures to the audit log.
 func (c *tlsConn) Authenticate() (kind, name string, err error) {
 	kind, name, err = c.authenticate()
 	if err != nil && c.identity.audit != nil {
@@ -240,8 +240,8 @@ func (c *tlsConn) Authenticate() (kind, name string, err error) {
 	return kind, name, err
 }
 
-// authenticate completes the handshake, and returns the principal in the client's certificate: a node of this cluster, or a
-// user.
+// authenticate completes the handshake, and returns the principal in the client's certificate: a node in this cluster,
+// or a user.
 func (c *tlsConn) authenticate() (kind, name string, err error) {
 	err = c.Handshake()
 	socket := c.NetConn().(*tlsSocket)
@@ -252,10 +252,10 @@ func (c *tlsConn) authenticate() (kind, name string, err error) {
 		if errors.As(err, &plain) && plain.RecordHeader[0] == 0 { // a Kafka request, which begins with its size
 			return "", "", errors.New("received a request without TLS on an SSL listener; set security.protocol=SSL in the client")
 		}
-		// A client with OpenSSL may send its alert without encryption, which Go reports as a bad record MAC.
+		// An OpenSSL client may send its alert unencrypted, which Go reports as a bad record MAC.
 		var alert *net.OpError
 		if errors.As(err, &alert) && (alert.Op == "remote error" || strings.Contains(err.Error(), "bad record MAC")) {
-			return "", "", fmt.Errorf("TLS handshake: the client does not accept the certificate of this node: %w", err)
+			return "", "", fmt.Errorf("TLS handshake: the client rejected this node's certificate: %w", err)
 		}
 		return "", "", fmt.Errorf("TLS handshake: %w", err)
 	}
@@ -269,7 +269,7 @@ func (c *tlsConn) authenticate() (kind, name string, err error) {
 	if s := c.identity.secrets; s != nil {
 		if i, ok := auth.Invited(state.PeerCertificates[0], s.authority, s.keyBytes); ok {
 			if time.Now().After(i.Expires) {
-				return "", "", errors.New("the invitation of a new node has expired")
+				return "", "", errors.New("the joining node's invitation has expired")
 			}
 			return auth.InvitationType, i.Name(), nil
 		}
@@ -282,15 +282,15 @@ func (c *tlsConn) authenticate() (kind, name string, err error) {
 		return "", "", err
 	}
 	if name, _ = c.identity.rules.Apply(subject); name == "" {
-		return "", "", fmt.Errorf("ssl.principal.mapping.rules has no user name for the client certificate %q", subject)
+		return "", "", fmt.Errorf("ssl.principal.mapping.rules yields no user name for client certificate %q", subject)
 	}
 	if name == auth.Anonymous.Name { // often a super user, so that nodes can connect without a login
-		return "", "", fmt.Errorf("the client certificate %q must not belong to the user %s", subject, name)
+		return "", "", fmt.Errorf("the client certificate %q must not map to user %s", subject, name)
 	}
 	return "", name, nil
 }
 
-// quickConn is a connection whose Close returns immediately, because telling the other end can take seconds.
+// quickConn is a connection whose Close returns immediately, because sending the close_notify alert can take seconds.
 type quickConn struct{ *tls.Conn }
 
 func (c quickConn) Close() error {
@@ -298,10 +298,10 @@ func (c quickConn) Close() error {
 	return nil
 }
 
-// tlsSettings are the settings of one listener with TLS.
+// tlsSettings are the settings of one TLS listener.
 type tlsSettings struct{ config.Layers }
 
-// files returns a hash of the files with certificates, which changes when they do.
+// files returns a hash of the certificate files, which changes when they do.
 func (s tlsSettings) files() (sum [sha256.Size]byte) {
 	h := sha256.New()
 	for _, key := range []string{"ssl.keystore.location", "ssl.truststore.location"} {
@@ -335,8 +335,8 @@ func (s tlsSettings) load() (*tls.Config, error) {
 	return c, s.clients(c)
 }
 
-// store reads the file in the key prefix+".location", or the PEM text in other keys. from names the setting for error
-// messages. It is empty if nothing is set.
+// store reads the file named by the prefix+".location" setting, or else the inline PEM in the settings listed in texts.
+// The from result names the setting that was used, for error messages, and is empty if none is set.
 func (s tlsSettings) store(prefix string, texts ...string) (store auth.Store, from string, err error) {
 	for _, key := range texts {
 		if text := s.String(key); text != "" {
@@ -358,8 +358,8 @@ func (s tlsSettings) store(prefix string, texts ...string) (store auth.Store, fr
 	return store, location + "=" + file, err
 }
 
-// clients configures how clients and other nodes authenticate. With ssl.client.auth=none, the listener asks for
-// certificates, too, but only uses those of nodes.
+// clients configures how clients and other nodes authenticate. With ssl.client.auth=none, the listener still requests
+// certificates, but uses only node certificates.
 func (s tlsSettings) clients(c *tls.Config) error {
 	wanted := s.String("ssl.client.auth")
 	switch wanted {
@@ -373,7 +373,7 @@ func (s tlsSettings) clients(c *tls.Config) error {
 		if wanted == "none" {
 			return nil
 		}
-		// The authorities that the operating system trusts cannot be the default, because they issue certificates to everyone.
+		// The system roots cannot be the default, because public authorities issue certificates to anyone.
 		err = fmt.Errorf("ssl.client.auth=%s needs ssl.truststore.location: a file with the certificates of the authorities that issue client certificates", wanted)
 	}
 	if err != nil {
@@ -402,8 +402,8 @@ func (s tlsSettings) clients(c *tls.Config) error {
 	return nil
 }
 
-// versions configures the versions and the cipher suites of TLS. Go does not let programs choose between the suites of
-// TLS 1.3. Suites of TLS 1.2 without authenticated encryption are not supported.
+// versions configures the TLS versions and cipher suites. Go does not allow TLS 1.3 suites to be configured. TLS 1.2
+// suites without authenticated encryption are not supported.
 func (s tlsSettings) versions(c *tls.Config) error {
 	for _, name := range s.List("ssl.enabled.protocols") {
 		v, ok := map[string]uint16{"TLSv1.2": tls.VersionTLS12, "TLSv1.3": tls.VersionTLS13}[name]

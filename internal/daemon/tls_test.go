@@ -58,7 +58,8 @@ func certificateFor(name string, expires time.Time) *x509.Certificate {
 		NotBefore: expires.Add(-48 * time.Hour), NotAfter: expires, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
 }
 
-// issue returns a certificate with its key, as PEM text. The first one is the authority's own certificate.
+// issue returns a certificate with its key, as PEM text. The first certificate issued is the authority's own
+// certificate.
 func (a *authority) issue(t *testing.T, template *x509.Certificate) string {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -90,7 +91,8 @@ func (a *authority) client(t *testing.T, certificate string) *tls.Config {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Unlike the field Certificates, this function also makes the client send certificates that the server does not trust.
+		// Unlike the Certificates field, this callback makes the client send its certificate even if the server does
+		// not trust the issuer.
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 	}
 	return c
@@ -153,7 +155,7 @@ func TestProduceAndConsumeWithTLS(t *testing.T) {
 	page := httptest.NewRecorder()
 	d.http.mux.ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	if !strings.Contains(page.Body.String(), `gregor_tls_certificate_expiry_seconds{listener="SSL"} `) {
-		t.Error("there is no metric for the expiry of the certificate")
+		t.Error("there is no certificate expiry metric")
 	}
 	if err := ping(t, secure, kgo.DialTLSConfig(newAuthority(t).client(t, ""))); err == nil {
 		t.Error("a client that trusts another authority can connect")
@@ -171,7 +173,7 @@ func TestClientCertificates(t *testing.T) {
 		{"requested", "", other.issue(t, certificateFor("Alice", later)), "-"},
 		{"required", "", ca.issue(t, certificateFor("Alice", time.Now().Add(-time.Hour))), "-"},
 	} {
-		// Keys with the prefix of the listener override the others.
+		// Listener-prefixed keys override unprefixed ones.
 		static := config.Static{"ssl.keystore.certificate.chain": ca.issue(t, certificateFor("server", later)), "ssl.client.auth": "none",
 			"listener.name.out.ssl.client.auth": c.auth, "ssl.truststore.certificates": ca.pem}
 		if c.rules != "" {
@@ -208,7 +210,7 @@ func TestClientCertificates(t *testing.T) {
 	}
 }
 
-// TestFailedHandshakes checks that a failed handshake gives back its share of the processors.
+// TestFailedHandshakes checks that a failed handshake releases its processorShare slot.
 func TestFailedHandshakes(t *testing.T) {
 	ca := newAuthority(t)
 	d := start(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "SSL://127.0.0.1:0",
@@ -218,7 +220,7 @@ func TestFailedHandshakes(t *testing.T) {
 		old := ca.client(t, "")
 		old.MaxVersion, old.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA}
 		if c, err := tls.Dial("tcp", address, old); err == nil {
-			t.Fatal("the node accepts a client without a common cipher suite: ", c.Close())
+			t.Fatal("the node accepted a client without a common cipher suite: ", c.Close())
 		}
 	}
 	if err := ping(t, address, kgo.DialTLSConfig(ca.client(t, ""))); err != nil {
@@ -226,7 +228,7 @@ func TestFailedHandshakes(t *testing.T) {
 	}
 }
 
-// observedKey is a private key that remembers how many handshakes had a share of the processors when it was used.
+// observedKey is a private key that records how many processorShare slots were held each time it was used.
 type observedKey struct {
 	crypto.Signer
 	work   processorShare
@@ -238,8 +240,8 @@ func (k observedKey) Sign(random io.Reader, digest []byte, o crypto.SignerOpts) 
 	return k.Signer.Sign(random, digest, o)
 }
 
-// TestHandshakesNeedShares checks that a handshake signs only while it has a share of the processors, even if the
-// client has to repeat its first message (HelloRetryRequest).
+// TestHandshakesNeedShares checks that a handshake signs only while it holds a processorShare slot, even if the client
+// has to repeat its first message (HelloRetryRequest).
 func TestHandshakesNeedShares(t *testing.T) {
 	text := []byte(newAuthority(t).issue(t, certificateFor("server", time.Now().Add(time.Hour))))
 	for _, repeated := range []bool{false, true} {
@@ -331,7 +333,7 @@ func TestNewCertificatesAreLoaded(t *testing.T) {
 		log.Reset()
 		all["SSL"].check(now.Add(after), slog.New(slog.NewTextHandler(&log, nil)))
 		if lines := strings.Count(log.String(), "\n"); lines != len(messages) {
-			t.Errorf("%s: %d lines are logged, want %d:\n%s", step, lines, len(messages), log.String())
+			t.Errorf("%s: logged %d lines, want %d:\n%s", step, lines, len(messages), log.String())
 		}
 		for _, m := range messages {
 			if !strings.Contains(log.String(), m) {
@@ -340,7 +342,7 @@ func TestNewCertificatesAreLoaded(t *testing.T) {
 		}
 		for _, ca := range []*authority{old, renewed} {
 			if accepted := works(ca); accepted != (ca == valid) {
-				t.Errorf("%s: the old authority: %v; accepted: %v", step, ca == old, accepted)
+				t.Errorf("%s: old authority=%v, accepted=%v", step, ca == old, accepted)
 			}
 		}
 	}
@@ -383,7 +385,7 @@ func TestClientsWithTheWrongProtocolAreLogged(t *testing.T) {
 	}
 }
 
-func TestInvalidSettingsOfTLS(t *testing.T) {
+func TestInvalidTLSSettings(t *testing.T) {
 	ca := newAuthority(t)
 	pair := ca.issue(t, certificateFor("server", time.Now().Add(time.Hour)))
 	for _, c := range []struct {
@@ -410,7 +412,7 @@ func TestInvalidSettingsOfTLS(t *testing.T) {
 		}
 		_, err := Start(t.Context(), Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "off", Static: c.keys})
 		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%q is not in: %v", c.want, err)
+			t.Errorf("want an error containing %q, got %v", c.want, err)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func (m *Machine) describe(version int16, id string) kmsg.DescribeGroupsResponse
 	}
 	resp := kmsg.NewDescribeGroupsResponseGroup()
 	resp.Group, resp.State, resp.ProtocolType = g.id, g.state.String(), g.protocolType
-	if g.state == stable { // as in Kafka, the response has no protocol for groups in other states
+	if g.state == stable { // as in Kafka, the response omits the protocol in other states
 		resp.Protocol = g.protocol
 	}
 	for _, member := range g.members {
@@ -30,7 +30,7 @@ func (m *Machine) describe(version int16, id string) kmsg.DescribeGroupsResponse
 		described.MemberID, described.InstanceID = member.id, member.instanceID
 		described.ClientID, described.ClientHost = member.clientID, member.host
 		described.ProtocolMetadata, described.MemberAssignment = []byte{}, append([]byte{}, member.assignment...)
-		if g.state == stable { // as in Kafka, the response has no metadata for members of groups in other states
+		if g.state == stable { // as in Kafka, the response omits member metadata in other states
 			described.ProtocolMetadata = member.metadata(g.protocol)
 		}
 		resp.Members = append(resp.Members, described)
@@ -39,7 +39,7 @@ func (m *Machine) describe(version int16, id string) kmsg.DescribeGroupsResponse
 }
 
 // describeFailed returns the response for a group that cannot be described. Before v6, a group that does not exist
-// has the state Dead and no error (KIP-1043).
+// is reported as Dead, with no error (KIP-1043).
 func describeFailed(version int16, id string, code kafka.ErrorCode) kmsg.DescribeGroupsResponseGroup {
 	resp := kmsg.NewDescribeGroupsResponseGroup()
 	resp.Group = strings.Clone(id)
@@ -71,7 +71,7 @@ func (m *Machine) list(states, kinds []string) []kmsg.ListGroupsResponseGroup {
 	return listed
 }
 
-// deleteGroup deletes a group with its offsets.
+// deleteGroup deletes a group and its offsets.
 func (m *Machine) deleteGroup(d *decision, id string) kafka.ErrorCode {
 	g := m.groups[id]
 	if g == nil {
@@ -87,8 +87,8 @@ func (m *Machine) deleteGroup(d *decision, id string) kafka.ErrorCode {
 		}
 	}
 	slices.SortFunc(offsets, func(a, b Record) int { return slices.Compare(a.Key, b.Key) })
-	// The group's own tombstones are the last ones. So if only some of the batches survive a crash, the group still exists,
-	// and the remaining offsets can be deleted or expire.
+	// The group's own tombstones come last, so if only some of the batches survive a crash, the group still exists, and
+	// the remaining offsets can be deleted or expire.
 	for _, tombstone := range append(offsets, g.tombstones()...) {
 		if d.Len() == maxTombstones {
 			d.EndBatch()

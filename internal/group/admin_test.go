@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// The tombstones for the offsets of a large group do not fit into one batch.
+// A large group's offset tombstones do not fit in one batch.
 func TestDeleteLargeGroup(t *testing.T) {
 	const count = 2500
 	id := strings.Repeat("g", maxIDBytes)
@@ -63,7 +63,7 @@ func TestDeleteLargeGroup(t *testing.T) {
 	if n := deleteGroup(); n != count {
 		t.Fatalf("the group had %d offsets", n)
 	}
-	// A crash may keep any number of the batches. The next coordinator can delete the rest.
+	// Any prefix of the batches may survive a crash. The next coordinator can delete the rest.
 	batches := log.batches
 	for n := written + 1; n < len(batches); n++ {
 		log.batches, log.end = batches[:n:n], batches[n].BaseOffset()

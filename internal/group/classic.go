@@ -12,8 +12,8 @@ import (
 
 // This file and the other classic_*.go files implement the classic protocol.
 //
-// In this protocol, the members of a group agree on an assignment of partitions. The coordinator does not understand
-// the assignment. It waits until all members have joined, chooses one of them as the leader, and passes the leader's
+// In this protocol, the members of a group agree on an assignment of partitions. The coordinator treats the assignment
+// as opaque. It waits until all members have joined, chooses one of them as the leader, and passes the leader's
 // assignment on to the others. Each such round is a rebalance, and its result is a generation.
 //
 //	       first JoinGroup                      all have joined                     assignment
@@ -21,11 +21,11 @@ import (
 //	  ^                        │     ^                                 │                           │
 //	  └── no member is left ───┘     └── member joins, leaves, fails ──┴───────────────────────────┘
 //
-// PreparingRebalance: JoinGroup requests wait until all members have sent one. The members learn from their next
-// heartbeat that they have to rejoin: it fails with REBALANCE_IN_PROGRESS. After the rebalance timeout, the coordinator
-// removes the members that have not joined, except for static members. If the group was empty, the coordinator first
-// waits for more members, even if all known members have joined (see delayFirstGeneration). Then a new generation
-// begins, and the coordinator answers all JoinGroup requests.
+// PreparingRebalance: JoinGroup requests wait until all members have sent one. Members learn that they have to rejoin
+// when their next heartbeat fails with REBALANCE_IN_PROGRESS. After the rebalance timeout, the coordinator removes the
+// members that have not joined, except for static members. If the group was empty, the coordinator first waits for more
+// members, even if all known members have joined (see delayFirstGeneration). Then a new generation begins, and the
+// coordinator answers all JoinGroup requests.
 //
 // CompletingRebalance: SyncGroup requests wait for the leader's request, which contains the assignment. The coordinator
 // writes the assignment to the log, and answers all SyncGroup requests when the record is committed.
@@ -33,20 +33,20 @@ import (
 // Stable: SyncGroup requests are answered immediately. If a member does not send a heartbeat within its session
 // timeout, the coordinator removes it and starts the next rebalance.
 //
-// A member's session does not expire while one of its requests waits, and restarts with the response. The exception is
-// a new member that waits for its first generation: the coordinator removes it after newMemberTimeout.
+// A member's session does not expire while one of its requests is waiting, and restarts with the response. The
+// exception is a new member waiting for its first generation: the coordinator removes it after newMemberTimeout.
 
 // groupState is the state of a classic group.
 type groupState int
 
 const (
-	// empty groups have no members. They may have offsets, and ids of members that have not joined yet.
+	// An empty group has no members. It may have offsets and pending member ids.
 	empty groupState = iota
-	// preparingRebalance groups wait for the JoinGroup requests of their members.
+	// In preparingRebalance, a group waits for its members' JoinGroup requests.
 	preparingRebalance
-	// completingRebalance groups wait for the assignment of the leader.
+	// In completingRebalance, a group waits for the leader's assignment.
 	completingRebalance
-	// stable groups have an assignment.
+	// A stable group has an assignment.
 	stable
 )
 
@@ -57,19 +57,19 @@ func (p groupState) String() string {
 // consumerProtocol is the protocol type of consumers. Their metadata contains the topics that they subscribe to.
 const consumerProtocol = "consumer"
 
-// classicGroup is a group of the classic protocol, or a simple group, which has offsets but no protocol type and no
-// members.
+// classicGroup is a group that uses the classic protocol, or a simple group, which has offsets but no protocol type and
+// no members.
 type classicGroup struct {
 	memberMemory
 	id string
 
 	state        groupState
-	stateSince   int64 // when the group entered the state, in ms since 1970; -1 if unknown
+	stateSince   int64 // when the group entered the state, in Unix milliseconds; -1 if unknown
 	generation   int32
 	protocolType string // empty until the first member joins, and in a simple group
-	protocol     string // chosen by the members; empty before the first generation, and without members
-	leader       string // the id of a member; empty without members
-	// topics are the topics that consumers subscribe to. They are nil if the members are not consumers, or have
+	protocol     string // chosen by the members; empty before the first generation or if there are no members
+	leader       string // the leader's member id; empty if there are no members
+	// topics is the set of topics that the members subscribe to. It is nil if the members are not consumers, or have
 	// invalid metadata.
 	topics map[string]bool
 
@@ -190,8 +190,8 @@ func (g *classicGroup) stopTimers() {
 	}
 }
 
-// validate returns the member with the ids in a request. If there is an instance id, the member id must be the current
-// one of that instance. A replaced member id is fenced (KIP-345).
+// validate looks up the member that a request identifies. If the request has an instance id, the member id must be that
+// instance's current one. A replaced member id is fenced (KIP-345).
 func (g *classicGroup) validate(memberID string, instanceID *string) (*member, kafka.ErrorCode) {
 	if instanceID != nil {
 		current, ok := g.static[*instanceID]
@@ -209,8 +209,8 @@ func (g *classicGroup) validate(memberID string, instanceID *string) (*member, k
 	return m, kafka.None
 }
 
-// supports reports whether a member with this protocol type and these protocols can join. If the group has members, its
-// protocol type must be the same, and at least one of the protocols must be supported by all members.
+// supports reports whether a member with this protocol type and these protocols can join. If the group has members, the
+// protocol type must match the group's, and at least one of the protocols must be supported by all members.
 func (g *classicGroup) supports(protocolType string, protocols []kmsg.JoinGroupRequestProtocol) bool {
 	if g.state == empty {
 		return protocolType != "" && len(protocols) > 0
@@ -229,8 +229,8 @@ func (g *classicGroup) supportedByAll(protocol string) bool {
 	return true
 }
 
-// vote chooses the protocol. Each member votes for the first of its protocols that all members support. If there is a
-// tie, the preferences of the member that joined first decide.
+// vote chooses the protocol. Each member votes for the first of its protocols that all members support. Ties are broken
+// by the preferences of the member that joined first.
 func (g *classicGroup) vote() string {
 	votes, best := map[string]int{}, ""
 	for _, m := range g.members {
@@ -251,7 +251,7 @@ func (g *classicGroup) vote() string {
 	return best
 }
 
-// readTopics sets g.topics from the metadata of the members.
+// readTopics sets g.topics from the members' metadata.
 func (g *classicGroup) readTopics() {
 	g.topics = nil
 	if g.protocolType != consumerProtocol || g.protocol == "" {

@@ -46,7 +46,7 @@ func (m *Machine) joinGroup(d *decision, c Client, req *kmsg.JoinGroupRequest, r
 		}
 		g.removePendingID(req.MemberID)
 		fail("", kafka.GroupMaxSizeReached)
-		g.completeIfAllJoined(d) // the others may have waited for this member
+		g.completeIfAllJoined(d) // the rebalance may have been waiting for this member
 	case !g.supports(req.ProtocolType, req.Protocols):
 		fail(req.MemberID, kafka.InconsistentGroupProtocol)
 	case req.MemberID == "":
@@ -75,7 +75,7 @@ func (g *classicGroup) hasCapacityFor(memberID string) bool {
 	return m != nil || len(g.members) < limit
 }
 
-// joinedMembers returns the number of members that wait in JoinGroup.
+// joinedMembers returns the number of members waiting in JoinGroup.
 func (g *classicGroup) joinedMembers() (n int) {
 	for _, m := range g.members {
 		if m.replyJoin != nil {
@@ -103,8 +103,8 @@ func (g *classicGroup) joinWithoutID(
 		g.joinNewMember(d, id, c, req, reply)
 		return
 	}
-	// The client has to rejoin with its new id (KIP-394). Otherwise, each time a client lost the response and tried
-	// again, it would leave a member behind, and the rebalance would wait for all of these members.
+	// The client has to rejoin with its new id (KIP-394). Otherwise, each time a client lost the response and retried,
+	// it would leave a member behind, and the rebalance would wait for all of these members.
 	//
 	// The response does not wait until earlier records are committed, because nothing is written for the id. If the
 	// client got a timeout instead, it would ask for another id, and the rebalance would wait for the unused one.
@@ -131,7 +131,7 @@ func (g *classicGroup) joinNewMember(
 	g.rebalance(d)
 }
 
-// rejoin handles a member that joins again.
+// rejoin handles a JoinGroup request from an existing member.
 func (g *classicGroup) rejoin(
 	d *decision, c Client, req *kmsg.JoinGroupRequest, reply func(*kmsg.JoinGroupResponse),
 ) {
@@ -155,7 +155,7 @@ func (g *classicGroup) rejoin(
 	g.rebalance(d)
 }
 
-// joinResponse returns the response with the current generation. Only the leader gets the list of members.
+// joinResponse returns the JoinGroup response for the current generation. Only the leader receives the member list.
 func (g *classicGroup) joinResponse(m *member) *kmsg.JoinGroupResponse {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.Generation, resp.MemberID, resp.LeaderID = g.generation, m.id, g.leader

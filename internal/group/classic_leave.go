@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// leaveGroup handles a LeaveGroup request. Since KIP-345, it can contain several members.
+// leaveGroup handles a LeaveGroup request. Since KIP-345, one request can name several members.
 func (m *Machine) leaveGroup(d *decision, req *kmsg.LeaveGroupRequest, reply func(*kmsg.LeaveGroupResponse)) {
 	resp := kmsg.NewPtrLeaveGroupResponse()
 	resp.Version = req.Version
@@ -27,8 +27,8 @@ func (m *Machine) leaveGroup(d *decision, req *kmsg.LeaveGroupRequest, reply fun
 	})
 }
 
-// leaveUnknownGroup reports that the group has none of the members. Since v3, the response contains this error for each
-// member, and no longer for the whole request.
+// leaveUnknownGroup fails the request with UNKNOWN_MEMBER_ID. Since v3, the error is reported per member rather than
+// for the whole request.
 func leaveUnknownGroup(req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResponse) {
 	if req.Version < 3 {
 		resp.ErrorCode = kafka.UnknownMemberID.Code()
@@ -60,7 +60,7 @@ func (g *classicGroup) removeMembers(d *decision, req *kmsg.LeaveGroupRequest, r
 		left.ErrorCode = leave(leaving.MemberID, leaving.InstanceID)
 		resp.Members = append(resp.Members, left)
 	}
-	if someLeft { // as in Kafka, this starts a rebalance even if all of them had only pending ids
+	if someLeft { // as in Kafka, this starts a rebalance even if only pending ids were removed
 		g.afterRemoval(d, removed...)
 	}
 }

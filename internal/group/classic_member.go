@@ -15,13 +15,13 @@ import (
 // member is a member of a classic group.
 type member struct {
 	id               string
-	instanceID       *string // of a static member (KIP-345), otherwise nil
+	instanceID       *string // nil unless the member is static (KIP-345)
 	clientID, host   string
 	sessionTimeout   time.Duration
 	rebalanceTimeout time.Duration
 	protocols        []protocol // in the member's order of preference
 	assignment       []byte
-	bytes            int64 // memory that the group counts for the member
+	bytes            int64 // memory charged to the group for this member
 
 	// isNew is true until the member's first generation. Only new members can expire while they wait in JoinGroup.
 	isNew     bool
@@ -35,7 +35,7 @@ type protocol struct {
 	metadata []byte // opaque, never nil
 }
 
-// update stores the data of a JoinGroup request. It copies the data, because the request's memory may be reused.
+// update updates the member from a JoinGroup request. It copies the data, because the request's memory may be reused.
 func (m *member) update(c Client, req *kmsg.JoinGroupRequest) {
 	m.clientID, m.host = strings.Clone(c.ID), strings.Clone(c.Host)
 	m.sessionTimeout = milliseconds(req.SessionTimeoutMillis)
@@ -68,8 +68,8 @@ func (m *member) matches(protocols []kmsg.JoinGroupRequestProtocol) bool {
 	})
 }
 
-// parkJoin keeps a JoinGroup request until the next generation begins. An earlier request of the same member fails with
-// REBALANCE_IN_PROGRESS.
+// parkJoin holds a JoinGroup request until the next generation begins. Any earlier request from the same member fails
+// with REBALANCE_IN_PROGRESS.
 func (m *member) parkJoin(d *decision, reply func(*kmsg.JoinGroupResponse)) {
 	m.failJoin(d, kafka.RebalanceInProgress)
 	m.replyJoin = reply
@@ -87,7 +87,7 @@ func (m *member) failJoin(d *decision, code kafka.ErrorCode) {
 	m.finishJoin(d, joinFailed(m.id, code))
 }
 
-// answerJoin answers a JoinGroup request when everything that was decided so far is committed.
+// answerJoin answers a JoinGroup request once everything decided so far is committed.
 func answerJoin(d *decision, memberID string, reply func(*kmsg.JoinGroupResponse), resp *kmsg.JoinGroupResponse) {
 	d.Answer(func(err error) {
 		if err != nil {
@@ -127,7 +127,7 @@ func syncFailed(code kafka.ErrorCode) *kmsg.SyncGroupResponse {
 	return resp
 }
 
-// failRequests answers the member's waiting requests immediately, outside of a decision.
+// failRequests answers the member's waiting requests immediately, outside a decision.
 func (m *member) failRequests(code kafka.ErrorCode) {
 	join, sync := m.replyJoin, m.replySync
 	m.replyJoin, m.replySync = nil, nil
@@ -139,13 +139,13 @@ func (m *member) failRequests(code kafka.ErrorCode) {
 	}
 }
 
-// renewSession sets the end of the member's session.
+// renewSession resets the member's session to expire after timeout.
 func (g *classicGroup) renewSession(m *member, timeout time.Duration) {
 	m.session.set(g.machine.host, timeout, func(d *decision) { g.expireSession(d, m) })
 }
 
-// expireSession removes a member whose session has ended. A member with a waiting request does not expire, unless it is
-// new.
+// expireSession removes a member whose session has timed out. A member with a waiting request does not expire, unless
+// it is new.
 func (g *classicGroup) expireSession(d *decision, m *member) {
 	if g.byID[m.id] != m || !m.isNew && (m.replyJoin != nil || m.replySync != nil) {
 		return

@@ -15,7 +15,7 @@ func (g *classicGroup) rebalance(d *decision) {
 	g.prepareRebalance(d)
 }
 
-// prepareRebalance starts a rebalance. The group must not be in the state preparingRebalance yet.
+// prepareRebalance starts a rebalance. The group must not already be in the preparingRebalance state.
 func (g *classicGroup) prepareRebalance(d *decision) {
 	if g.state == completingRebalance {
 		g.failSyncs(d, kafka.RebalanceInProgress)
@@ -33,9 +33,9 @@ func (g *classicGroup) prepareRebalance(d *decision) {
 	g.completeIfAllJoined(d)
 }
 
-// delayFirstGeneration waits for more members of a group that was empty. Otherwise a hundred consumers that start
-// together would cause a hundred rebalances (KIP-134). If members have joined in the meantime, it waits again. The
-// parameter remaining limits the total time of these further waits.
+// delayFirstGeneration waits for more members to join a group that was empty. Otherwise a hundred consumers that start
+// together would cause a hundred rebalances (KIP-134). If members have joined in the meantime, it extends the delay.
+// The remaining argument caps the total of these extensions.
 func (g *classicGroup) delayFirstGeneration(delay, remaining time.Duration) {
 	g.stopJoinTimer = g.machine.host.After(delay, func(d *decision) {
 		if g.joinedDuringDelay && remaining > 0 {
@@ -54,11 +54,11 @@ func (g *classicGroup) completeIfAllJoined(d *decision) {
 	}
 }
 
-// minRejoinWait is the minimum time for which a group without a leader waits for its static members.
+// minRejoinWait is the minimum time that a group without a leader waits for its static members.
 const minRejoinWait = time.Second
 
 // joinTimedOut starts the next generation without the members that have not joined. Static members stay until their
-// sessions end, because they may return.
+// sessions expire, because they may return.
 func (g *classicGroup) joinTimedOut(d *decision) {
 	g.stopJoinTimer = nil
 	for _, m := range append([]*member(nil), g.members...) {

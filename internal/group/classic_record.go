@@ -34,22 +34,23 @@ func (g *classicGroup) groupValue(members []*member, assignments map[string][]by
 	return value
 }
 
-// departedSession is the session timeout that the log contains for a member that has left or failed.
+// departedSession is the session timeout recorded in the log for a member that has left or failed.
 const departedSession = time.Millisecond
 
-// recordDeparture writes the departure of members to the log, because the result of the rebalance that follows is only
-// written at its end. If another node took over before that and found the members in the log, it would give them new
-// sessions and wait for them. No member would consume their partitions until these sessions end.
+// recordDeparture writes the departure of members to the log, because the result of the rebalance that follows is not
+// written until that rebalance completes. If another node took over before that and found the members in the log, it
+// would give them new sessions and wait for them. No member would consume their partitions until those sessions
+// expired.
 //
-// The record still contains the members, but with sessions that end immediately. This makes the next coordinator start
-// the rebalance again, even if it is an older version of Gregor.
+// The record still contains the members, but with sessions that expire immediately. This makes the next coordinator
+// start the rebalance again, even if it is an older version of Gregor.
 func (g *classicGroup) recordDeparture(d *decision, removed []*member) {
 	if len(g.members) == 0 && len(g.pendingIDs) == 0 {
 		return // the group becomes empty, which is written immediately
 	}
 	removed = slices.DeleteFunc(removed, func(m *member) bool { return m.isNew || m.sessionTimeout == departedSession })
 	if len(removed) == 0 {
-		return // the log does not contain the members, or contains their departure
+		return // the log does not contain the members, or already records their departure
 	}
 	remaining := slices.DeleteFunc(slices.Clone(g.members), func(m *member) bool { return m.isNew })
 	value := g.groupValue(slices.Concat(remaining, removed), nil)
@@ -67,9 +68,9 @@ func (g *classicGroup) emptyRecord() Record {
 	return Record{Key: groupKey(g.id), Value: value.AppendTo(nil)}
 }
 
-// replay applies a record of the group. While the log is being loaded, the record defines the members. After that, the
-// members already exist when their record is replayed, and the record only sets their assignments. The record of a
-// departure then changes nothing.
+// replay applies a group metadata record. While the log is being loaded, the record defines the members. After that,
+// the members already exist when their record is replayed, and the record only sets their assignments. Replaying a
+// departure record is then a no-op.
 func (g *classicGroup) replay(v *kmsg.GroupMetadataValue) {
 	if g.machine.leading && len(v.Members) > 0 && (g.state == preparingRebalance || g.generation != v.Generation) {
 		return // a departure: the rebalance has already started
@@ -100,7 +101,7 @@ func (g *classicGroup) replay(v *kmsg.GroupMetadataValue) {
 	if len(v.Members) == 0 {
 		g.state, g.topics = empty, nil
 	} else if !g.machine.leading && g.byID[g.leader] == nil {
-		g.leader = g.members[0].id // the record of a departure can name a leader that was still waiting to join
+		g.leader = g.members[0].id // a departure record can name a leader that was still waiting to join
 	}
 	g.readTopics()
 }

@@ -40,11 +40,11 @@ func (g *classicGroup) replaceStatic(
 	resp := g.joinResponse(m)
 	switch {
 	case req.Version >= 9:
-		// The leader must know that it leads, but should not send a new assignment (KIP-814).
+		// The leader must know that it is the leader, but should not send a new assignment (KIP-814).
 		resp.SkipAssignment = m.id == g.leader
 	default:
-		// Versions before 9 have no such flag. If the client leads, the response names its former member id as the
-		// leader, so that the client does not send a new assignment.
+		// Versions before 9 have no such flag. If the client is the leader, the response names its former member id as
+		// the leader, so that the client does not send a new assignment.
 		resp.LeaderID, resp.Members = formerLeader, nil
 	}
 	answerJoin(d, m.id, reply, resp)

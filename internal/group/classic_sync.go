@@ -30,7 +30,7 @@ func (m *Machine) syncGroup(d *decision, req *kmsg.SyncGroupRequest, reply func(
 		answerSync(d, reply, g.syncResponse(member.assignment))
 		return
 	}
-	member.finishSync(d, syncFailed(kafka.RebalanceInProgress)) // an earlier request of the same member
+	member.finishSync(d, syncFailed(kafka.RebalanceInProgress)) // an earlier request from the same member
 	member.replySync = reply
 	if member.id == g.leader {
 		g.storeAssignment(d, req.GroupAssignment)
@@ -56,9 +56,9 @@ func (g *classicGroup) checkSync(req *kmsg.SyncGroupRequest) (*member, kafka.Err
 	return m, kafka.None
 }
 
-// storeAssignment writes the leader's assignment to the log. The replay of the record makes the group stable. All
-// waiting members are answered when the record is committed. Members that send SyncGroup later find the group stable,
-// and their responses wait for the same commit.
+// storeAssignment writes the leader's assignment to the log. Replaying the record makes the group stable. All waiting
+// members are answered when the record is committed. Members that send SyncGroup later find the group stable, and their
+// responses wait for the same commit.
 func (g *classicGroup) storeAssignment(d *decision, decided []kmsg.SyncGroupRequestGroupAssignment) {
 	assignments := make(map[string][]byte, len(g.members))
 	for _, m := range g.members {
@@ -95,9 +95,8 @@ func (g *classicGroup) assignmentNotStored(generation int32) {
 	})
 }
 
-// syncResponse returns the response with an assignment. Members that the leader has not mentioned have an assignment of
-// zero bytes, which some consumers cannot read. The response to a consumer then contains an encoded assignment without
-// partitions.
+// syncResponse returns the SyncGroup response for an assignment. Members that the leader left out have a zero-length
+// assignment, which some consumers cannot decode, so consumers are sent a properly encoded empty assignment instead.
 func (g *classicGroup) syncResponse(assignment []byte) *kmsg.SyncGroupResponse {
 	if len(assignment) == 0 && g.protocolType == consumerProtocol {
 		assignment = []byte{0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff} // version 0, no topics, no user data
@@ -126,8 +125,8 @@ func (m *Machine) heartbeat(req *kmsg.HeartbeatRequest) kafka.ErrorCode {
 	case g.state == empty:
 		return kafka.UnknownMemberID
 	}
-	// The heartbeat also renews the session of a member that has to join again. In completingRebalance it succeeds,
-	// because the member has nothing to do.
+	// The heartbeat also renews the session of a member that has to rejoin. In completingRebalance the heartbeat
+	// succeeds, because the member has nothing to do.
 	g.renewSession(member, member.sessionTimeout)
 	if g.state == preparingRebalance {
 		return kafka.RebalanceInProgress

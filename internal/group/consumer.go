@@ -24,33 +24,33 @@ import (
 //	             assignor                     heartbeats
 //	subscriptions           target assignment             current assignment of one member
 //
-// The group epoch increases when something changes that an assignment depends on. The next heartbeat of any member
-// computes a new target assignment for this epoch, but by default at most once per second. Each member is then
-// reconciled with the target by its own heartbeats: first it gives up the partitions that it should no longer have,
-// then it reaches the new epoch, and then it gets its new partitions as soon as their previous owners have given them
-// up. So a partition never has two owners.
+// The group epoch increases whenever anything that the assignment depends on changes. The next heartbeat from any
+// member computes a new target assignment for this epoch, but by default at most once per second. Each member is then
+// reconciled with the target by its own heartbeats: it first revokes the partitions that it should no longer own, then
+// advances to the new epoch, and finally receives its new partitions as soon as their previous owners have revoked
+// them. A partition therefore never has two owners.
 //
 // All epochs, subscriptions and assignments are in the log, and change only when their records are replayed. A decision
 // that makes several changes keeps the intermediate state in a consumerChange.
 
-// consumerGroup is a group of the consumer protocol. It may also have members that use the classic protocol.
+// consumerGroup is a group that uses the consumer protocol. It may also have members that use the classic protocol.
 type consumerGroup struct {
 	memberMemory
 	id string
 
 	epoch           int32
-	metadataHash    int64      // of the subscribed topics when the group epoch was last increased
-	tags            *kmsg.Tags // unknown fields of the record with the group epoch
+	metadataHash    int64      // hash of the subscribed topics as of the last group epoch bump
+	tags            *kmsg.Tags // unknown tagged fields from the group epoch record
 	assignmentEpoch int32
-	assignedAt      int64 // when the target was computed, in ms since 1970; 0 if the next target can be computed at any time
+	assignedAt      int64 // when the target was computed, in Unix ms; 0 allows recomputing it at any time
 
 	members       map[string]*consumerMember
 	static        map[string]string // member ids of static members by instance id
-	subscriptions []*subscription   // the different subscriptions of all members
+	subscriptions []*subscription   // the members' distinct subscriptions
 	regexes       map[string]*resolvedRegex
-	owners        map[assign.Partition]string // the member that has the partition, or still has to give it up
+	owners        map[assign.Partition]string // the member that owns the partition or has yet to revoke it
 
-	// topicsVersion is the version of the topics for which metadataHash is known to be up to date; 0 for none.
+	// topicsVersion is the Topics.Version for which metadataHash is known to be up to date; 0 for none.
 	topicsVersion int64
 	resolving     bool // whether a regexResolution is in progress
 }
@@ -90,7 +90,7 @@ func (g *consumerGroup) listing() listing {
 	return listing{protocolType: consumerProtocol, state: g.state(), kind: "consumer"}
 }
 
-// settings returns the configuration of the group.
+// settings returns the group's configuration.
 func (g *consumerGroup) settings() ConsumerSettings { return g.machine.config.Consumer.Settings(g.id) }
 
 func (g *consumerGroup) checkDelete() kafka.ErrorCode {
@@ -144,16 +144,16 @@ func (g *consumerGroup) close(kafka.ErrorCode) {
 	}
 }
 
-// ConsumerConfig contains settings of the broker for consumer groups.
+// ConsumerConfig contains the broker's settings for consumer groups.
 type ConsumerConfig struct {
 	// Enabled reports whether members can use the consumer protocol (group.coordinator.rebalance.protocols, and the
-	// feature group.version). It may be called from any goroutine.
+	// group.version feature). It may be called from any goroutine.
 	Enabled              func() bool
 	Assignors            []string      // group.consumer.assignors; the first one is the default
 	MaxSize              int           // group.consumer.max.size
 	RegexRefreshInterval time.Duration // group.consumer.regex.refresh.interval.ms
 	// Upgrade and Downgrade allow the conversion of groups with members (group.consumer.migration.policy). If both are
-	// false, members that use the classic protocol cannot join groups of the consumer protocol.
+	// false, members that use the classic protocol cannot join consumer protocol groups.
 	Upgrade, Downgrade bool
 	// Settings returns the settings of a group. It may be called from any goroutine.
 	Settings func(group string) ConsumerSettings
