@@ -34,7 +34,7 @@ func TestConsumerRecordsMatchKafka(t *testing.T) {
 		{"regular expression", "0010 0001 67 0006 615b302d395d", "0000 03 036131 036132 0000000000000024 000001a2a3cba5c2 00"},
 	} {
 		key, value := decodeHex(t, test.key), decodeHex(t, test.value)
-		m := newMachine(DefaultConfig(), fixedTopics(1), clock{world: sim.New(1)})
+		m := newMachine(DefaultConfig(), fixedTopics(1), nil, clock{world: sim.New(1)})
 		m.Replay(0, Record{Key: key, Value: value})
 		g := m.groups["g"].(*consumerGroup)
 		var got Record

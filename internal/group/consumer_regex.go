@@ -102,7 +102,7 @@ func (m *Machine) refreshRegexes(d *decision, id string, mayDescribe func(topic 
 	}
 	g.resolving = true
 	r := &regexResolution{group: g, version: m.topics.Version(), remaining: g.expressions(), topics: map[string][]string{}, mayDescribe: mayDescribe}
-	r.step(d)
+	r.round(d)
 }
 
 // regexesOutdated reports whether it is time to determine the topics for the regular expressions of the group.
@@ -121,49 +121,75 @@ func (g *consumerGroup) regexesOutdated() bool {
 	return outdated && now-latest > minRegexInterval
 }
 
-// regexResolution determines the topics for all regular expressions of a group. It takes as many decisions as
-// necessary, so that other requests do not have to wait for long.
+// regexResolution determines the topics for all regular expressions of a group. It works in short rounds, each of which
+// is a decision, so that other requests do not have to wait for long.
 type regexResolution struct {
 	group     *consumerGroup
 	version   int64               // of the topics in the cluster
 	remaining []string            // expressions
 	last      string              // the last topic that was compared with the first remaining expression
 	topics    map[string][]string // by expression
+	bytes     int64               // of topics, as counted in the machine's memory
 	// mayDescribe reports whether a topic may be in the result; nil for all topics.
 	mayDescribe func(topic string) bool
+	// paced is false in the first round, which starts without a pause.
+	paced bool
 }
 
-func (r *regexResolution) step(d *decision) {
-	g := r.group
-	for steps := 0; len(r.remaining) > 0; r.remaining, r.last = r.remaining[1:], "" {
+// round matches some topics, and then stores the result or schedules the next round. It gives up if the group is gone
+// or memory is short. In the second case, a later heartbeat starts a new resolution.
+func (r *regexResolution) round(d *decision) {
+	g, m := r.group, r.group.machine
+	proceed := m.groups[g.id] == g && m.hasMemory(maxForMembers, g.id)
+	if began := m.host.Now(); proceed && !r.match() {
+		r.paced = true
+		m.host.After(m.pacer.Pause(began, m.host.Now()), r.round)
+		return
+	}
+	m.use(-r.bytes)
+	g.resolving = false
+	if proceed {
+		g.storeTopics(d, r)
+	}
+}
+
+// match compares topics with the remaining expressions for up to pattern.RoundSteps. It reports whether it has finished.
+func (r *regexResolution) match() (done bool) {
+	m := r.group.machine
+	// A paced round always compares one topic, however many steps that takes. Otherwise it might never make progress.
+	steps, mustMatch := 0, r.paced
+	for ; len(r.remaining) > 0; r.remaining, r.last = r.remaining[1:], "" {
+		if steps > pattern.RoundSteps {
+			return false
+		}
 		expression := r.remaining[0]
-		p, err := pattern.Compile(expression)
+		p, err := pattern.Compile(expression) // not kept between rounds, because it can take hundreds of kilobytes
 		if err != nil {
 			continue
 		}
 		steps += p.CompileSteps()
-		matching, done := r.topics[expression], true
-		g.machine.topics.After(r.last, func(name string) bool {
-			if done = steps < pattern.MaxSteps; !done {
+		matching, known := r.topics[expression], len(r.topics[expression])
+		done = true
+		m.topics.After(r.last, func(name string) bool {
+			if steps += p.Steps(name); steps > pattern.RoundSteps && !mustMatch {
+				done = false
 				return false
 			}
-			steps += p.Steps(name)
 			if p.Match(name) && (r.mayDescribe == nil || r.mayDescribe(name)) {
 				matching = append(matching, name)
 			}
-			r.last = name
+			r.last, mustMatch = name, false
 			return true
 		})
 		r.topics[expression] = matching
+		added := namesSize(matching[known:])
+		r.bytes += added
+		m.use(added)
 		if !done {
-			g.machine.host.After(0, r.step)
-			return
+			return false
 		}
 	}
-	g.resolving = false
-	if g.machine.groups[g.id] == g {
-		g.storeTopics(d, r)
-	}
+	return true
 }
 
 // storeTopics writes the topics for those expressions that members still use.

@@ -159,7 +159,7 @@ func (s *scenario) showConsumerRecord(key, value []byte) string {
 	if value == nil {
 		return text + " deleted"
 	}
-	m := newMachine(DefaultConfig(), s, nil)
+	m := newMachine(DefaultConfig(), s, nil, nil)
 	m.replayConsumer(Record{Key: key, Value: value})
 	g := m.groups[group].(*consumerGroup)
 	switch keyKind(key) {

@@ -25,7 +25,7 @@ func FuzzReplay(f *testing.F) {
 	f.Add(groupKey("g"), []byte{})
 	o := offsetRecord("g", kafka.TopicPartition{Topic: "t"}, offset{offset: 1, expires: -1})
 	f.Add(o.Key, o.Value)
-	m := newMachine(DefaultConfig(), fixedTopics(1), clock{world: sim.New(1)})
+	m := newMachine(DefaultConfig(), fixedTopics(1), nil, clock{world: sim.New(1)})
 	g := newClassicGroup(m, "g")
 	g.protocol = "p"
 	g.addMember(&member{id: "a", protocols: []protocol{{"p", []byte{0, 0}}}}, consumerProtocol)

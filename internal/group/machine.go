@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/pattern"
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
@@ -24,6 +25,7 @@ type Machine struct {
 	config Config
 	topics Topics
 	host   host
+	pacer  *pattern.Pacer // shared by all machines of the node
 	// leading is false while the log is being loaded. Replayed records then define the members of a classic group.
 	// Later they only set the assignments of members that the group already has.
 	leading  bool
@@ -52,9 +54,9 @@ type host = statemachine.Host[Record]
 // decision collects the records and callbacks of one decision.
 type decision = statemachine.Decision[Record]
 
-func newMachine(config Config, topics Topics, h host) *Machine {
+func newMachine(config Config, topics Topics, pacer *pattern.Pacer, h host) *Machine {
 	return &Machine{
-		config: config, topics: topics, host: h,
+		config: config, topics: topics, host: h, pacer: pacer,
 		groups: map[string]group{}, offsets: map[string]topicOffsets{},
 		transactions: map[int64]*transaction{}, unconfirmed: map[int64]*kmsg.TxnOffsetCommitRequest{},
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/loop"
+	"github.com/gregorhq/gregor/internal/pattern"
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
@@ -19,6 +20,7 @@ type Service struct {
 
 // NewService returns a coordinator that does not lead any partition yet.
 func NewService(rt loop.Runtime, config Config, topics Topics, logger *slog.Logger) *Service {
+	pacer := new(pattern.Pacer)
 	return &Service{config: config, topics: topics, Coordinator: statemachine.NewCoordinator(statemachine.CoordinatorOptions[Record, *Machine]{
 		Runtime: rt, Topic: kafka.GroupMetadataTopic, Codec: codec{}, CommitTimeout: config.CommitTimeout, Logger: logger,
 		Partitions: func() int32 {
@@ -27,7 +29,7 @@ func NewService(rt loop.Runtime, config Config, topics Topics, logger *slog.Logg
 			}
 			return config.Partitions
 		},
-		New: func(h host) *Machine { return newMachine(config, topics, h) },
+		New: func(h host) *Machine { return newMachine(config, topics, pacer, h) },
 	})}
 }
 

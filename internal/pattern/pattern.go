@@ -2,8 +2,8 @@
 //
 // The time for a match is proportional to the size of the compiled expression and to the length of the name. A short
 // expression such as (x?){1000} has a large compiled form. So the package limits both the length of an expression and
-// its compiled size, and estimates the cost of a match in steps. Callers that match many names pause after MaxSteps, to
-// let other work run.
+// its compiled size, and estimates the cost of a match in steps. Callers that match many names split the work into
+// rounds, and ask a Pacer when to start the next one.
 package pattern
 
 import (
@@ -17,7 +17,7 @@ const (
 	maxInstructions = 5_000
 )
 
-// MaxSteps is the number of steps after which a caller pauses. They take less than a second.
+// MaxSteps is a limit for work that cannot be split into rounds. That many steps take less than a second.
 const MaxSteps = 10_000_000
 
 // compileSteps is the estimated cost of Compile for each instruction.

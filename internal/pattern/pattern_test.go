@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestMatchWholeNames(t *testing.T) {
@@ -35,7 +36,21 @@ func TestInvalidExpressions(t *testing.T) {
 	}
 }
 
-// BenchmarkMaxSteps measures how long callers work before they pause, with one of the slowest expressions in proportion
+func TestPacerSchedulesRoundsOneAfterAnother(t *testing.T) {
+	var p Pacer
+	now := time.Unix(1000, 0)
+	for i := range time.Duration(3) {
+		if got, want := p.Pause(now.Add(-time.Millisecond), now), (i+1)*pauseRatio*time.Millisecond; got != want {
+			t.Errorf("caller %d pauses for %v, want %v", i, got, want)
+		}
+	}
+	now = now.Add(time.Hour)
+	if got, want := p.Pause(now.Add(-time.Minute), now), pauseRatio*longestRound; got != want {
+		t.Errorf("after an idle hour and a stalled round, the pause is %v, want %v", got, want)
+	}
+}
+
+// BenchmarkMaxSteps measures how long MaxSteps take, with one of the slowest expressions in proportion
 // to its size.
 func BenchmarkMaxSteps(b *testing.B) {
 	p, err := Compile("(x?){900}y")

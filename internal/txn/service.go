@@ -8,6 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/loop"
+	"github.com/gregorhq/gregor/internal/pattern"
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
@@ -21,6 +22,7 @@ type Service struct {
 	producers *ProducerIDs
 	now       func() time.Time
 	loop      loop.Loop
+	pacer     pattern.Pacer
 }
 
 // NewService returns a coordinator that does not lead any partition yet.

@@ -117,8 +117,8 @@ func (s *Service) ListTransactions(req *kmsg.ListTransactionsRequest, reply func
 	})
 }
 
-// matchIDs calls done with the transactional ids that match a pattern, or with all ids if p is nil. It pauses after
-// pattern.MaxSteps. The coordinator continues to handle other requests in the meantime.
+// matchIDs calls done with the transactional ids that match a pattern, or with all ids if p is nil. It works in short
+// rounds with pauses between them, and the coordinator handles other requests in the meantime.
 func (s *Service) matchIDs(
 	p *pattern.Pattern, ids []kmsg.ListTransactionsResponseTransactionState, done func([]kmsg.ListTransactionsResponseTransactionState),
 ) {
@@ -129,9 +129,9 @@ func (s *Service) matchIDs(
 	var matching []kmsg.ListTransactionsResponseTransactionState
 	var next func()
 	next = func() {
-		for steps := 0; len(ids) > 0; ids = ids[1:] {
-			if steps > pattern.MaxSteps {
-				s.loop.Do(next)
+		for began, steps := s.now(), 0; len(ids) > 0; ids = ids[1:] {
+			if steps > pattern.RoundSteps {
+				s.loop.After(s.pacer.Pause(began, s.now()), next)
 				return
 			}
 			steps += p.Steps(ids[0].TransactionalID)

@@ -385,7 +385,7 @@ func TestListTransactions(t *testing.T) {
 	}
 }
 
-// Matching all ids takes more than pattern.MaxSteps, so the coordinator pauses in between. The response must still
+// Matching all ids takes more than pattern.RoundSteps, so the coordinator pauses in between. The response must still
 // contain all ids.
 func TestListTransactionsWithSlowPattern(t *testing.T) {
 	const count = 50

@@ -1,0 +1,35 @@
+package pattern
+
+import (
+	"sync"
+	"time"
+)
+
+// RoundSteps is the number of steps after which a caller ends a round of matching. They take a few milliseconds.
+const RoundSteps = 200_000
+
+const (
+	// pauseRatio is the length of a pause relative to the round before it.
+	pauseRatio = 3
+	// longestRound limits the time that counts for one round, in case the process was stopped during it.
+	longestRound = 100 * time.Millisecond
+)
+
+// Pacer limits the CPU time that its callers together spend on matching, to about a third of a core. Callers take
+// turns, so an expensive expression delays a cheap one by only one round at a time. The zero value is ready to use, and
+// a Pacer is safe for concurrent use.
+type Pacer struct {
+	mu   sync.Mutex
+	next time.Time // when the most recently scheduled round starts
+}
+
+// Pause returns how long the caller must wait before its next round. Its last round ran from began until now.
+func (p *Pacer) Pause(began, now time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.next.Before(now) {
+		p.next = now
+	}
+	p.next = p.next.Add(pauseRatio * min(max(now.Sub(began), 0), longestRound))
+	return p.next.Sub(now)
+}
