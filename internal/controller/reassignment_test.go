@@ -72,3 +72,14 @@ func TestAlterPartitionReassignments(t *testing.T) {
 	c.expectPartition("t", 0, "replicas=[2] isr=[2] elr=[] leader=2/2 epoch=3")
 	c.expect(t, c.reassignments())
 }
+
+func TestPartitionsAddedDuringReassignmentGetTargetReplicationFactor(t *testing.T) {
+	c := newCluster(t, 3)
+	c.mustCreate(assigned("t", []int32{1, 2}))
+	if got := c.reassign("t", 0, []int32{3, 1}); got != "NONE" {
+		t.Fatalf("got %s", got)
+	}
+	if result := c.addPartitions("t", 2, []int32{2, 3}); result.ErrorCode != 0 {
+		t.Errorf("adding a partition with two replicas: error %d", result.ErrorCode)
+	}
+}

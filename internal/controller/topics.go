@@ -473,7 +473,8 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	if err := m.checkMemory(planned + added); err != nil {
 		return nil, err
 	}
-	replicas := len(topic.Partitions[0].Replicas)
+	// During a reassignment, the list of replicas contains both the old and the new ones.
+	replicas := len(topic.Partitions[0].Replicas) - len(topic.Partitions[0].Removing)
 	var assignment [][]kafka.NodeID
 	if t.Assignment == nil {
 		var apiErr *apiError
