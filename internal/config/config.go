@@ -208,7 +208,7 @@ func (k *Key) Check(value string) error {
 		err = k.checkNumber(value, 64)
 	case Double:
 		var v float64
-		if v, err = strconv.ParseFloat(strings.TrimSpace(value), 64); err != nil {
+		if v, err = strconv.ParseFloat(strings.TrimSpace(value), 64); err != nil || math.IsNaN(v) {
 			err = fmt.Errorf("must be a number")
 		} else if low, high, _, bounded := k.bounds(); bounded && (v < low || v > high) {
 			err = fmt.Errorf("must be %s", k.span())

@@ -40,6 +40,7 @@ func TestCheckValues(t *testing.T) {
 		{"compression.type", "zstd", true}, {"compression.type", "brotli", false},
 		{"compression.gzip.level", "-1", true}, {"compression.gzip.level", "0", false}, {"compression.gzip.level", "9", true},
 		{"min.cleanable.dirty.ratio", "0.2", true}, {"min.cleanable.dirty.ratio", "1.5", false},
+		{"min.cleanable.dirty.ratio", "NaN", false},
 		{"preallocate", "TRUE", true}, {"preallocate", "yes", false},
 		{"ack.durability", "memory", true}, {"ack.durability", "none", false},
 		{"leader.replication.throttled.replicas", "*", true}, {"leader.replication.throttled.replicas", "0:1,12:3", true},
