@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
@@ -68,7 +67,7 @@ func grant(c *connection, h holder, permission auth.Permission, use *cobra.Comma
 	use.Args, use.ValidArgsFunction = exactly(1, h.word+" name"), h.complete
 	cmd := c.command(use, func(s *session, args []string) error {
 		if isEmpty(g) {
-			return errors.New("nothing to change: use --produce, --consume, --group, --right or --admin")
+			return wrongUsage("nothing to change: use --produce, --consume, --group, --right or --admin")
 		}
 		n, err := s.admin.GrantACLs(s.ctx, h.principal(args[0]), *g, permission)
 		if err != nil {
@@ -116,7 +115,7 @@ func revoke(c *connection, h holder, use *cobra.Command) *cobra.Command {
 	use.Args, use.ValidArgsFunction = exactly(1, h.word+" name"), h.complete
 	cmd := c.command(use, func(s *session, args []string) error {
 		if isEmpty(g) != all {
-			return errors.New("use either --all or at least one of --produce, --consume, --group, --right or --admin")
+			return wrongUsage("use either --all or at least one of --produce, --consume, --group, --right or --admin")
 		}
 		deleted, err := s.admin.RevokeACLs(s.ctx, h.principal(args[0]), *g)
 		if err != nil {
