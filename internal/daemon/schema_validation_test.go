@@ -48,7 +48,7 @@ func TestTopicsAcceptOnlyTheirSchemas(t *testing.T) {
 	} {
 		record := &kgo.Record{Topic: c.topic, Key: []byte(c.key), Value: []byte(c.value)}
 		err := client.ProduceSync(t.Context(), record).FirstErr()
-		if c.want == "" && err != nil || c.want != "" && !errors.Is(err, kerr.InvalidRecord) {
+		if c.want == "" && err != nil || c.want != "" && !(errors.Is(err, kerr.InvalidRecord) && strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s %q %q: %v, want %q", c.topic, c.key, c.value, err, c.want)
 		}
 	}

@@ -250,7 +250,8 @@ func (c *tlsConn) authenticate() (kind, name string, err error) {
 	if err != nil {
 		var plain tls.RecordHeaderError
 		if errors.As(err, &plain) && plain.RecordHeader[0] == 0 { // a Kafka request, which begins with its size
-			return "", "", errors.New("received a request without TLS on an SSL listener; set security.protocol=SSL in the client")
+			return "", "", errors.New("received a request without TLS on a TLS listener; " +
+				"set security.protocol=SSL in the client, or SASL_SSL if it logs in")
 		}
 		// An OpenSSL client may send its alert unencrypted, which Go reports as a bad record MAC.
 		var alert *net.OpError
