@@ -22,7 +22,8 @@ import (
 // partitions of the input topics are divided into tasks, and tasks move when instances join or leave. When a task
 // starts, it restores its stores from their changelog topics.
 //
-// After a crash, records that were processed since the last commit are processed again, unless Config.ExactlyOnce is set.
+// After a crash, records that were processed since the last commit are processed again, unless Config.ExactlyOnce is
+// set.
 type App struct {
 	topology *Topology
 	config   Config
@@ -31,31 +32,31 @@ type App struct {
 	client   *kgo.Client
 	globals  *globals
 
-	// producer writes the records of all tasks. It is the same as client unless Config.ExactlyOnce is set; see
+	// producer writes the records of all tasks. It is the same as a.client unless Config.ExactlyOnce is set; see
 	// app_transaction.go.
 	producer        *kgo.Client
 	transactionalID string
-	addsOffsets     bool // the brokers lack KIP-890, so the app sends AddOffsetsToTxn before it commits offsets
+	addsOffsets     bool // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
 
 	group    atomic.Pointer[groupInfo] // the latest assignment
 	standbys *standbys
 
-	mu       sync.Mutex // guards changes to client and producer, and the fields below except the channels
+	mu       sync.Mutex // guards writes to a.client and a.producer, and the fields below except the channels
 	tasks    map[TaskID]*runningTask
 	starting map[TaskID]context.CancelFunc
-	early    map[partition]*early // records of tasks that are starting
-	unknown  map[partition]bool   // assigned partitions that the topic layout does not have yet
+	early    map[partition]*early // records for tasks that are still starting
+	unknown  map[partition]bool   // assigned partitions that are not in the topic layout yet
 	failure  error
 	aborted  bool // the current transaction cannot be committed, so the tasks have to restart
 	paused   bool
 	counts   appCounts
-	// commitFailingSince is when commits began to fail with retriable errors. It is zero if they succeed.
+	// commitFailingSince is when commits began to fail with retriable errors. It is zero while commits succeed.
 	commitFailingSince time.Time
 	restored           map[TaskID]*RestoreMetrics // progress of the tasks that are restoring their stores
-	stateDirLocks      map[TaskID]chan struct{}   // a task waits until the previous one with the same directory has closed
+	stateDirLocks      map[TaskID]chan struct{}   // makes a task wait until the directory's previous user has closed
 	cache              *cacheBudget
 	purged             time.Time // when processed records were last deleted from repartition topics
-	refusedSince       time.Time // when the group began to reject this member because other members use a different protocol, or zero
+	refusedSince       time.Time // when the group began rejecting this member over a protocol mismatch, or zero
 
 	ready      chan *runningTask
 	topicCheck chan struct{} // requests a check of the source topics
@@ -108,7 +109,7 @@ func (a *App) Run(ctx context.Context) (err error) {
 	}
 	defer a.globals.close()
 	a.mu.Lock()
-	a.client, a.standbys, a.failure = nil, newStandbys(a), nil // forget those of an earlier Run
+	a.client, a.standbys, a.failure = nil, newStandbys(a), nil // discard state from an earlier Run
 	a.group.Store(nil)
 	a.mu.Unlock()
 	if a.config.ExactlyOnce {
@@ -180,7 +181,8 @@ func (a *App) producerOptions() []kgo.Opt {
 	}
 }
 
-// startOffsets makes sources with the offset reset [Latest] start at the end if they have no committed offset.
+// startOffsets makes sources whose offset reset policy is [Latest] start at the end of the log if they have no
+// committed offset.
 func (a *App) startOffsets(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	for topic, partitions := range offsets {
 		if !a.layout.Load().fromEnd[topic] {
@@ -195,8 +197,8 @@ func (a *App) startOffsets(_ context.Context, offsets map[string]map[int32]kgo.O
 	return offsets, nil
 }
 
-// maxPollRecords is the maximum number of new records that one round gets from the client. A rebalance waits until the
-// current round has ended, so this also limits how long the rebalance is delayed.
+// maxPollRecords is the maximum number of new records polled in one round. A rebalance waits until the current round
+// has ended, so this also limits how long the rebalance is delayed.
 const maxPollRecords = 2000
 
 func (a *App) loop(ctx context.Context) error {
@@ -225,8 +227,8 @@ func (a *App) loop(ctx context.Context) error {
 // application can configure a longer timeout.
 const maxTakeoverWait = 5 * time.Minute
 
-// fatalError is like firstFatalError, but ignores errors that members with a different protocol cause, until they have
-// had time to leave the group.
+// fatalError is like firstFatalError, but ignores errors caused by members with a different protocol until those
+// members have had time to leave the group.
 func (a *App) fatalError(fetches kgo.Fetches) error {
 	err := firstFatalError(fetches)
 	if !errors.Is(err, kerr.InconsistentGroupProtocol) {
@@ -246,7 +248,7 @@ func (a *App) fatalError(fetches kgo.Fetches) error {
 // firstFatalError returns the first error that the client cannot recover from, or nil.
 func firstFatalError(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
-		if isFatal(e.Err) && e.Topic == "" { // an error of the client or its group
+		if isFatal(e.Err) && e.Topic == "" { // a client or group error
 			return fmt.Errorf("streams: %w", e.Err)
 		}
 		if isFatal(e.Err) {
@@ -348,7 +350,7 @@ func (a *App) take(r *kgo.Record) {
 	a.keepEarly(p, r)
 }
 
-// runTasks runs all tasks, as many at a time as there are workers.
+// runTasks runs all tasks, at most Config.Workers at a time.
 func (a *App) runTasks(ctx context.Context) error {
 	var group sync.WaitGroup
 	slots := make(chan struct{}, a.config.Workers)
@@ -381,7 +383,7 @@ func (a *App) allTasks() []*runningTask {
 // Pause stops processing, including punctuations. The app remains in its group and keeps its tasks (KIP-834).
 func (a *App) Pause() { a.setPaused(true) }
 
-// Resume continues processing after [App.Pause].
+// Resume resumes processing after [App.Pause].
 func (a *App) Resume() { a.setPaused(false) }
 
 func (a *App) setPaused(paused bool) {

@@ -15,13 +15,13 @@ import (
 type taskBalancer struct {
 	layout   func() *topicLayout
 	member   func() memberInfo // describes this instance
-	assigned func(groupInfo)   // receives the assignment of this instance
+	assigned func(groupInfo)   // receives this instance's assignment
 	standbys int               // see Config.Standbys
 	hasState func(TaskID) bool
 }
 
-// ProtocolName returns a different name than Java's assignor, so that the broker never accepts Go and Java instances in
-// the same group. They could not read each other's assignments.
+// ProtocolName returns a name that differs from that of Java's assignor, so that the broker never admits Go and Java
+// instances to the same group. They would not be able to read each other's assignments.
 func (*taskBalancer) ProtocolName() string { return "gregor-streams" }
 
 func (*taskBalancer) IsCooperative() bool { return true }
@@ -91,8 +91,8 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 	return assignmentPlan{plan, t.infosOf(members, infos, assigned)}
 }
 
-// withStandbys returns owners with additional entries: if a task has no owner, but a member has a copy of its stores,
-// this member counts as the owner, because it can take over the task quickly.
+// withStandbys returns a copy of owners in which each unowned task is attributed to a member that has a standby for it,
+// if there is one, because that member can take over the task quickly.
 func withStandbys(owners map[TaskID]int, members []memberInfo) map[TaskID]int {
 	all := maps.Clone(owners)
 	for i, m := range members {
@@ -105,8 +105,8 @@ func withStandbys(owners map[TaskID]int, members []memberInfo) map[TaskID]int {
 	return all
 }
 
-// assignTasks returns, for each task, the index of the member that gets it. Members keep the tasks that they own, up to
-// an equal share.
+// assignTasks returns, for each task, the index of the member it is assigned to. Members keep the tasks that they own,
+// up to their fair share.
 func assignTasks(tasks []TaskID, owners map[TaskID]int, members int) map[TaskID]int {
 	of, load := map[TaskID]int{}, make([]int, members)
 	least, extra := len(tasks)/members, len(tasks)%members

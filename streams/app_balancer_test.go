@@ -27,7 +27,7 @@ func TestIsFatal(t *testing.T) {
 	}
 }
 
-// Every task has one owner, no member has more than an equal share, and no more tasks move than necessary.
+// Every task has one owner, no member has more than its fair share, and no more tasks move than necessary.
 func TestAssignTasksIsBalancedAndSticky(t *testing.T) {
 	for seed := range uint64(500) {
 		random := rand.New(rand.NewPCG(seed, 4))
@@ -72,7 +72,7 @@ func TestAssignTasksIsBalancedAndSticky(t *testing.T) {
 			needed += max(0, n-least)
 		}
 		if moved > needed {
-			t.Fatalf("seed %d: %d tasks moved, but %d were enough", seed, moved, needed)
+			t.Fatalf("seed %d: %d tasks moved, but %d would have been enough", seed, moved, needed)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestAssignTasksKeepsBalancedAssignment(t *testing.T) {
 	}
 }
 
-// Each task with state has copies on members other than its owner. A member that has a copy keeps it.
+// Each stateful task has standbys on members other than its owner. A member that already has a standby keeps it.
 func TestAssignStandbys(t *testing.T) {
 	owners := map[TaskID]int{{0, 0}: 0, {1, 0}: 0, {1, 1}: 1, {1, 2}: 2}
 	hasState := func(id TaskID) bool { return id.Subtopology == 1 }

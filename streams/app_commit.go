@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// commit writes all results and changelog records of the tasks, and then commits their offsets. In this order, a
+// commit flushes the tasks' results and changelog records, and then commits their offsets. This order ensures that a
 // crash between the two steps loses nothing. With Config.ExactlyOnce, both happen in one transaction.
 func (a *App) commit(ctx context.Context) error {
 	if a.aborted {
@@ -56,7 +56,7 @@ func (a *App) commit(ctx context.Context) error {
 	return save(tasks)
 }
 
-// flush writes all results and changelog records of the tasks.
+// flush writes out the tasks' results and changelog records.
 func (a *App) flush(ctx context.Context, tasks []*runningTask) error {
 	for _, t := range tasks {
 		if err := t.Flush(); err != nil {
@@ -99,7 +99,7 @@ func (a *App) checkCommit(topics []kmsg.OffsetCommitResponseTopic) (deleted map[
 			switch {
 			case err == nil:
 			case isRebalance(err):
-				return nil, errPostponed // the next commit succeeds, or the new owner processes the records again
+				return nil, errPostponed // either the next commit succeeds, or the new owner reprocesses the records
 			case errors.Is(err, kerr.UnknownTopicID), errors.Is(err, kerr.UnknownTopicOrPartition):
 				deleted[name] = true
 				a.requestTopicCheck() // the topic was deleted: the check decides whether the app can continue
@@ -119,12 +119,12 @@ func isRebalance(err error) bool {
 		errors.Is(err, kerr.GroupIDNotFound)
 }
 
-// commitTimeout is how long commits may fail with retriable errors, for example while the group's coordinator moves to
-// another broker (task.timeout.ms).
+// commitTimeout is how long commits may keep failing with retriable errors, for example while the group's coordinator
+// moves to another broker (task.timeout.ms).
 const commitTimeout = 5 * time.Minute
 
 // postponeCommit records that a commit failed with err. It returns nil if the app may try again with the next commit,
-// and err if commits have failed for too long.
+// and err if commits have been failing for too long.
 func (a *App) postponeCommit(err error) error {
 	if a.commitFailingSince.IsZero() {
 		a.commitFailingSince = time.Now()
@@ -135,8 +135,8 @@ func (a *App) postponeCommit(err error) error {
 	return nil
 }
 
-// save commits the tasks' databases. This is the last step of a commit: if the app crashes before it, the missing
-// rows are in the changelogs.
+// save commits the tasks' databases. This is the last step of a commit: if the app crashes before this step, the
+// missing rows can be restored from the changelogs.
 func save(tasks []*runningTask) error {
 	for _, t := range tasks {
 		if err := t.Save(t.changelogOffsets()); err != nil {
@@ -146,9 +146,9 @@ func save(tasks []*runningTask) error {
 	return nil
 }
 
-// changelogOffsets returns, for the changelog of each store on disk, the offset of the first record that the store does
-// not reflect. Usually, that is the offset after the last record that was written or restored. If a source topic serves
-// as the changelog, it is the offset of the next record to process.
+// changelogOffsets returns, for each on-disk store's changelog, the offset of the first record that the store does not
+// reflect. Usually, that is the offset after the last record that was written or restored. If a source topic serves as
+// the changelog, it is the offset of the next record to process.
 func (t *runningTask) changelogOffsets() map[string]int64 {
 	offsets := map[string]int64{}
 	for topic, at := range t.out.logged {
@@ -162,7 +162,7 @@ func (t *runningTask) changelogOffsets() map[string]int64 {
 	return offsets
 }
 
-// offsetsToCommit returns a request with the offsets of the inputs that have progressed since the last commit.
+// offsetsToCommit returns a request with the offsets of the inputs that have advanced since the last commit.
 func (a *App) offsetsToCommit(tasks []*runningTask) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = a.config.ApplicationID
@@ -209,8 +209,8 @@ func (a *App) purge(ctx context.Context, tasks []*runningTask) {
 	}
 }
 
-// revoked stops the tasks whose partitions this instance loses. If orderly is true, it still owns the partitions during
-// the call. The tasks then commit first, so that the new owners continue where the tasks stopped.
+// revoked stops the tasks whose partitions are being taken away from this instance. If orderly is true, the instance
+// still owns the partitions during the call, so the tasks commit first and the new owners resume where they left off.
 func (a *App) revoked(ctx context.Context, lost map[string][]int32, orderly bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -246,7 +246,7 @@ func (a *App) revoked(ctx context.Context, lost map[string][]int32, orderly bool
 }
 
 // closeTasks closes tasks. With Config.ExactlyOnce, if one of them has written records since the last commit, the
-// current transaction must not be committed any more: closeTasks sets a.aborted, and the next round restarts all tasks.
+// current transaction can no longer be committed: closeTasks sets a.aborted, and the next round restarts all tasks.
 func (a *App) closeTasks(tasks []*runningTask) error {
 	var errs []error
 	for _, t := range tasks {

@@ -7,32 +7,32 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Config configures an [App]. The names in parentheses are the corresponding settings of Kafka Streams.
+// Config configures an [App]. The names in parentheses are the corresponding Kafka Streams settings.
 type Config struct {
 	// ApplicationID names the consumer group and prefixes all internal topics (application.id). Required.
 	ApplicationID string
-	// Brokers are the addresses of some brokers of the cluster (bootstrap.servers). Required.
+	// Brokers lists the addresses of one or more brokers in the cluster (bootstrap.servers). Required.
 	Brokers []string
 	// ExactlyOnce makes each input record take effect exactly once, even if instances or brokers crash
-	// (processing.guarantee=exactly_once_v2). Results, changelog records and offsets are written in transactions. Consumers
-	// of the results must use the isolation level read_committed, and see them only after the next commit. By default,
-	// records are processed at least once.
+	// (processing.guarantee=exactly_once_v2). Results, changelog records and offsets are written in transactions.
+	// Consumers of the results must use the read_committed isolation level, and see them only after the next commit. By
+	// default, records are processed at least once.
 	ExactlyOnce bool
 	// CommitInterval is the time between commits (commit.interval.ms). The default is 30 seconds, or 100 milliseconds
 	// with ExactlyOnce.
 	CommitInterval time.Duration
-	// MaxTaskIdle is how long a task waits for records of an empty input while other inputs have records, so that it
-	// can process them in the order of their timestamps (max.task.idle.ms, KIP-695). If it is 0, a task waits only for
-	// records that the broker already has. If it is negative, tasks never wait.
+	// MaxTaskIdle is how long a task waits for records on an empty input while other inputs have records, so that it
+	// can process them in timestamp order (max.task.idle.ms, KIP-695). If it is 0, a task waits only for records that
+	// the broker already has. If it is negative, tasks never wait.
 	MaxTaskIdle time.Duration
 	// Workers is the number of tasks that run at the same time (num.stream.threads). The default is GOMAXPROCS.
 	Workers int
-	// EmitInterval is the minimum time between checks for results of closed windows, and for records of stream-stream
-	// joins that have found no match. The default is one second. If it is negative, each record triggers a check.
+	// EmitInterval is the minimum time between checks for closed windows and for unmatched records in stream-stream
+	// joins. The default is one second. If it is negative, each record triggers a check.
 	EmitInterval time.Duration
-	// SessionTimeout is the time after which the tasks of an instance that has stopped responding move to other
-	// instances (session.timeout.ms). The default is 8 seconds. Java waits for 45 seconds, but a stopped task usually
-	// costs more than one that moves unnecessarily.
+	// SessionTimeout is how long an instance can be unresponsive before its tasks move to other instances
+	// (session.timeout.ms). The default is 8 seconds. Java waits 45 seconds, but a stalled task usually costs more than
+	// one that moves unnecessarily.
 	SessionTimeout time.Duration
 	// MetadataMaxAge is the time between checks for new, deleted or expanded source topics (metadata.max.age.ms). The
 	// default is 30 seconds; in Java it is 5 minutes.
@@ -42,12 +42,12 @@ type Config struct {
 	// RepartitionPurgeInterval is the time between deletions of processed records from repartition topics
 	// (repartition.purge.interval.ms). The default is 30 seconds. If it is negative, the records are not deleted.
 	RepartitionPurgeInterval time.Duration
-	// Standbys is the number of other instances that keep a copy of each task's stores (num.standby.replicas). If the task
-	// moves to one of them, it continues without a long restore. The default is 0.
+	// Standbys is the number of other instances that keep a copy of each task's stores (num.standby.replicas). If the
+	// task moves to one of them, it resumes without a long restore. The default is 0.
 	Standbys int
-	// QueryURL is the URL at which other instances reach the [App.QueryHandler] of this one, such as
-	// "http://10.0.0.7:8080/-/streams" (application.server). With it, the handler of each instance answers queries for the
-	// stores of all instances.
+	// QueryURL is the URL at which other instances reach this instance's [App.QueryHandler], such as
+	// "http://10.0.0.7:8080/-/streams" (application.server). When it is set, each instance's handler answers queries
+	// for the stores of all instances.
 	QueryURL string
 	// ReplicationFactor is the replication factor of internal topics (replication.factor). The default is the
 	// broker's.
@@ -56,15 +56,15 @@ type Config struct {
 	OnRestoreProgress func(task TaskID, records int)
 	// OnRestoreEnd is called when a task has restored its stores.
 	OnRestoreEnd func(task TaskID, records int, took time.Duration)
-	// StateDir is the directory for stores on disk (state.dir). Required if the topology has such stores. Each task
+	// StateDir is the directory for on-disk stores (state.dir). Required if the topology has such stores. Each task
 	// uses a subdirectory. Instances must not share a directory.
 	StateDir string
-	// StateCleanupDelay is how long the directory of a task is kept after the task has moved to another instance
+	// StateCleanupDelay is how long a task's directory is kept after the task has moved to another instance
 	// (state.cleanup.delay.ms). If the task returns in the meantime, it only reads the part of its changelogs that it
 	// has missed. The default is 10 minutes. If it is negative, directories are never deleted.
 	StateCleanupDelay time.Duration
-	// CacheMaxBytes is the total size of the caches of all stores with caching (statestore.cache.max.bytes). The
-	// default is 10 MiB. If it is negative, caching is disabled.
+	// CacheMaxBytes is the combined size limit for all store caches (statestore.cache.max.bytes). The default is 10
+	// MiB. If it is negative, caching is disabled.
 	CacheMaxBytes int64
 	// ClientOptions are added to the options of every Kafka client, for example to configure TLS and SASL.
 	ClientOptions []kgo.Opt
@@ -106,7 +106,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// isolation makes clients skip the records of aborted transactions if the app processes records exactly once.
+// isolation returns the option that makes clients skip records from aborted transactions if ExactlyOnce is set.
 func (c Config) isolation() kgo.Opt {
 	if c.ExactlyOnce {
 		return kgo.FetchIsolationLevel(kgo.ReadCommitted())
@@ -114,8 +114,8 @@ func (c Config) isolation() kgo.Opt {
 	return kgo.FetchIsolationLevel(kgo.ReadUncommitted())
 }
 
-// metadataMinAge is the minimum time between metadata requests of a client. It is shorter than the time between checks
-// of the source topics, so that each check sees new metadata.
+// metadataMinAge is the minimum time between a client's metadata requests. It is shorter than the time between checks
+// of the source topics, so that each check sees fresh metadata.
 func (c Config) metadataMinAge() time.Duration {
 	return min(max(c.MetadataMaxAge/2, 10*time.Millisecond), 5*time.Second)
 }

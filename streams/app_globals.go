@@ -19,8 +19,8 @@ type globals struct {
 
 	mu     sync.Mutex
 	log    []globalRecord
-	keys   map[string]int64 // number of the latest record of each topic and key
-	number int64            // number of the last record that was read; the first record has the number 1
+	keys   map[string]int64 // sequence number of the latest record for each topic and key
+	number int64            // sequence number of the last record read; numbering starts at 1
 	seen   int64            // all tasks have processed the records up to this number
 	kept   int              // length of the log after it was last compacted
 	err    error
@@ -31,8 +31,7 @@ type globalRecord struct {
 	m      engine.Message
 }
 
-// startGlobals reads the topics of global tables up to their current ends, and continues to read them in the
-// background.
+// startGlobals reads the global table topics up to their current end offsets, and keeps reading them in the background.
 func (a *App) startGlobals(ctx context.Context) (*globals, error) {
 	g := &globals{keys: map[string]int64{}, done: make(chan struct{})}
 	if len(a.layout.Load().globals) == 0 {
@@ -83,7 +82,7 @@ func (g *globals) follow(ctx context.Context) {
 	}
 }
 
-// take adds fetched records to the log, and removes them from left.
+// take adds fetched records to the log, and removes them from the unread ranges.
 func (g *globals) take(ctx context.Context, fetches kgo.Fetches, left unread) error {
 	if fetches.IsClientClosed() || ctx.Err() != nil {
 		return context.Canceled
@@ -108,9 +107,9 @@ func (g *globals) take(ctx context.Context, fetches kgo.Fetches, left unread) er
 // globalKey returns the topic and key of a record.
 func globalKey(m engine.Message) string { return m.Topic + "\x00" + string(m.Key) }
 
-// compact discards the records that a later record with the same key has replaced, and the tombstones that all tasks
-// have processed. Tasks that start later do not need these tombstones, because their global tables are empty at first.
-// compact does nothing until the log has doubled and has at least 1,024 new records.
+// compact discards the records superseded by a later record with the same key, and the tombstones that all tasks have
+// processed. Tasks that start later do not need these tombstones, because their global tables start out empty. compact
+// does nothing until the log has doubled and has at least 1,024 new records.
 func (g *globals) compact() {
 	if len(g.log) < 2*g.kept+1024 {
 		return
@@ -128,7 +127,7 @@ func (g *globals) compact() {
 	g.log, g.kept = kept, len(kept)
 }
 
-// setSeen records which records all of the app's tasks have processed.
+// setSeen records the sequence number up to which all of the app's tasks have processed the log.
 func (g *globals) setSeen(tasks []*runningTask) {
 	if len(tasks) == 0 {
 		return

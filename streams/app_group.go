@@ -8,19 +8,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// memberInfo is what an instance tells the leader of the group when it joins.
+// memberInfo is what an instance tells the group leader when it joins.
 type memberInfo struct {
 	URL      string   `json:"url,omitempty"`      // see Config.QueryURL
-	Standbys []TaskID `json:"standbys,omitempty"` // the tasks whose stores the instance has copied
+	Standbys []TaskID `json:"standbys,omitempty"` // the tasks for which the instance has a standby
 }
 
-// groupInfo is what the leader of the group tells an instance, in addition to its partitions.
+// groupInfo is what the group leader tells an instance, in addition to its partitions.
 type groupInfo struct {
-	Standbys []TaskID            `json:"standbys,omitempty"` // the tasks whose stores the instance copies
+	Standbys []TaskID            `json:"standbys,omitempty"` // the standby tasks assigned to the instance
 	Tasks    map[string][]TaskID `json:"tasks,omitempty"`    // the tasks of each instance that has a URL
 }
 
-// parseMemberInfo decodes the user data of a member. The result is empty if the member has sent none.
+// parseMemberInfo decodes a member's user data. The result is empty if the member has sent none.
 func parseMemberInfo(userData []byte) (m memberInfo) {
 	_ = json.Unmarshal(userData, &m)
 	return m
@@ -46,8 +46,8 @@ func (p assignmentPlan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignm
 	return all
 }
 
-// infosOf returns the groupInfo for each member ID. known contains the memberInfo of each member. owners contains, for
-// each task, the index of the member that the task is assigned to.
+// infosOf returns the groupInfo for each member ID. The known slice holds each member's memberInfo, and the owners map
+// holds the index of the member that each task is assigned to.
 func (t *taskBalancer) infosOf(members []kmsg.JoinGroupResponseMember, known []memberInfo, owners map[TaskID]int) map[string]groupInfo {
 	tasks := map[string][]TaskID{}
 	for id, owner := range owners {
@@ -62,8 +62,8 @@ func (t *taskBalancer) infosOf(members []kmsg.JoinGroupResponseMember, known []m
 	return infos
 }
 
-// assignStandbys chooses the members that copy the stores of each task. For each member, it returns the tasks whose
-// stores the member copies. It prefers members that already have a copy, and then those with the fewest copies.
+// assignStandbys chooses the members that keep standby copies of each task's stores, and returns the standby tasks for
+// each member. It prefers members that already have a copy, and then those with the fewest copies.
 func assignStandbys(owners map[TaskID]int, members []memberInfo, copies int, hasState func(TaskID) bool) [][]TaskID {
 	assigned := make([][]TaskID, len(members))
 	var tasks []TaskID
@@ -104,7 +104,7 @@ func (a *App) hasState(id TaskID) bool {
 	})
 }
 
-// memberInfo returns what this instance tells the leader of the group.
+// memberInfo returns what this instance tells the group leader.
 func (a *App) memberInfo() memberInfo {
 	m := memberInfo{URL: a.config.QueryURL}
 	for _, s := range a.standbys.metrics() {

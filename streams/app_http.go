@@ -18,22 +18,22 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
-// QueryHandler returns an HTTP handler that answers queries of this instance's stores as JSON:
+// QueryHandler returns an HTTP handler that serves queries against this instance's stores, with JSON responses:
 //
 //	GET /                       the application ID, the tasks and the stores of this instance
 //	GET /stores/{store}         rows from ?from= to ?to=, which are keys of a key-value store, or times of a window or
 //	                            session store; at most ?limit= rows, 1,000 by default
-//	GET /stores/{store}/{key}   the row of a key (as of ?asof= if the store has a history), or its windows or sessions
+//	GET /stores/{store}/{key}   the row for a key (as of ?asof= if the store is versioned), or its windows or sessions
 //	                            from ?from= to ?to=
 //
-// Keys are plain text if they are bytes or if their JSON encoding is a string; all other keys are JSON. Times are
-// RFC 3339 or milliseconds since 1970. Responses contain bytes as base64 and times as RFC 3339.
+// Keys are plain text if they are bytes or if their JSON encoding is a string; all other keys are JSON. Times are RFC
+// 3339 or milliseconds since 1970. Responses encode bytes as base64 and times as RFC 3339.
 //
-// If [Config].QueryURL is set, the handler also asks the other instances. Otherwise, it knows only the rows of this
-// instance's tasks. It returns status 404 for unknown stores and keys, and 503 if the tasks of the store are on instances
-// that it cannot ask, or are restoring their state. Processing waits while rows are collected.
+// If [Config].QueryURL is set, the handler also queries the other instances. Otherwise, it sees only the rows in this
+// instance's tasks. It returns status 404 for unknown stores and keys, and 503 if the store's tasks are on instances
+// that it cannot reach, or are restoring their state. Processing pauses while rows are collected.
 //
-// The handler has no access control: anyone who can reach it can read all state of the application.
+// The handler has no access control: anyone who can reach it can read all of the application's state.
 //
 //	mux.Handle("/-/streams/", http.StripPrefix("/-/streams", app.QueryHandler()))
 func (a *App) QueryHandler() http.Handler {
@@ -143,7 +143,7 @@ func (a *App) handleQuery(w http.ResponseWriter, r *http.Request, key *string) {
 		err = a.collectRemote(r, err, key != nil, limit, &rows)
 	}
 	if err == nil && restoring && (key == nil || len(rows.Rows) == 0) {
-		err = ErrStoreUnavailable // the missing rows may be those of a task that is restoring them
+		err = ErrStoreUnavailable // the missing rows may belong to a task that is still restoring
 	}
 	var bad queryError
 	switch {
@@ -165,7 +165,7 @@ func (a *App) handleQuery(w http.ResponseWriter, r *http.Request, key *string) {
 	}
 }
 
-// collect adds the matching rows of this instance's tasks to rows, up to the limit.
+// collect adds the matching rows from this instance's tasks to rows, up to the limit.
 func (a *App) collect(name string, q httpQuery, limit int, rows *httpRows) error {
 	var failed error
 	err := a.query(name, func(t *streamTask) (enough bool) {
@@ -361,7 +361,8 @@ func parseKey[K any](text string) (key K, err error) {
 	return key, err
 }
 
-// parseTime parses a time in RFC 3339 format or in milliseconds since 1970.
+// parseTime parses a time in RFC 3339 format or in milliseconds since 1970. If text is empty, it returns the value of
+// absent.
 func parseTime(text string, absent int64) (int64, error) {
 	if text == "" {
 		return absent, nil

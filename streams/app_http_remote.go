@@ -11,16 +11,17 @@ import (
 	"time"
 )
 
-// localQuery is a header of the requests that instances send to each other. The query handler then returns only the
-// rows of its own instance.
+// localQuery is a header that instances set on the requests they send to each other. It tells the query handler to
+// return only local rows.
 const localQuery = "Gregor-Streams-Local"
 
 // remoteQueryTimeout limits the total time for the requests to other instances.
 const remoteQueryTimeout = 5 * time.Second
 
-// collectRemote adds the rows of other instances, up to the limit. single means that the query is for one key. Only one
-// instance has that key, so once it is found, it does not matter which other instances are unavailable. local is the
-// error of the query on this instance, or nil. collectRemote returns it unless another instance has answered.
+// collectRemote adds rows from other instances, up to the limit. If single is true, the query is for one key. Only one
+// instance holds that key, so once it is found, it does not matter whether other instances are unavailable. The local
+// parameter is the error from the query on this instance, or nil. collectRemote returns that error unless another
+// instance has answered.
 func (a *App) collectRemote(r *http.Request, local error, single bool, limit int, rows *httpRows) error {
 	ctx, cancel := context.WithTimeout(r.Context(), remoteQueryTimeout)
 	defer cancel()
@@ -51,7 +52,7 @@ func (a *App) collectRemote(r *http.Request, local error, single bool, limit int
 	return local
 }
 
-// otherInstances returns the URLs of the other instances that have tasks with a store.
+// otherInstances returns the URLs of the other instances that run tasks with the given store.
 func (a *App) otherInstances(store string) (urls []string) {
 	g := a.group.Load()
 	if g == nil || a.config.QueryURL == "" || a.topology.stores[store].global {
@@ -88,7 +89,7 @@ func queryInstance(ctx context.Context, url string, query *http.Request) (rows h
 		return rows, err
 	case http.StatusNotFound: // the instance does not have the key
 		return rows, nil
-	case http.StatusBadRequest: // the fault is in the query, so other instances would give the same answer
+	case http.StatusBadRequest: // the query itself is invalid, so other instances would reject it too
 		var reply struct{ Error string }
 		if err = json.NewDecoder(resp.Body).Decode(&reply); err == nil {
 			err = queryError{errors.New(reply.Error)}

@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/streams/streamsprom"
 )
 
-// everyKind builds a topology with a store of each kind: key-value, with a history, window, session and global.
+// everyKind builds a topology with a store of each kind: key-value, versioned, window, session and global.
 func everyKind(b *streams.Builder) {
 	in := stream(b, "in")
 	counted := in.GroupByKey().Count(counts("rows"))
@@ -28,7 +28,8 @@ func everyKind(b *streams.Builder) {
 	streams.GlobalTableFrom(b, topicOf("all"), streams.NewKVStore("global", serde.String, serde.String))
 }
 
-// getJSON returns a response without the task of each row, because tests do not know which task has a key.
+// getJSON returns a response with the task field removed from each row, because tests do not know which task holds a
+// key.
 func getJSON(t *testing.T, h http.Handler, path string) (status int, answer string) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -68,7 +69,7 @@ func TestQueryHandler(t *testing.T) {
 		if status, _ := getJSON(t, h, "/stores/versions/h"); status == http.StatusOK && len(r.app.Tasks()) == 3 {
 			break
 		} else if time.Now().After(deadline) {
-			t.Fatalf("the topic of the store with a history was not read, or some of the tasks %v have not started", r.app.Tasks())
+			t.Fatalf("the versioned store's topic was not read, or some of the tasks %v have not started", r.app.Tasks())
 		}
 	}
 
@@ -132,7 +133,7 @@ func TestMetrics(t *testing.T) {
 		"kafka_streams_task_stream_time_seconds 0_0": 1.009, "kafka_streams_input_lag_records 0 0_0 in": 0,
 		"kafka_streams_input_offset 0 0_0 in": 10, "kafka_streams_input_committed_offset 0 0_0 in": 10,
 		"kafka_streams_node_process_total KSTREAM-SOURCE-0000000000 0_0": 10, "kafka_streams_poll_records_total": 10,
-		"kafka_streams_task_changelog_records_total 0_0": 39, // of the key-value, window and session stores; sessions are also deleted when they merge
+		"kafka_streams_task_changelog_records_total 0_0": 39, // key-value, window and session stores; merging sessions also logs deletes
 	}
 	var got map[string]float64
 	for deadline := time.Now().Add(20 * time.Second); !reflect.DeepEqual(got, want); time.Sleep(20 * time.Millisecond) {

@@ -20,9 +20,9 @@ type partition struct {
 	number int32
 }
 
-// topicLayout describes the topics of a topology on the cluster. It determines which task reads which partitions.
+// topicLayout describes a topology's topics on the cluster. It determines which task reads which partitions.
 type topicLayout struct {
-	partitions    map[string]int32    // number of partitions of each topic
+	partitions    map[string]int32    // partition count of each topic
 	topics        map[int][]string    // topics that each subtopology reads
 	subtopologyOf map[string]int      // subtopology that reads each topic
 	sources       []string            // all source topics
@@ -49,8 +49,8 @@ func (d *topicLayout) partitionsOf(id TaskID) (all []partition) {
 	return all
 }
 
-// nameOf returns the name of a topic in a commit response. The response contains either its name or, on newer brokers,
-// its ID.
+// nameOf returns the name of a topic in a commit response. The response identifies the topic by name or, on newer
+// brokers, by ID.
 func (d *topicLayout) nameOf(t kmsg.OffsetCommitResponseTopic) string {
 	if t.Topic != "" {
 		return t.Topic // checked first, because older brokers have no IDs, and all IDs in d.ids are then zero
@@ -79,8 +79,8 @@ func (d *topicLayout) tasks() (all []TaskID) {
 	return all
 }
 
-// newTopicLayout reads the state of the topics, determines the number of partitions of each internal topic, and creates
-// the internal topics that do not exist yet.
+// newTopicLayout lists the cluster's topics, determines the partition count of each internal topic, and creates the
+// internal topics that do not exist yet.
 func newTopicLayout(ctx context.Context, admin *kadm.Client, t *Topology, c Config) (*topicLayout, error) {
 	existing, err := admin.ListTopics(ctx)
 	if err != nil {
@@ -96,7 +96,7 @@ func newTopicLayout(ctx context.Context, admin *kadm.Client, t *Topology, c Conf
 	return d, d.lookUpIDs(ctx, admin)
 }
 
-// planTopics determines the number of partitions of each topic. existing has the topics of the cluster.
+// planTopics determines the partition count of each topic, given the topics that already exist on the cluster.
 func planTopics(t *Topology, c Config, existing kadm.TopicDetails) (*topicLayout, error) {
 	d := &topicLayout{partitions: map[string]int32{}, topics: map[int][]string{}, subtopologyOf: map[string]int{}, repartition: map[string]bool{}, fromEnd: map[string]bool{}, matched: map[*node][]string{}}
 	d.collectTopics(t, c)
@@ -116,7 +116,7 @@ func planTopics(t *Topology, c Config, existing kadm.TopicDetails) (*topicLayout
 	return d, t.checkCopartition(d, c)
 }
 
-// lookUpIDs gets the IDs of all source topics. It retries, because brokers may not know new topics yet.
+// lookUpIDs fetches the IDs of all source topics. It retries, because brokers may not know about new topics yet.
 func (d *topicLayout) lookUpIDs(ctx context.Context, admin *kadm.Client) error {
 	if len(d.sources) == 0 {
 		return nil
@@ -194,9 +194,9 @@ func (d *topicLayout) matchPatterns(t *Topology, existing kadm.TopicDetails) err
 	return nil
 }
 
-// resolvePartitions determines the number of partitions of each repartition topic. If no number is configured, it is
-// the highest number of partitions of the topics that feed the repartition topic. Repartition topics can feed each
-// other, so this takes several passes. Topics that are joined are aligned afterwards, as in Java.
+// resolvePartitions determines the partition count of each repartition topic. Unless a count is configured, it uses the
+// highest count among the topics that feed the repartition topic. Repartition topics can feed each other, so this takes
+// several passes. Joined topics are aligned afterward, as in Java.
 func (d *topicLayout) resolvePartitions(t *Topology, c Config) error {
 	configured := map[string]bool{}
 	for _, in := range t.repartitions {
@@ -243,9 +243,9 @@ func (d *topicLayout) copartitionedTopics(t *Topology, c Config) (sets [][]strin
 	return sets
 }
 
-// alignPartitions sets the number of partitions of the repartition topics in a set of joined topics, unless the
-// application has configured it. The number is that of the ordinary source topics in the set. If the set has only
-// repartition topics, it is a configured number of one of them, or else the highest number in the set (Java's
+// alignPartitions sets the partition count of each repartition topic in a set of joined topics, unless the application
+// has configured it. It uses the count of the ordinary source topics in the set. If the set contains only repartition
+// topics, it uses the count configured for one of them, or else the highest count in the set (Java's
 // CopartitionedTopicsEnforcer).
 func (d *topicLayout) alignPartitions(topics []string, configured map[string]bool) {
 	var ofSources, ofConfigured, highest int32
@@ -267,7 +267,7 @@ func (d *topicLayout) alignPartitions(topics []string, configured map[string]boo
 	}
 }
 
-// maxUpstreamPartitions returns the highest number of partitions of the topics that feed a repartition topic.
+// maxUpstreamPartitions returns the highest partition count among the topics that feed a repartition topic.
 func (d *topicLayout) maxUpstreamPartitions(t *Topology, name string) (most int32) {
 	for g, group := range t.subtopologies {
 		for _, n := range group.nodes {

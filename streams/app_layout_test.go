@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// Topics that are joined need equal numbers of partitions. The rules that choose the number are those of Java's
+// Joined topics must have the same partition count. The count is chosen by the same rules as in Java's
 // CopartitionedTopicsEnforcer.
 func TestRepartitionTopicsOfJoinsAreCopartitioned(t *testing.T) {
 	type stream = *Stream[string, string]
@@ -74,7 +74,7 @@ func TestRepartitionTopicsOfJoinsAreCopartitioned(t *testing.T) {
 	}
 }
 
-// topicsWithPartitions returns the description of a cluster with some topics. topics has their numbers of partitions.
+// topicsWithPartitions returns cluster metadata for the given map from topic name to partition count.
 func topicsWithPartitions(topics map[string]int32) kadm.TopicDetails {
 	details := kadm.TopicDetails{}
 	for topic, n := range topics {
@@ -90,7 +90,7 @@ func topicsWithPartitions(topics map[string]int32) kadm.TopicDetails {
 func TestCommitResponseNamesTopicOrItsID(t *testing.T) {
 	older := &topicLayout{ids: map[string][16]byte{"a": {}, "b": {}, "c": {}}} // these brokers have no topic IDs
 	newer := &topicLayout{ids: map[string][16]byte{"a": {1}, "b": {2}, "c": {3}}}
-	for range 20 { // maps have no fixed order
+	for range 20 { // map iteration order is random
 		if got := older.nameOf(kmsg.OffsetCommitResponseTopic{Topic: "b"}); got != "b" {
 			t.Fatalf("got %q without IDs", got)
 		}

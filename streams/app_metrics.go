@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// Metrics are the metrics of an instance. The counters of a task start at 0 whenever the task starts. Package
-// [github.com/gregorhq/gregor/streams/streamsprom] exports them to Prometheus. The names in parentheses are the
-// corresponding metrics of Kafka Streams.
+// Metrics holds an instance's metrics. Package [github.com/gregorhq/gregor/streams/streamsprom] exports them to
+// Prometheus. A task's counters reset to 0 whenever the task starts. The names in parentheses are the corresponding
+// Kafka Streams metrics.
 type Metrics struct {
 	ApplicationID string        // see Config
 	Paused        bool          // see App.Pause
@@ -16,7 +16,7 @@ type Metrics struct {
 	ProcessTime   time.Duration // time spent processing (process-ratio is its share of the elapsed time)
 	Commits       int64         // successful commits (commit-total)
 	CommitTime    time.Duration // total duration of the commits (commit-latency)
-	Aborts        int64         // aborted transactions; after each of them, all tasks restarted from the last commit
+	Aborts        int64         // aborted transactions; each one restarts all tasks from the last commit
 	Rebalances    int64         // number of times that partitions were assigned or revoked
 	CacheBytes    int64         // current size of the record caches (cache-size-bytes-total)
 	CacheMaxBytes int64         // maximum size of the record caches
@@ -38,7 +38,7 @@ type TaskMetrics struct {
 	StreamTime       time.Time     // highest timestamp so far; zero before the first record
 	Restored         int64         // records read from changelogs when the task started
 	RestoreTime      time.Duration // how long the task took to restore its stores
-	DiskBytes        int64         // disk space of the task's stores
+	DiskBytes        int64         // disk space used by the task's stores
 	Inputs           []InputMetrics
 	Nodes            []NodeMetrics
 }
@@ -65,7 +65,7 @@ type RestoreMetrics struct {
 	Remaining int64 // offsets still to be read (restore-remaining-records-total); -1 if unknown
 }
 
-// StandbyMetrics are the metrics of a copy of the stores of another instance's task; see [Config].Standbys.
+// StandbyMetrics are the metrics of a standby copy of a task that runs on another instance; see [Config].Standbys.
 type StandbyMetrics struct {
 	ID       TaskID
 	Restored int64 // records read from changelogs

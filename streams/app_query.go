@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// ErrStoreUnavailable is returned by queries if no task of this instance has the store, because the tasks are on other
-// instances or are restoring their state.
+// ErrStoreUnavailable is returned by queries if no task on this instance has the store, because the store's tasks are
+// on other instances or are restoring their state.
 var ErrStoreUnavailable = errors.New("streams: store is not available: its tasks are on other instances or are restoring their state")
 
-// query calls the function ask with each task of this instance that has the store, until ask returns true. No records
-// are processed in the meantime.
+// query calls the ask callback on each local task that has the store, until ask returns true. No records are processed
+// in the meantime.
 func (a *App) query(store string, ask func(t *streamTask) (enough bool)) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -35,8 +35,8 @@ func (a *App) query(store string, ask func(t *streamTask) (enough bool)) error {
 	return nil
 }
 
-// isRestoring reports whether a task of this instance is still restoring its rows of a store. It returns false for a
-// global store, because each of the other tasks has all of its rows.
+// isRestoring reports whether a local task is still restoring its part of a store. It returns false for a global store,
+// because every other task holds a complete copy.
 func (a *App) isRestoring(store string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -53,8 +53,8 @@ func (t *streamTask) runQuery(ask func(t *streamTask) bool) (enough bool, err er
 	return ask(t), nil
 }
 
-// Query returns the value of a key from the tasks of this instance (Java's interactive queries). It waits while the
-// app processes a batch of records or commits.
+// Query returns the value of a key from this instance's tasks (Java's interactive queries). It waits while the app
+// processes a batch of records or commits.
 func (s KVStore[K, V]) Query(a *App, key K) (value V, ok bool, err error) {
 	err = a.query(s.name, func(t *streamTask) bool {
 		value, ok = s.Open(t).Get(key)
@@ -63,8 +63,8 @@ func (s KVStore[K, V]) Query(a *App, key K) (value V, ok bool, err error) {
 	return value, ok, err
 }
 
-// QueryAll calls visit for each row in the tasks of this instance, until visit returns false. No records are processed
-// in the meantime.
+// QueryAll calls visit for each row in this instance's tasks, until visit returns false. No records are processed in
+// the meantime.
 func (s KVStore[K, V]) QueryAll(a *App, visit func(K, V) bool) error {
 	return a.query(s.name, func(t *streamTask) bool {
 		for k, v := range s.Open(t).All() {

@@ -17,15 +17,15 @@ import (
 
 // errStale means that the rows on disk do not match the changelog, so all rows have to be restored. There are three
 // possible reasons: the topic was deleted and recreated, compaction may have removed records since the last Save, or
-// the rows contain changes of an aborted transaction.
+// the rows contain changes from an aborted transaction.
 var errStale = errors.New("state on disk does not match the changelog topic")
 
 // deleteRetention is how long a changelog keeps tombstones (the default of delete.retention.ms). After that, compaction
 // can remove them, and a task with older rows on disk would not learn that a row was deleted.
 const deleteRetention = 24 * time.Hour
 
-// restore sets the inputs of a task to their committed offsets, and reads its changelogs up to their ends. If the task
-// has rows on disk, it reads only the records that these rows do not reflect.
+// restore positions a task's inputs at their committed offsets, and reads its changelogs to the end. If the task has
+// state on disk, it reads only the records that this state does not reflect.
 func (a *App) restore(ctx context.Context, t *runningTask) (records int, err error) {
 	if err := a.position(ctx, t, slices.Collect(maps.Keys(t.queues))); err != nil {
 		return 0, fmt.Errorf("read committed offsets: %w", err)
@@ -80,7 +80,7 @@ func (a *App) newRestoreClient(from map[string]map[int32]kgo.Offset) (*kgo.Clien
 // unread contains the part of each partition that still has to be read.
 type unread map[partition]admin.Range
 
-// advance removes the offsets up to and including that of a record.
+// advance marks all offsets up to and including r.Offset as read.
 func (u unread) advance(r *kgo.Record) {
 	p := partition{r.Topic, r.Partition}
 	left := u[p]
@@ -104,8 +104,8 @@ func (u unread) offsets() (n int64) {
 const fetchMaxWait = 500 * time.Millisecond
 
 // pollUnread fetches records. If none arrive for a second, it checks which partitions have no more records, and removes
-// them from left. This is necessary because retention or compaction may have deleted the last records of a partition. No
-// fetched record then shows that the end was reached.
+// them from the unread set. This is necessary because retention or compaction may have deleted the last records of a
+// partition, in which case no fetched record would show that the end has been reached.
 func (a *App) pollUnread(ctx context.Context, client *kgo.Client, left unread) kgo.Fetches {
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -124,11 +124,11 @@ func (a *App) pollUnread(ctx context.Context, client *kgo.Client, left unread) k
 	return fetches
 }
 
-// restoreFetchBytes is the maximum size of a fetch of changelog records, before decompression. It limits the memory
-// that restoring needs in addition to the state itself.
+// restoreFetchBytes is the maximum size of a changelog fetch, before decompression. It limits the memory that restoring
+// needs in addition to the state itself.
 const restoreFetchBytes = 2 << 20
 
-// restoreAll applies fetched changelog records to the stores, and removes them from left.
+// restoreAll applies fetched changelog records to the stores, and removes them from the unread ranges.
 func (t *runningTask) restoreAll(fetches kgo.Fetches, left unread) (records int, err error) {
 	fetches.EachRecord(func(r *kgo.Record) {
 		if !r.Attrs.IsControl() && r.Offset < left[partition{r.Topic, r.Partition}].To && err == nil {
@@ -172,7 +172,8 @@ func (a *App) changelogPositions(ctx context.Context, t *runningTask) (positions
 	}
 	for _, topic := range topics {
 		if q := t.queues[partition{topic, t.id.Partition}]; q != nil {
-			ends[topic] = min(ends[topic], q.committed) // a source topic that serves as the changelog: the task processes its later records
+			// The source topic serves as the changelog. Later records are yet to be processed, so do not restore them.
+			ends[topic] = min(ends[topic], q.committed)
 		}
 		saved, ok, recent := t.restoredOffset(topic)
 		if !ok {
@@ -189,7 +190,7 @@ func (a *App) changelogPositions(ctx context.Context, t *runningTask) (positions
 	return positions, ends, nil
 }
 
-// restoredOffset returns the offset of the first record of a changelog that the task's store does not reflect. ok is
+// restoredOffset returns the offset of the first record in a changelog that the task's store does not reflect. ok is
 // false if the changelog has to be read from its beginning. recent is false if compaction may have removed later
 // tombstones from the changelog.
 func (t *runningTask) restoredOffset(changelog string) (offset int64, ok, recent bool) {
@@ -202,9 +203,9 @@ func (t *runningTask) restoredOffset(changelog string) (offset int64, ok, recent
 	return offset, ok, recent
 }
 
-// maxRetryTime is how long an app retries requests while it starts a task. Brokers may not know a new topic yet. With
-// ExactlyOnce, the previous owner of the task may also have left an open transaction, which the broker aborts when it
-// times out.
+// maxRetryTime is how long an app retries requests while it starts a task. Brokers may not know about a new topic yet.
+// With ExactlyOnce, the previous owner of the task may also have left an open transaction, which the broker aborts when
+// it times out.
 func (c Config) maxRetryTime() time.Duration {
 	if c.ExactlyOnce {
 		return c.transactionTimeout() + time.Minute
@@ -212,7 +213,7 @@ func (c Config) maxRetryTime() time.Duration {
 	return time.Minute
 }
 
-// retry calls f until it succeeds, fails with an error that is not retriable, or has failed for maxRetryTime.
+// retry calls f until it succeeds, fails with an error that is not retriable, or has been failing for maxRetryTime.
 func (c Config) retry(ctx context.Context, f func() error) error {
 	for start := time.Now(); ; {
 		err := f()
@@ -227,7 +228,7 @@ func (c Config) retry(ctx context.Context, f func() error) error {
 	}
 }
 
-// changelogOffsets returns the start and end offsets of one partition of each topic. The ends include open
+// changelogOffsets returns the start and end offsets of the given partition in each topic. The end offsets include open
 // transactions, so restoring waits for their outcome.
 func (a *App) changelogOffsets(ctx context.Context, topics []string, number int32) (starts, ends map[string]int64, err error) {
 	err = a.config.retry(ctx, func() error {
@@ -246,7 +247,7 @@ func (a *App) changelogOffsets(ctx context.Context, topics []string, number int3
 	return starts, ends, err
 }
 
-// offsetsOf returns the listed offset of one partition of each topic.
+// offsetsOf returns the listed offset of the given partition in each topic.
 func offsetsOf(listed kadm.ListedOffsets, topics []string, number int32) (map[string]int64, error) {
 	offsets := map[string]int64{}
 	for _, topic := range topics {

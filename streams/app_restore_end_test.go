@@ -14,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/streams"
 )
 
-// Retention can delete the rest of a changelog while a task reads it. No fetched record then shows that the end was
-// reached.
+// Retention can delete the rest of a changelog while a task is reading it, in which case no fetched record shows that
+// the end has been reached.
 func TestRestoreEndsIfRestOfChangelogIsDeleted(t *testing.T) {
 	t.Parallel()
 	const changelog = "app-rows-changelog"
@@ -36,7 +36,7 @@ func TestRestoreEndsIfRestOfChangelogIsDeleted(t *testing.T) {
 			})
 		},
 	}, func(b *streams.Builder) { stream(b, "in").GroupByKey().Count(counts("rows")) })
-	waitUntil(t, "the end of the restore", func() bool { return len(r.app.Tasks()) == 1 })
+	waitUntil(t, "the restore to finish", func() bool { return len(r.app.Tasks()) == 1 })
 }
 
 // Compaction can delete the last records of a topic.

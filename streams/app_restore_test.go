@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 )
 
-// It can take a moment until every broker knows a changelog topic that was just created.
+// It can take a moment for every broker to learn about a newly created changelog topic.
 func TestChangelogOffsetsWaitForNewTopic(t *testing.T) {
 	t.Parallel()
 	broker := gregortest.Start(t)

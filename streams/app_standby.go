@@ -13,28 +13,28 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
 
-// standbys keeps copies of the stores of tasks that run on other instances (num.standby.replicas). A single client
-// reads the changelogs of all copies. If a task moves to this instance, it continues with the copy, and only has to
-// read the changelog records that the copy does not have yet.
+// standbys keeps copies of the stores for tasks that run on other instances (num.standby.replicas). A single client
+// reads the changelogs for all copies. If a task moves to this instance, it takes over the copy, and only has to read
+// the changelog records that the copy is missing.
 type standbys struct {
 	app *App
 
 	mu      sync.Mutex
 	client  *kgo.Client // nil until there is a copy
 	polling sync.WaitGroup
-	cancels map[TaskID]context.CancelFunc // cancel the opening of a copy; one for each copy that the group has assigned
-	copies  map[TaskID]*runningTask       // without those that are still being opened
-	saved   time.Time                     // when the copies on disk were last committed
+	cancels map[TaskID]context.CancelFunc // one per assigned copy; aborts opening that copy
+	copies  map[TaskID]*runningTask       // excludes copies that are still being opened
+	saved   time.Time                     // when the on-disk copies were last committed
 }
 
-// standbySaveInterval is the time between commits of the copies on disk.
+// standbySaveInterval is the time between commits of the on-disk copies.
 const standbySaveInterval = 30 * time.Second
 
 func newStandbys(a *App) *standbys {
 	return &standbys{app: a, cancels: map[TaskID]context.CancelFunc{}, copies: map[TaskID]*runningTask{}, saved: time.Now()}
 }
 
-// update starts and stops copies, so that this instance has those that the group has assigned to it.
+// update starts and stops copies to match the standby tasks that the group has assigned to this instance.
 func (s *standbys) update(ctx context.Context, assigned []TaskID) {
 	s.mu.Lock()
 	var extra []TaskID
@@ -69,8 +69,8 @@ func (s *standbys) metrics() (all []StandbyMetrics) {
 	return all
 }
 
-// add opens a copy and starts to read its changelogs. If it fails, the instance has no copy. A task that moves here
-// then has to restore its stores from the changelogs.
+// add opens a copy and starts reading its changelogs. If that fails, the instance goes without the copy, and the task
+// has to restore its stores from the changelogs if it moves here.
 func (s *standbys) add(ctx context.Context, id TaskID) {
 	release, err := s.app.lockStateDir(ctx, id) // waits until the task itself has closed, if it was running here
 	if err != nil {
@@ -92,7 +92,7 @@ func (s *standbys) add(ctx context.Context, id TaskID) {
 	s.consume(from)
 }
 
-// open opens a copy and returns the positions from which its changelogs have to be read.
+// open opens a copy and returns the offsets at which to start reading its changelogs.
 func (s *standbys) open(ctx context.Context, id TaskID) (t *runningTask, from map[string]map[int32]kgo.Offset, err error) {
 	t, err = s.app.openTask(id)
 	if errors.Is(err, store.ErrFormat) {
@@ -113,8 +113,8 @@ func (s *standbys) open(ctx context.Context, id TaskID) (t *runningTask, from ma
 	return nil, nil, err
 }
 
-// positions returns the positions from which the changelogs of a copy have to be read. It leaves out source topics that
-// serve as changelogs, because a store must not have the records that the task has yet to process.
+// positions returns the offsets at which to start reading a copy's changelogs. It omits source topics that serve as
+// changelogs, because a store must not contain records that the task has yet to process.
 func (s *standbys) positions(ctx context.Context, t *runningTask) (map[string]map[int32]kgo.Offset, error) {
 	if err := s.app.position(ctx, t, slices.Collect(maps.Keys(t.queues))); err != nil {
 		return nil, err
@@ -165,7 +165,7 @@ func (s *standbys) poll() {
 	}
 }
 
-// apply applies the fetched records of a changelog to the copy of its store.
+// apply applies fetched changelog records to the corresponding copy.
 func (s *standbys) apply(f kgo.FetchTopicPartition) {
 	for id, t := range s.copies {
 		if _, ok := t.copied[f.Topic]; !ok || id.Partition != f.Partition {
@@ -184,8 +184,8 @@ func (s *standbys) apply(f kgo.FetchTopicPartition) {
 	}
 }
 
-// drop closes a copy whose rows cannot be written. It ignores the error: if the task moves to this instance, it gets
-// the same error.
+// drop closes a copy whose rows cannot be written. It ignores the error: if the task moves to this instance, it will
+// run into the same error.
 func (s *standbys) drop(id TaskID) { _ = s.remove(id).close() }
 
 // remove removes an open copy, and stops reading its changelogs. The caller holds mu.
@@ -228,7 +228,7 @@ func (t *runningTask) saveCopy() error {
 			offsets[topic] = at
 		}
 	}
-	t.now = time.Now().UnixMilli() // the clock of a copy does not advance by itself, and Save stores the time
+	t.now = time.Now().UnixMilli() // a copy's clock does not advance by itself, and Save records the time
 	return t.Save(offsets)
 }
 

@@ -74,8 +74,8 @@ type savedTime struct {
 func (d *savedTime) Number(_, _ string, _ int64) *int64 { return &d.at }
 func (d *savedTime) Commit(map[string]int64) error      { return nil }
 
-// An instance that restarts discards copies that were saved more than a day ago. The age of a copy must not count from
-// when it was opened.
+// An instance that restarts discards copies that were saved more than a day ago. A copy's age must be measured from its
+// last save, not from when it was opened.
 func TestStandbySavesCurrentTime(t *testing.T) {
 	opened := time.Now().Add(-2 * deleteRetention)
 	var db savedTime
@@ -84,6 +84,6 @@ func TestStandbySavesCurrentTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	if age := time.Since(time.UnixMilli(db.at)); age > time.Hour {
-		t.Errorf("the saved time is %v ago", age)
+		t.Errorf("the saved timestamp is %v old", age)
 	}
 }

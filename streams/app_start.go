@@ -16,7 +16,7 @@ import (
 )
 
 // assigned starts the tasks whose partitions were assigned to this instance. They restore their stores in the
-// background, while the other tasks continue.
+// background, while the other tasks keep running.
 func (a *App) assigned(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
 	a.setClient(client)
 	a.mu.Lock()
@@ -26,14 +26,14 @@ func (a *App) assigned(ctx context.Context, client *kgo.Client, partitions map[s
 	a.startAll(ctx, partitions)
 }
 
-// startAll starts the tasks that read the given partitions. If the task of a partition is already running, it also
-// reads this partition from now on.
+// startAll starts the tasks that read the given partitions. If a partition's task is already running, the partition is
+// added to its inputs.
 func (a *App) startAll(ctx context.Context, partitions map[string][]int32) {
 	for topic, numbers := range partitions {
 		for _, n := range numbers {
 			p := partition{topic, n}
 			id, ok := a.layout.Load().taskOf(p)
-			if !ok || n >= a.layout.Load().partitions[topic] { // the member that assigned them has newer metadata than this instance
+			if !ok || n >= a.layout.Load().partitions[topic] { // the group leader has newer metadata than this instance
 				a.unknown[p] = true
 				a.requestTopicCheck()
 				continue
@@ -128,7 +128,7 @@ func (a *App) newTask(ctx context.Context, id TaskID, t *runningTask) (*runningT
 	return t, nil
 }
 
-// openFresh deletes the state directory of a task and opens the task. The task then restores all rows from changelogs.
+// openFresh deletes a task's state directory and opens the task. The task then restores all rows from changelogs.
 func (a *App) openFresh(id TaskID) (*runningTask, error) {
 	if err := os.RemoveAll(a.stateDir(id)); err != nil {
 		return nil, err
@@ -163,7 +163,7 @@ func (a *App) partitionsOf(topic string) int {
 	return len(details[topic].Partitions)
 }
 
-// position sets the inputs of a task to their committed offsets and restores the committed stream time.
+// position moves a task's inputs to their committed offsets and restores the committed stream time.
 func (a *App) position(ctx context.Context, t *runningTask, inputs []partition) error {
 	var topics []string
 	for _, p := range inputs {

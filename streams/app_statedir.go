@@ -58,7 +58,7 @@ func (a *App) cleanStateDir(id TaskID) {
 	}
 }
 
-// lastChange returns the time of the last modification of a file in a directory.
+// lastChange returns the latest modification time of any file in dir.
 func lastChange(dir string) (last time.Time, err error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -82,8 +82,8 @@ func parseTaskID(name string) (id TaskID, ok bool) {
 	return id, err == nil && n == 2 && id.String() == name
 }
 
-// lockStateDir waits until the state directory of a task is free, and reserves it until release is called. If a task
-// was revoked and is assigned to this instance again, the old task may still be closing.
+// lockStateDir waits until a task's state directory is free, and reserves it until release is called. If a task was
+// revoked and is assigned to this instance again, the old task may still be closing.
 func (a *App) lockStateDir(ctx context.Context, id TaskID) (release func(), err error) {
 	a.mu.Lock()
 	free := a.stateDirLocks[id]
@@ -100,7 +100,7 @@ func (a *App) lockStateDir(ctx context.Context, id TaskID) (release func(), err 
 	}
 }
 
-// stateDir returns the state directory of a task. It has the same name as in Java.
+// stateDir returns a task's state directory, which is named as in Java.
 func (a *App) stateDir(id TaskID) string {
 	if a.config.StateDir == "" {
 		return ""
@@ -108,8 +108,8 @@ func (a *App) stateDir(id TaskID) string {
 	return filepath.Join(a.config.StateDir, a.config.ApplicationID, id.String())
 }
 
-// CleanUp deletes the state directories of this instance, so that its tasks restore their stores from the beginning of
-// the changelogs (KafkaStreams.cleanUp). The app must not be running.
+// CleanUp deletes this instance's state directories, so that its tasks restore their stores from the beginning of the
+// changelogs (KafkaStreams.cleanUp). The app must not be running.
 func (a *App) CleanUp() error {
 	if a.config.StateDir == "" {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/gregorhq/gregor/streams"
 )
 
-// Only directories of tasks that are not running on this instance are deleted, and only after a delay. Other files
-// stay.
+// Only directories of tasks that are not running on this instance are deleted, and only after a delay. Other files are
+// left alone.
 func TestUnusedStateDirsAreDeleted(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"lines": 1, "counts": 1})

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/streams"
 )
 
-// topicConfig returns the settings that were set for the topic itself, sorted. It leaves out the broker's defaults.
+// topicConfig returns the topic-level configuration overrides, sorted. It omits broker defaults.
 func (c *cluster) topicConfig(topic string) string {
 	c.t.Helper()
 	configs, err := c.admin.DescribeTopicConfigs(c.t.Context(), topic)
@@ -32,7 +32,7 @@ func (c *cluster) topicConfig(topic string) string {
 	return strings.Join(own, " ")
 }
 
-// javaBalancer is a balancer with the protocol name of Kafka Streams.
+// javaBalancer is a balancer that uses the Kafka Streams protocol name.
 type javaBalancer struct{ kgo.GroupBalancer }
 
 func (javaBalancer) ProtocolName() string { return "stream" }

@@ -18,13 +18,13 @@ type runningTask struct {
 	ctx          context.Context // done if the task is revoked before it is ready
 	queues       map[partition]*inputQueue
 	buffered     int
-	lagCheckedAt time.Time // last time when the end offsets of empty inputs were requested
+	lagCheckedAt time.Time // when the end offsets of empty inputs were last requested
 	out          *taskOutput
-	globalsSeen  int64            // number of the latest record of the global tables that the task has processed
+	globalsSeen  int64            // sequence number of the last global table record that the task processed
 	release      func()           // releases the state directory
 	copied       map[string]int64 // for each changelog that this instance has read as a standby, the next offset to read
 
-	restoredRecords int64 // from changelogs, when the task started
+	restoredRecords int64 // records read from changelogs when the task started
 	restoreTook     time.Duration
 }
 
@@ -34,8 +34,8 @@ func (t *runningTask) close() error {
 	return t.Close()
 }
 
-// inputQueue contains the fetched records of one input that have not been processed yet. next is the offset after the
-// last processed record and the transaction markers that follow it, and -1 before the first.
+// inputQueue holds the records that have been fetched for one input but not yet processed. The next field is the offset
+// after the last processed record and any transaction markers that follow it, or -1 if nothing has been processed yet.
 type inputQueue struct {
 	waiting   []*kgo.Record
 	time      int64 // timestamp of the first waiting record, if timed is set
@@ -44,18 +44,19 @@ type inputQueue struct {
 	fetched   int64 // offset after the last fetched record
 	committed int64
 	purged    int64 // offset up to which purge has deleted the records of a repartition topic
-	first     int64 // offset of the first fetched record, -1 before the first
-	end       int64 // high watermark of the last fetch, -1 before the first
+	first     int64 // offset of the first fetched record, or -1 if there is none yet
+	end       int64 // high watermark from the last fetch, or -1 before the first fetch
 	paused    bool
 
 	behind    bool      // the broker has more records
 	listed    int64     // end offset when the task last checked whether the broker has more records
-	idleSince time.Time // when the task began to wait for the next record; zero if it does not wait
+	idleSince time.Time // when the task began waiting for the next record; zero if it is not waiting
 }
 
 func newQueue() *inputQueue { return &inputQueue{next: -1, committed: -1, first: -1, end: -1} }
 
-// restartFrom returns the offset from which the input is read again if its task restarts, or -1 if nothing was read yet.
+// restartFrom returns the offset from which the input is read again if its task restarts, or -1 if nothing has been
+// read yet.
 func (q *inputQueue) restartFrom() int64 {
 	if q.committed >= 0 {
 		return q.committed
@@ -69,20 +70,20 @@ func (q *inputQueue) setFirst(fetched []*kgo.Record) {
 	}
 }
 
-// taskOutput produces the records of a task. The first record that cannot be written stops the app, or aborts the
+// taskOutput produces a task's output records. The first record that cannot be written stops the app, or aborts the
 // transaction.
 type taskOutput struct {
 	client *kgo.Client      // nil until the task runs
-	early  []engine.Message // records that the processors wrote while they were initialized, before the client was set
+	early  []engine.Message // records that processors emitted during initialization, before client was set
 	dirty  bool             // the task has written records since the last commit
 	err    atomic.Pointer[error]
-	logged map[string]*atomic.Int64 // for the changelog of each store on disk, the offset after the last written record, -1 before the first
+	logged map[string]*atomic.Int64 // per on-disk store changelog, the offset after the last written record, or -1
 }
 
 func (p *taskOutput) Send(m engine.Message) { p.produce(m) }
 func (p *taskOutput) Log(m engine.Message)  { p.produce(m) }
 
-// start sets the client that writes the task's records, and writes the early ones.
+// start sets the client that writes the task's records, and flushes the records buffered in p.early.
 func (p *taskOutput) start(client *kgo.Client) {
 	p.client = client
 	for _, m := range p.early {
@@ -108,7 +109,7 @@ func (p *taskOutput) produce(m engine.Message) {
 			return
 		}
 		if at := p.logged[r.Topic]; at != nil {
-			at.Store(r.Offset + 1) // callbacks are called in the order of the records of a partition
+			at.Store(r.Offset + 1) // callbacks for a partition run in record order
 		}
 	})
 }
@@ -120,8 +121,7 @@ func (p *taskOutput) failure() error {
 	return nil
 }
 
-// maxBufferedRecords is the number of waiting records of an input at which fetching pauses
-// (buffered.records.per.partition).
+// maxBufferedRecords is how many records an input can buffer before fetching pauses (buffered.records.per.partition).
 const maxBufferedRecords = 5000
 
 func (t *runningTask) take(p partition, r *kgo.Record) {
@@ -130,7 +130,7 @@ func (t *runningTask) take(p partition, r *kgo.Record) {
 		return
 	}
 	q.idleSince = time.Time{}
-	if q.behind { // check at once whether there are more
+	if q.behind { // check right away whether the broker has even more
 		q.behind, t.lagCheckedAt = false, time.Time{}
 	}
 	if q.fetched = r.Offset + 1; r.Attrs.IsControl() {
@@ -141,7 +141,7 @@ func (t *runningTask) take(p partition, r *kgo.Record) {
 	t.buffered++
 }
 
-// run processes records as long as the inputs allow it, and runs the punctuations that are due.
+// run processes records for as long as the inputs are ready, and runs the punctuations that are due.
 func (t *runningTask) run(ctx context.Context, a *App) error {
 	if err := t.out.failure(); err != nil {
 		return err
@@ -188,8 +188,8 @@ func message(r *kgo.Record) engine.Message {
 		Headers: r.Headers}
 }
 
-// nextInput returns the input whose first record has the lowest timestamp (Java's PartitionGroup). If timestamps are
-// equal, the topic name and partition number decide, so that the order is deterministic.
+// nextInput returns the input whose first record has the lowest timestamp (Java's PartitionGroup). Ties are broken by
+// topic name and partition number, so that the order is deterministic.
 func (t *runningTask) nextInput() (at partition, first *inputQueue) {
 	for p, q := range t.queues {
 		if len(q.waiting) == 0 {
@@ -221,13 +221,13 @@ func (t *runningTask) headTime(q *inputQueue) int64 {
 	return q.time
 }
 
-// maxLagWait is how long a task waits for the remaining records of an input whose end offset it has not reached. There
-// may be no such records, because compaction may have removed the last ones of the log.
+// maxLagWait is how long a task waits for more records on an input whose end offset it has not reached. Those records
+// may never arrive, because compaction may have removed the tail of the log.
 const maxLagWait = 5 * time.Second
 
 // ready reports whether the task can process its next record. It can if every input has a record. Otherwise, the task
-// first waits for records of each empty input: for up to maxLagWait if the broker has any, and for Config.MaxTaskIdle if
-// it has none (KIP-695). If MaxTaskIdle is negative, it never waits.
+// first waits for records on each empty input: for up to maxLagWait if the broker has any, and for Config.MaxTaskIdle
+// if it has none (KIP-695). If MaxTaskIdle is negative, it never waits.
 func (t *runningTask) ready(ctx context.Context, a *App) (bool, error) {
 	empty := 0
 	for _, q := range t.queues {
@@ -281,8 +281,8 @@ func (t *runningTask) checkLag(ctx context.Context, a *App) error {
 	return nil
 }
 
-// skipMarkers advances next to the end of the fetched records if only transaction markers are left before it. Otherwise,
-// the committed offset would never reach the end of a transactional input.
+// skipMarkers advances next to the end of the fetched records if only transaction markers are left before it.
+// Otherwise, the committed offset would never reach the end of a transactional input.
 func (q *inputQueue) skipMarkers() {
 	if len(q.waiting) == 0 {
 		q.next = q.fetched

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A task waits for records that the broker has, even if their input was empty for a long time before.
-func TestTaskWaitsForRecordsOfIdleInput(t *testing.T) {
+// A task waits for records that the broker has, even if their input has been empty for a long time.
+func TestTaskWaitsForRecordsOnIdleInput(t *testing.T) {
 	idle := newQueue()
 	task := &runningTask{lagCheckedAt: time.Now().Add(time.Hour), // so that the test sets the end offsets
 		queues: map[partition]*inputQueue{{"L", 0}: {waiting: []*kgo.Record{{}}}, {"R", 0}: idle}}

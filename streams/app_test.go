@@ -29,7 +29,7 @@ func startCluster(t *testing.T, topics map[string]int32, options ...gregortest.O
 	return connect(t, gregortest.Start(t, options...).Addr(), topics)
 }
 
-// connect creates topics on running brokers, whose addresses are separated by commas.
+// connect connects to running brokers and creates the given topics. addr is a comma-separated list of broker addresses.
 func connect(t *testing.T, addr string, topics map[string]int32) *cluster {
 	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.MetadataMaxAge(time.Second), kgo.MetadataMinAge(100*time.Millisecond))
 	if err != nil {
@@ -45,7 +45,7 @@ func connect(t *testing.T, addr string, topics map[string]int32) *cluster {
 	return c
 }
 
-// send writes a record. The parameter at is its timestamp in milliseconds. The value "null" stands for a null value.
+// send writes a record. The at parameter is its timestamp in milliseconds. The value "null" stands for a null value.
 // send does not wait for the broker; see flush.
 func (c *cluster) send(topic, key, value string, at int64) {
 	r := &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value), Timestamp: time.UnixMilli(at)}
@@ -124,7 +124,7 @@ func (r *instance) close() {
 	})
 }
 
-// waitForTable reads a topic until the latest values of its keys are the expected ones.
+// waitForTable reads a topic until the latest value for each key matches want.
 func (c *cluster) waitForTable(topic string, want map[string]string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
@@ -234,7 +234,7 @@ func TestPause(t *testing.T) {
 	c.waitForTable("counts", map[string]string{"a": "2"})
 }
 
-// The final result of a window is emitted once, even if the app restarts after the window has closed and then gets
+// The final result of a window is emitted once, even if the app restarts after the window has closed and then receives
 // another record for it.
 func TestFinalResultsAreEmittedOnceAcrossRestart(t *testing.T) {
 	t.Parallel()

@@ -10,8 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// layoutError reports topics that the topology cannot run with, such as a missing source topic. At startup, this error
-// stops the app at once. Later, it stops the app only if two checks in a row return it.
+// layoutError reports a problem with the topics that prevents the topology from running, such as a missing source
+// topic. At startup, this error stops the app immediately. Later, it stops the app only if two checks in a row return
+// it.
 type layoutError struct{ error }
 
 func (m layoutError) Unwrap() error { return m.error }
@@ -51,7 +52,7 @@ func (a *App) watchTopics(ctx context.Context) {
 			continue
 		}
 		if failures++; failures == 1 {
-			a.requestTopicCheck() // a broker that has just started may not know every topic yet
+			a.requestTopicCheck() // a broker that has just started may not know about every topic yet
 			continue
 		}
 		a.mu.Lock()
@@ -106,8 +107,8 @@ func without(all, some []string) (rest []string) {
 	return rest
 }
 
-// removeDeletedInputs removes deleted topics from the tasks. If tasks have no input left, it commits the progress of
-// all tasks and closes those without input.
+// removeDeletedInputs removes deleted topics from the tasks. If that leaves any task without inputs, it commits the
+// progress of all tasks and closes the ones that have no inputs.
 func (a *App) removeDeletedInputs(ctx context.Context) {
 	var finished []*runningTask
 	for _, t := range a.tasks {
@@ -166,7 +167,7 @@ type early struct {
 	end     int64 // see inputQueue
 }
 
-// keepEarly keeps a record for a task that is still starting, and pauses fetching if there are many.
+// keepEarly buffers a record for a task that is still starting, and pauses fetching if too many have accumulated.
 func (a *App) keepEarly(p partition, r *kgo.Record) {
 	e := a.early[p]
 	if e == nil {

@@ -64,7 +64,7 @@ func TestPatternReadsNewTopics(t *testing.T) {
 	}
 }
 
-// An app without state reads partitions that are added to a topic.
+// A stateless app reads partitions that are added to a topic.
 func TestNewPartitionsAreRead(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "out": 1})
@@ -79,7 +79,7 @@ func TestNewPartitionsAreRead(t *testing.T) {
 	deadline := time.Now().Add(20 * time.Second)
 	for spread := map[int32]bool{}; len(spread) < 4; { // until the client has refreshed its metadata
 		if time.Now().After(deadline) {
-			t.Fatal("the client still knows only some partitions")
+			t.Fatal("the client has not discovered all partitions")
 		}
 		key := fmt.Sprint("k", len(want))
 		want[key] = "w"
@@ -89,7 +89,7 @@ func TestNewPartitionsAreRead(t *testing.T) {
 }
 
 // If partitions are added to a topic, new records of a key may go to a different task than the one that has the key's
-// state. An app with state must therefore stop.
+// state. A stateful app must therefore stop.
 func TestNewPartitionsStopStatefulApp(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "counts": 1})
@@ -114,7 +114,7 @@ func TestNewPartitionsStopStatefulApp(t *testing.T) {
 	}
 }
 
-// Fetching of an input pauses when too many of its records are waiting. It must resume when the partition is
+// Fetching pauses for an input when too many of its records are buffered. It must resume when the partition is
 // reassigned, even to the same instance.
 func TestPausedInputResumesAfterRebalance(t *testing.T) {
 	t.Parallel()
@@ -160,7 +160,7 @@ func TestPausedInputResumesAfterRebalance(t *testing.T) {
 
 // The topics of a foreign-key join can have different numbers of partitions, because the join repartitions its
 // subscriptions and responses.
-func TestForeignKeyJoinOfTopicsWithDifferentPartitions(t *testing.T) {
+func TestForeignKeyJoinOfTopicsWithDifferentPartitionCounts(t *testing.T) {
 	t.Parallel()
 	for _, partitions := range []map[string]int32{{"L": 2, "R": 5, "out": 1}, {"L": 5, "R": 2, "out": 1}} {
 		c := startCluster(t, partitions)

@@ -59,7 +59,7 @@ var encodings = []encoding{
 	{JSON, `{"oneOf":[{"type":"null"},{"type":"string"}]}`, `7`, "!matches no schema in oneOf"},
 	{JSON, `{"oneOf":[{"minimum":1},{"maximum":9}]}`, `7`, "!matches 2 schemas in oneOf"},
 	{JSON, `{"anyOf":[{"type":"null"},{"type":"string"}]}`, `"a"`, `"a"`},
-	{JSON, `{"not":{"type":"string"}}`, `"a"`, "!matches the schema in not"},
+	{JSON, `{"not":{"type":"string"}}`, `"a"`, `!must not match the "not" schema`},
 	{JSON, `{"if":{"required":["a"]},"then":{"required":["b"]},"else":{"required":["c"]}}`, `{"a":1}`, "!field /b is missing"},
 	{JSON, `{"uniqueItems":true,"minItems":1,"contains":{"const":1}}`, `[1,2]`, `[1,2]`},
 	{JSON, `{"uniqueItems":true}`, `[1,2,1]`, "!field /2 occurs twice"},
@@ -156,7 +156,7 @@ func TestErrorsAreShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = s.Encode([]byte(`{"a":["` + strings.Repeat("é", 10_000) + `"]}`))
-	if want := `field / matches no schema in anyOf; the last one says: field /: expected one of ["ééééééééééééééééééé…, got {"a":["éééééééééééééééé…`; err == nil || err.Error() != want {
+	if want := `field / matches no schema in anyOf; last error: field /: expected one of ["ééééééééééééééééééé…, got {"a":["éééééééééééééééé…`; err == nil || err.Error() != want {
 		t.Errorf("%.500v, want %s", err, want)
 	}
 }

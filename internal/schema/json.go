@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// value is a JSON value. Unlike the types of encoding/json, it keeps the order of members and the text of numbers: both are
-// part of the canonical text of a schema.
+// value is a JSON value. Unlike the types in encoding/json, it preserves member order and the exact spelling of
+// numbers, because both are part of a schema's canonical text.
 type value struct {
 	kind  kind
 	text  string         // the content of a string, or a number as the client wrote it
 	items []*value       // the elements of an array, or the values of an object
 	keys  []string       // the names of an object's members
-	index map[string]int // the positions of the members
+	index map[string]int // the position of each member, by name
 }
 
 type kind byte
@@ -32,18 +32,18 @@ const (
 	object
 )
 
-// parseJSON parses a text that consists of one JSON value.
+// parseJSON parses source, which must contain exactly one JSON value.
 func parseJSON(source string) (*value, error) {
 	d := json.NewDecoder(strings.NewReader(source))
 	d.UseNumber()
 	v, err := readValue(d, 0)
 	if err == io.EOF {
-		return nil, fmt.Errorf("invalid JSON: unexpected end")
+		return nil, fmt.Errorf("invalid JSON: unexpected end of input")
 	} else if err != nil {
 		return nil, err
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return nil, fmt.Errorf("invalid JSON: more text after the end, at byte %d", d.InputOffset())
+		return nil, fmt.Errorf("invalid JSON: trailing data at byte %d", d.InputOffset())
 	}
 	return v, nil
 }
@@ -114,7 +114,7 @@ func (v *value) get(key string) *value {
 	return nil
 }
 
-// str returns the text of a member of an object if it is a string.
+// str returns the named member of an object, and reports whether it exists and is a string.
 func (v *value) str(key string) (string, bool) {
 	m := v.get(key)
 	return m.textOr(""), m != nil && m.kind == text
@@ -149,7 +149,7 @@ func (v *value) texts() ([]string, bool) {
 	return all, true
 }
 
-// appendTo appends the value without white space. If sorted, members are sorted by name.
+// appendTo appends the value to b without white space. If sorted is true, it sorts object members by name.
 func (v *value) appendTo(b []byte, sorted bool) []byte {
 	switch v.kind {
 	case yes:

@@ -13,28 +13,28 @@ import (
 	"github.com/gregorhq/gregor/internal/pattern"
 )
 
-// jsonNode is a JSON Schema, or a part of one, in a form that can be compared: each node has one kind. A schema that says
-// several things at once becomes an allOf of them.
+// jsonNode is a JSON Schema or subschema in a form that can be compared: each node has exactly one kind. A schema that
+// combines several kinds of constraint becomes an allOf with one node for each.
 type jsonNode struct {
 	kind  string      // "any", "never", "ref", "enum", "const", "not", "allOf", "anyOf", "oneOf", or the name of a type
 	value *value      // the whole schema; for "enum" and "const", only the value of the keyword
-	parts []*jsonNode // of a combination; "not" and "ref" have one
+	parts []*jsonNode // the subschemas of a combination; "not" and "ref" have exactly one
 
 	properties   map[string]*jsonNode
 	patterns     []jsonPattern
-	additional   *jsonNode // for properties that are not declared, or items after the tuple; nil if they can be anything
+	additional   *jsonNode // for undeclared properties, or items after the tuple; nil allows anything
 	tuple        []*jsonNode
-	items        *jsonNode // for all items
+	items        *jsonNode // the schema that every item must match
 	contains     *jsonNode
-	dependencies map[string]*jsonNode // by property; without the dependencies that are lists of names
+	dependencies map[string]*jsonNode // by property; excludes dependencies that are lists of names
 }
 
 type jsonPattern struct {
-	names *pattern.Pattern // nil if it is too large, or uses syntax that only JavaScript has
+	names *pattern.Pattern // nil if the expression is too large or uses JavaScript-only syntax
 	node  *jsonNode
 }
 
-// jsonSchema implements the interface rules.
+// jsonSchema implements the rules interface.
 type jsonSchema struct {
 	document *value
 	root     *jsonNode
@@ -42,7 +42,7 @@ type jsonSchema struct {
 	base     *url.URL
 	places   map[string]*value // the schemas in the document that a $ref can name, by URI
 	nodes    map[*value]*jsonNode
-	refs     []*jsonNode // nodes that stand for another one
+	refs     []*jsonNode // nodes that refer to another node
 	external map[string]*jsonSchema
 
 	patternSteps int // the estimated cost of compiling the regular expressions
@@ -71,7 +71,7 @@ func parseJSONSchema(source Source) (string, rules, error) {
 	if s.root, err = s.node(v); err != nil {
 		return "", nil, err
 	}
-	for i := 0; i < len(s.refs); i++ { // not a range: resolve can append to s.refs, because it parses more of the document
+	for i := 0; i < len(s.refs); i++ { // no range loop: resolve may parse more of the document and append to s.refs
 		if ref := s.refs[i]; ref.parts == nil {
 			target, err := s.resolve(ref.value.get("$ref").text)
 			if err != nil {
@@ -86,7 +86,8 @@ func parseJSONSchema(source Source) (string, rules, error) {
 
 func (s *jsonSchema) normal() string { return string(s.document.appendTo(nil, true)) }
 
-// shorten makes all references point to a node that is not a reference. References in a cycle allow any data.
+// shorten collapses reference chains, so that every reference points directly to a node that is not a reference. A
+// cycle of references accepts any data.
 func (s *jsonSchema) shorten() {
 	final := map[*jsonNode]*jsonNode{}
 	for _, n := range s.refs {
@@ -126,11 +127,11 @@ func (s *jsonSchema) resolve(ref string) (*jsonNode, error) {
 }
 
 func unknownRef(ref string) error {
-	return fmt.Errorf("unknown $ref %q: define it in the schema, or add the schema with this name to the references", ref)
+	return fmt.Errorf("unknown $ref %q: define it in the schema, or add a reference with this name", ref)
 }
 
-// place returns the part of a document that a $ref names, and the schema with this document. The schema is nil if any
-// data is valid.
+// place returns the part of a document that a $ref points to, and the schema that owns that document. The schema is nil
+// if the target accepts any data.
 func (s *jsonSchema) place(ref string) (in *jsonSchema, place *value, err error) {
 	name, fragment, _ := strings.Cut(ref, "#")
 	in, place = s, s.document
@@ -168,7 +169,7 @@ func (s *jsonSchema) place(ref string) (in *jsonSchema, place *value, err error)
 	return in, place, nil
 }
 
-// follow returns the part of a value that a JSON pointer names, or nil.
+// follow returns the part of v that a JSON pointer refers to, or nil.
 func (v *value) follow(pointer string) *value {
 	for _, step := range strings.Split(pointer, "/")[1:] {
 		if i, err := strconv.Atoi(step); v.kind == array && err == nil && i >= 0 && i < len(v.items) {
@@ -183,7 +184,7 @@ func (v *value) follow(pointer string) *value {
 	return v
 }
 
-// The keywords that apply to one type of data, by type.
+// jsonKeywords lists the type-specific keywords for each JSON type.
 var jsonKeywords = []struct {
 	kind string
 	keys []string
@@ -196,7 +197,7 @@ var jsonKeywords = []struct {
 
 var jsonTypes = []string{"object", "array", "string", "number", "integer", "boolean", "null"}
 
-// node returns the node for a schema. It creates each node once, so schemas can contain themselves.
+// node returns the node for a schema. Nodes are memoized, so schemas can be recursive.
 func (s *jsonSchema) node(v *value) (*jsonNode, error) {
 	if n := s.nodes[v]; n != nil {
 		return n, nil
@@ -253,7 +254,7 @@ func (s *jsonSchema) names(v *value) error {
 	return nil
 }
 
-// schemas returns the schemas in an object by name.
+// schemas parses the keyword key of v as an object of schemas, and returns them by name.
 func (s *jsonSchema) schemas(v *value, key string) (map[string]*jsonNode, error) {
 	all := v.get(key)
 	if all == nil {
@@ -291,7 +292,7 @@ func (s *jsonSchema) list(v *value, key string) ([]*jsonNode, error) {
 	return nodes, nil
 }
 
-// one returns the schema in a member, or nil.
+// one parses the keyword key of v as a single schema. It returns nil if the keyword is absent.
 func (s *jsonSchema) one(v *value, key string) (*jsonNode, error) {
 	m := v.get(key)
 	if m == nil {
@@ -326,7 +327,7 @@ func (s *jsonSchema) parts(v *value) (parts []*jsonNode, err error) {
 		case len(all) == 1:
 			parts = append(parts, all[0])
 		case v.get(kind) != nil && len(all) == 0:
-			return nil, fmt.Errorf("invalid %q: it is empty", kind)
+			return nil, fmt.Errorf("invalid %q: the array must not be empty", kind)
 		case len(all) > 1:
 			parts = append(parts, &jsonNode{kind: kind, value: v, parts: all})
 		}
@@ -352,7 +353,8 @@ func (s *jsonSchema) parts(v *value) (parts []*jsonNode, err error) {
 	return append(parts, typed), nil
 }
 
-// typed returns a node for the types that a schema allows. If the schema names no types, its keywords determine them.
+// typed returns a node for the types that a schema allows. If the schema names no types, they are inferred from its
+// keywords.
 func (s *jsonSchema) typed(v *value) (*jsonNode, error) {
 	var types []string
 	combination := "anyOf"
@@ -392,7 +394,7 @@ func (s *jsonSchema) typed(v *value) (*jsonNode, error) {
 	return &jsonNode{kind: combination, value: v, parts: nodes}, nil
 }
 
-// fill adds the schemas that a node contains if its kind is a type, and checks its other keywords.
+// fill parses the subschemas of a node whose kind is a JSON type, and validates its other keywords.
 func (s *jsonSchema) fill(n *jsonNode) (err error) {
 	v := n.value
 	for _, l := range jsonLimits[n.kind] {

@@ -14,19 +14,20 @@ func (s *jsonSchema) compare(newer rules, c *collector) {
 	(&jsonComparison{newComparison[jsonNode](c)}).accepts(s.root, newer.(*jsonSchema).root, nil)
 }
 
-// lenientTypes are the problems that the lenient policy ignores.
+// lenientTypes are the problem types that the lenient policy ignores.
 var lenientTypes = []string{
 	"ADDITIONAL_PROPERTIES_NARROWED", "ADDITIONAL_PROPERTIES_REMOVED", "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
 	"REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL", "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
 	"PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
 }
 
-// refuse reports a problem and returns false. If the lenient policy ignores the problem, refuse only returns true.
+// refuse reports a problem and returns false. If the lenient policy ignores the problem, refuse reports nothing and
+// returns true.
 func (c *jsonComparison) refuse(kind string, at *path) bool {
 	return c.lenient && slices.Contains(lenientTypes, kind) || c.report(kind, at, "")
 }
 
-// target returns the node that a reference stands for.
+// target returns the node that n refers to, or n itself if it is not a reference.
 func (n *jsonNode) target() *jsonNode {
 	if n.kind == "ref" {
 		return n.parts[0]
@@ -36,7 +37,7 @@ func (n *jsonNode) target() *jsonNode {
 
 func (n *jsonNode) isAny() bool { return n == nil || n.target().kind == "any" }
 
-// optional is like accepts, but either schema can be nil, and then accepts any data.
+// optional is like accepts, but allows either schema to be nil. A nil schema accepts any data.
 func (c *jsonComparison) optional(o, n *jsonNode, at *path) bool {
 	switch {
 	case n == nil:
@@ -77,7 +78,7 @@ func (c *jsonComparison) any(parts []*jsonNode, ok func(*jsonNode) bool) bool {
 	return slices.ContainsFunc(parts, func(part *jsonNode) bool { return c.try(func() bool { return ok(part) }) })
 }
 
-// combinations compares two schemas that each combine several others.
+// combinations compares two schemas that are both an allOf, anyOf or oneOf.
 func (c *jsonComparison) combinations(o, n *jsonNode, at *path) bool {
 	if o.kind != n.kind && n.kind != "anyOf" {
 		return c.refuse("COMBINED_TYPE_CHANGED", at)
@@ -95,10 +96,10 @@ func (c *jsonComparison) combinations(o, n *jsonNode, at *path) bool {
 	return ok
 }
 
-// match returns how many old schemas can be assigned to different new ones that accept their data. This is the size of a
-// maximum bipartite matching, which match finds with augmenting paths.
+// match returns how many old schemas can each be paired with a distinct new schema that accepts their data. This is the
+// size of a maximum bipartite matching, which match finds using augmenting paths.
 func (c *jsonComparison) match(o, n []*jsonNode, at *path) int {
-	taken := make([]int, len(n)) // the old schema that is assigned, plus 1
+	taken := make([]int, len(n)) // for each new schema, the index of the old schema paired with it, plus 1
 	var tried []bool
 	var assign func(i int) bool
 	assign = func(i int) bool {
@@ -176,7 +177,7 @@ func (c *jsonComparison) enums(o, n *jsonNode, at *path) bool {
 	return c.refuse("ENUM_ARRAY_CHANGED", at)
 }
 
-// jsonLimit is a keyword that limits data by a number. In old drafts, some are flags.
+// jsonLimit is a keyword that sets a numeric limit. In older drafts, some of these keywords are booleans.
 type jsonLimit struct {
 	key, name   string
 	upper, flag bool
@@ -218,7 +219,7 @@ func (c *jsonComparison) limits(kind string, o, n *jsonNode, at *path) bool {
 	return ok
 }
 
-// rest compares what schemas say about properties or items that they do not declare.
+// rest compares how two schemas treat undeclared properties or items.
 func (c *jsonComparison) rest(name string, o, n *jsonNode, at *path) bool {
 	switch {
 	case n.additional.isAny() || o.additional != nil && o.additional.target().kind == "never":
@@ -271,8 +272,8 @@ func (n *jsonNode) required() map[string]bool {
 	return all
 }
 
-// covering returns the schema for a property or an item that n does not declare. If n allows any content there, it returns
-// nil and true. If n allows no such property or item, it returns nil and false.
+// covering returns the schema for a property or an item that n does not declare. If n places no constraints on it, it
+// returns nil and true. If n allows no such property or item, it returns nil and false.
 func (c *jsonComparison) covering(n *jsonNode, name string) (schema *jsonNode, open bool) {
 	for _, p := range n.patterns {
 		if p.names == nil {
@@ -306,8 +307,8 @@ func (c *jsonComparison) removed(what string, was, n *jsonNode, name string, at 
 	return ok
 }
 
-// added handles a property or an item that only the new schema declares. covering is what the old schema requires of it,
-// or nil if the old schema did not allow it.
+// added handles a property or an item that only the new schema declares. covering is the old subschema that applied to
+// it, or nil if the old schema did not allow it.
 func (c *jsonComparison) added(what string, is, covering *jsonNode, at *path) bool {
 	ok := covering == nil || c.accepts(covering, is, at)
 	if !ok {

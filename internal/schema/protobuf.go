@@ -29,7 +29,7 @@ import (
 	"github.com/gregorhq/gregor/internal/must"
 )
 
-// protobufFile implements the interface rules.
+// protobufFile implements the rules interface.
 type protobufFile struct{ linker.Result }
 
 func parseProtobuf(source Source) (string, rules, error) {
@@ -54,7 +54,7 @@ func parseProtobuf(source Source) (string, rules, error) {
 	if err != nil {
 		return "", nil, plain(err)
 	}
-	canonical := protobufPrinter{file: parsed.FileDescriptorProto(), source: parsed}.print() // before linking replaces the names of types
+	canonical := protobufPrinter{file: parsed.FileDescriptorProto(), source: parsed}.print() // before type names are linked
 	var files linker.Files
 	for _, path := range parsed.FileDescriptorProto().GetDependency() {
 		file, err := findImport(path, source.Imports)
@@ -74,8 +74,8 @@ func (f *protobufFile) normal() string {
 	return protobufPrinter{f.FileDescriptorProto(), f, true}.print()
 }
 
-// decompile returns the source of a file if the text is a compiled descriptor in base64: clients in Python and JavaScript
-// have no source. Any other text is returned as it is.
+// decompile converts a base64-encoded descriptor back to Protobuf source. Python and JavaScript clients send
+// descriptors because they do not have the source. Any other text is returned unchanged.
 func decompile(text string) string {
 	compiled, err := base64.StdEncoding.DecodeString(text)
 	file := new(descriptorpb.FileDescriptorProto)
@@ -85,7 +85,7 @@ func decompile(text string) string {
 	return protobufPrinter{file: file}.print()
 }
 
-// Compile returns a Protobuf schema as a descriptor in base64, for clients that cannot read its source.
+// Compile returns a Protobuf schema as a base64-encoded descriptor, for clients that cannot parse Protobuf source.
 func Compile(source Source) (string, error) {
 	s, err := Parse(source)
 	if err != nil {
@@ -95,7 +95,7 @@ func Compile(source Source) (string, error) {
 	if !ok {
 		return "", errors.New("only Protobuf schemas can be compiled")
 	}
-	if _, err := options.InterpretOptionsLenient(file.Result); err != nil { // changes the file
+	if _, err := options.InterpretOptionsLenient(file.Result); err != nil { // modifies the file
 		return "", err
 	}
 	compiled, err := proto.Marshal(file.FileDescriptorProto())
@@ -115,10 +115,10 @@ func findImport(path string, imports []*Schema) (linker.File, error) {
 	} else if file := wellKnown()[path]; file != nil {
 		return file, nil
 	}
-	return nil, fmt.Errorf("unknown import %q: add the schema to the references, with this name", path)
+	return nil, fmt.Errorf("unknown import %q: add a reference with this name", path)
 }
 
-// checkNesting limits the nesting of brackets, because the parser is recursive. It skips comments and strings.
+// checkNesting limits the bracket nesting depth, because the parser is recursive. It skips comments and strings.
 func checkNesting(source string) error {
 	depth := 0
 	for i := 0; i < len(source); i++ {
@@ -152,14 +152,15 @@ func checkNesting(source string) error {
 	return nil
 }
 
-// known contains the files of wellKnown when they have been parsed.
+// known caches the parsed files that wellKnown returns.
 var known struct {
 	once  sync.Once
 	files map[string]linker.File
 }
 
-// wellKnown returns the files that schemas can import without a reference, besides those of Protobuf itself. There is one
-// copy of each, because the linker would treat types from two copies as different ones with the same name.
+// wellKnown returns the files that schemas can import without a reference, in addition to those that ship with
+// Protobuf. Each file is parsed only once, because the linker would treat the types in two copies as distinct types
+// with the same name.
 func wellKnown() map[string]linker.File {
 	known.once.Do(func() {
 		known.files = map[string]linker.File{}

@@ -12,7 +12,7 @@ type (
 	fieldType   = protoreflect.FieldDescriptor
 )
 
-// protobufComparison compares two files. Messages correspond by name, and fields by number.
+// protobufComparison compares two files. Messages are matched by name, and fields by number.
 type protobufComparison struct {
 	*collector
 	after map[protoreflect.FullName]messageType // all messages of the newer schema, including imported ones
@@ -61,7 +61,7 @@ func (c *protobufComparison) messages(before protoreflect.MessageDescriptors, at
 	}
 }
 
-// importedFiles returns the files that a file imports, directly or through other files.
+// importedFiles returns the files that a file imports, directly or transitively.
 func importedFiles(file protoreflect.FileDescriptor) []protoreflect.FileDescriptor {
 	var all []protoreflect.FileDescriptor
 	seen := map[string]bool{}
@@ -100,7 +100,7 @@ func (c *protobufComparison) message(m, n messageType, at *path) {
 	c.messages(m.Messages(), at)
 }
 
-// protobufEncodings groups types whose data can be read as another type of the group.
+// protobufEncodings lists groups of wire-compatible types: data of one type can be read as any other type in its group.
 var protobufEncodings = [][]protoreflect.Kind{
 	{protoreflect.Int32Kind, protoreflect.Uint32Kind, protoreflect.Int64Kind, protoreflect.Uint64Kind, protoreflect.BoolKind, protoreflect.EnumKind},
 	{protoreflect.Sint32Kind, protoreflect.Sint64Kind},
@@ -141,8 +141,8 @@ func labelled(f fieldType) bool {
 	return f.Cardinality() != protoreflect.Optional || f.HasOptionalKeyword()
 }
 
-// oneofs compares which fields exclude each other. A reader drops all fields of a oneof but the last, so fields that could
-// be set together must not move into the same oneof.
+// oneofs compares which fields are mutually exclusive. A reader keeps only the last field of a oneof, so fields that
+// could previously be set together must not move into the same oneof.
 func (c *protobufComparison) oneofs(m, n messageType, at *path) {
 	for i := range m.Oneofs().Len() {
 		o := m.Oneofs().Get(i)
@@ -158,7 +158,7 @@ func (c *protobufComparison) oneofs(m, n messageType, at *path) {
 	}
 	for i := range n.Oneofs().Len() {
 		o := n.Oneofs().Get(i)
-		from := map[protoreflect.FullName]bool{} // the old oneofs of the fields, or the fields themselves if they had none
+		from := map[protoreflect.FullName]bool{} // each field's old oneof, or the field itself if it was not in one
 		for j := range o.Fields().Len() {
 			f := m.Fields().ByNumber(o.Fields().Get(j).Number())
 			if f == nil {

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// protobufPrinter prints files without comments, in the layout of Confluent Schema Registry. Schemas with the same text are
-// the same schema. The normal form also sorts everything whose order has no meaning. Messages stay where they are: clients
-// refer to them by position.
+// protobufPrinter prints files without comments, in the layout that Confluent Schema Registry uses. Two schemas are
+// considered identical if they print the same. The normal form also sorts everything whose order is insignificant.
+// Messages are not reordered, because clients refer to them by position.
 type protobufPrinter struct {
 	file   *descriptorpb.FileDescriptorProto
 	source parser.Result // nil if the file comes from a compiled descriptor
@@ -62,7 +62,7 @@ func (p protobufPrinter) imports() string {
 	return strings.Join(append(plain, public...), "")
 }
 
-// block returns a declaration with sections in braces.
+// block formats a declaration whose body, in braces, consists of the given sections.
 func block(indent, head string, sections ...string) string {
 	sections = slices.DeleteFunc(sections, func(s string) bool { return s == "" })
 	if len(sections) == 0 {
@@ -109,7 +109,7 @@ func (p protobufPrinter) options(indent string, options proto.Message) (s string
 	return s
 }
 
-// inline returns options in brackets.
+// inline formats options as a bracketed list.
 func inline(indent string, all []string) string {
 	switch len(all) {
 	case 0:
@@ -161,10 +161,11 @@ func quote(s string) string {
 	return string(append(b, '"'))
 }
 
-// simple returns the last part of a name.
+// simple returns the last component of a qualified name.
 func simple(name string) string { return name[strings.LastIndexByte(name, '.')+1:] }
 
-// types prints messages and enums. Maps and groups also have messages, which are printed with their fields.
+// types prints messages and enums. It skips the messages that back maps and groups, which are printed as part of the
+// corresponding field.
 func (p protobufPrinter) types(indent string, messages []*descriptorpb.DescriptorProto, enums []*descriptorpb.EnumDescriptorProto, fields []*descriptorpb.FieldDescriptorProto) string {
 	groups := map[string]bool{}
 	for _, f := range fields {
@@ -223,8 +224,8 @@ func byName(messages []*descriptorpb.DescriptorProto) map[string]*descriptorpb.D
 	return all
 }
 
-// ranges returns the reserved numbers and names of a message, and its numbers for extensions. If there is a source, it keeps
-// the statements as they were written.
+// ranges returns the reserved statements and the extensions statements of a message. If the source is available, it
+// keeps the statements as they were written.
 func (p protobufPrinter) ranges(indent string, m *descriptorpb.DescriptorProto) (reserved, extensions string) {
 	if p.source == nil {
 		var numbers, names, open []string
@@ -269,7 +270,8 @@ func (p protobufPrinter) reserved(indent string, r *ast.ReservedNode) string {
 	return p.statement(indent, "reserved", items)
 }
 
-// statement returns a list of numbers or names as one statement. In the normal form, each has its own.
+// statement formats a list of numbers or names as a single statement. In the normal form, each item is a separate
+// statement.
 func (p protobufPrinter) statement(indent, keyword string, items []string) string {
 	if len(items) == 0 {
 		return ""
@@ -281,7 +283,7 @@ func (p protobufPrinter) statement(indent, keyword string, items []string) strin
 	return indent + keyword + " " + strings.Join(items, separator) + ";\n"
 }
 
-// maxFieldNumber is the number that the word max stands for in messages. In enums, it stands for math.MaxInt32.
+// maxFieldNumber is the value of the max keyword in a message. In an enum, max is math.MaxInt32.
 const maxFieldNumber = 1<<29 - 1
 
 func rangeText(first, last, highest int32) string {
@@ -309,7 +311,7 @@ func rangeTexts(ranges []*ast.RangeNode) []string {
 
 func (p protobufPrinter) field(indent string, f *descriptorpb.FieldDescriptorProto, nested map[string]*descriptorpb.DescriptorProto) string {
 	options := p.list(f.GetOptions())
-	if p.source == nil { // in a source, default and json_name are among the options that list returns
+	if p.source == nil { // when parsed from source, list already includes default and json_name
 		if f.DefaultValue != nil {
 			text := f.GetDefaultValue()
 			if f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_STRING {
@@ -333,7 +335,7 @@ func (p protobufPrinter) field(indent string, f *descriptorpb.FieldDescriptorPro
 	return indent + p.label(f) + typeText(f) + " " + f.GetName() + tail + ";\n"
 }
 
-// jsonName returns the name of a field in JSON unless an option sets another one.
+// jsonName returns the default JSON name of a field, which the json_name option can override.
 func jsonName(field string) string {
 	var b strings.Builder
 	upper := false

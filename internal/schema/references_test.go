@@ -18,7 +18,7 @@ func TestReferences(t *testing.T) {
 	price := named(Avro, "a.Price", `{"type":"record","name":"Price","namespace":"a","fields":[{"name":"m","type":"Money"}]}`, inner)
 	const order = `{"type":"record","name":"Order","namespace":"b","fields":[{"name":"p","type":"a.Price"},{"name":"m","type":"a.Money"}]}`
 	if got := named(Avro, "", order, price).Canonical(); got != order {
-		t.Errorf("the types of references are included: %s", got)
+		t.Errorf("the canonical form inlines referenced types: %s", got)
 	}
 
 	common := named(Protobuf, "common.proto", `syntax = "proto3"; package c; message Money { int64 units = 1; }`)
@@ -50,11 +50,11 @@ func TestReferences(t *testing.T) {
 		{"XML", `<a/>`, "XML"},
 	} {
 		if _, err := Parse(Source{Format: c.format, Text: c.text}); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s is accepted, or the error does not name %s: %v", c.text, c.want, err)
+			t.Errorf("%s: want an error that mentions %s, got %v", c.text, c.want, err)
 		}
 	}
 	if _, err := Parse(Source{Format: Avro, Text: order, Imports: []*Schema{address}}); err == nil {
-		t.Error("an Avro schema refers to a JSON Schema")
+		t.Error("Parse accepted an Avro schema that references a JSON Schema")
 	}
 }
 
@@ -94,7 +94,7 @@ enum E {
 		t.Fatal(err)
 	}
 	if got := parse(t, Protobuf, compiled).Canonical(); got != text {
-		t.Errorf("a compiled schema becomes\n%s\nwant\n%s", got, text)
+		t.Errorf("the compiled schema decompiles to\n%s\nwant\n%s", got, text)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestInvalidSchemasAreRefused(t *testing.T) {
 	} {
 		for _, text := range all {
 			if s, err := Parse(Source{Format: format, Text: text}); err == nil {
-				t.Errorf("%s schema %s is accepted as %s", format, text, s.Canonical())
+				t.Errorf("invalid %s schema %s was accepted as %s", format, text, s.Canonical())
 			}
 		}
 	}

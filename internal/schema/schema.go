@@ -1,8 +1,9 @@
-// Package schema implements the rules of a schema registry for Avro, Protobuf and JSON Schema: whether a schema is valid,
-// which schemas are the same, and which changes are compatible. It gives the same answers as Confluent Schema Registry.
+// Package schema implements the rules of a schema registry for Avro, Protobuf and JSON Schema: whether a schema is
+// valid, which schemas are the same, and which changes are compatible. It gives the same answers as Confluent Schema
+// Registry.
 //
-// Clients choose the schemas, so every function has limits: on the size and depth of a schema, and on the work for a
-// comparison. Without them, a small schema could take minutes to compare, for example one whose unions contain unions.
+// Schemas come from clients, so every function limits the size and depth of a schema and the work spent on a
+// comparison. Without these limits, a small schema, such as one with nested unions, could take minutes to compare.
 package schema
 
 import (
@@ -14,7 +15,7 @@ import (
 // Format is the language of a schema.
 type Format string
 
-// The formats have the names that the REST API uses.
+// The supported formats, named as in the REST API.
 const (
 	Avro     Format = "AVRO"
 	Protobuf Format = "PROTOBUF"
@@ -22,17 +23,17 @@ const (
 )
 
 const (
-	// MaxBytes is the maximum size of a schema. The registry stores a schema in a record together with other fields, and
-	// brokers accept records of up to 1 MiB by default.
+	// MaxBytes is the maximum size of a schema. The registry stores a schema in a record together with other fields,
+	// and brokers accept records of up to 1 MiB by default.
 	MaxBytes = 1_000_000
-	// maxDepth is the maximum nesting of brackets in a schema.
+	// maxDepth is the maximum bracket nesting depth in a schema.
 	maxDepth = 400
 )
 
-// ErrTooLarge is the error for schemas that exceed a limit.
+// ErrTooLarge is returned when a schema exceeds a limit.
 var ErrTooLarge = errors.New("schema is too large")
 
-// Schema is a valid schema. It is immutable, except that the method Protobuf changes it.
+// Schema is a valid schema. It is immutable, except that the Protobuf method modifies it.
 type Schema struct {
 	format    Format
 	name      string
@@ -44,8 +45,8 @@ type Schema struct {
 type rules interface {
 	// normal implements Schema.Normal.
 	normal() string
-	// compare adds to c what prevents readers with the newer schema from reading data of this one. The newer schema has
-	// the same format.
+	// compare reports to c each difference that prevents a reader using the newer schema from reading data written with
+	// this one. Both schemas have the same format.
 	compare(newer rules, c *collector)
 	// decode implements Schema.Decode and Schema.DecodeTagged.
 	decode(data []byte, tagged bool) ([]byte, error)
@@ -59,17 +60,17 @@ type rules interface {
 type Source struct {
 	Format Format
 	Text   string
-	// Imports are the schemas that the text refers to, directly or through other imports.
+	// Imports are the schemas that the text refers to, directly or transitively.
 	Imports []*Schema
-	// Name is how other schemas refer to this one: the path of an import statement in Protobuf, and a URI in JSON Schema. In
-	// Avro, schemas refer to the names of types instead.
+	// Name is how other schemas refer to this one: the path of an import statement in Protobuf, and a URI in JSON
+	// Schema. In Avro, schemas refer to type names instead.
 	Name string
 }
 
 // Parse validates a schema.
 func Parse(source Source) (*Schema, error) {
 	if len(source.Text) > MaxBytes {
-		return nil, fmt.Errorf("%w: it has %d bytes, and the maximum is %d", ErrTooLarge, len(source.Text), MaxBytes)
+		return nil, fmt.Errorf("%w: %d bytes exceeds the limit of %d", ErrTooLarge, len(source.Text), MaxBytes)
 	}
 	for _, i := range source.Imports {
 		if i.format != source.Format {
@@ -100,28 +101,30 @@ func (s *Schema) Format() Format { return s.format }
 // Canonical returns the text that a registry stores. Schemas with the same canonical text are the same schema.
 func (s *Schema) Canonical() string { return s.canonical }
 
-// Normal returns the normalized text. It does not depend on the order of parts whose order has no meaning, nor on whether
-// the names of types include their package or namespace.
+// Normal returns the normalized text. It is unaffected by insignificant differences in order, and by whether type names
+// are qualified with their package or namespace.
 func (s *Schema) Normal() string { return s.rules.normal() }
 
-// Level says which versions a new schema must be compatible with, and in which direction.
+// Level is a compatibility level. It specifies which versions a new schema must be compatible with, and in which
+// direction.
 type Level string
 
 // Levels lists all levels.
 var Levels = []Level{"NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"}
 
-// DefaultLevel applies if a user chooses no level.
+// DefaultLevel applies when no level is configured.
 const DefaultLevel Level = "BACKWARD"
 
-// Transitive reports whether a new schema must be compatible with all versions instead of only the last one.
+// Transitive reports whether a new schema must be compatible with all versions instead of only the latest one.
 func (l Level) Transitive() bool { return strings.HasSuffix(string(l), "_TRANSITIVE") }
 
-// Problem is a difference that makes two schemas incompatible. Type is one of the names that clients of the registry know.
+// Problem is a difference that makes two schemas incompatible. Type is one of the standard names that registry clients
+// recognize.
 type Problem struct{ Type, Description, Path string }
 
-// Compare returns what makes the newer schema incompatible with the older one. Of the level, it uses only the direction:
-// callers choose the versions to compare. If lenient is set, Compare accepts most JSON Schemas that differ only in
-// additionalProperties, or in which properties they declare.
+// Compare returns the problems that make the newer schema incompatible with the older one. It uses level only to
+// determine the direction: callers choose the versions to compare. If lenient is set, Compare accepts most JSON Schemas
+// that differ only in additionalProperties, or in which properties they declare.
 func Compare(older, newer *Schema, level Level, lenient bool) ([]Problem, error) {
 	if level == "NONE" {
 		return nil, nil

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// readLines decodes a file with one JSON object in each line.
+// readLines decodes a file with one JSON object per line.
 func readLines[T any](t testing.TB, name string) (all []T) {
 	t.Helper()
 	f, err := os.Open("testdata/" + name)
@@ -40,7 +40,7 @@ func parse(t testing.TB, format Format, text string, imports ...*Schema) *Schema
 	return s
 }
 
-func TestNormalFormsOfConfluent(t *testing.T) {
+func TestNormalFormsMatchConfluent(t *testing.T) {
 	type form struct {
 		ID, Schema, Stored, Normalized string
 		Format                         Format
@@ -62,15 +62,15 @@ func TestNormalFormsOfConfluent(t *testing.T) {
 	}
 }
 
-// compatCase contains a new schema, its earlier versions (one in Old, or several in History), and whether Confluent Schema
-// Registry considers them compatible at each level.
+// compatCase contains a new schema, its earlier versions (one in Old, or several in History), and whether Confluent
+// Schema Registry considers them compatible at each level.
 type compatCase struct {
 	ID, Old, New string
 	Format       Format
 	History      []string
-	Why          map[Level][]string // the types of the problems
-	Lenient      map[Level]bool     // verdicts that differ with the lenient policy
-	Older        map[Level]bool     `json:"v8.3.1"` // verdicts that differ in release 8.3.1; they are accepted, too
+	Why          map[Level][]string // the problem types
+	Lenient      map[Level]bool     // verdicts that differ under the lenient policy
+	Older        map[Level]bool     `json:"v8.3.1"` // verdicts that differ in release 8.3.1; either is accepted
 	verdicts     map[Level]bool
 }
 
@@ -92,12 +92,12 @@ func (c *compatCase) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// different lists the cases in which this package deliberately gives another verdict than Confluent Schema Registry.
+// different lists the cases in which this package deliberately disagrees with Confluent Schema Registry.
 var different = map[string]string{
 	"protobuf-172": "groups and messages have different encodings, so readers cannot read the data",
 }
 
-func TestCompatibilityVerdictsOfConfluent(t *testing.T) {
+func TestCompatibilityVerdictsMatchConfluent(t *testing.T) {
 	for _, c := range readLines[compatCase](t, "compat-cases.jsonl") {
 		history := c.History
 		if c.Old != "" {
@@ -128,7 +128,7 @@ func TestCompatibilityVerdictsOfConfluent(t *testing.T) {
 	}
 }
 
-// check compares the new schema of a case with the versions that a level requires.
+// check compares the new schema in a test case with the earlier versions that the level covers.
 func check(t *testing.T, c compatCase, history []string, level Level, lenient bool) (all []Problem) {
 	if !level.Transitive() && len(history) > 0 {
 		history = history[len(history)-1:]

@@ -5,17 +5,18 @@ import (
 	"strings"
 )
 
-// Strategy is how serializers choose the subject for a schema. It has the name of the class in Confluent's serializers.
+// Strategy is how serializers choose the subject for a schema. Its value is the name of the corresponding class in
+// Confluent's serializers.
 type Strategy string
 
 // The strategies that serializers offer. TopicName is the default.
 const (
 	TopicName       Strategy = "TopicNameStrategy"       // TOPIC-key or TOPIC-value
-	RecordName      Strategy = "RecordNameStrategy"      // the name of the type
+	RecordName      Strategy = "RecordNameStrategy"      // the type name
 	TopicRecordName Strategy = "TopicRecordNameStrategy" // TOPIC-TYPE
 )
 
-// ParseStrategy parses the name of a class, with or without its package. "" is TopicName.
+// ParseStrategy parses a class name, with or without its package. The empty string means TopicName.
 func ParseStrategy(class string) (Strategy, error) {
 	switch s := Strategy(class[strings.LastIndexByte(class, '.')+1:]); s {
 	case "":
@@ -26,8 +27,8 @@ func ParseStrategy(class string) (Strategy, error) {
 	return "", fmt.Errorf("unknown strategy %q: use %s, %s or %s", class, TopicName, RecordName, TopicRecordName)
 }
 
-// Subject returns the subject for the keys or values of a topic. typeName is as in Schema.TypeName. Types without a
-// name belong to the subject of the topic.
+// Subject returns the subject for the keys or values of a topic. typeName is as in Schema.TypeName. Unnamed types fall
+// back to the TopicName strategy.
 func (s Strategy) Subject(topic string, key bool, typeName string) string {
 	switch {
 	case s == RecordName && typeName != "":

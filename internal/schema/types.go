@@ -9,7 +9,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// AvroType is a type of an Avro schema, for programs that read and write records. It is immutable, and can contain itself.
+// AvroType is a type in an Avro schema, for use by programs that read and write records. It is immutable and may be
+// recursive.
 type AvroType = avroType
 
 // AvroField is a field of a record.
@@ -25,7 +26,7 @@ func (s *Schema) Avro() *AvroType {
 
 // Kind returns "record", "enum", "fixed", "array", "map", "union", or the name of a primitive type.
 func (t *avroType) Kind() string {
-	if t.kind == "error" { // a record for remote calls
+	if t.kind == "error" { // a record type used in Avro RPC
 		return "record"
 	}
 	return t.kind
@@ -37,7 +38,7 @@ func (t *avroType) Name() string { return t.name.String() }
 // Fields returns the fields of a record.
 func (t *avroType) Fields() []AvroField { return t.fields }
 
-// Types returns the branches of a union, or the type of the elements of an array or map.
+// Types returns the branches of a union, or the element type of an array or map.
 func (t *avroType) Types() []*AvroType { return t.types }
 
 // Symbols returns the values of an enum.
@@ -45,12 +46,13 @@ func (t *avroType) Symbols() []string { return t.symbols }
 
 // Size returns the size of a fixed in bytes.
 func (t *avroType) Size() int {
-	size, _ := strconv.Atoi(t.size) // the parser has checked it
+	size, _ := strconv.Atoi(t.size) // already validated by the parser
 	return size
 }
 
-// Property reads a property of the type, such as logicalType, into a variable as json.Unmarshal does. It returns the
-// length of the property's text, or 0 if the type has no such property or its value does not fit the variable.
+// Property decodes a property of the type, such as logicalType, into a variable, as json.Unmarshal does. It returns the
+// length of the property's JSON text, or 0 if the type has no such property or the value cannot be stored in the
+// variable.
 func (t *avroType) Property(name string, into any) int { return t.other.read(name, into) }
 
 // Name returns the name of the field.
@@ -59,11 +61,11 @@ func (f avroField) Name() string { return f.name }
 // Type returns the type of the field.
 func (f avroField) Type() *AvroType { return f.typ }
 
-// Property is like AvroType.Property, for example for the default of the field.
+// Property is like AvroType.Property, but reads a property of the field, such as its default value.
 func (f avroField) Property(name string, into any) int { return f.other.read(name, into) }
 
 // read decodes a member of the object v, which can be nil. It returns the length of the member's text, or 0 if there is
-// no such member or it does not fit the variable.
+// no such member or its value cannot be stored in the variable.
 func (v *value) read(name string, into any) int {
 	if v == nil || v.get(name) == nil {
 		return 0
@@ -75,7 +77,7 @@ func (v *value) read(name string, into any) int {
 	return len(text)
 }
 
-// Protobuf returns the file that a Protobuf schema describes, with all its options. It changes the schema, so no other
+// Protobuf returns the file that a Protobuf schema describes, with all its options. It modifies the schema, so no other
 // goroutine may use the schema at the same time.
 func (s *Schema) Protobuf() (protoreflect.FileDescriptor, error) {
 	file, ok := s.rules.(*protobufFile)

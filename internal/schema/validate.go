@@ -17,7 +17,7 @@ func (s *jsonSchema) encode(text []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &validation{steps: -10 * len(text)} // longer data may take more steps
+	c := &validation{steps: -10 * len(text)} // allow more steps for longer data
 	if err := c.check(place{s, s.document}, data, nil); err != nil {
 		return nil, err
 	}
@@ -30,11 +30,11 @@ type place struct {
 	schema *value
 }
 
-// validation checks data against a JSON Schema. A schema can require that the same data is checked many times, so
+// validation checks data against a JSON Schema. A schema can require the same data to be checked many times, so
 // validation counts its steps. A step takes at most about a microsecond.
 type validation struct {
 	steps, depth int
-	matching     int // the steps for regular expressions
+	matching     int // steps spent matching regular expressions
 }
 
 var errValidation = fmt.Errorf("%w: checking the data takes too long", ErrTooLarge)
@@ -80,13 +80,13 @@ func (c *validation) check(p place, data *value, at *path) error {
 	return nil
 }
 
-// follow returns the place that a $ref names. It reports false if the place accepts any data.
+// follow returns the subschema that a $ref points to. It reports false if the target accepts any data.
 func (p place) follow(ref string) (place, bool, error) {
 	in, schema, err := p.in.place(ref)
 	return place{in, schema}, in != nil, err
 }
 
-// checkType checks the type, and the keywords that list values.
+// checkType checks the type, const and enum keywords.
 func (c *validation) checkType(s, data *value, at *path) error {
 	if types := s.get("type"); types != nil {
 		names, ok := types.texts()
@@ -114,7 +114,7 @@ func (v *value) hasType(name string) bool {
 	return name == map[kind]string{null: "null", yes: "boolean", no: "boolean", number: "number", text: "string", array: "array", object: "object"}[v.kind]
 }
 
-// equal reports whether two values are the same. The order of members and the form of numbers do not matter.
+// equal reports whether two values are the same. It ignores member order and how numbers are written.
 func (c *validation) equal(v, other *value) bool {
 	c.steps += 1 + (len(v.text)+len(other.text))/1024
 	if v.kind != other.kind || len(v.items) != len(other.items) {
@@ -147,10 +147,10 @@ func (c *validation) valid(p place, data *value) (bool, error) {
 	return err == nil, nil
 }
 
-// noMatch is the format of the error for data that matches no schema of a combination.
-const noMatch = " matches no schema in %s; the last one says: %v"
+// noMatch is the error format for data that matches none of the alternatives in an anyOf or oneOf.
+const noMatch = " matches no schema in %s; last error: %v"
 
-// checkCombinations checks the keywords that contain schemas for the same data.
+// checkCombinations checks the keywords that apply subschemas to the same data: allOf, anyOf, oneOf, not and if.
 func (c *validation) checkCombinations(p place, data *value, at *path) error {
 	s := p.schema
 	if all := s.get("allOf"); all != nil {
@@ -178,7 +178,7 @@ func (c *validation) checkCombinations(p place, data *value, at *path) error {
 			}
 		}
 		if matches == 0 {
-			if nested, ok := last.(*fieldError); ok && nested.format == noMatch { // name the actual problem
+			if nested, ok := last.(*fieldError); ok && nested.format == noMatch { // report the root cause
 				last = nested.args[1].(error)
 			}
 			return failure(at, noMatch, key, last)
@@ -190,7 +190,7 @@ func (c *validation) checkCombinations(p place, data *value, at *path) error {
 		if ok, err := c.valid(place{p.in, not}, data); err != nil {
 			return err
 		} else if ok {
-			return failure(at, " matches the schema in not")
+			return failure(at, ` must not match the "not" schema`)
 		}
 	}
 	if condition := s.get("if"); condition != nil {
@@ -205,7 +205,7 @@ func (c *validation) checkCombinations(p place, data *value, at *path) error {
 	return nil
 }
 
-// checkNumber checks the limits for a number.
+// checkNumber checks the numeric constraints.
 func checkNumber(s, data *value, at *path) error {
 	n := data.float()
 	for _, l := range []struct {
@@ -226,7 +226,8 @@ func checkNumber(s, data *value, at *path) error {
 	return nil
 }
 
-// checkSize checks the limits on a length or a number. what names it in the error.
+// checkSize checks a length or count against the keywords named by lowest and highest. The what argument describes the
+// quantity in the error message.
 func checkSize(s *value, what string, size int, lowest, highest string, at *path) error {
 	for _, key := range []string{lowest, highest} {
 		limit := s.get(key)
@@ -251,8 +252,8 @@ func (c *validation) checkString(p place, data *value, at *path) error {
 	return nil
 }
 
-// matches reports whether a regular expression of a schema occurs in a text. Expressions with syntax that only
-// JavaScript has match any text.
+// matches reports whether a regular expression from the schema matches anywhere in the given string. Expressions that
+// use JavaScript-only syntax match every string.
 func (c *validation) matches(s *jsonSchema, expression, in string) (bool, error) {
 	if c.steps++; c.steps > maxSteps {
 		return false, errValidation
@@ -267,7 +268,7 @@ func (c *validation) matches(s *jsonSchema, expression, in string) (bool, error)
 	return p.Match(in), nil
 }
 
-// compile returns a regular expression, or nil if it is too large or has syntax that only JavaScript has.
+// compile returns the compiled regular expression, or nil if it is too large or uses JavaScript-only syntax.
 func (s *jsonSchema) compile(expression string) (*pattern.Pattern, error) {
 	s.compiling.Lock()
 	defer s.compiling.Unlock()
@@ -288,7 +289,7 @@ func (s *jsonSchema) compile(expression string) (*pattern.Pattern, error) {
 	return p, nil
 }
 
-// compileSearch compiles a regular expression that can match a part of a text.
+// compileSearch compiles an unanchored regular expression, which can match any substring.
 func compileSearch(expression string) (*pattern.Pattern, error) {
 	return pattern.Compile(`(?s:.*)(?:` + expression + `)(?s:.*)`)
 }
@@ -330,9 +331,9 @@ func (c *validation) checkArray(p place, data *value, at *path) error {
 			}
 		}
 		if s.get("minContains") == nil && count == 0 {
-			return failure(at, " has no item that matches contains")
+			return failure(at, ` has no item that matches the "contains" schema`)
 		}
-		if err := checkSize(s, "number of items that match contains", count, "minContains", "maxContains", at); err != nil {
+		if err := checkSize(s, `number of items matching "contains"`, count, "minContains", "maxContains", at); err != nil {
 			return err
 		}
 	}
@@ -426,7 +427,7 @@ func (c *validation) propertySchemas(p place, name string) (all []*value, err er
 	return all, nil
 }
 
-// checkRest checks the items or members for which no other keyword has a schema.
+// checkRest checks the items or members that no other keyword has evaluated.
 func (c *validation) checkRest(p place, key string, data *value, at *path) error {
 	rest := p.schema.get(key)
 	if rest == nil {
@@ -451,7 +452,8 @@ func (c *validation) checkRest(p place, key string, data *value, at *path) error
 	return nil
 }
 
-// mark sets seen for each item or member that the schema p describes, directly or in another schema for the same data.
+// mark sets seen[i] for each item or member that the schema p evaluates, either directly or through a subschema that
+// applies to the same data.
 func (c *validation) mark(p place, data *value, seen []bool) error {
 	c.steps += len(data.items)
 	for i := range data.items {

@@ -8,8 +8,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// Log simulates the log of a partition of an internal topic, for tests of coordinators. It assigns offsets, rejects
-// appends in old leader epochs, and reports after a delay that records are committed.
+// Log simulates the log of an internal topic partition, for coordinator tests. It assigns offsets, rejects appends from
+// stale leader epochs, and reports commits after a delay.
 type Log struct {
 	world     *World
 	epoch     int32
@@ -20,11 +20,11 @@ type Log struct {
 
 	// Held keeps records from being committed until Commit is called.
 	Held bool
-	// Refuse makes the next append fail with this error, unless it is nil.
+	// Refuse, if not nil, makes the next append fail with this error.
 	Refuse error
 }
 
-// maxCommitDelay is the longest time that a log takes to report that records are committed.
+// maxCommitDelay is the maximum delay before a log reports a commit.
 const maxCommitDelay = 5 * time.Millisecond
 
 // NewLog returns an empty log in leader epoch 1.
@@ -90,7 +90,7 @@ func (l *Log) notify() {
 	}
 }
 
-// Depose begins the next leader epoch. The log loses its uncommitted records.
+// Depose starts the next leader epoch and discards all uncommitted records.
 func (l *Log) Depose() {
 	l.epoch++
 	for l.end > l.committed {

@@ -22,7 +22,7 @@ type Network struct {
 	Latency func(from, to *Process) time.Duration
 	// Bandwidth is how many bytes per second each connection carries in each direction; 0 for no limit.
 	Bandwidth int
-	// Loss is how many out of 1000 requests break their connection.
+	// Loss is the number of requests per 1000 that cause their connection to break.
 	Loss int
 
 	world     *World
@@ -36,7 +36,7 @@ type route struct{ from, to string } // hosts
 // retransmit is how long a message that cannot be delivered waits before the next attempt.
 const retransmit = 20 * time.Millisecond
 
-// NewNetwork returns a network in a world. If a process violates the protocol, the network calls the function fail.
+// NewNetwork returns a network in the world w. The network calls fail if a process violates the protocol.
 func NewNetwork(w *World, fail func(format string, args ...any)) *Network {
 	return &Network{world: w, fail: fail, processes: map[peer.Address]*Process{}, cuts: map[route]bool{}}
 }
@@ -73,8 +73,8 @@ func (n *Network) latency(from, to *Process) time.Duration {
 	return n.between(20*time.Microsecond, 800*time.Microsecond)
 }
 
-// Process is a process on the network. It is the loop.Runtime of the node that runs in it, and the peer.Network with
-// which the node calls other nodes.
+// Process is a process on the network. It serves as the loop.Runtime for the node that runs in it, and as the
+// peer.Network through which that node calls other nodes.
 type Process struct {
 	Address peer.Address
 
@@ -97,10 +97,10 @@ func (n *Network) Start(address peer.Address) *Process {
 // Listen makes the process accept connections.
 func (p *Process) Listen(protocol server.Protocol) { p.protocol = protocol }
 
-// Dead reports whether the process has ended.
+// Dead reports whether the process has been killed.
 func (p *Process) Dead() bool { return p.dead }
 
-// Kill ends the process. Its connections break, and the other ends notice a little later.
+// Kill terminates the process. Its connections break, and the other ends notice a little later.
 func (p *Process) Kill() {
 	p.dead = true
 	for _, c := range p.conns {
@@ -108,8 +108,7 @@ func (p *Process) Kill() {
 	}
 }
 
-// Pause stops the process as SIGSTOP does. Its connections stay open, and everything that arrives waits until it
-// resumes.
+// Pause stops the process as SIGSTOP does. Its connections stay open, and incoming messages are held until it resumes.
 func (p *Process) Pause() { p.paused = true }
 
 // Paused reports whether the process is paused.
@@ -125,7 +124,7 @@ func (p *Process) Resume() {
 	}
 }
 
-// run runs f unless the process has ended; if it is paused, f waits.
+// run calls f, unless the process is dead. If the process is paused, f is queued until it resumes.
 func (p *Process) run(f func()) {
 	switch {
 	case p.dead:
@@ -142,10 +141,10 @@ func (p *Process) Now() time.Time { return p.network.world.now }
 // Rand returns the world's random number generator.
 func (p *Process) Rand() *rand.Rand { return p.network.world.rand }
 
-// Sleep returns at once.
+// Sleep returns immediately.
 func (p *Process) Sleep(time.Duration) {}
 
-// Loop returns an event loop that ends and pauses with the process.
+// Loop returns an event loop that pauses and dies with the process.
 func (p *Process) Loop(name string) loop.Loop {
 	return processLoop{p, p.network.world.Loop(p.Address.String() + " " + name)}
 }
@@ -161,20 +160,20 @@ func (l processLoop) After(d time.Duration, f func()) (stop func()) {
 	return l.loop.After(d, func() { l.process.run(f) })
 }
 
-// Conns returns the open connections from and to the process.
+// Conns returns the process's open connections, both inbound and outbound.
 func (p *Process) Conns() []*Conn { return p.conns }
 
 // Receiver is the client's end of a connection.
 type Receiver interface {
 	// Received is called with each response, including its size prefix.
 	Received(c *Conn, frame []byte)
-	// Closed is called once, when the connection has ended.
+	// Closed is called once, when the connection is closed or breaks.
 	Closed(c *Conn)
 }
 
 // Conn is a connection from a client process to a server process.
 type Conn struct {
-	// SlowReads, if set, returns how long responses wait before they are sent, as if the client read slowly.
+	// SlowReads, if set, returns how long to delay responses, to simulate a client that reads slowly.
 	SlowReads func() time.Duration
 
 	network        *Network
@@ -183,7 +182,7 @@ type Conn struct {
 	session        server.Session
 	requests       pipe
 	responses      pipe
-	slots          []*slot // of requests without a response, in order
+	slots          []*slot // unanswered requests, in order
 	flushing       bool
 	broken         bool
 }
@@ -204,7 +203,7 @@ func (p *Process) Dial(to peer.Address, r Receiver) *Conn {
 	return c
 }
 
-// Broken reports whether the connection has ended.
+// Broken reports whether the connection is broken or closed.
 func (c *Conn) Broken() bool { return c.broken }
 
 // Client returns the process that opened the connection.
@@ -221,7 +220,7 @@ func (c *Conn) Send(frame []byte) {
 	}
 }
 
-// Break ends the connection. Some of the requests in transit may still arrive, unless the route is cut. Both ends
+// Break drops the connection. Some of the requests in transit may still arrive, unless the route is cut. Both ends
 // notice a little later.
 func (c *Conn) Break() {
 	if c.broken {
@@ -241,7 +240,7 @@ func (c *Conn) Close() {
 	}
 }
 
-// end breaks the connection. The server notices after the given time, and the client after the latency of the network.
+// end tears down the connection. The server notices after the given delay, and the client after the network latency.
 func (c *Conn) end(noticed time.Duration) {
 	c.broken = true
 	c.requests.messages, c.responses.messages = nil, nil
@@ -268,7 +267,7 @@ func (p *Process) forget(c *Conn) {
 	}
 }
 
-// dispatch gives the server all requests that have arrived, and then calls Drained once.
+// dispatch passes all requests that have arrived to the server, and then calls Drained once.
 func (c *Conn) dispatch(frames [][]byte) {
 	var err error
 	for _, frame := range frames {
@@ -293,7 +292,7 @@ func (c *Conn) dispatch(frames [][]byte) {
 	}
 }
 
-// flush sends the responses that are ready, in the order of the requests.
+// flush sends the responses that are ready, in request order.
 func (c *Conn) flush() {
 	for len(c.slots) > 0 && c.slots[0].done && !c.server.dead {
 		s := c.slots[0]
@@ -322,13 +321,13 @@ type pipe struct {
 	conn     *Conn
 	from, to *Process
 	messages []message // in transit, in order
-	free     time.Time // when all messages so far have left the sender
+	free     time.Time // when the last queued message finishes leaving the sender
 	waiting  bool      // an event for the next arrival is scheduled
 	deliver  func(frames [][]byte)
 }
 
 type message struct {
-	sent    time.Time // when all of it has left the sender
+	sent    time.Time // when its last byte leaves the sender
 	arrival time.Time
 	frame   []byte
 }
@@ -356,7 +355,7 @@ func (p *pipe) sending() bool {
 	return p.free.After(n.world.now) && !n.IsCut(p.from.Address.Host, p.to.Address.Host)
 }
 
-// sent returns the number of messages that have left the sender and not arrived.
+// sent returns the number of messages that have left the sender but have not yet arrived.
 func (p *pipe) sent() (count int) {
 	for _, m := range p.messages {
 		if !m.sent.After(p.conn.network.world.now) {
@@ -373,7 +372,7 @@ func (p *pipe) wait(d time.Duration) {
 	}
 }
 
-// arrive delivers all messages whose time has come, unless the route is cut or the receiver is paused.
+// arrive delivers all messages that are due, unless the route is cut or the receiver is paused.
 func (p *pipe) arrive() {
 	p.waiting = false
 	c := p.conn
@@ -444,7 +443,7 @@ func (s *slot) finish() {
 	c.network.world.Schedule(wait, func() { c.flushing = false; c.flush() })
 }
 
-// assemble returns the response frame, with the data that comes from files.
+// assemble returns the response frame with its file ranges spliced in.
 func (s *slot) assemble() (frame []byte, err error) {
 	at := 0
 	for _, p := range s.splices {
@@ -494,7 +493,7 @@ func (p *Process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 			}
 			n.world.Schedule(delay, func() {
 				if !p.dead {
-					answered(nil, fmt.Errorf("%w: %w: nothing listens at %s, or the route is cut", peer.ErrUnreachable, peer.ErrNoConnection, to))
+					answered(nil, fmt.Errorf("%w: %w: no listener at %s, or the route is cut", peer.ErrUnreachable, peer.ErrNoConnection, to))
 				}
 			})
 			return
@@ -505,7 +504,7 @@ func (p *Process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 	one := &call{c.next, request, answered}
 	c.pending = append(c.pending, one)
 	c.conn.Send(wire.AppendRequest(nil, one.correlation, "node", request))
-	// If a response is late, the connection breaks, unless the response or a request is large and still being sent.
+	// A late response breaks the connection, unless a large request or response is still being transmitted.
 	var check func()
 	check = func() {
 		switch {

@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// echo is a server that responds to each request with the request.
+// echo is a server that echoes each request back.
 type echo struct {
 	received []byte // one byte for each request
 	closed   bool
@@ -29,7 +29,7 @@ func (e *echo) Request(frame []byte, s server.Slot) error {
 	return nil
 }
 
-// client keeps the responses of a connection.
+// client records the responses received on a connection.
 type client struct {
 	received []byte
 	closed   bool
@@ -62,7 +62,7 @@ func newConnection(t *testing.T) *connection {
 	return c
 }
 
-// send sends n requests, which are numbered across all calls.
+// send sends n requests, numbered consecutively across calls.
 func (c *connection) send(n int) {
 	for range n {
 		number := byte(len(c.sent))
@@ -71,15 +71,15 @@ func (c *connection) send(n int) {
 	}
 }
 
-// expect lets time pass and checks how many requests and responses have arrived, in order.
+// expect advances the clock and checks how many requests and responses have arrived, in order.
 func (c *connection) expect(t *testing.T, requests, responses int) {
 	t.Helper()
 	c.world.Run(100 * time.Millisecond)
 	if !slices.Equal(c.server.received, c.sent[:requests]) {
-		t.Errorf("the server got the requests %v, want %v", c.server.received, c.sent[:requests])
+		t.Errorf("the server got requests %v, want %v", c.server.received, c.sent[:requests])
 	}
 	if !slices.Equal(c.client.received, c.sent[:responses]) {
-		t.Errorf("the client got the responses %v, want %v", c.client.received, c.sent[:responses])
+		t.Errorf("the client got responses %v, want %v", c.client.received, c.sent[:responses])
 	}
 }
 
@@ -95,13 +95,13 @@ func TestCutStopsOneDirection(t *testing.T) {
 	c.send(5)
 	c.expect(t, 5, 0)
 	if c.from.Dial(c.to.Address, &client{}) != nil {
-		t.Error("connected although the route back is cut")
+		t.Error("connected even though the return route is cut")
 	}
 	c.network.Cut("server", "client", false)
 	c.expect(t, 5, 5)
 }
 
-func TestRequestsDoNotPassCutWhenConnectionBreaks(t *testing.T) {
+func TestRequestsDoNotCrossCutRouteWhenConnectionBreaks(t *testing.T) {
 	c := newConnection(t)
 	c.network.Cut("client", "server", true)
 	c.send(100)
@@ -111,7 +111,7 @@ func TestRequestsDoNotPassCutWhenConnectionBreaks(t *testing.T) {
 
 func TestBandwidthIsLimited(t *testing.T) {
 	c := newConnection(t)
-	c.network.Bandwidth = 25 // a message has one byte, and takes 40 ms
+	c.network.Bandwidth = 25 // each message is one byte, so it takes 40 ms
 	c.send(5)
 	c.expect(t, 2, 1)
 	c.expect(t, 4, 3)

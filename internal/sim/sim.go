@@ -1,9 +1,9 @@
 // Package sim simulates time, event loops and a network in one goroutine. Packages that use only loop.Runtime, vfs.FS
 // and peer.Network run in it unchanged.
 //
-// A seed determines everything: a World with the same seed that gets the same calls runs the same functions, in the
-// same order, at the same virtual times, on any machine. The seed also decides the order of functions that are due at
-// the same time, so code cannot depend on an accidental order. Functions of one loop keep their order.
+// A seed determines everything: given the same seed and the same calls, a World runs the same functions in the same
+// order at the same virtual times, on any machine. The seed also decides the order of functions that are due at the
+// same time, so code cannot rely on an accidental ordering. Functions on the same loop always run in order.
 //
 // Only tests use this package. It is not safe for concurrent use. Simulated disks are in package vfs.
 package sim
@@ -21,7 +21,7 @@ import (
 // Epoch is the time at which every World begins.
 var Epoch = time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
 
-// World is a simulation with its own time, random numbers and queue of events.
+// World is a simulation with its own clock, random number generator and event queue.
 type World struct {
 	now    time.Time
 	rand   *rand.Rand
@@ -45,17 +45,17 @@ func (w *World) Rand() *rand.Rand { return w.rand }
 // Loop returns an event loop. Its name is part of the trace.
 func (w *World) Loop(name string) loop.Loop { return &simLoop{world: w, name: name} }
 
-// Sleep returns at once.
+// Sleep returns immediately.
 func (w *World) Sleep(time.Duration) {}
 
 // Steps returns how many events have run.
 func (w *World) Steps() uint64 { return w.steps }
 
-// Trace returns a hash of the times and loops of all events so far. If two runs differ in these, their traces almost
-// certainly differ.
+// Trace returns a hash of the times and loops of all events so far. Two runs with different events almost certainly
+// have different traces.
 func (w *World) Trace() uint64 { return w.trace }
 
-// Note adds an observation of the test to the trace.
+// Note mixes a value observed by the test into the trace.
 func (w *World) Note(text string) {
 	h := fnv.New64a()
 	var seed [8]byte
@@ -83,7 +83,7 @@ func (w *World) Step() bool {
 	return false
 }
 
-// Run runs all events of the next d of virtual time.
+// Run advances virtual time by d, running all events that fall due.
 func (w *World) Run(d time.Duration) {
 	until := w.now.Add(d)
 	for {
@@ -96,8 +96,8 @@ func (w *World) Run(d time.Duration) {
 	}
 }
 
-// RunUntil runs events until done returns true, but for no more than d of virtual time. It returns the last result of
-// done.
+// RunUntil runs events until done returns true or d of virtual time has passed. It returns the result of the last call
+// to done.
 func (w *World) RunUntil(d time.Duration, done func() bool) bool {
 	until := w.now.Add(d)
 	for !done() {
@@ -111,7 +111,7 @@ func (w *World) RunUntil(d time.Duration, done func() bool) bool {
 	return true
 }
 
-// Schedule runs f once after d. f belongs to no loop.
+// Schedule runs f once after d, outside any loop.
 func (w *World) Schedule(d time.Duration, f func()) (stop func()) {
 	return w.at("", w.now.Add(max(d, 0)), f)
 }
@@ -142,8 +142,8 @@ func (w *World) mix(e *event) {
 	}
 }
 
-// simLoop is a loop.Loop. Only the first function in its queue has an event in the World's heap. So the functions of a
-// loop keep their order, while the seed decides the order among loops.
+// simLoop is a loop.Loop. Only the first function in its queue has an event in the World's heap, so functions on one
+// loop run in order, while the seed decides how different loops interleave.
 type simLoop struct {
 	world  *World
 	name   string
@@ -184,7 +184,7 @@ func (l *simLoop) After(d time.Duration, f func()) (stop func()) {
 
 type event struct {
 	at      time.Time
-	order   uint64 // random: decides the order of events with the same time
+	order   uint64 // random tie-breaker for events due at the same time
 	seq     uint64
 	loop    string
 	run     func()

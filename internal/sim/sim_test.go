@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// run runs functions on two loops and returns the trace of the world and the order of the functions.
+// run runs functions on two loops and returns the world's trace and the order in which they ran.
 func run(seed uint64) (trace uint64, order string) {
 	w := New(seed)
 	a, b := w.Loop("a"), w.Loop("b")
@@ -17,7 +17,7 @@ func run(seed uint64) (trace uint64, order string) {
 	return w.Trace(), order
 }
 
-func TestSameSeedLeadsToSameRun(t *testing.T) {
+func TestSameSeedProducesSameRun(t *testing.T) {
 	trace1, order1 := run(7)
 	trace2, order2 := run(7)
 	if trace1 != trace2 || order1 != order2 {
@@ -55,6 +55,6 @@ func TestStoppedTimerDoesNotFire(t *testing.T) {
 		t.Fatal("the timer fired after stop")
 	}
 	if got := w.Now().Sub(Epoch); got != time.Second {
-		t.Fatalf("got the time %v, want 1 s", got)
+		t.Fatalf("elapsed time is %v, want 1s", got)
 	}
 }

@@ -14,9 +14,9 @@ import (
 // Coordinator runs a Kafka coordinator, such as the group coordinator: one state machine for each partition of an
 // internal topic that this node leads.
 //
-// It finds the machine for a key, starts and ends machines as the leaders of partitions change, reloads a log after an
-// error, runs timers, and completes requests once their records are committed. The machines make the decisions. The
-// methods of a Coordinator may be called from any goroutine.
+// It finds the machine for a key, starts and ends machines as partition leaders change, reloads a log after an error,
+// runs timers, and completes requests once their records are committed. The machines make the decisions. The methods of
+// a Coordinator may be called from any goroutine.
 type Coordinator[R any, M Coordinated[R]] struct {
 	o CoordinatorOptions[R, M]
 
@@ -37,18 +37,18 @@ type Coordinated[R any] interface {
 // CoordinatorOptions describes a coordinator.
 type CoordinatorOptions[R any, M Coordinated[R]] struct {
 	Runtime loop.Runtime
-	// Topic is the internal topic with the logs, and Partitions returns how many partitions it has.
+	// Topic is the internal topic that holds the logs, and Partitions returns its partition count.
 	Topic      string
 	Partitions func() int32
 	Codec      Codec[R]
-	// CommitTimeout is the time after which a decision fails if its records are not committed.
+	// CommitTimeout is how long a decision waits for its records to be committed before it fails.
 	CommitTimeout time.Duration
 	Logger        *slog.Logger
-	// New returns a machine without state. The host is valid from Lead to Close.
+	// New returns an empty machine. The host is valid from Lead to Close.
 	New func(host Host[R]) M
 }
 
-// Host gives a machine time, randomness and timers, and tells it in which epoch it leads.
+// Host provides a machine with a clock, random numbers, timers and its leader epoch.
 type Host[R any] interface {
 	Now() time.Time
 	Uint64() uint64
@@ -60,8 +60,8 @@ type Host[R any] interface {
 
 // Decision collects the records of one decision, and the callbacks to run once they are committed.
 type Decision[R any] struct {
-	batches [][]R // complete ones
-	records []R   // of the current batch
+	batches [][]R // completed batches
+	records []R   // the current batch
 	answers []func(error)
 }
 
@@ -71,17 +71,17 @@ func (d *Decision[R]) Append(records ...R) { d.records = append(d.records, recor
 // Len returns the number of records in the current batch.
 func (d *Decision[R]) Len() int { return len(d.records) }
 
-// EndBatch completes the current batch. Later records go into another one. Large decisions need this, because a log
-// limits the size of batches. No other decision runs in between, but after a crash or an error, the log may contain only
-// the first batches.
+// EndBatch completes the current batch. Later records go into a new batch. Large decisions need this, because a log
+// limits the batch size. No other decision runs in between, but after a crash or an error, the log may contain only a
+// prefix of the batches.
 func (d *Decision[R]) EndBatch() {
 	if len(d.records) > 0 {
 		d.batches, d.records = append(d.batches, d.records), nil
 	}
 }
 
-// Answer registers f. It is called with nil once everything that was decided so far is committed, or with an error if
-// that fails.
+// Answer registers f to be called with nil once everything decided so far is committed, or with an error if the commit
+// fails.
 func (d *Decision[R]) Answer(f func(error)) { d.answers = append(d.answers, f) }
 
 // NewCoordinator returns a coordinator that does not lead any partition.
@@ -89,7 +89,7 @@ func NewCoordinator[R any, M Coordinated[R]](o CoordinatorOptions[R, M]) *Coordi
 	return &Coordinator[R, M]{o: o, partitions: map[int32]*CoordinatorPartition[R, M]{}}
 }
 
-// PartitionFor returns the partition that a key belongs to. As in Kafka, the key's Java hash code determines it,
+// PartitionFor returns the partition that a key belongs to. As in Kafka, it is derived from the key's Java hash code,
 // because some tools compute the partition themselves.
 func (c *Coordinator[R, M]) PartitionFor(key string) int32 {
 	hash := int32(0)
@@ -102,9 +102,9 @@ func (c *Coordinator[R, M]) PartitionFor(key string) int32 {
 	return max(hash, -hash) % c.o.Partitions()
 }
 
-// Elect must be called when this node has become the leader of a partition. It starts a machine for the leader epoch, and
-// ends the machine of an older epoch. If a machine already runs in this epoch or a newer one, Elect does nothing. Until the
-// log has been replayed, decisions fail with COORDINATOR_LOAD_IN_PROGRESS.
+// Elect must be called when this node has become the leader of a partition. It starts a machine for the leader epoch,
+// and ends the machine of an older epoch. If a machine is already running in this epoch or a newer one, Elect does
+// nothing. Until the log has been replayed, decisions fail with COORDINATOR_LOAD_IN_PROGRESS.
 func (c *Coordinator[R, M]) Elect(number int32, epoch int32, log Log) {
 	c.mu.Lock()
 	old := c.partitions[number]
@@ -121,8 +121,8 @@ func (c *Coordinator[R, M]) Elect(number int32, epoch int32, log Log) {
 	p.leadership.Start()
 }
 
-// Resign must be called when this node no longer leads a partition. It ends the partition's machine. Pending requests fail
-// with NOT_COORDINATOR.
+// Resign must be called when this node no longer leads a partition. It ends the partition's machine. Pending requests
+// fail with NOT_COORDINATOR.
 func (c *Coordinator[R, M]) Resign(number int32) {
 	c.mu.Lock()
 	p := c.partitions[number]
@@ -133,7 +133,7 @@ func (c *Coordinator[R, M]) Resign(number int32) {
 	}
 }
 
-// Decide runs a decision on the machine for a key. If that is not possible, it calls the function failed instead of
+// Decide runs a decision on the machine for a key. If that is not possible, it calls the failed callback instead of
 // decide.
 func (c *Coordinator[R, M]) Decide(key string, decide func(M, *Decision[R]), failed func(kafka.ErrorCode)) {
 	p := c.Partition(key)
@@ -196,7 +196,7 @@ func newCoordinatorPartition[R any, M Coordinated[R]](o *CoordinatorOptions[R, M
 // for concurrent use.
 func (p *CoordinatorPartition[R, M]) Machine() M { return p.leadership.Machine() }
 
-// Decide runs a decision on the partition's machine. If that is not possible, it calls the function failed instead of
+// Decide runs a decision on the partition's machine. If that is not possible, it calls the failed callback instead of
 // decide.
 func (p *CoordinatorPartition[R, M]) Decide(decide func(M, *Decision[R]), failed func(kafka.ErrorCode)) {
 	shard := p.leadership.Shard()
@@ -208,7 +208,7 @@ func (p *CoordinatorPartition[R, M]) Decide(decide func(M, *Decision[R]), failed
 }
 
 // DecideLoaded runs a decision as soon as the log has been replayed. It does nothing if the leadership ends before
-// that, or if the log waits to be reloaded after an error.
+// that, or if the log is waiting to be reloaded after an error.
 func (p *CoordinatorPartition[R, M]) DecideLoaded(decide func(M, *Decision[R])) {
 	if shard := p.leadership.Shard(); shard != nil {
 		shard.OnLoaded(func(M) { shard.decideBatches(shardDecision(decide, func(kafka.ErrorCode) {})) })
@@ -245,8 +245,8 @@ func (h *coordinatorHost[R, M]) Now() time.Time { return h.rt.Now() }
 func (h *coordinatorHost[R, M]) Uint64() uint64 { return h.rt.Rand().Uint64() }
 func (h *coordinatorHost[R, M]) Epoch() int32   { return h.shard.Epoch() }
 
-// After implements Host. The shard may defer the decision after the timer has fired, so stop must work until the
-// decision is made.
+// After implements Host. The shard may defer the decision after the timer has fired, so stop must remain effective
+// until the decision runs.
 func (h *coordinatorHost[R, M]) After(d time.Duration, decide func(*Decision[R])) (stop func()) {
 	stopped := false
 	run, answered := shardDecision(func(_ M, d *Decision[R]) {
@@ -261,8 +261,8 @@ func (h *coordinatorHost[R, M]) After(d time.Duration, decide func(*Decision[R])
 	}
 }
 
-// CoordinatorError returns the error for a client whose request could not be decided, or whose records could not be
-// written.
+// CoordinatorError returns the error code to send to a client whose request could not be decided, or whose records
+// could not be written.
 func CoordinatorError(err error) kafka.ErrorCode {
 	switch code := kafka.AsErrorCode(err); code {
 	case kafka.NotLeaderOrFollower, kafka.KafkaStorageError:

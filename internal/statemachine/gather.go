@@ -2,8 +2,8 @@ package statemachine
 
 import "sync"
 
-// Gather calls the function ask n times, and then the function finish with all answers in order. The answers can come
-// from different goroutines. Coordinators use it for requests that concern several keys.
+// Gather calls ask(i, done) for each i in [0, n), and then calls finish with all the answers, in order. The answers may
+// arrive on different goroutines. Coordinators use it for requests that span several keys.
 func Gather[T any](n int, ask func(i int, done func(T)), finish func([]T)) {
 	answers := make([]T, n)
 	if n == 0 {

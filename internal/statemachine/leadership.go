@@ -12,8 +12,7 @@ import (
 )
 
 // Leadership runs a machine in a [Shard] for as long as this node leads the machine's log. If the shard ends with an
-// error, the log is reloaded into a new machine. There is a delay before that, because the cause of the error may
-// persist.
+// error, the log is reloaded into a new machine. The reload is delayed, because the cause of the error may persist.
 type Leadership[R any, M Machine[R]] struct {
 	o LeadershipOptions[R, M]
 
@@ -30,9 +29,10 @@ type LeadershipOptions[R any, M Machine[R]] struct {
 	Name    string
 	Epoch   int32
 	Log     Log
-	// CommitTimeout is the time after which a decision fails if its records are not committed. 0 means never.
+	// CommitTimeout is how long a decision waits for its records to be committed before it fails. Zero means no
+	// timeout.
 	CommitTimeout time.Duration
-	// New returns a machine without state, and the codec for its log.
+	// New returns an empty machine and the codec for its log.
 	New func() (M, Codec[R])
 	// Loaded is called on the shard's loop when a machine has replayed the log, before its first decision.
 	Loaded func(*Shard[R, M], M)
@@ -41,7 +41,7 @@ type LeadershipOptions[R any, M Machine[R]] struct {
 	Logger *slog.Logger
 }
 
-// reloadDelay is the time before a log is reloaded after an error.
+// reloadDelay is how long to wait before reloading a log after an error.
 const reloadDelay = time.Second
 
 // NewLeadership returns a leadership that has not started.
@@ -51,7 +51,7 @@ func NewLeadership[R any, M Machine[R]](o LeadershipOptions[R, M]) *Leadership[R
 	return l
 }
 
-// Start begins to load the log. No other shard may use the log at the same time.
+// Start starts loading the log. No other shard may use the log at the same time.
 func (l *Leadership[R, M]) Start() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -87,7 +87,7 @@ func (l *Leadership[R, M]) ended(m M, err error) {
 	}
 	level := slog.LevelError
 	if errors.Is(err, kafka.NotController) {
-		level = slog.LevelInfo // the quorum is transferring its leadership, which may still fail
+		level = slog.LevelInfo // the quorum is transferring leadership, and the transfer may yet fail
 	}
 	l.o.Logger.Log(context.Background(), level, "reloading a log after an error", "log", l.o.Name, "epoch", l.o.Epoch, "error", err)
 	l.mu.Lock()
@@ -105,7 +105,7 @@ func (l *Leadership[R, M]) Machine() M {
 	return l.machine
 }
 
-// Shard returns the current shard, or nil while the log waits to be reloaded.
+// Shard returns the current shard, or nil while the log is waiting to be reloaded.
 func (l *Leadership[R, M]) Shard() *Shard[R, M] {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -33,21 +33,21 @@ type Shard[R any, M Machine[R]] struct {
 	machine M
 	ended   func(error)
 
-	commitTimeout time.Duration // decisions fail after this time; 0 means never
+	commitTimeout time.Duration // how long a decision may wait for its commit; 0 means no timeout
 
 	phase       atomic.Int32 // one of the phases below; written only on the loop
 	committed   atomic.Int64 // the highest committed offset that the log has reported
 	unsubscribe sync.Once    // runs when the shard stops listening to the log
-	turnQueued  atomic.Bool  // a turn of the loop that reads committed is queued
+	turnQueued  atomic.Bool  // a loop turn that will read s.committed is queued
 
 	// The fields below are only used on the loop.
 
-	end         int64                    // the end of the log after everything that was replayed
-	parked      []parkedAnswer           // answers that wait for a commit, in the order of their decisions
-	deferred    []deferredDecision[R, M] // decisions that wait until fewer bytes are uncommitted
+	end         int64                    // the offset after the last replayed record
+	parked      []parkedAnswer           // answers waiting for a commit, in decision order
+	deferred    []deferredDecision[R, M] // decisions waiting for s.uncommitted to drop below the limit
 	uncommitted int64                    // bytes that were appended but not committed
 	onLoaded    []func(m M)              // functions to call when loading is complete
-	resume      int64                    // while loading: the offset of the next batch
+	resume      int64                    // while loading, the offset of the next batch
 	expiring    bool                     // a timer that calls expire is running
 }
 
@@ -75,7 +75,7 @@ type parkedAnswer struct {
 }
 
 // Lead starts a new machine on a log in a leader epoch. It returns immediately, and the shard loads the log in steps.
-// When the shard has ended, it calls the function ended on its loop: with nil after Resign, otherwise with an error.
+// When the shard has ended, it calls the ended callback on its loop, with nil after Resign and with an error otherwise.
 // After an error, the owner may start another shard with a new machine.
 func Lead[R any, M Machine[R]](
 	rt loop.Runtime, name string, epoch int32, log Log, codec Codec[R], m M, ended func(error),
@@ -112,7 +112,7 @@ func (s *Shard[R, M]) OnLoaded(f func(m M)) {
 }
 
 // Decide runs a decision. The shard appends the records that decide returns as one atomic batch and replays them. It
-// calls answered(nil) when they are committed. If there are no records, it does so when everything before the decision
+// calls answered(nil) once they are committed. If there are no records, it does so when everything before the decision
 // is committed.
 //
 // The shard calls answered exactly once, on its loop. Successful decisions are answered in order. The error is
@@ -125,7 +125,7 @@ func (s *Shard[R, M]) Decide(decide func(m M) []R, answered func(error)) {
 	s.decideBatches(oneBatch(decide), answered)
 }
 
-// decideBatches is like Decide for a decision that returns the records of several batches. They are appended before any
+// decideBatches is like Decide, but for a decision that returns several batches. The batches are appended before any
 // other decision runs. If one cannot be appended, the previous ones remain in the log.
 func (s *Shard[R, M]) decideBatches(decide func(m M) [][]R, answered func(error)) {
 	s.loop.Do(func() { s.submit(decide, answered, false) })
@@ -147,8 +147,8 @@ func (s *Shard[R, M]) After(d time.Duration, decide func(m M) []R) (stop func())
 	return s.loop.After(d, func() { s.submit(oneBatch(decide), func(error) {}, true) })
 }
 
-// Resign ends the shard because this node no longer leads the log. All decisions without an answer, and all later
-// ones, fail with NotCoordinator. When Resign returns, another shard can use the same log.
+// Resign ends the shard because this node no longer leads the log. All unanswered decisions, and all later ones, fail
+// with NotCoordinator. When Resign returns, another shard can use the same log.
 func (s *Shard[R, M]) Resign() {
 	s.stopListening()
 	s.loop.Do(func() { s.finish(nil) })
@@ -158,7 +158,7 @@ func (s *Shard[R, M]) Resign() {
 // goroutine made the first call. Later calls do nothing, so they cannot unsubscribe the next shard on the same log.
 func (s *Shard[R, M]) stopListening() { s.unsubscribe.Do(func() { s.log.OnCommitted(nil) }) }
 
-// errStepDone ends the reading of the log at the end of a loading step.
+// errStepDone stops reading the log at the end of a loading step.
 var errStepDone = errors.New("end of a loading step")
 
 // load replays one part of the log and queues the next, so that the loop can answer decisions in between.
@@ -205,8 +205,8 @@ func (s *Shard[R, M]) lead() {
 	s.onLoaded = nil
 }
 
-// submit runs a decision, or defers it while too many bytes are uncommitted. The decision of a timer never times out,
-// because nothing would repeat it.
+// submit runs a decision, or defers it while too many bytes are uncommitted. A decision triggered by a timer never
+// times out, because nothing would retry it.
 func (s *Shard[R, M]) submit(decide func(m M) [][]R, answered func(error), timer bool) {
 	switch s.phase.Load() {
 	case loading:
@@ -246,7 +246,7 @@ func (s *Shard[R, M]) execute(decide func(m M) [][]R, answered func(error), sinc
 			s.finish(fmt.Errorf("append to %s in epoch %d: %w", s.name, s.epoch, err))
 			return
 		}
-		must.Be(next > s.end, "%s: append returned the end %d, but the end was already %d", s.name, next, s.end)
+		must.Be(next > s.end, "%s: append returned end offset %d, but the log already ended at %d", s.name, next, s.end)
 		s.end = next
 		size += int64(len(batch))
 		if err := s.replay(next-s.span(records), batch); err != nil {
@@ -258,8 +258,8 @@ func (s *Shard[R, M]) execute(decide func(m M) [][]R, answered func(error), sinc
 	s.park(size, answered, since)
 }
 
-// rejected reports whether the log has rejected a batch before it wrote anything: because of its size, or because its
-// producer or the coordinator that wrote its marker is fenced.
+// rejected reports whether the log rejected a batch without writing anything, either because of its size, or because
+// its producer or the coordinator that sent the marker has been fenced.
 func rejected(err error) bool {
 	switch kafka.AsErrorCode(err) {
 	case kafka.MessageTooLarge, kafka.RecordListTooLarge, kafka.InvalidProducerEpoch, kafka.TransactionCoordinatorFenced:
@@ -268,7 +268,7 @@ func rejected(err error) bool {
 	return false
 }
 
-// span returns the number of offsets that a batch of the records takes.
+// span returns the number of offsets that the records occupy as one batch.
 func (s *Shard[R, M]) span(records []R) int64 {
 	if _, ok := s.codec.(BatchNumbered); ok {
 		return 1
@@ -304,8 +304,8 @@ func (s *Shard[R, M]) startTimeout() time.Time {
 	return s.rt.Now()
 }
 
-// expire fails the decisions that were submitted too long ago. If a decision has already appended records, these may
-// still be committed, so it remains in parked without an answer.
+// expire fails the decisions that have timed out. If a decision has already appended records, they may still be
+// committed, so its entry stays in s.parked with a nil callback.
 func (s *Shard[R, M]) expire() {
 	s.expiring = false
 	if s.phase.Load() != leading {
@@ -367,8 +367,8 @@ func (s *Shard[R, M]) committedTo(end int64) {
 	}
 }
 
-// answerCommitted answers the decisions whose records are committed, and runs deferred decisions if few enough bytes
-// are uncommitted.
+// answerCommitted answers the decisions whose records are committed, and runs deferred decisions while the uncommitted
+// bytes stay below maxUncommitted.
 func (s *Shard[R, M]) answerCommitted() {
 	for s.phase.Load() == leading {
 		committed, done := s.committed.Load(), 0
@@ -392,7 +392,7 @@ func (s *Shard[R, M]) answerCommitted() {
 	}
 }
 
-// finish ends the shard and fails all decisions without an answer.
+// finish ends the shard and fails all unanswered decisions.
 func (s *Shard[R, M]) finish(err error) {
 	if s.phase.Load() == stopped {
 		return

@@ -33,7 +33,7 @@ func (w *manualRuntime) After(_ time.Duration, f func()) func() {
 	return func() { w.timers[i] = func() {} }
 }
 
-// run runs all queued functions of the loops. turn runs only the next one.
+// run runs all queued functions. turn runs only the next one.
 func (w *manualRuntime) run() {
 	for len(w.queue) > 0 {
 		w.turn()
@@ -46,7 +46,7 @@ func (w *manualRuntime) turn() {
 	f()
 }
 
-// memoryLog is a log in memory that commits when a test calls commit. Each line of a batch is a record with its own
+// memoryLog is an in-memory log that commits when a test calls commit. Each line of a batch is a record with its own
 // offset.
 type memoryLog struct {
 	mu        sync.Mutex
@@ -265,13 +265,13 @@ func TestFailedAppendEndsShard(t *testing.T) {
 		t.Errorf("ended with %v", f.ended)
 	}
 	if got := f.machine.String(); got != "0:one" {
-		t.Errorf("a record was replayed although the append failed: %q", got)
+		t.Errorf("a record was replayed even though the append failed: %q", got)
 	}
 	f.log.commit(1)
 	f.expect(t, "")
 }
 
-func TestTooLargeBatchFailsOnlyItsDecision(t *testing.T) {
+func TestOversizedBatchFailsOnlyItsDecision(t *testing.T) {
 	f := newShardTest(t)
 	f.run()
 	f.decide("a", "one")
@@ -339,7 +339,7 @@ func TestTimersRunUnlessStopped(t *testing.T) {
 	f.run()
 	f.timers[2]()
 	if late != 0 {
-		t.Error("a timer ran after the end of the shard")
+		t.Error("a timer ran after the shard ended")
 	}
 }
 
@@ -379,7 +379,7 @@ func TestDecisionsWaitWhileTooMuchIsUncommitted(t *testing.T) {
 	f.expect(t, "d=<nil>")
 }
 
-// The timeout of a decision includes the time for which it was deferred.
+// A decision's timeout includes the time it spends deferred.
 func TestDeferredDecisionTimesOut(t *testing.T) {
 	const timeout = 10 * time.Second
 	f := &shardTest{manualRuntime: &manualRuntime{}, log: &memoryLog{epoch: 1}}
@@ -438,7 +438,7 @@ func (l *batchLog) Append(int32, []byte) (int64, error) {
 func (l *batchLog) Read(int64, func(int64, []byte) error) error { return nil }
 func (l *batchLog) OnCommitted(f func(int64))                   {}
 
-// TestConcurrentDecisionsAreAnsweredOnce makes decisions from many goroutines, in the real runtime.
+// TestConcurrentDecisionsAreAnsweredOnce makes decisions from many goroutines, using the real runtime.
 func TestConcurrentDecisionsAreAnsweredOnce(t *testing.T) {
 	log := &memoryLog{epoch: 1}
 	s := statemachine.Lead(loop.Real(), "test", 1, log, statemachine.Codec[string](lineCodec{}), &recorder{}, nil)

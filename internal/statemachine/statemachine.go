@@ -1,13 +1,13 @@
 // Package statemachine runs replicated state machines: the controller on the metadata log, and Kafka's coordinators
 // on the partitions of their internal topics.
 //
-// A machine decides by returning records, and changes when these records are replayed. A Shard appends the records to
-// the machine's log, replays them, and sends the response when the log has committed them. So a response never depends
-// on something that can still be lost. Responses are linearizable: even a decision without records waits until
-// everything before it is committed. DESIGN.md has the details.
+// A machine decides by returning records, and its state changes when those records are replayed. A Shard appends the
+// records to the machine's log, replays them, and sends the response once the log has committed them. As a result, a
+// response never depends on state that can still be lost. Responses are linearizable: even a decision without records
+// waits until everything before it is committed. DESIGN.md has the details.
 //
-// The machine of package group is an exception: its decisions also change groups directly, ahead of the log. A new
-// coordinator starts without the changes that were not written.
+// The machine in package group is an exception: its decisions also change groups directly, ahead of the log. A new
+// coordinator does not see changes that were never written to the log.
 //
 // Replay receives each record of the log once, in order. Decisions, replays and timers of one shard never run
 // concurrently. Each decision is answered exactly once, with an error if the shard has ended.
@@ -28,17 +28,18 @@ type Log interface {
 	Append(epoch int32, batch []byte) (next int64, err error)
 	// Read calls visit for each batch from an offset to the end of the log. The bytes are only valid during the call.
 	Read(from int64, visit func(offset int64, batch []byte) error) error
-	// OnCommitted calls f with the offset after the last committed record, now and whenever it increases. The calls
-	// come from any goroutine, but never while a lock is held that Append needs. OnCommitted(nil) ends them.
+	// OnCommitted calls f with the offset after the last committed record, once immediately and again whenever that
+	// offset increases. f may be called from any goroutine, but never under a lock that Append needs. OnCommitted(nil)
+	// unsubscribes.
 	OnCommitted(f func(offset int64))
 }
 
-// Codec converts between a machine's records and batches of its log.
+// Codec converts between a machine's records and the batches in its log.
 type Codec[R any] interface {
-	// Encode returns a batch with the records. now is in ms since 1970.
+	// Encode returns a batch that contains the records. The timestamp now is in Unix milliseconds.
 	Encode(records []R, now int64) ([]byte, error)
-	// Decode calls visit for each record of the batch at an offset. An error means that the log is unreadable, and
-	// ends the shard. Unknown records are not an error.
+	// Decode calls visit for each record in the batch that starts at offset. An error means that the log is unreadable,
+	// and ends the shard. Unknown records are not an error.
 	Decode(offset int64, batch []byte, visit func(offset int64, record R)) error
 }
 

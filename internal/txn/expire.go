@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// abortTimedOut aborts transactions that exceed their timeout, once per Config.TimeoutCheck. If a transaction stayed
-// open, consumers with isolation.level=read_committed could not read beyond it.
+// abortTimedOut runs every Config.TimeoutCheck and aborts transactions that have exceeded their timeout. If a
+// transaction stayed open, consumers with isolation.level=read_committed could not read past it.
 func (m *Machine) abortTimedOut() {
 	m.periodically(m.config.TimeoutCheck, (*transaction).timedOut, func(d *decision, id string) {
 		if !exhausted(m.ids[id].producer.Epoch) {
@@ -27,19 +27,19 @@ func (m *Machine) abortTimedOut() {
 	})
 }
 
-// removeUnused removes transactional ids that have not been used for Config.Expiration, once per
-// Config.ExpirationCheck.
+// removeUnused runs every Config.ExpirationCheck and removes transactional ids that have not been used for
+// Config.Expiration.
 func (m *Machine) removeUnused() {
 	unused := func(t *transaction, now int64) bool { return t.unusedSince(now - m.config.Expiration.Milliseconds()) }
 	m.periodically(m.config.ExpirationCheck, unused, func(d *decision, id string) { d.Append(Record{id: id}) })
 }
 
-// maxPerDecision limits how many transactional ids a periodic decision changes, so that requests do not have to wait
-// for long.
+// maxPerDecision limits how many transactional ids a periodic decision changes, so that requests are not held up for
+// long.
 const maxPerDecision = 500
 
-// periodically calls change for all transactional ids for which due returns true, once per interval. It passes the
-// current time to due, in ms since 1970.
+// periodically calls change, once per interval, on each transactional id that the due predicate selects. The predicate
+// receives the current time in Unix milliseconds.
 func (m *Machine) periodically(interval time.Duration, due func(t *transaction, now int64) bool, change func(d *decision, id string)) {
 	m.host.After(interval, func(*decision) {
 		m.periodically(interval, due, change)
@@ -55,7 +55,7 @@ func (m *Machine) periodically(interval time.Duration, due func(t *transaction, 
 				for _, id := range some {
 					if t := m.ids[id]; t != nil && due(t, m.now()) {
 						change(d, id)
-						d.EndBatch() // one record may already fill a batch
+						d.EndBatch() // a single record can fill a batch
 					}
 				}
 			})
@@ -71,7 +71,8 @@ func (t *transaction) timedOut(now int64) bool {
 	return t.state == ongoing && t.timeout != neverTimesOut && t.started+int64(t.timeout) < now
 }
 
-// unusedSince reports whether the transactional id has no transaction, and was last used at the given time or earlier.
+// unusedSince reports whether the transactional id has no transaction in progress and was last used at or before the
+// given time.
 func (t *transaction) unusedSince(ms int64) bool {
 	return t.state != ongoing && !t.state.prepared() && t.updated <= ms
 }

@@ -14,7 +14,7 @@ import (
 
 // TestOutcomesAreAtomicUnderFaults runs producers, some with the same transactional id, while the coordinator moves,
 // its log stalls and nodes are unreachable. All markers of a transaction must have the same outcome, which must be the
-// one that the client has received. After the faults, no transaction may remain open.
+// one reported to the client. Once the faults have stopped, no transaction may remain open.
 func TestOutcomesAreAtomicUnderFaults(t *testing.T) {
 	ended := 0
 	for seed := range uint64(30) {
@@ -54,7 +54,7 @@ type workload struct {
 	rand     *rand.Rand
 	stopping bool
 	owners   map[kafka.Producer]*producer // the producer that received each id and epoch
-	ended    []endedTransaction           // for which a client has received the response to EndTxn
+	ended    []endedTransaction           // those whose EndTxn response reached the client
 	outcomes map[kafka.Producer]bool      // by the producer id and epoch in the markers: true for commit
 }
 
@@ -64,7 +64,7 @@ type endedTransaction struct {
 	partitions []int32
 }
 
-// injectFault causes a random fault, or ends one.
+// injectFault injects or heals a random fault.
 func (w *workload) injectFault() {
 	switch w.rand.IntN(5) {
 	case 0:
@@ -87,7 +87,7 @@ func (w *workload) injectFault() {
 	}
 }
 
-// check compares the markers with what the clients know.
+// check compares the markers with the outcomes reported to the clients.
 func (w *workload) check() {
 	for _, m := range w.markers {
 		var tp, outcome string
@@ -96,7 +96,7 @@ func (w *workload) check() {
 			w.t.Fatal(err)
 		}
 		if known, ok := w.outcomes[producer]; ok && known != (outcome == "commit") {
-			w.t.Errorf("seed %d: the transaction of %v was committed and aborted", w.seed, producer)
+			w.t.Errorf("seed %d: the transaction of %v was both committed and aborted", w.seed, producer)
 		}
 		w.outcomes[producer] = outcome == "commit"
 	}
@@ -110,8 +110,8 @@ func (w *workload) check() {
 	}
 }
 
-// producer is a client that runs one transaction after another. After an error that can be retried, it repeats the
-// request. After other errors, it starts again with InitProducerId.
+// producer is a client that runs one transaction after another. After a retriable error, it resends the request. After
+// any other error, it starts over with InitProducerId.
 type producer struct {
 	*workload
 	id      string
@@ -127,7 +127,7 @@ func (p *producer) soon(f func()) {
 	}
 }
 
-// retry repeats a request after an error, or starts again.
+// retry resends a request after a retriable error, and otherwise starts over.
 func (p *producer) retry(code int16, request func()) {
 	switch kafka.ErrorCode(code) {
 	case kafka.ConcurrentTransactions, kafka.NotCoordinator, kafka.CoordinatorNotAvailable, kafka.CoordinatorLoadInProgress:

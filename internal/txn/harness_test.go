@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// cluster has a coordinator that leads the only partition of __transaction_state. Two other nodes lead the four
-// partitions of the topic t.
+// cluster simulates a coordinator that leads the only partition of __transaction_state, and two other nodes that lead
+// the four partitions of topic t.
 type cluster struct {
 	t       *testing.T
 	world   *sim.World
@@ -23,7 +23,7 @@ type cluster struct {
 	topics  map[string]int32
 	// markers contains the markers that partitions have received, such as "t-0 commit 1/2", in order.
 	markers []string
-	// refuse returns the error of a partition for a marker; it may be nil.
+	// refuse, if not nil, returns the error with which a partition responds to a marker.
 	refuse func(kafka.TopicPartition) kafka.ErrorCode
 	// unreachable contains the nodes to which all requests fail.
 	unreachable map[kafka.NodeID]bool
@@ -151,7 +151,7 @@ func (c *cluster) initProducer(id string, has kafka.Producer) string {
 	return result(resp.ProducerID, resp.ProducerEpoch, resp.ErrorCode)
 }
 
-// add adds partitions of the topic t to a transaction.
+// add adds partitions of topic t to a transaction.
 func (c *cluster) add(id string, producer kafka.Producer, partitions ...int32) kafka.ErrorCode {
 	c.t.Helper()
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()

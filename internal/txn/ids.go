@@ -6,7 +6,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// Allocate requests a block of producer ids from the controller. The block has count ids, starting at first.
+// Allocate requests a block of producer ids from the controller. The block covers the ids in [first, first+count).
 type Allocate func(reply func(first int64, count int32, err error))
 
 // ProducerIDs allocates producer ids. It takes them from a block that the controller has allocated to this node, and
@@ -22,11 +22,11 @@ type ProducerIDs struct {
 	pending   []func(id int64, err error)
 }
 
-// NewProducerIDs returns a ProducerIDs without a block.
+// NewProducerIDs returns a ProducerIDs that does not hold a block yet.
 func NewProducerIDs(allocate Allocate) *ProducerIDs { return &ProducerIDs{allocate: allocate} }
 
-// Next calls reply with a new id. If the current block is used up, that happens when the controller has allocated
-// another one. If the controller cannot do that, reply gets an error.
+// Next calls reply with a new id. If the current block is used up, the call is deferred until the controller has
+// allocated another one. If that allocation fails, reply is called with an error.
 func (p *ProducerIDs) Next(reply func(id int64, err error)) {
 	p.mu.Lock()
 	if p.left > 0 && len(p.pending) == 0 {
@@ -51,7 +51,7 @@ func (p *ProducerIDs) take() int64 {
 	return id
 }
 
-// allocated replies to pending requests with ids of a new block, or with the error.
+// allocated replies to pending requests with ids from a new block, or with the error.
 func (p *ProducerIDs) allocated(first int64, count int32, err error) {
 	p.mu.Lock()
 	p.requested = false

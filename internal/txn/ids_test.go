@@ -26,7 +26,7 @@ func TestProducerIDsAreUnique(t *testing.T) {
 		next()
 	}
 	if len(requests) != 1 {
-		t.Fatalf("%d concurrent requests for blocks", len(requests))
+		t.Fatalf("got %d concurrent block requests, want 1", len(requests))
 	}
 	requests[0](100, 3, nil) // too few, so another block is requested for the other two
 	if len(seen) != 3 || len(requests) != 2 {

@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// Machine is the state of one partition of __transaction_state: its transactional ids. They change only in Replay,
-// except for lastEpoch, which is not in the log.
+// Machine is the state of one partition of __transaction_state: its transactional ids. The state changes only in
+// Replay, except for lastEpoch, which is not in the log.
 type Machine struct {
 	config    Config
 	host      host
@@ -20,7 +20,7 @@ type Machine struct {
 	ids       map[string]*transaction
 
 	closed atomic.Bool
-	used   atomic.Int64 // memory that is counted in config.Memory; may be read from any goroutine
+	used   atomic.Int64 // bytes charged to config.Memory; may be read from any goroutine
 	listed atomic.Int64 // estimated size of the ids in a ListTransactions response; may be read from any goroutine
 }
 
@@ -49,13 +49,13 @@ func (m *Machine) Replay(_ int64, r Record) {
 	m.ids[r.id] = r.state
 }
 
-// Lead starts the timers, and continues to send the markers of prepared transactions.
+// Lead starts the timers and resumes sending the markers of prepared transactions.
 func (m *Machine) Lead() {
 	m.abortTimedOut()
 	m.removeUnused()
-	// The list is made before the decision below is scheduled. Requests may be decided first, and they call finish for
-	// the transactions that they end. If such a transaction were also in the list, its markers would be sent twice, and
-	// the second ones could end the next transaction.
+	// Build the list before scheduling the decision below. Requests may be decided first, and they call finish for the
+	// transactions that they end. If such a transaction were also in the list, its markers would be sent twice, and the
+	// duplicates could end the next transaction.
 	prepared := slices.DeleteFunc(slices.Sorted(maps.Keys(m.ids)), func(id string) bool { return !m.ids[id].state.prepared() })
 	m.host.After(0, func(d *decision) {
 		for _, id := range prepared {
@@ -100,7 +100,7 @@ func (m *Machine) finish(d *decision, id string) {
 		t := m.ids[id]
 		switch {
 		case m.closed.Load() || t == nil || !t.state.prepared():
-		case err != nil: // the commit takes longer than commitTimeout
+		case err != nil: // the commit is taking longer than commitTimeout
 			m.host.After(commitRetryDelay, func(d *decision) { m.finish(d, id) })
 		default:
 			m.markers.send(&ending{
@@ -119,14 +119,15 @@ func (m *Machine) confirm(d *decision, id string, done func(error)) {
 	d.Answer(done)
 }
 
-// complete ends a prepared transaction when all partitions have its marker.
+// complete ends a prepared transaction once its marker has been written to all partitions.
 func (m *Machine) complete(d *decision, id string) {
 	if t := m.ids[id]; t != nil && t.state.prepared() {
 		m.change(d, id, t.complete(m.now()))
 	}
 }
 
-// initProducer returns the producer for an InitProducerId request. newID is a new producer id.
+// initProducer handles an InitProducerId request and returns the resulting producer. newID is a freshly allocated
+// producer id.
 func (m *Machine) initProducer(d *decision, id string, given kafka.Producer, newID int64, timeout int32) (kafka.Producer, kafka.ErrorCode) {
 	t := m.ids[id]
 	if t == nil {
@@ -167,8 +168,8 @@ func (m *Machine) add(d *decision, a *addition) []kafka.ErrorCode {
 	return a.all(code)
 }
 
-// end decides the outcome of a transaction, and returns the producer that the client uses next. If the epoch of the
-// client is exhausted, newID must be a new producer id. version is the transaction version of the client. Below 2, the
+// end decides the outcome of a transaction, and returns the producer that the client uses next. If the client's epoch
+// is exhausted, newID must be a new producer id. version is the client's transaction version. Before version 2, the
 // client keeps its producer id and epoch, so the result is kafka.NoProducer.
 func (m *Machine) end(d *decision, id string, producer kafka.Producer, commit bool, version int16, newID int64) (kafka.Producer, kafka.ErrorCode) {
 	t := m.ids[id]
@@ -186,7 +187,7 @@ func (m *Machine) end(d *decision, id string, producer kafka.Producer, commit bo
 	case code != kafka.None:
 		return kafka.NoProducer, code
 	case next == nil:
-		return t.producer, kafka.None // a repeated request
+		return t.producer, kafka.None // a retried request
 	}
 	return next.nextProducer(), kafka.None
 }

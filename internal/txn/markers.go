@@ -11,9 +11,9 @@ import (
 	"github.com/gregorhq/gregor/internal/loop"
 )
 
-// markers writes the markers of transactions that have ended: it sends WriteTxnMarkers requests to the leaders of the
-// partitions, and retries until each partition has its marker. It sends one request at a time to each node. Markers
-// that are queued during a request go into the next one.
+// markers writes the markers of transactions that have ended: it sends WriteTxnMarkers requests to the partition
+// leaders, and retries until every marker is written. It sends one request at a time to each node. Markers that are
+// queued while a request is in flight go into the next one.
 type markers struct {
 	cluster Cluster
 	logger  *slog.Logger
@@ -22,7 +22,7 @@ type markers struct {
 	// The fields below are only used on the loop.
 
 	nodes map[kafka.NodeID]*markerQueue
-	later []marker // markers to send again
+	later []marker // markers waiting to be retried
 }
 
 // ending is a transaction whose outcome, commit or abort, can no longer change.
@@ -32,13 +32,14 @@ type ending struct {
 	commit           bool
 	version          int16
 	coordinatorEpoch int32
-	cancelled        *atomic.Bool // this node no longer coordinates the transaction
-	written          func()       // called once, when all partitions have the marker
-	// confirm checks whether this node still coordinates the transaction. It calls the function done with nil if so, and
-	// with an error if the check takes too long. If another node has become the coordinator, done may not be called.
+	cancelled        *atomic.Bool // set once this node no longer coordinates the transaction
+	written          func()       // called once, after the marker is written to all partitions
+	// confirm checks whether this node still coordinates the transaction. It calls the done callback with nil if so,
+	// and with an error if the check takes too long. If another node has become the coordinator, done might never be
+	// called.
 	confirm func(done func(error))
 
-	missing int // partitions without a marker; only used on the loop
+	missing int // partitions still waiting for the marker; only used on the loop
 }
 
 // marker ends a transaction in one partition.
@@ -55,7 +56,7 @@ type markerQueue struct {
 const (
 	// maxMarkers limits the number of partitions in a request.
 	maxMarkers = 1000
-	// markerRetryDelay is the time before markers that could not be written are sent again.
+	// markerRetryDelay is how long to wait before resending markers that could not be written.
 	markerRetryDelay = 100 * time.Millisecond
 )
 
@@ -63,7 +64,7 @@ func newMarkers(rt loop.Runtime, cluster Cluster, logger *slog.Logger) *markers 
 	return &markers{cluster: cluster, logger: logger, loop: rt.Loop("transaction markers"), nodes: map[kafka.NodeID]*markerQueue{}}
 }
 
-// send writes the marker of a transaction to partitions. It calls e.written when all of them have the marker.
+// send writes a transaction's marker to the given partitions. It calls e.written once all of the writes are done.
 func (m *markers) send(e *ending, partitions []kafka.TopicPartition) {
 	m.loop.Do(func() {
 		e.missing = len(partitions)
@@ -145,9 +146,10 @@ func (m *markers) answered(one marker, code kafka.ErrorCode) {
 	case kafka.None, kafka.UnsupportedForMessageFormat, kafka.UnsupportedVersion:
 		one.done()
 	case kafka.InvalidProducerEpoch, kafka.TransactionCoordinatorFenced:
-		// Usually, another node has become the coordinator and sends the remaining markers. Otherwise, the partition will
-		// never accept this marker, because it knows a later epoch of the producer or the coordinator. That happens if
-		// __transaction_state has lost records, or if a client has written with the producer's id.
+		// Usually this means that another node has become the coordinator and will send the remaining markers. If not,
+		// the partition will never accept this marker, because it has seen a later producer epoch or coordinator epoch.
+		// That happens if __transaction_state has lost records, or if another client has written using the producer's
+		// id.
 		one.confirm(func(err error) {
 			m.loop.Do(func() {
 				if err != nil {
@@ -200,7 +202,7 @@ type markerKey struct {
 	partition  kafka.TopicPartition
 }
 
-// markerResults returns the results in a response, which is nil if the node could not be reached.
+// markerResults returns the per-partition results in a response. The response is nil if the node could not be reached.
 func markerResults(response kmsg.Response) map[markerKey]kafka.ErrorCode {
 	codes := map[markerKey]kafka.ErrorCode{}
 	resp, ok := response.(*kmsg.WriteTxnMarkersResponse)

@@ -1,20 +1,20 @@
 package txn
 
 // Clients can create any number of transactional ids, and the coordinator keeps all of them in memory until they
-// expire. Machine therefore counts them in the pool Config.Memory. When the pool is used up, the coordinator rejects new
-// ids and partitions. The sizes are estimates.
+// expire. Machine therefore charges them to the Config.Memory pool. When the pool is exhausted, the coordinator rejects
+// new ids and partitions. The sizes are estimates.
 const (
 	idBytes        = 400
 	partitionBytes = 50
 	// maxIDBytes limits the length of a transactional id, which clients choose.
 	maxIDBytes = 1 << 10
-	// maxTransactionBytes limits the partitions of a transaction. Their record must not exceed max.message.bytes, not
-	// even when the transaction ends and its record becomes a little larger.
+	// maxTransactionBytes limits the size of a transaction's partition list. The transaction's record must stay within
+	// max.message.bytes, even when it grows slightly as the transaction ends.
 	maxTransactionBytes = 1 << 20
 )
 
-// The share of the pool, in percent, that may be in use when the coordinator accepts new transactional ids, and new
-// partitions of existing ones.
+// The pool usage, in percent, at which the coordinator stops accepting new transactional ids, and at which it stops
+// adding partitions to transactions.
 const (
 	maxForIDs        = 85
 	maxForPartitions = 100
@@ -24,13 +24,13 @@ func (m *Machine) hasMemory(share int64) bool {
 	return m.config.Memory == nil || m.config.Memory.Used() < m.config.Memory.Limit()/100*share
 }
 
-// use counts bytes that the machine's state uses, or no longer uses if bytes is negative.
+// use charges bytes to the memory pool, or releases them if bytes is negative.
 func (m *Machine) use(bytes int64) {
 	m.used.Add(bytes)
 	m.config.Memory.Add(bytes)
 }
 
-// count adds the sizes of a transactional id to used and listed, or subtracts them if sign is -1.
+// count adds the estimated sizes of a transactional id to m.used and m.listed, or subtracts them if sign is -1.
 func (m *Machine) count(id string, t *transaction, sign int64) {
 	if t != nil {
 		m.use(sign * (int64(len(id)) + t.size()))
@@ -38,7 +38,7 @@ func (m *Machine) count(id string, t *transaction, sign int64) {
 	}
 }
 
-// size estimates how many bytes the state takes in memory, which is more than in the log.
+// size estimates the in-memory size of the state, which is larger than its size in the log.
 func (t *transaction) size() int64 {
 	size := int64(idBytes)
 	for _, tp := range t.partitions {

@@ -36,7 +36,7 @@ func (codec) Encode(records []Record, now int64) ([]byte, error) {
 // largestBatch limits the size of a decompressed batch.
 const largestBatch = 1 << 30
 
-// Decode skips records of unknown types, and those that are invalid.
+// Decode skips invalid records and records of unknown types.
 func (codec) Decode(_ int64, batch []byte, visit func(int64, Record)) error {
 	b, _, err := record.Next(batch)
 	if err != nil {

@@ -42,7 +42,7 @@ func NewService(rt loop.Runtime, config Config, cluster Cluster, producers *Prod
 func (s *Service) TopicsDeleted(...string) {}
 
 // decide runs a decision on the machine for a transactional id. The decision returns a function that answers the
-// request. This function runs when everything that was decided so far is committed. If that fails, fail runs instead.
+// request, which runs once everything decided so far is committed. If the commit fails, fail runs instead.
 func (s *Service) decide(id string, decide func(*Machine, *decision) (answer func()), fail func(kafka.ErrorCode)) {
 	s.Decide(id, func(m *Machine, d *decision) {
 		answer := decide(m, d)
@@ -75,7 +75,7 @@ func (s *Service) InitProducerID(req *kmsg.InitProducerIDRequest, reply func(*km
 		fail(kafka.InvalidTransactionTimeout)
 		return
 	}
-	// A decision cannot wait for a new producer id, so each request takes one first, even if it does not need one.
+	// A decision cannot wait for a new producer id, so each request allocates one up front, whether or not it needs it.
 	s.producers.Next(func(newID int64, err error) {
 		if err != nil {
 			fail(kafka.CoordinatorLoadInProgress)
@@ -88,8 +88,8 @@ func (s *Service) InitProducerID(req *kmsg.InitProducerIDRequest, reply func(*km
 	})
 }
 
-// AddOffsetsToTxn adds a partition of __consumer_offsets to a transaction. offsets is the partition for the group in
-// the request. If the topic does not exist, the client has to retry.
+// AddOffsetsToTxn adds a partition of __consumer_offsets to a transaction. The offsets parameter is the partition that
+// holds the requested group. If the topic does not exist, the client has to retry.
 func (s *Service) AddOffsetsToTxn(req *kmsg.AddOffsetsToTxnRequest, offsets kafka.TopicPartition, reply func(*kmsg.AddOffsetsToTxnResponse)) {
 	s.addWhenComplete(&addition{
 		id: req.TransactionalID, producer: kafka.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
@@ -105,7 +105,7 @@ func (s *Service) AddOffsetsToTxn(req *kmsg.AddOffsetsToTxnRequest, offsets kafk
 	})
 }
 
-// EndTxn commits or aborts a transaction. It replies when the outcome is committed. The markers are written after that.
+// EndTxn commits or aborts a transaction. It replies once the outcome is committed. The markers are written afterward.
 // Since v5, the response contains the producer id and epoch for the next transaction (KIP-890).
 func (s *Service) EndTxn(req *kmsg.EndTxnRequest, reply func(*kmsg.EndTxnResponse)) {
 	answer := func(producer kafka.Producer, code kafka.ErrorCode) {
@@ -142,7 +142,7 @@ func (s *Service) EndTxn(req *kmsg.EndTxnRequest, reply func(*kmsg.EndTxnRespons
 	})
 }
 
-// errorFor returns the error code for a response. Older clients do not know PRODUCER_FENCED.
+// errorFor returns the error code for a response. Older clients do not understand PRODUCER_FENCED.
 func errorFor(code kafka.ErrorCode, knowsFenced bool) int16 {
 	if code == kafka.ProducerFenced && !knowsFenced {
 		code = kafka.InvalidProducerEpoch

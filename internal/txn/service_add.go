@@ -23,8 +23,8 @@ func (a *addition) all(code kafka.ErrorCode) []kafka.ErrorCode {
 	return slices.Repeat([]kafka.ErrorCode{code}, len(a.partitions))
 }
 
-// AddPartitionsToTxn adds partitions to transactions, or verifies that they are in them. Before v4, a client adds
-// partitions to its transaction. Since v4, partition leaders do that, for many transactions in one request.
+// AddPartitionsToTxn adds partitions to transactions, or verifies that they have been added. Before v4, a client sends
+// the request for its own transaction. Since v4, partition leaders send it, batching many transactions in one request.
 func (s *Service) AddPartitionsToTxn(req *kmsg.AddPartitionsToTxnRequest, reply func(*kmsg.AddPartitionsToTxnResponse)) {
 	transactions := req.Transactions
 	if req.Version < 4 {
@@ -63,7 +63,7 @@ func (s *Service) AddPartitionsToTxn(req *kmsg.AddPartitionsToTxnRequest, reply 
 	})
 }
 
-// singleTransaction returns the only transaction of a request before v4, in the form that later versions use.
+// singleTransaction returns the only transaction in a pre-v4 request, in the form that later versions use.
 func singleTransaction(req *kmsg.AddPartitionsToTxnRequest) kmsg.AddPartitionsToTxnRequestTransaction {
 	t := kmsg.NewAddPartitionsToTxnRequestTransaction()
 	t.TransactionalID, t.ProducerID, t.ProducerEpoch = req.TransactionalID, req.ProducerID, req.ProducerEpoch
@@ -109,9 +109,9 @@ func (s *Service) add(a *addition, done func([]kafka.ErrorCode)) {
 	}, func(code kafka.ErrorCode) { done(a.all(code)) })
 }
 
-// addWhenComplete is like add, but waits for up to Backoff.Max until the client's previous transaction is complete.
-// Requests of partition leaders do not wait here, because each request contains many transactions. Their Verifier sends
-// them again.
+// addWhenComplete is like add, but waits up to Backoff.Max for the client's previous transaction to complete. Requests
+// from partition leaders do not wait here, because each of them covers many transactions. Instead, the leader's
+// Verifier retries.
 func (s *Service) addWhenComplete(a *addition, done func([]kafka.ErrorCode)) {
 	began := s.now()
 	var try func()

@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// DescribeTransactionsSize estimates the size of the response to DescribeTransactions. Only the coordinators' loops know
-// how many partitions each transaction has. So the result is the size for the largest transactions that there can be.
+// DescribeTransactionsSize estimates the size of a DescribeTransactions response. Only the coordinators' loops know how
+// many partitions each transaction has, so the estimate assumes that every transaction is as large as possible.
 func (s *Service) DescribeTransactionsSize(ids []string) (bytes int64) {
 	for _, p := range s.Led() {
 		bytes += p.Machine().used.Load()
@@ -63,11 +63,11 @@ func (t *transaction) describe(id string) kmsg.DescribeTransactionsResponseTrans
 	return resp
 }
 
-// listedBytes is the estimated size of a transactional id in a ListTransactions response, in addition to its length. It
-// covers the decoded response and the encoded one.
+// listedBytes is the estimated per-id overhead in a ListTransactions response, on top of the length of the id. It
+// covers both the decoded and the encoded response.
 const listedBytes = 250
 
-// ListTransactionsSize estimates the size of the response to ListTransactions. It ignores the filters of the request.
+// ListTransactionsSize estimates the size of a ListTransactions response. It ignores the request's filters.
 func (s *Service) ListTransactionsSize() (bytes int64) {
 	for _, p := range s.Led() {
 		bytes += p.Machine().listed.Load()
@@ -117,8 +117,8 @@ func (s *Service) ListTransactions(req *kmsg.ListTransactionsRequest, reply func
 	})
 }
 
-// matchIDs calls done with the transactional ids that match a pattern, or with all ids if p is nil. It pauses after
-// pattern.MaxSteps. The coordinator continues to handle other requests in the meantime.
+// matchIDs calls done with the transactional ids that match a pattern, or with all ids if p is nil. It yields every
+// pattern.MaxSteps steps, so that the coordinator can handle other requests in the meantime.
 func (s *Service) matchIDs(
 	p *pattern.Pattern, ids []kmsg.ListTransactionsResponseTransactionState, done func([]kmsg.ListTransactionsResponseTransactionState),
 ) {
@@ -155,17 +155,18 @@ func (m *Machine) list(f *filter) (all []kmsg.ListTransactionsResponseTransactio
 	return all
 }
 
-// filter selects transactional ids for ListTransactions. Only matchIDs checks the pattern, because that can take long.
+// filter selects transactional ids for ListTransactions. The pattern is checked separately, by matchIDs, because
+// matching can be slow.
 type filter struct {
 	anyState      bool
 	states        []string
 	unknownStates []string         // states in the request that do not exist
 	producers     []int64          // empty for all
-	startedBefore int64            // in ms since 1970; -1 for no limit
+	startedBefore int64            // in Unix milliseconds; -1 for no limit
 	pattern       *pattern.Pattern // for matchIDs; nil for none
 }
 
-// newFilter returns the filter of a request. ok is false if its pattern is invalid.
+// newFilter returns the filter that a request specifies. ok is false if its pattern is invalid.
 func newFilter(req *kmsg.ListTransactionsRequest, now int64) (f *filter, ok bool) {
 	f = &filter{anyState: len(req.StateFilters) == 0, producers: req.ProducerIDFilters, startedBefore: -1}
 	for _, name := range req.StateFilters {

@@ -26,7 +26,7 @@ func TestTransactionIsCommitted(t *testing.T) {
 	slices.Sort(c.markers)
 	expect(t, "markers", fmt.Sprint(c.markers), "[t-0 commit 1000/1 t-1 commit 1000/1 t-2 commit 1000/1]")
 	expect(t, "state", c.describe("a"), "CompleteCommit 1000/1 []")
-	expect(t, "requests, one for each node", c.requests, 2)
+	expect(t, "requests (one per node)", c.requests, 2)
 	expect(t, "repeated end", c.end(5, "a", first, true), "1000/1")
 }
 
@@ -50,7 +50,7 @@ func TestNewProducerFencesThePreviousOne(t *testing.T) {
 	expect(t, "init again", c.initProducer("a", kafka.NoProducer), "1000/2")
 	expect(t, "old producer", c.add("a", first, 1), kafka.ProducerFenced)
 	expect(t, "old producer commits", c.end(5, "a", first, true), "PRODUCER_FENCED")
-	expect(t, "old producer of an old client", c.end(1, "a", first, true), "INVALID_PRODUCER_EPOCH")
+	expect(t, "old producer on an old protocol version", c.end(1, "a", first, true), "INVALID_PRODUCER_EPOCH")
 	expect(t, "old producer asks for a new epoch", c.initProducer("a", first), "PRODUCER_FENCED")
 }
 
@@ -124,8 +124,8 @@ func TestNewCoordinatorSendsMarkersOnce(t *testing.T) {
 	}
 }
 
-// If the log has many uncommitted records, further decisions wait. Requests can time out while they wait, but the
-// decisions of timers must not be lost: nothing else aborts the transactions of clients that have failed.
+// If the log has many uncommitted records, further decisions wait. Requests can time out while they wait, but decisions
+// triggered by timers must not be lost: nothing else aborts the transactions of clients that have failed.
 func TestTransactionsTimeOutAfterStalledLog(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.initProducer("a", kafka.NoProducer)
@@ -146,7 +146,7 @@ func TestTransactionsTimeOutAfterStalledLog(t *testing.T) {
 	expect(t, "state", c.describe("a"), "CompleteAbort 1000/1 []")
 }
 
-// A partition leader verifies many transactions in one request. If the log of one of them cannot commit, the response
+// A partition leader verifies many transactions in one request. If the log for one of them cannot commit, the response
 // must still arrive in time. Otherwise, the leader would lose the results for all of them.
 func TestStalledLogDoesNotDelayVerification(t *testing.T) {
 	c := newCluster(t, 1, nil)
@@ -155,7 +155,7 @@ func TestStalledLogDoesNotDelayVerification(t *testing.T) {
 	began := c.world.Now()
 	expect(t, "add", c.add("a", first, 0), kafka.CoordinatorNotAvailable)
 	if took, limit := c.world.Now().Sub(began), peer.Timeout(peer.Transactions, kmsg.NewPtrAddPartitionsToTxnRequest()); took > limit-time.Second {
-		t.Errorf("the response takes %v, and the leader waits only %v", took, limit)
+		t.Errorf("the response took %v, but the leader waits only %v", took, limit)
 	}
 }
 
@@ -170,8 +170,8 @@ func TestDeletedPartitionsNeedNoMarker(t *testing.T) {
 	expect(t, "requests", c.requests, 0)
 }
 
-// A partition refuses a marker if it knows a later epoch of the producer or the coordinator. If this node is still the
-// coordinator, it gives up on that marker. Otherwise, the transactional id would be blocked forever.
+// A partition rejects a marker if it has seen a later producer epoch or coordinator epoch. If this node is still the
+// coordinator, it gives up on that marker so that the transactional id is not blocked forever.
 func TestRefusedMarkersDoNotBlockTransactionalID(t *testing.T) {
 	for _, code := range []kafka.ErrorCode{kafka.InvalidProducerEpoch, kafka.TransactionCoordinatorFenced} {
 		c := newCluster(t, 1, nil)
@@ -237,7 +237,7 @@ func TestNewCoordinatorCompletesTransactions(t *testing.T) {
 	if c.requests > before+1 { // one may have been in flight
 		t.Errorf("the old coordinator sent %d more requests", c.requests-before)
 	}
-	expect(t, "a node that does not coordinate", c.initProducer("a", kafka.NoProducer), "NOT_COORDINATOR")
+	expect(t, "a node that is not the coordinator", c.initProducer("a", kafka.NoProducer), "NOT_COORDINATOR")
 	c.log.Depose()
 	c.elect()
 	c.world.Run(time.Second)
@@ -296,7 +296,7 @@ func TestTransactionalIDsExpire(t *testing.T) {
 	expect(t, "after a reload", c.describe("unused-0"), "TRANSACTIONAL_ID_NOT_FOUND")
 }
 
-func TestLastEpochLeadsToNewProducerID(t *testing.T) {
+func TestLastEpochRollsOverToNewProducerID(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	last := kafka.Producer{ID: 7, Epoch: maxEpoch}
 	c.restore("a", last)
@@ -308,7 +308,7 @@ func TestLastEpochLeadsToNewProducerID(t *testing.T) {
 	expect(t, "next transaction", c.add("a", first, 0), kafka.None)
 }
 
-func TestTimeoutInLastEpochLeadsToNewProducerID(t *testing.T) {
+func TestTimeoutInLastEpochRollsOverToNewProducerID(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	last := kafka.Producer{ID: 7, Epoch: maxEpoch}
 	c.restore("a", last)
@@ -326,7 +326,7 @@ func TestMemoryIsLimited(t *testing.T) {
 		count++
 	}
 	if count < 100 || count > 250 {
-		t.Errorf("there is memory for %d ids", count)
+		t.Errorf("the pool holds %d ids, want 100 to 250", count)
 	}
 	expect(t, "existing id", c.initProducer("0", kafka.NoProducer), "1000/1")
 	expect(t, "transaction of an existing id", c.add("0", kafka.Producer{ID: 1000, Epoch: 1}, 0), kafka.None)
@@ -335,7 +335,7 @@ func TestMemoryIsLimited(t *testing.T) {
 	expect(t, "memory in use afterwards", pool.Used(), 0)
 }
 
-func TestTransactionsAreLimitedInSize(t *testing.T) {
+func TestTransactionSizeIsLimited(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.topics["t"] = 100_000
 	c.initProducer("a", kafka.NoProducer)
@@ -385,7 +385,7 @@ func TestListTransactions(t *testing.T) {
 	}
 }
 
-// Matching all ids takes more than pattern.MaxSteps, so the coordinator pauses in between. The response must still
+// Matching all ids takes more than pattern.MaxSteps, so the coordinator yields partway through. The response must still
 // contain all ids.
 func TestListTransactionsWithSlowPattern(t *testing.T) {
 	const count = 50

@@ -7,42 +7,42 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// transaction is the state of a transactional id: its producer, and its current or last transaction. A value never
-// changes. Instead, the methods below return the next state, or nil if there is nothing to write to the log.
+// transaction is the state of a transactional id: its producer, and its current or last transaction. Values are
+// immutable: the methods below return the next state, or nil if there is nothing to write to the log.
 //
-// While a transaction is prepared, requests that would change the state get CONCURRENT_TRANSACTIONS, and clients retry.
-// The methods for these requests, except for end, check this before they compare producers: the client may already use
-// its next producer id, which the transactional id gets only when the transaction is complete. The client must not be
-// fenced for that.
+// While a transaction is prepared, requests that would change the state fail with CONCURRENT_TRANSACTIONS, and clients
+// retry. All methods for these requests except end check for this before they compare producers. The client may already
+// be using its next producer id, which is not recorded as the current id until the transaction is complete, and it must
+// not be fenced for that.
 type transaction struct {
 	state      state
 	producer   kafka.Producer
 	partitions []kafka.TopicPartition // sorted
 	timeout    int32                  // in ms
-	version    int16                  // of the protocol that the client uses; see the constants below
-	started    int64                  // ms since 1970; -1 if there was no transaction since the last InitProducerId request
-	updated    int64                  // ms since 1970
+	version    int16                  // the client's protocol version; see the constants below
+	started    int64                  // Unix ms; -1 if no transaction has begun since the last InitProducerId
+	updated    int64                  // Unix ms
 
 	// previousID is the producer id before the latest change, and nextID the one after the current transaction. nextID
 	// is -1 unless the epoch is exhausted.
 	previousID, nextID int64
 
-	// lastEpoch is the epoch that the client used before the current one, or -1 if there is none. With it, the
-	// coordinator recognizes repeated requests. It is not in the log, so a client that repeats a request to a new
-	// coordinator is fenced, as in Kafka.
+	// lastEpoch is the epoch that the client used before the current one, or -1 if there is none. The coordinator uses
+	// it to recognize retries. It is not in the log, so a client that retries a request against a new coordinator is
+	// fenced, as in Kafka.
 	lastEpoch int16
 }
 
-// Versions of the transaction protocol. They are the levels of Kafka's feature transaction.version. The coordinator
-// derives them from the versions of requests.
+// Versions of the transaction protocol. They are the levels of Kafka's transaction.version feature. The coordinator
+// derives them from request versions.
 const (
 	version0 int16 = 0
-	version1 int16 = 1 // the same as version0 for clients
+	version1 int16 = 1 // same as version0 from a client's point of view
 	version2 int16 = 2 // the producer gets a new epoch after each transaction (KIP-890)
 )
 
-// maxEpoch is the last epoch that a client can get. After that, the transactional id gets a new producer id. The epoch
-// maxEpoch+1 is only used in markers.
+// maxEpoch is the highest epoch given to a client. After that, the transactional id rolls over to a new producer id.
+// Epoch maxEpoch+1 is used only in markers.
 const maxEpoch int16 = math.MaxInt16 - 1
 
 func exhausted(epoch int16) bool { return epoch >= maxEpoch }
@@ -52,16 +52,16 @@ func newTransaction(producerID int64) *transaction {
 	return &transaction{producer: kafka.Producer{ID: producerID, Epoch: -1}, previousID: -1, nextID: -1, lastEpoch: -1, started: -1}
 }
 
-// to returns a copy in another state. All changes begin with such a copy.
+// to returns a copy of t in the given state. Every transition starts from such a copy.
 func (t *transaction) to(state state, now int64) *transaction {
 	next := *t
 	next.state, next.updated, next.previousID = state, now, t.producer.ID
 	return &next
 }
 
-// initProducer gives the transactional id a new epoch, or the producer id newID if the epoch is exhausted. given is the
-// producer that the client had before, or kafka.NoProducer. If there is a transaction, initProducer aborts it, and the
-// client has to repeat the request.
+// initProducer bumps the epoch, or switches to the producer id newID if the epoch is exhausted. The given parameter is
+// the client's previous producer, or kafka.NoProducer. If a transaction is open, initProducer aborts it, and the client
+// has to retry the request.
 func (t *transaction) initProducer(given kafka.Producer, newID int64, timeout int32, now int64) (*transaction, kafka.ErrorCode) {
 	again := given != kafka.NoProducer
 	switch {
@@ -75,7 +75,7 @@ func (t *transaction) initProducer(given kafka.Producer, newID int64, timeout in
 	next := t.to(empty, now)
 	next.timeout, next.partitions, next.started = timeout, nil, -1
 	current := t.producer.Epoch
-	if again && given != t.producer && current != -1 { // a repeated request, which gets the same response
+	if again && given != t.producer && current != -1 { // a retry, which gets the same response
 		next.previousID = t.previousID
 		return next, kafka.None
 	}
@@ -99,7 +99,7 @@ func (t *transaction) had(given kafka.Producer) bool {
 		given.Epoch == t.lastEpoch && (given.ID == t.producer.ID || given.ID == t.previousID && exhausted(given.Epoch))
 }
 
-// check returns an error unless a request comes from the current producer.
+// check returns an error unless the request comes from the current producer.
 func (t *transaction) check(producer kafka.Producer) kafka.ErrorCode {
 	switch {
 	case producer.ID != t.producer.ID:
@@ -110,7 +110,7 @@ func (t *transaction) check(producer kafka.Producer) kafka.ErrorCode {
 	return kafka.None
 }
 
-// add adds partitions. The first ones begin a transaction.
+// add adds partitions to the transaction, beginning a new transaction if none is open.
 func (t *transaction) add(producer kafka.Producer, partitions []kafka.TopicPartition, version int16, now int64) (*transaction, kafka.ErrorCode) {
 	if t.state.prepared() {
 		return nil, kafka.ConcurrentTransactions
@@ -167,10 +167,10 @@ func (t *transaction) end(producer kafka.Producer, commit bool, now int64) (*tra
 	return nil, kafka.InvalidTxnState
 }
 
-// repeat returns the same state, for a request that seems to repeat an earlier one. The coordinator writes this state
-// again before it responds. The write fails if another node has become the coordinator without this one knowing.
-// Without the write, this node could mistake the end of an earlier transaction for that of the current one. Version 2
-// does not need this, because each transaction has its own epoch.
+// repeat returns the same state, for a request that looks like a retry. The coordinator writes this state again before
+// it responds. The write fails if another node has become the coordinator without this node noticing. Without the
+// write, this node could mistake the outcome of an earlier transaction for that of the current one. Version 2 does not
+// need this, because each transaction has its own epoch.
 func (t *transaction) repeat(now int64) *transaction {
 	next := *t
 	next.updated = now
@@ -180,8 +180,8 @@ func (t *transaction) repeat(now int64) *transaction {
 // endAndBump decides the outcome of the transaction, and gives the producer a new epoch (version 2). If the epoch is
 // exhausted, the producer gets newID as its new id instead, once the transaction is complete.
 //
-// A client can abort before the coordinator knows of any partition. Partition leaders may still be adding partitions
-// then. The new epoch makes their requests fail.
+// A client can abort before the coordinator knows of any partition, while partition leaders are still trying to add
+// theirs. The new epoch makes those requests fail.
 func (t *transaction) endAndBump(producer kafka.Producer, commit bool, newID int64, now int64) (*transaction, kafka.ErrorCode) {
 	replaced := producer == kafka.Producer{ID: t.previousID, Epoch: maxEpoch} && t.producer.Epoch == 0
 	repeated := replaced || producer == kafka.Producer{ID: t.producer.ID, Epoch: t.producer.Epoch - 1}
@@ -223,7 +223,7 @@ func (t *transaction) bump(commit bool, newID int64, now int64) *transaction {
 	return next
 }
 
-// complete ends a prepared transaction when all partitions have its marker.
+// complete ends a prepared transaction once its marker has been written to all partitions.
 func (t *transaction) complete(now int64) *transaction {
 	next := t.to(t.state.complete(), now)
 	next.partitions, next.producer, next.nextID = nil, t.nextProducer(), -1

@@ -27,8 +27,8 @@ func describeChange(next *transaction, code kafka.ErrorCode) string {
 	return strings.Join(parts, " ")
 }
 
-// in returns a transactional id in the given state, with its current and last epoch. Its producer id is 7, and was 6
-// before. In the tests, the next new producer id is 8.
+// in returns a transactional id in the given state, with its current and last epoch. Its producer id is 7, and its
+// previous one is 6. In the tests, the next new producer id is 8.
 func in(state state, epoch, last int16) *transaction {
 	t := &transaction{state: state, producer: kafka.Producer{ID: 7, Epoch: epoch}, previousID: 6, nextID: -1, lastEpoch: last, timeout: 1000}
 	if state == ongoing || state.prepared() {
@@ -51,7 +51,7 @@ func TestInitProducer(t *testing.T) {
 		{"after a commit", in(completeCommit, 3, 2), none, "Empty 7/4"},
 		{"after an abort", in(completeAbort, 3, 2), none, "Empty 7/4"},
 		{"the same producer", in(completeAbort, 3, -1), kafka.Producer{ID: 7, Epoch: 3}, "Empty 7/4 last=3"},
-		{"the same producer repeats its request", in(empty, 4, 3), kafka.Producer{ID: 7, Epoch: 3}, "Empty 7/4 last=3"},
+		{"the same producer retries its request", in(empty, 4, 3), kafka.Producer{ID: 7, Epoch: 3}, "Empty 7/4 last=3"},
 		{"an older epoch", in(empty, 4, 3), kafka.Producer{ID: 7, Epoch: 2}, "PRODUCER_FENCED"},
 		{"an older epoch, and the last one is unknown", in(empty, 4, -1), kafka.Producer{ID: 7, Epoch: 3}, "PRODUCER_FENCED"},
 		{"a newer epoch", in(empty, 4, 3), kafka.Producer{ID: 7, Epoch: 5}, "PRODUCER_FENCED"},
@@ -67,8 +67,8 @@ func TestInitProducer(t *testing.T) {
 		{"during a transaction of another producer", in(ongoing, 3, -1), kafka.Producer{ID: 9, Epoch: 3}, "PRODUCER_FENCED"},
 		{"an older epoch during a transaction", in(ongoing, 3, 2), kafka.Producer{ID: 7, Epoch: 1}, "PRODUCER_FENCED"},
 		{"during a transaction with an exhausted epoch", in(ongoing, maxEpoch, -1), none, "PrepareAbort 7/32767 next=8 last=32766 CONCURRENT_TRANSACTIONS"},
-		{"while a transaction is committed", in(prepareCommit, 3, -1), none, "CONCURRENT_TRANSACTIONS"},
-		{"while a transaction is aborted", in(prepareAbort, 3, -1), kafka.Producer{ID: 9, Epoch: 9}, "CONCURRENT_TRANSACTIONS"},
+		{"while a transaction is being committed", in(prepareCommit, 3, -1), none, "CONCURRENT_TRANSACTIONS"},
+		{"while a transaction is being aborted", in(prepareAbort, 3, -1), kafka.Producer{ID: 9, Epoch: 9}, "CONCURRENT_TRANSACTIONS"},
 	} {
 		if got := describeChange(c.from.initProducer(c.has, 8, 2000, 50)); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
@@ -105,7 +105,7 @@ func TestAddPartitions(t *testing.T) {
 		{in(completeCommit, 3, 2), current, []kafka.TopicPartition{one}, "Ongoing 7/3 last=2 [t-0] started=50"},
 		{in(completeAbort, 3, -1), current, []kafka.TopicPartition{one}, "Ongoing 7/3 [t-0] started=50"},
 		{in(ongoing, 3, -1), current, []kafka.TopicPartition{two}, "Ongoing 7/3 [s-2 t-0] started=1"},
-		// A repeated request writes the same state again, which fails if another node has become the coordinator.
+		// A retried request writes the same state again, which fails if another node has become the coordinator.
 		{in(ongoing, 3, -1), current, []kafka.TopicPartition{one}, "Ongoing 7/3 [t-0] started=1"},
 		{in(ongoing, 3, -1), kafka.Producer{ID: 7, Epoch: 2}, []kafka.TopicPartition{one}, "PRODUCER_FENCED"},
 		{in(ongoing, 3, -1), kafka.Producer{ID: 6, Epoch: 3}, []kafka.TopicPartition{one}, "INVALID_PRODUCER_ID_MAPPING"},
@@ -200,7 +200,7 @@ func TestEndTransactionWithNewEpoch(t *testing.T) {
 		{in(ongoing, 3, -1), kafka.Producer{ID: 7, Epoch: 4}, fenced},
 		{in(ongoing, maxEpoch-1, -1), kafka.Producer{ID: 7, Epoch: maxEpoch - 1}, "PrepareCommit 7/32766 last=32765"},
 		{in(ongoing, maxEpoch, -1), kafka.Producer{ID: 7, Epoch: maxEpoch}, "PrepareCommit 7/32767 next=8 last=32766"},
-		{in(completeCommit, 0, maxEpoch), kafka.Producer{ID: 6, Epoch: maxEpoch}, "NONE"}, // a repeated request, after the producer has a new id
+		{in(completeCommit, 0, maxEpoch), kafka.Producer{ID: 6, Epoch: maxEpoch}, "NONE"}, // a retry after the producer id has changed
 		{in(completeAbort, 0, maxEpoch), kafka.Producer{ID: 6, Epoch: maxEpoch}, invalid},
 		{in(empty, 0, maxEpoch), kafka.Producer{ID: 6, Epoch: maxEpoch}, fenced},
 		{in(completeCommit, 0, maxEpoch), kafka.Producer{ID: 6, Epoch: 5}, "INVALID_PRODUCER_ID_MAPPING"},
@@ -228,8 +228,8 @@ func TestCompleteAppliesNewProducerID(t *testing.T) {
 	}
 }
 
-// A client must never get the epoch 32767.
-func TestFenceInLastEpochLeadsToNewProducerID(t *testing.T) {
+// A client must never be given epoch 32767.
+func TestFenceInLastEpochRollsOverToNewProducerID(t *testing.T) {
 	has := kafka.Producer{ID: 7, Epoch: maxEpoch}
 	fenced := in(ongoing, maxEpoch, -1).fence(8, 50).complete(60)
 	if got := describeChange(fenced.initProducer(has, 9, 1000, 70)); got != "Empty 8/0 last=32766" {

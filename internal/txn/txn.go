@@ -4,9 +4,9 @@
 //
 // The state is stored in __transaction_state, in Kafka's own format. A response waits until the records that it is
 // based on are committed. Once the outcome of a transaction is committed, every partition gets a commit or abort
-// marker, even after failures: the coordinator retries, and a new coordinator continues.
+// marker, even after failures: the coordinator retries, and a new coordinator picks up where the old one left off.
 //
-// Package api calls a Service, with one method for each API. Package node tells it which partitions of
+// Package api calls a Service, which has one method per API. Package node tells it which partitions of
 // __transaction_state this node leads. The leaders of data partitions use a Verifier to add their partitions to
 // transactions. The coordinator does not check permissions. Callers must not change a request until it is answered.
 //
@@ -22,7 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/memory"
 )
 
-// Config contains settings of the broker, named in the comments.
+// Config holds the coordinator's settings. The comments give the corresponding broker configuration keys.
 type Config struct {
 	Partitions      int32         // transaction.state.log.num.partitions, used until the topic exists
 	MaxTimeout      time.Duration // transaction.max.timeout.ms
@@ -33,16 +33,16 @@ type Config struct {
 	Memory          *memory.Pool // for transactional ids and their partitions; nil for no limit
 }
 
-// Backoff controls how long requests that begin a transaction wait for the end of the producer's previous transaction.
-// The client already knows the outcome of that transaction, but some markers may still be missing. They usually take a
-// few milliseconds.
+// Backoff controls how long requests that begin a transaction wait for the producer's previous transaction to complete.
+// The client already knows the outcome of that transaction, but some markers may still be in flight. Writing them
+// usually takes a few milliseconds.
 type Backoff struct {
 	Delay time.Duration // add.partitions.to.txn.retry.backoff.ms: the longest time between two attempts
-	Max   time.Duration // add.partitions.to.txn.retry.backoff.max.ms: the time after which a request fails
+	Max   time.Duration // add.partitions.to.txn.retry.backoff.max.ms: how long to retry before failing
 }
 
-// next returns the delay before the next attempt of a request that has waited for some time. ok is false if the request
-// has to fail instead.
+// next returns the delay before the next attempt of a request, given how long it has already waited. ok is false if the
+// request has to fail instead.
 func (b Backoff) next(waited time.Duration) (delay time.Duration, ok bool) {
 	delay = min(max(waited, time.Millisecond), b.Delay)
 	return delay, waited+delay <= b.Max
@@ -60,8 +60,8 @@ func DefaultConfig() Config {
 	}
 }
 
-// commitTimeout is the time after which a request fails if the log cannot commit. Clients repeat such a request. The
-// timeout is shorter than the time for which another node waits for a response.
+// commitTimeout is how long a request waits for the log to commit before it fails. Clients retry such requests. The
+// timeout is shorter than the time that another node waits for a response.
 const commitTimeout = 3 * time.Second
 
 // Cluster gives the coordinator and the Verifier access to metadata and to other nodes. Its methods may be called from

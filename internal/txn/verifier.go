@@ -11,11 +11,12 @@ import (
 	"github.com/gregorhq/gregor/internal/loop"
 )
 
-// Verifier is the coordinator's client on the leaders of partitions. Before a leader appends the first records of a
-// transaction, it makes sure that its partition belongs to this transaction (KIP-890). Otherwise the partition might
-// not get a marker when the transaction ends, and consumers would wait forever.
+// Verifier is the client that partition leaders use to call the coordinator. Before a leader appends the first records
+// of a transaction, it makes sure that its partition belongs to this transaction (KIP-890). Otherwise the partition
+// might not get a marker when the transaction ends, and consumers would wait forever.
 //
-// It sends one request at a time to each coordinator. Calls that arrive during a request go into the next one.
+// It sends one request at a time to each coordinator. Calls that arrive while a request is in flight go into the next
+// one.
 type Verifier struct {
 	cluster Cluster
 	backoff Backoff
@@ -38,15 +39,15 @@ func NewVerifier(rt loop.Runtime, cluster Cluster, coordinator *Service, enabled
 	return &Verifier{cluster: cluster, backoff: coordinator.config.Backoff, loop: rt.Loop("transaction verifier"), now: rt.Now, find: find, enabled: enabled, nodes: map[kafka.NodeID]*verifierQueue{}}
 }
 
-// Verify adds a partition to the transaction of a producer. If add is false, it only verifies that the transaction
-// includes the partition. It calls done exactly once, asynchronously and from any goroutine. The errors are those for
-// the response to a Produce request:
+// Verify adds a partition to a producer's transaction. If add is false, it only verifies that the transaction includes
+// the partition. It calls done exactly once, asynchronously and from any goroutine. The error codes are suitable for a
+// Produce response:
 //
 //   - NOT_ENOUGH_REPLICAS if the coordinator is not available. All clients retry it.
 //   - CONCURRENT_TRANSACTIONS if the previous transaction is still not complete after some time.
 //   - INVALID_PRODUCER_EPOCH if the producer is fenced.
-//   - TRANSACTION_ABORTABLE if the partition is not in the transaction. Clients that do not know this error, which are
-//     those before Produce v11 and TxnOffsetCommit v4, need INVALID_TXN_STATE instead.
+//   - TRANSACTION_ABORTABLE if the partition is not in the transaction. Clients that predate this error (those
+//     before Produce v11 and TxnOffsetCommit v4) need INVALID_TXN_STATE instead.
 func (v *Verifier) Verify(transactionalID string, producer kafka.Producer, partition kafka.TopicPartition, add bool, done func(kafka.ErrorCode)) {
 	one := &verification{verifiedTransaction{transactionalID, producer, add}, partition, v.now(), done}
 	v.loop.Do(func() {
@@ -58,7 +59,7 @@ func (v *Verifier) Verify(transactionalID string, producer kafka.Producer, parti
 	})
 }
 
-// verification is a call of Verify that has not been answered.
+// verification is a pending call to Verify.
 type verification struct {
 	verifiedTransaction
 	partition kafka.TopicPartition
@@ -66,7 +67,7 @@ type verification struct {
 	done      func(kafka.ErrorCode)
 }
 
-// verifiedTransaction is what the calls for one transaction have in common.
+// verifiedTransaction holds the fields shared by all calls for one transaction.
 type verifiedTransaction struct {
 	id       string
 	producer kafka.Producer
@@ -92,7 +93,7 @@ func (v *Verifier) queue(one *verification) {
 	q.waiting = append(q.waiting, one)
 	if !q.busy {
 		q.busy = true
-		v.loop.Do(func() { v.next(node, q) }) // after the calls that arrive together with this one
+		v.loop.Do(func() { v.next(node, q) }) // runs after concurrent calls have been queued, to batch them
 	}
 }
 
@@ -117,9 +118,9 @@ func (v *Verifier) next(node kafka.NodeID, q *verifierQueue) {
 // maxVerified limits the number of partitions in a request.
 const maxVerified = 1000
 
-// take removes the calls for the next request from the queue, and returns them sorted by transactional id and partition.
-// A request can contain a transactional id only once. So if calls with the same id differ in the producer, or if only some
-// of them add the partition, the later ones wait for another request.
+// take removes the calls for the next request from the queue, and returns them sorted by transactional id and
+// partition. A request can contain a transactional id only once, so if calls with the same id have different producers,
+// or if only some of them add the partition, the later ones wait for another request.
 func (q *verifierQueue) take() (sent []*verification) {
 	transactions := map[string]verifiedTransaction{}
 	q.waiting = slices.DeleteFunc(q.waiting, func(one *verification) bool {
@@ -136,7 +137,7 @@ func (q *verifierQueue) take() (sent []*verification) {
 	return sent
 }
 
-// verifyRequest returns the request for sorted calls.
+// verifyRequest builds the request for the given calls, which must be sorted.
 func verifyRequest(sent []*verification) *kmsg.AddPartitionsToTxnRequest {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.Version = 5
@@ -164,7 +165,8 @@ type verifiedPartition struct {
 	partition kafka.TopicPartition
 }
 
-// verifyResults returns the results in a response, which is nil if the coordinator could not be reached.
+// verifyResults returns the per-partition results in a response. The response is nil if the coordinator could not be
+// reached.
 func verifyResults(response kmsg.Response) map[verifiedPartition]kafka.ErrorCode {
 	codes := map[verifiedPartition]kafka.ErrorCode{}
 	resp, ok := response.(*kmsg.AddPartitionsToTxnResponse)
@@ -181,7 +183,7 @@ func verifyResults(response kmsg.Response) map[verifiedPartition]kafka.ErrorCode
 	return codes
 }
 
-// answered answers a call, or queues it again if the previous transaction of the producer is not complete.
+// answered answers a call, or queues it again if the producer's previous transaction is not complete.
 func (v *Verifier) answered(one *verification, results map[verifiedPartition]kafka.ErrorCode) {
 	code, ok := results[verifiedPartition{one.id, one.partition}]
 	if !ok {
@@ -196,13 +198,13 @@ func (v *Verifier) answered(one *verification, results map[verifiedPartition]kaf
 	one.done(produceError(code, one.add))
 }
 
-// produceError converts an error of the coordinator to one that producers expect.
+// produceError converts a coordinator error to one that producers expect.
 func produceError(code kafka.ErrorCode, add bool) kafka.ErrorCode {
 	switch code {
 	case kafka.ProducerFenced:
 		return kafka.InvalidProducerEpoch
 	case kafka.NetworkException, kafka.CoordinatorLoadInProgress, kafka.CoordinatorNotAvailable, kafka.NotCoordinator,
-		kafka.UnknownTopicOrPartition, kafka.OperationNotAttempted: // the coordinator does not know a new topic yet
+		kafka.UnknownTopicOrPartition, kafka.OperationNotAttempted: // the coordinator has not seen the new topic yet
 		return kafka.NotEnoughReplicas
 	case kafka.ConcurrentTransactions:
 		if !add { // producers do not expect this error before Produce v12

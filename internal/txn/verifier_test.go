@@ -39,15 +39,15 @@ func TestVerifierAddsPartitions(t *testing.T) {
 	}
 	expect(t, "state", c.describe("a"), "Ongoing 1000/0 [t-1 t-2]")
 	if c.requests > 2 {
-		t.Errorf("%d requests for calls at the same time", c.requests)
+		t.Errorf("concurrent calls caused %d requests, want at most 2", c.requests)
 	}
 	expect(t, "verify", verify(c, v, "a", first, false, 2)(), "NONE")
 	expect(t, "verify another partition", verify(c, v, "a", first, false, 3)(), "TRANSACTION_ABORTABLE")
 	expect(t, "state after that", c.describe("a"), "Ongoing 1000/0 [t-1 t-2]")
-	expect(t, "a topic that the coordinator does not know yet", verify(c, v, "a", first, true, 4)(), "NOT_ENOUGH_REPLICAS")
+	expect(t, "a topic that the coordinator has not seen yet", verify(c, v, "a", first, true, 4)(), "NOT_ENOUGH_REPLICAS")
 }
 
-func TestVerifierSeparatesProducersOfOneID(t *testing.T) {
+func TestVerifierSeparatesProducersWithSameID(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	v := newVerifier(c)
 	c.initProducer("a", kafka.NoProducer)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxResponseBytes limits responses of other nodes. Snapshots of the metadata can be large.
+// maxResponseBytes limits the size of responses from other nodes. Metadata snapshots can be large.
 const maxResponseBytes = 1 << 30
 
 // WaitingRequest is a request between nodes whose response may take longer than usual. MaxWait returns how much longer.
@@ -18,7 +18,7 @@ type WaitingRequest interface{ MaxWait() time.Duration }
 
 // AppendRequest appends a request frame. The request's version must be set.
 func AppendRequest(buffer []byte, correlation int32, clientID string, request kmsg.Request) []byte {
-	// The formatter accepts only an empty buffer, so it gets the free capacity after the existing content.
+	// The formatter accepts only an empty buffer, so pass it the spare capacity after the existing content.
 	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(buffer[len(buffer):], request, correlation)
 	return append(buffer, frame...)
 }
@@ -27,7 +27,7 @@ func AppendRequest(buffer []byte, correlation int32, clientID string, request km
 func ReadResponse(frame []byte, correlation int32, response kmsg.Response) error {
 	r := reader{b: frame}
 	if got := r.int32(); r.failed || got != correlation {
-		return fmt.Errorf("%w: response has correlation id %d, not %d", ErrMalformed, got, correlation)
+		return fmt.Errorf("%w: response has correlation id %d, want %d", ErrMalformed, got, correlation)
 	}
 	if response.IsFlexible() && response.Key() != KeyAPIVersions {
 		r.skipTags()
@@ -41,7 +41,7 @@ func ReadResponse(frame []byte, correlation int32, response kmsg.Response) error
 	return nil
 }
 
-// FrameReader reads frames from a stream. Each frame has its own memory.
+// FrameReader reads frames from a stream. Each frame is returned in a newly allocated buffer.
 type FrameReader struct{ in *bufio.Reader }
 
 // NewFrameReader returns a FrameReader for in.

@@ -14,7 +14,7 @@ type Range struct {
 	Size     int
 }
 
-// Release gives up the reference to the file, if there is one.
+// Release drops the reference to the file, if there is one.
 func (r Range) Release() {
 	if r.File != nil {
 		_ = r.File.Release()
@@ -23,7 +23,7 @@ func (r Range) Release() {
 
 // Splice is a file range that is inserted into a response while it is sent.
 type Splice struct {
-	At int // the range goes before this index of the buffer
+	At int // the buffer index at which the range is inserted
 	Range
 }
 
@@ -34,15 +34,15 @@ type FetchResult struct {
 	HighWatermark    int64 // -1 if unknown
 	LastStableOffset int64 // -1 if unknown
 	LogStart         int64 // -1 if unknown
-	// Aborted lists the aborted transactions in the range. It must be nil for
-	// read_uncommitted, and is then sent as null.
+	// Aborted lists the aborted transactions in the range. For read_uncommitted it must be nil, which is sent as null.
 	Aborted          []AbortedTransaction
 	PreferredReplica kafka.NodeID // -1 if the client should use this replica (KIP-392)
 	Records          Range
-	// DivergingEpoch and DivergingEnd tell a follower where its log differs from the leader's, or are -1 (KIP-595).
+	// DivergingEpoch and DivergingEnd tell a follower where its log diverges from the leader's (KIP-595). Both are -1
+	// if it does not.
 	DivergingEpoch int32
 	DivergingEnd   int64
-	// Leader and LeaderEpoch name the current leader if it is another node (KIP-951), or are -1.
+	// Leader and LeaderEpoch identify the current leader if it is another node (KIP-951). Otherwise, both are -1.
 	Leader      kafka.NodeID
 	LeaderEpoch int32
 }
@@ -69,8 +69,8 @@ type FetchResponse struct {
 
 func (w *FetchResponse) flexible() bool { return w.Version >= 12 }
 
-// Begin appends the start of the frame, the throttle time, the error code and id of the fetch session, and the number
-// of topics.
+// Begin appends the start of the frame, the throttle time, the fetch session's error code and id, and the number of
+// topics.
 func (w *FetchResponse) Begin(b []byte, correlation int32, throttleMs int32, code kafka.ErrorCode, session int32, topics int) []byte {
 	b = BeginFrame(b, correlation, w.flexible())
 	b = binary.BigEndian.AppendUint32(b, uint32(throttleMs))
@@ -81,7 +81,7 @@ func (w *FetchResponse) Begin(b []byte, correlation int32, throttleMs int32, cod
 	return appendArrayLength(b, w.flexible(), topics)
 }
 
-// BeginTopic appends a topic's name, or its id from version 13 on, and the number of its partitions.
+// BeginTopic appends a topic's name, or its id from version 13 on, and its partition count.
 func (w *FetchResponse) BeginTopic(b []byte, name string, id kafka.TopicID, partitions int) []byte {
 	if w.Version >= 13 {
 		b = append(b, id[:]...)
@@ -91,7 +91,8 @@ func (w *FetchResponse) BeginTopic(b []byte, name string, id kafka.TopicID, part
 	return appendArrayLength(b, w.flexible(), partitions)
 }
 
-// Partition appends the result of one partition. It takes ownership of the reference to the file with the records.
+// Partition appends the result for one partition. It takes ownership of the reference to the file that holds the
+// records.
 func (w *FetchResponse) Partition(b []byte, r *FetchResult) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Partition))
 	b = binary.BigEndian.AppendUint16(b, uint16(r.Error))
@@ -170,7 +171,7 @@ func (w *FetchResponse) EndTopic(b []byte) []byte {
 	return b
 }
 
-// End appends the endpoints of the leaders that are named in partitions' results, and completes the frame.
+// End appends the endpoints of the leaders named in the partition results, and completes the frame.
 func (w *FetchResponse) End(b []byte, endpoints []Endpoint) []byte {
 	if w.flexible() {
 		if w.Version >= 16 && len(endpoints) > 0 {

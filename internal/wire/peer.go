@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Requests between the nodes of a cluster. ApiVersions does not list them, and Kafka does not use their keys. They have
-// the headers of flexible versions (request v2, response v1). Each has a single version: a later release may only
-// append fields, which older nodes ignore, and must accept messages without these fields.
+// Requests between the nodes of a cluster. ApiVersions does not list them, and Kafka does not use their keys. They use
+// the flexible headers (request v2, response v1). Each has a single version: a later release may only append fields,
+// which older nodes ignore, and must accept messages without these fields.
 const (
 	KeyProgress = 10_000 + iota
 	KeyRaft
@@ -18,7 +18,7 @@ const (
 	KeyForward
 	KeyRegistry
 	KeyActAs
-	endOfPeerKeys // one above the last key
+	endOfPeerKeys // one past the last key
 )
 
 // DurableOffsetTag is a tagged field of a partition in a follower's Fetch request. It holds the follower's durable end
@@ -64,8 +64,8 @@ type Progress struct {
 
 const progressSize = 16 + 4 + 4 + 8
 
-// ProgressRequest reports a follower's durable end offsets to a leader after a flush. The follower's next fetch has the
-// same information. The request only makes it available earlier.
+// ProgressRequest reports a follower's durable end offsets to a leader after a flush. The follower's next fetch carries
+// the same information; this request just delivers it sooner.
 type ProgressRequest struct {
 	peerMessage
 	Broker      int32
@@ -110,7 +110,7 @@ func (r *ProgressRequest) ReadFrom(b []byte) error {
 	return nil
 }
 
-// ProgressResponse confirms a ProgressRequest.
+// ProgressResponse acknowledges a ProgressRequest.
 type ProgressResponse struct{ peerMessage }
 
 // Key implements kmsg.Response.

@@ -2,8 +2,9 @@ package wire
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// ActAsRequest makes the receiver treat all later requests on the connection as those of a client, with the client's
-// permissions. The sender serves this client itself, for example over HTTP, and has determined its principal.
+// ActAsRequest makes the receiver treat all later requests on the connection as coming from a given client, with that
+// client's permissions. The sender is serving the client directly, for example over HTTP, and has determined its
+// principal.
 type ActAsRequest struct {
 	peerMessage
 	Principal  string
@@ -28,7 +29,7 @@ func (r *ActAsRequest) ReadFrom(b []byte) error {
 	return in.finish("ActAs request")
 }
 
-// ActAsResponse confirms an ActAsRequest. If a node refuses the request, it closes the connection instead.
+// ActAsResponse acknowledges an ActAsRequest. If a node refuses the request, it closes the connection instead.
 type ActAsResponse struct{ peerMessage }
 
 // Key implements kmsg.Response.

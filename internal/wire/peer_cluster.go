@@ -17,10 +17,10 @@ type JoinClusterRequest struct {
 	Relayed bool   // another node forwarded the request to the active controller
 	// Directory is the id of the node's log directory, if the node has one but has lost its metadata; otherwise zero.
 	Directory [16]byte
-	// CertificateRequest is the PKCS #10 request for a certificate, if the node joins with an invitation (see
+	// CertificateRequest is the PKCS #10 certificate signing request, if the node joins with an invitation (see
 	// docs/security.md).
 	CertificateRequest []byte
-	Revoke             bool // end the invitation instead of joining
+	Revoke             bool // revoke the invitation instead of joining
 }
 
 // Key implements kmsg.Request.
@@ -69,8 +69,8 @@ type JoinClusterResponse struct {
 	Cluster   string
 	Node      int32 // the node id to use
 	Nodes     []NodeAddress
-	// Secrets contains PEM text for a node that joins with an invitation: its certificate, the certificate and the
-	// private key of the cluster's authority, and the password of the user admin.
+	// Secrets contains PEM text for a node that joins with an invitation: its certificate, the cluster CA's certificate
+	// and private key, and the admin user's password.
 	Secrets []byte
 }
 
@@ -116,7 +116,7 @@ type ForwardRequest struct {
 	TimeoutMillis int32
 	Frame         []byte // the client's request without its size prefix
 	// Token identifies the request. It is the same for all attempts, so that the controller does not apply a change
-	// twice. Zero means none.
+	// twice. Zero means no token.
 	Token [16]byte
 	// Principal is the client that the active controller authorizes, such as "User:alice". It is empty if the request
 	// comes from the forwarding node itself, or if that node runs an older version, which does not check permissions.
@@ -160,8 +160,8 @@ func (r *ForwardRequest) ReadFrom(b []byte) error {
 type ForwardResponse struct {
 	peerMessage
 	ErrorCode int16
-	// Offset is the metadata offset that the response is based on. The node that the client is connected to sends the
-	// response when its own metadata has reached this offset.
+	// Offset is the metadata offset that the response is based on. The node that the client is connected to holds the
+	// response until its own metadata has reached this offset.
 	Offset int64
 	Frame  []byte // the response including its size prefix
 }

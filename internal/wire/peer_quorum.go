@@ -25,8 +25,7 @@ func (*RaftRequest) Key() int16 { return KeyRaft }
 // ResponseKind implements kmsg.Request.
 func (*RaftRequest) ResponseKind() kmsg.Response { return new(RaftResponse) }
 
-// MaxWait allows time for the transfer of a large snapshot over a slow network. The receiver itself responds
-// immediately.
+// MaxWait allows time to transfer a large snapshot over a slow network. The receiver itself responds immediately.
 func (r *RaftRequest) MaxWait() time.Duration {
 	size := 0
 	for _, m := range r.Messages {
@@ -60,7 +59,7 @@ func (r *RaftRequest) ReadFrom(b []byte) error {
 	return in.finish("Raft request")
 }
 
-// RaftResponse reports whether the receiver is the member that the messages are for.
+// RaftResponse reports whether the receiver is the intended recipient of the messages.
 type RaftResponse struct {
 	peerMessage
 	ErrorCode int16
@@ -139,10 +138,10 @@ type FetchMetadataResponse struct {
 	Leader    int32
 	Host      string
 	Port      uint16
-	Epoch     int32 // of the leader
+	Epoch     int32 // the leader's epoch
 	Committed int64 // end of the committed log, as far as the responding node knows
-	// Snapshot means that Batches contains a complete state, which replaces all earlier batches. The batches of a
-	// snapshot all have the same offset.
+	// Snapshot means that Batches contains a complete copy of the state, which replaces all earlier batches. The
+	// batches of a snapshot all have the same offset.
 	Snapshot bool
 	Batches  []MetadataBatch
 }

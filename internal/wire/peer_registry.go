@@ -12,9 +12,9 @@ import (
 type RegistryRequest struct {
 	peerMessage
 	Method string // the HTTP method
-	Path   string // with the query; it begins with /connect/ or /rest/ if the request is not for the schema registry
+	Path   string // including the query; begins with /connect/ or /rest/ unless it is for the schema registry
 	Body   []byte
-	Header []string // names, each followed by its value
+	Header []string // alternating names and values
 }
 
 // Key implements kmsg.Request.
@@ -31,7 +31,7 @@ func (r *RegistryRequest) AppendTo(b []byte) []byte {
 	return appendHeader(appendCompact(appendCompact(appendCompact(b, r.Method), r.Path), r.Body), r.Header)
 }
 
-// appendHeader appends the header of an HTTP message. Earlier versions do not send it.
+// appendHeader appends the headers of an HTTP message. Earlier releases do not send them.
 func appendHeader(b []byte, header []string) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(len(header)))
 	for _, text := range header {

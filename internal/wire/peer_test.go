@@ -33,19 +33,19 @@ var peerMessages = []struct {
 
 func TestPeerMessagesRoundTrip(t *testing.T) {
 	if len(peerMessages) != endOfPeerKeys-KeyProgress {
-		t.Fatalf("%d pairs of messages are tested, want %d", len(peerMessages), endOfPeerKeys-KeyProgress)
+		t.Fatalf("testing %d message pairs, want %d", len(peerMessages), endOfPeerKeys-KeyProgress)
 	}
 	for _, pair := range peerMessages {
 		frame := AppendRequest([]byte("before"), 77, "gregor", pair.request)[len("before"):]
 		h, err := ParseHeader(frame[4:])
 		if err != nil || h.Key != pair.request.Key() || h.Correlation != 77 || string(h.ClientID) != "gregor" {
-			t.Fatalf("%T has the header %+v: %v", pair.request, h, err)
+			t.Fatalf("%T has header %+v: %v", pair.request, h, err)
 		}
 		got, err := Decode(h.Key, h.Version, h.Body)
 		if err != nil || !reflect.DeepEqual(got, pair.request) {
 			t.Errorf("%T decodes to %+v: %v", pair.request, got, err)
 		}
-		// A later release may append fields. The response arrives in pieces of one byte.
+		// A later release may append fields. The response arrives one byte at a time.
 		answer := append(AppendResponse(nil, 77, pair.response), "more"...)
 		answer = EndFrame(answer, 0)
 		read, err := NewFrameReader(iotest.OneByteReader(bytes.NewReader(answer))).Next()
@@ -63,7 +63,7 @@ func TestPeerMessagesRoundTrip(t *testing.T) {
 }
 
 func TestTruncatedPeerMessagesAreRejected(t *testing.T) {
-	// The number of bytes at the end that older versions do not send.
+	// The numbers of trailing bytes that older releases omit.
 	appended := map[int16][]int{KeyForward: {len("User:alice") + 1}, KeyJoinCluster: {1, 1 + len("request") + 1}, KeyRegistry: {4 + len("Accept") + 1 + len("text/html") + 1}}
 	for _, pair := range peerMessages {
 		whole := pair.request.AppendTo(nil)
@@ -75,7 +75,7 @@ func TestTruncatedPeerMessagesAreRejected(t *testing.T) {
 	}
 }
 
-// A sender that announces a large frame makes the reader allocate memory only for the bytes that arrive.
+// Even if the sender announces a large frame, the reader allocates memory only for the bytes that arrive.
 func TestFrameReaderBoundsAllocation(t *testing.T) {
 	in := NewFrameReader(io.MultiReader(strings.NewReader("\x3f\xff\xff\xff"), strings.NewReader("short")))
 	var before, after runtime.MemStats

@@ -7,14 +7,14 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// Produce is a Produce request of versions 3 to 13 that is read in place. ParseProduce checks the whole request, so a
-// malformed one has no effect, and NextTopic and NextPartition cannot fail.
+// Produce is a Produce request (versions 3 to 13) that is decoded in place. ParseProduce validates the whole request up
+// front, so a malformed request has no effect, and NextTopic and NextPartition cannot fail.
 type Produce struct {
 	TransactionalID []byte // nil if it is null
 	Acks            int16
 	TimeoutMs       int32
 	Topics          int // number of topics
-	Partitions      int // number of partitions over all topics
+	Partitions      int // number of partitions across all topics
 
 	version    int16
 	r          reader
@@ -128,16 +128,16 @@ type ProduceResult struct {
 	Partition  int32
 	Error      kafka.ErrorCode
 	BaseOffset int64 // -1 on errors
-	AppendTime int64 // ms since 1970 if the topic uses LogAppendTime, otherwise -1
+	AppendTime int64 // Unix milliseconds if the topic uses LogAppendTime, otherwise -1
 	LogStart   int64 // -1 on errors
 	Message    string
 	Records    []RecordError
-	// Leader and LeaderEpoch name the current leader if it is another node (KIP-951), or are -1.
+	// Leader and LeaderEpoch identify the current leader if it is another node (KIP-951). Otherwise, both are -1.
 	Leader      kafka.NodeID
 	LeaderEpoch int32
 }
 
-// Endpoint is a node's address for clients.
+// Endpoint is a node's client-facing address.
 type Endpoint struct {
 	Node kafka.NodeID
 	Host string
@@ -159,7 +159,7 @@ func (w ProduceResponse) Begin(b []byte, correlation int32, topics int) []byte {
 	return appendArrayLength(b, w.flexible(), topics)
 }
 
-// BeginTopic appends a topic's name, or its id from version 13 on, and the number of its partitions.
+// BeginTopic appends a topic's name, or its id from version 13 on, and its partition count.
 func (w ProduceResponse) BeginTopic(b []byte, name string, id kafka.TopicID, partitions int) []byte {
 	if w.Version >= 13 {
 		b = append(b, id[:]...)
@@ -169,7 +169,7 @@ func (w ProduceResponse) BeginTopic(b []byte, name string, id kafka.TopicID, par
 	return appendArrayLength(b, w.flexible(), partitions)
 }
 
-// Partition appends the result of one partition.
+// Partition appends the result for one partition.
 func (w ProduceResponse) Partition(b []byte, r *ProduceResult) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Partition))
 	b = binary.BigEndian.AppendUint16(b, uint16(r.Error))
@@ -207,8 +207,8 @@ func (w ProduceResponse) EndTopic(b []byte) []byte {
 	return b
 }
 
-// End appends the throttle time and the endpoints of the leaders that are named in partitions' results, and completes
-// the frame.
+// End appends the throttle time and the endpoints of the leaders named in the partition results, and completes the
+// frame.
 func (w ProduceResponse) End(b []byte, throttleMs int32, endpoints []Endpoint) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(throttleMs))
 	if w.flexible() {

@@ -1,7 +1,7 @@
-// Package wire encodes and decodes the messages of Kafka's protocol. It handles frames and headers, and has its own
-// encodings of Produce and Fetch, which avoid allocations and copies of records. All other messages are encoded by
-// kmsg, which is generated from Kafka's schemas. Responses must be created with the kmsg.New functions, because the
-// zero value of a kmsg struct does not have the protocol's defaults.
+// Package wire encodes and decodes Kafka protocol messages. It handles frames and headers, and has its own codecs for
+// Produce and Fetch, which avoid allocating and do not copy records. All other messages are encoded by kmsg, which is
+// generated from Kafka's schemas. Responses must be created with the kmsg.New functions, because the zero value of a
+// kmsg struct does not have the protocol's defaults.
 //
 // Decoding never panics, whatever the input. It allocates at most a fixed multiple of the input's size. Decoded
 // messages may alias the frame that they were read from.
@@ -75,7 +75,7 @@ var kafkaNames = map[kmsg.Key]string{
 	kmsg.AlterUserSCRAMCredentials:    "AlterUserScramCredentials",
 }
 
-// Name returns Kafka's name of an API.
+// Name returns Kafka's name for an API.
 func Name(key int16) string {
 	if name, ok := kafkaNames[kmsg.Key(key)]; ok {
 		return name
@@ -218,7 +218,7 @@ func (r *reader) nullableString() []byte {
 	return r.take(int(n))
 }
 
-// compactBytes reads a compact string or byte array. It returns nil if it is null.
+// compactBytes reads a compact string or byte array. It returns nil for null.
 func (r *reader) compactBytes() []byte {
 	n := r.uvarint()
 	if n == 0 || r.failed {
@@ -229,7 +229,8 @@ func (r *reader) compactBytes() []byte {
 
 func (r *reader) string() string { return string(r.compactBytes()) }
 
-// arrayLength reads the length of an array whose elements have at least min bytes. The length of a null array is 0.
+// arrayLength reads the length of an array whose elements each take at least min bytes. The length of a null array is
+// 0.
 func (r *reader) arrayLength(compact bool, min int) int {
 	var n int64
 	if compact {
