@@ -1,10 +1,15 @@
 package schema
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
+
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/descriptorpb"
 )
 
 // repeat calls text with the numbers from 0 to n-1, and returns the results, separated by commas.
@@ -123,6 +128,52 @@ func fuzz(f *testing.F, format Format) {
 		if b, err := Parse(Source{Format: format, Text: other}); err == nil {
 			_, _ = Compare(a, b, "FULL", false)
 		}
+	})
+}
+
+// A client can send a descriptor instead of Protobuf source. It need not be one that a compiler would produce.
+func TestInvalidDescriptorsAreRejected(t *testing.T) {
+	groups := `name: "G"`
+	for range 40 {
+		const field = `field { name: "g" number: 1 type: TYPE_GROUP type_name: "G" }`
+		groups = `name: "G" ` + field + field + `nested_type {` + groups + `}`
+	}
+	for name, text := range map[string]string{
+		"unknown oneof":   `message_type { name: "M" field { name: "f" number: 1 type: TYPE_BOOL oneof_index: 3 } }`,
+		"negative oneof":  `message_type { name: "M" field { name: "f" number: 1 type: TYPE_BOOL oneof_index: -1 } }`,
+		"unknown option":  `options { optimize_for: 99 } message_type { name: "?" }`,
+		"repeated groups": `message_type {` + groups + `}`,
+		"deep nesting":    `message_type {` + strings.Repeat(`name: "M" nested_type {`, 5000) + strings.Repeat(`}`, 5001),
+		"empty map entry": `message_type { name: "M" field { name: "f" number: 1 label: LABEL_REPEATED type_name: "E" }
+			nested_type { name: "E" options { map_entry: true } } }`,
+	} {
+		file := new(descriptorpb.FileDescriptorProto)
+		if err := prototext.Unmarshal([]byte(text), file); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		compiled, err := proto.Marshal(file)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if _, err := Parse(Source{Format: Protobuf, Text: base64.StdEncoding.EncodeToString(compiled)}); err == nil {
+			t.Errorf("%s: the descriptor was accepted", name)
+		}
+	}
+}
+
+// FuzzProtobufDescriptor covers descriptors, which FuzzProtobuf hardly ever reaches because they are base64-encoded.
+func FuzzProtobufDescriptor(f *testing.F) {
+	for _, c := range readLines[compatCase](f, "compat-cases.jsonl") {
+		if c.Format != Protobuf {
+			continue
+		}
+		if text, err := Compile(Source{Format: Protobuf, Text: c.New}); err == nil {
+			compiled, _ := base64.StdEncoding.DecodeString(text)
+			f.Add(compiled)
+		}
+	}
+	f.Fuzz(func(t *testing.T, compiled []byte) {
+		_, _ = Parse(Source{Format: Protobuf, Text: base64.StdEncoding.EncodeToString(compiled)})
 	})
 }
 

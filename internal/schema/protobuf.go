@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"unicode/utf8"
@@ -33,7 +34,10 @@ import (
 type protobufFile struct{ linker.Result }
 
 func parseProtobuf(source Source) (string, rules, error) {
-	source.Text = decompile(source.Text)
+	var err error
+	if source.Text, err = decompile(source.Text); err != nil {
+		return "", nil, err
+	}
 	if !utf8.ValidString(source.Text) { // protocompile would panic
 		return "", nil, errors.New("the schema is not valid UTF-8")
 	}
@@ -53,6 +57,9 @@ func parseProtobuf(source Source) (string, rules, error) {
 	parsed, err := parser.ResultFromAST(tree, true, handler)
 	if err != nil {
 		return "", nil, plain(err)
+	}
+	if err := checkPrintable(parsed.FileDescriptorProto()); err != nil {
+		return "", nil, err
 	}
 	canonical := protobufPrinter{file: parsed.FileDescriptorProto(), source: parsed}.print() // before type names are linked
 	var files linker.Files
@@ -76,13 +83,50 @@ func (f *protobufFile) normal() string {
 
 // decompile converts a base64-encoded descriptor back to Protobuf source. Python and JavaScript clients send
 // descriptors because they do not have the source. Any other text is returned unchanged.
-func decompile(text string) string {
+func decompile(text string) (string, error) {
 	compiled, err := base64.StdEncoding.DecodeString(text)
 	file := new(descriptorpb.FileDescriptorProto)
 	if err != nil || len(compiled) == 0 || proto.Unmarshal(compiled, file) != nil {
-		return text
+		return text, nil
 	}
-	return protobufPrinter{file: file}.print()
+	if err := checkPrintable(file); err != nil {
+		return "", err
+	}
+	return protobufPrinter{file: file}.print(), nil
+}
+
+// checkPrintable returns an error if a file breaks a rule that protobufPrinter relies on. The linker checks these rules
+// too, but it runs after the printer.
+func checkPrintable(file *descriptorpb.FileDescriptorProto) error {
+	return checkMessage(&descriptorpb.DescriptorProto{NestedType: file.MessageType, Extension: file.Extension}, 0)
+}
+
+func checkMessage(m *descriptorpb.DescriptorProto, depth int) error {
+	if depth > maxDepth {
+		return fmt.Errorf("%w: it has more than %d levels", ErrTooLarge, maxDepth)
+	}
+	if m.GetOptions().GetMapEntry() && len(m.Field) != 2 {
+		return fmt.Errorf("map entry %q must have exactly two fields", m.GetName())
+	}
+	groups := map[string]bool{}
+	for _, f := range slices.Concat(m.Field, m.Extension) {
+		if i := int(f.GetOneofIndex()); f.OneofIndex != nil && (i < 0 || i >= len(m.OneofDecl)) {
+			return fmt.Errorf("field %q belongs to a oneof that does not exist", f.GetName())
+		}
+		// A group is printed where it is used. Repeating it at every level would make the text grow exponentially.
+		if name := simple(f.GetTypeName()); f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP {
+			if groups[name] {
+				return fmt.Errorf("group %q is declared twice", name)
+			}
+			groups[name] = true
+		}
+	}
+	for _, nested := range m.NestedType {
+		if err := checkMessage(nested, depth+1); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Compile returns a Protobuf schema as a base64-encoded descriptor, for clients that cannot parse Protobuf source.

@@ -83,7 +83,7 @@ func (p protobufPrinter) list(options proto.Message) []string {
 		f := fields.Get(i)
 		switch v := m.Get(f); {
 		case !m.Has(f) || f.Message() != nil || f.IsList() || f.Name() == "map_entry":
-		case f.Enum() != nil:
+		case f.Enum() != nil && f.Enum().Values().ByNumber(v.Enum()) != nil:
 			all = append(all, fmt.Sprintf("%s = %s", f.Name(), f.Enum().Values().ByNumber(v.Enum()).Name()))
 		case f.Kind() == protoreflect.StringKind:
 			all = append(all, fmt.Sprintf("%s = %s", f.Name(), quote(v.String())))
