@@ -11,7 +11,7 @@ import (
 )
 
 // consumerChange collects the records of a decision about a consumer group. The group itself changes only when the
-// records are replayed. Until then, the field member and the fields below it describe what the group will become.
+// records are replayed. Until then, c.member and the fields below it describe what the group will become.
 type consumerChange struct {
 	group           *consumerGroup // as it is before the change
 	records         []Record
@@ -32,13 +32,13 @@ func (g *consumerGroup) change() *consumerChange {
 
 func (c *consumerChange) write(records ...Record) { c.records = append(c.records, records...) }
 
-// batchBytes limits the size of a batch with several records. It is below the default of max.message.bytes, and larger
-// than the records of a member with many topics.
+// batchBytes limits the size of a batch with several records. It is below the default max.message.bytes, but large
+// enough for the records of a member that subscribes to many topics.
 const batchBytes = 900_000
 
 // commit appends the records to a decision, in several batches if necessary. After a crash, the log may contain only
-// the first batches. Then the group epoch or the epochs of some members are behind, and the next heartbeats make the
-// missing changes again.
+// the first batches. The group epoch or some member epochs are then behind, and the next heartbeats redo the missing
+// changes.
 func (c *consumerChange) commit(d *decision) {
 	if len(c.records) == 0 {
 		return
@@ -74,8 +74,8 @@ func (c *consumerChange) members() []*consumerMember {
 	return all
 }
 
-// updateEpoch increases the group epoch if force is set or the subscribed topics have changed. It compares them only if
-// any topic in the cluster has changed since the last check.
+// updateEpoch bumps the group epoch if force is set or the subscribed topics have changed. It skips the comparison if
+// no topic in the cluster has changed since the last check.
 func (c *consumerChange) updateEpoch(force bool) {
 	g, version := c.group, c.group.machine.topics.Version()
 	if !force && g.topicsVersion == version {
@@ -89,8 +89,8 @@ func (c *consumerChange) updateEpoch(force bool) {
 	g.topicsVersion = version
 }
 
-// metadataHash returns a hash of the ids and partition counts of all subscribed topics; 0 for none. Kafka computes it
-// differently. A group that was written by Kafka therefore gets a new epoch once, which does not move partitions.
+// metadataHash returns a hash of the ids and partition counts of all subscribed topics, or 0 if there are none. Kafka
+// computes its hash differently, so a group written by Kafka has its epoch bumped once. No partitions move as a result.
 func (c *consumerChange) metadataHash() (sum int64) {
 	seen := map[kafka.TopicID]bool{}
 	counted := map[*subscription]bool{}
@@ -134,7 +134,7 @@ func (c *consumerChange) topicsOf(s *subscription) []assign.Topic {
 }
 
 // updateTarget computes a new target assignment if the group epoch has increased and the previous assignment is not too
-// recent. This avoids a new assignment for each member when many members join at the same time.
+// recent. The delay avoids recomputing the assignment for every member when many join at once.
 func (c *consumerChange) updateTarget() {
 	g := c.group
 	if c.epoch == c.assignmentEpoch || !g.canAssign() {
@@ -158,13 +158,13 @@ func (c *consumerChange) updateTarget() {
 	c.write(g.targetRecord(c.epoch, g.machine.nowMs()))
 }
 
-// canAssign reports whether the previous target assignment is old enough for a new one.
+// canAssign reports whether the previous target assignment is old enough to be replaced.
 func (g *consumerGroup) canAssign() bool {
 	return g.assignedAt == 0 || g.machine.nowMs()-g.assignedAt >= g.settings().AssignmentInterval.Milliseconds()
 }
 
-// assignorOf returns the assignor that most members prefer. If several have the same number of votes, the first of them
-// in the configuration wins.
+// assignorOf returns the assignor that most members prefer. A tie goes to the assignor that is listed first in the
+// configuration.
 func (g *consumerGroup) assignorOf(members []*consumerMember) string {
 	configured := g.machine.config.Consumer.Assignors
 	votes, best := map[string]int{}, configured[0]

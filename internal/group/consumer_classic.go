@@ -13,10 +13,10 @@ import (
 // are called classic members here. The coordinator treats their JoinGroup requests as heartbeats, and assigns their
 // partitions itself. The response to SyncGroup contains the assignment. The generation in requests is the member epoch.
 //
-// When a classic member has to give up partitions, or can get more, its next Heartbeat request fails with
-// REBALANCE_IN_PROGRESS. The client then joins again. Other members do not wait for it.
+// When a classic member has to give up partitions, or can take on more, its next Heartbeat request fails with
+// REBALANCE_IN_PROGRESS. The client then rejoins. Other members do not wait for it.
 
-// joinClassic handles a JoinGroup request to a consumer group with members.
+// joinClassic handles a JoinGroup request for a non-empty consumer group.
 func (g *consumerGroup) joinClassic(d *decision, from Client, req *kmsg.JoinGroupRequest, reply func(*kmsg.JoinGroupResponse)) {
 	fail := func(code kafka.ErrorCode) { answerJoin(d, req.MemberID, reply, joinFailed(req.MemberID, code)) }
 	if code := g.checkJoin(req); code != kafka.None {
@@ -102,8 +102,8 @@ func (g *consumerGroup) asHeartbeat(
 	return beat, classic, true
 }
 
-// supports reports whether a JoinGroup request has the protocol type of consumers, and a protocol in common with all
-// other classic members. Otherwise the group could not become a classic group again.
+// supports reports whether a JoinGroup request uses the consumer protocol type and shares a protocol with all other
+// classic members. Otherwise the group could not become a classic group again.
 func (g *consumerGroup) supports(req *kmsg.JoinGroupRequest) bool {
 	return req.ProtocolType == consumerProtocol && slices.ContainsFunc(req.Protocols, func(p kmsg.JoinGroupRequestProtocol) bool {
 		for id, m := range g.members { // any order
@@ -123,15 +123,15 @@ func (g *consumerGroup) expectSync(memberID string) {
 	}
 }
 
-// limitRejoin starts the timeout for the JoinGroup or SyncGroup request that the member has to send next. When it ends,
-// the group removes the member. limitRejoin does nothing if the timeout is already running.
+// limitRejoin starts the timeout for the JoinGroup or SyncGroup request that the member has to send next. When it
+// expires, the group removes the member. limitRejoin does nothing if the timeout is already running.
 func (g *consumerGroup) limitRejoin(m *consumerMember) {
 	if m.timers.rejoin.stopTimer == nil {
 		m.timers.rejoin.set(g.machine.host, milliseconds(m.rebalanceTimeoutMs), func(d *decision) { g.expire(d, m) })
 	}
 }
 
-// validate returns the member with the ids in a request of the classic protocol.
+// validate returns the member identified by the ids in a classic protocol request.
 func (g *consumerGroup) validate(memberID string, instanceID *string) (*consumerMember, kafka.ErrorCode) {
 	m := g.members[memberID]
 	if instanceID != nil {
@@ -155,7 +155,7 @@ func (g *consumerGroup) validateClassic(memberID string, instanceID *string) (*c
 	return m, code
 }
 
-// syncClassic handles a SyncGroup request of a classic member.
+// syncClassic handles a SyncGroup request from a classic member.
 func (g *consumerGroup) syncClassic(d *decision, req *kmsg.SyncGroupRequest, reply func(*kmsg.SyncGroupResponse)) {
 	m, code := g.validateClassic(req.MemberID, req.InstanceID)
 	requested := func(p protocol) bool { return req.Protocol == nil || p.name == *req.Protocol }
@@ -180,11 +180,11 @@ func (g *consumerGroup) syncClassic(d *decision, req *kmsg.SyncGroupRequest, rep
 	answerSync(d, reply, resp)
 }
 
-// encodeAssignment returns the partitions of a classic member in the format in which classic clients exchange
-// assignments. The version of the format is that of the member's own metadata.
+// encodeAssignment encodes a classic member's partitions in the assignment format of classic clients. It uses the same
+// format version as the member's own metadata.
 func (g *consumerGroup) encodeAssignment(m *consumerMember) []byte {
 	var subscription kmsg.ConsumerMemberMetadata
-	_ = subscription.ReadFrom(m.classic.protocols[0].metadata) // cannot fail: asHeartbeat or convert has read it before
+	_ = subscription.ReadFrom(m.classic.protocols[0].metadata) // cannot fail: asHeartbeat or convert already parsed it
 	a := kmsg.NewConsumerMemberAssignment()
 	a.Version = subscription.Version
 	for _, t := range g.describePartitions(withoutEpochs(m.assigned)).TopicPartitions {
@@ -193,7 +193,7 @@ func (g *consumerGroup) encodeAssignment(m *consumerMember) []byte {
 	return a.AppendTo(nil)
 }
 
-// heartbeatClassic handles a Heartbeat request of a classic member.
+// heartbeatClassic handles a Heartbeat request from a classic member.
 func (g *consumerGroup) heartbeatClassic(req *kmsg.HeartbeatRequest) kafka.ErrorCode {
 	m, code := g.validateClassic(req.MemberID, req.InstanceID)
 	switch {
@@ -210,9 +210,9 @@ func (g *consumerGroup) heartbeatClassic(req *kmsg.HeartbeatRequest) kafka.Error
 	return kafka.None
 }
 
-// needsJoin reports whether a classic member has to join again, so that the group gets a new target assignment. This is
-// not necessary if any member uses the consumer protocol, because its next heartbeat computes the assignment. Suspended
-// static members do not count, because they send no heartbeats.
+// needsJoin reports whether a classic member has to rejoin to trigger a new target assignment. This is not necessary if
+// any member uses the consumer protocol, because its next heartbeat computes the assignment. Suspended static members
+// do not count, because they send no heartbeats.
 func (g *consumerGroup) needsJoin() bool {
 	if g.epoch == g.assignmentEpoch || !g.canAssign() {
 		return false
@@ -225,7 +225,7 @@ func (g *consumerGroup) needsJoin() bool {
 	return true
 }
 
-// waits reports whether another member still has a partition in the target assignment of m.
+// waits reports whether another member still owns a partition in m's target assignment.
 func (g *consumerGroup) waits(m *consumerMember) bool {
 	return slices.ContainsFunc(m.target, func(p assign.Partition) bool {
 		owner, ok := g.owners[p]
@@ -233,7 +233,7 @@ func (g *consumerGroup) waits(m *consumerMember) bool {
 	})
 }
 
-// leaveClassic handles a LeaveGroup request. Classic members leave with it, and administrators can remove any member.
+// leaveClassic handles a LeaveGroup request. Classic members send it to leave, and administrators to remove any member.
 func (g *consumerGroup) leaveClassic(d *decision, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResponse) {
 	var leaving []*consumerMember
 	leave := func(memberID string, instanceID *string) int16 {

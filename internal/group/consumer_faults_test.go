@@ -15,10 +15,10 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// TestPartitionsHaveOneOwner runs clients of both protocols in one group. Clients crash and restart, responses get
-// lost, the coordinator moves, its log stalls, and topics get more partitions. A client must not get a partition that
-// another client still has. After the faults, each partition must have an owner, and all clients about the same number
-// of partitions.
+// TestPartitionsHaveOneOwner runs clients of both protocols in one group. Clients crash and restart, responses are
+// lost, the coordinator moves, its log stalls, and partitions are added to topics. A client must never be assigned a
+// partition that another client still owns. Once the faults stop, every partition must have an owner, and the
+// partitions must be spread about evenly over the clients.
 func TestPartitionsHaveOneOwner(t *testing.T) {
 	for seed := range uint64(60) {
 		f := newFaultyGroup(t, seed)
@@ -72,8 +72,8 @@ func (f *faultyGroup) injectFault() {
 		f.log.depose()
 		f.service.Elect(0, f.log.epoch, f.log)
 	case 1:
-		// The log stalls for less than the session timeout. Otherwise the coordinator could give the partitions of a
-		// client to another one before the first client notices.
+		// The log stalls for less than the session timeout. Otherwise the coordinator could reassign a client's
+		// partitions before that client notices.
 		f.log.held = true
 		f.world.Schedule(time.Duration(f.rng.IntN(15_000))*time.Millisecond, func() {
 			f.log.held = false
@@ -136,13 +136,13 @@ type groupClient struct {
 	name     string
 	instance *string
 	running  bool
-	process  int // increases with each start and end
+	process  int // incremented on each start and stop
 	classic  bool
 	id       string
 	epoch    int32
 	owned    []assign.Partition
 	full     bool               // whether the next heartbeat contains all fields
-	reported []assign.Partition // the owned partitions in the latest heartbeat that did not omit them
+	reported []assign.Partition // the owned partitions most recently sent in a heartbeat
 }
 
 func (c *groupClient) start() {
@@ -157,7 +157,7 @@ func (c *groupClient) start() {
 	}
 }
 
-// crash ends the process, so that the client no longer owns partitions. The coordinator does not know that.
+// crash ends the process, so that the client no longer owns partitions. The coordinator is not notified.
 func (c *groupClient) crash() {
 	c.running, c.process = false, c.process+1
 	c.drop(c.owned)
@@ -178,7 +178,7 @@ func (c *groupClient) leave() {
 func (c *groupClient) take(partitions []assign.Partition) {
 	for _, p := range partitions {
 		if other := c.group.owners[p]; other != nil && other != c {
-			c.group.t.Fatalf("seed %d: %s gets %s, which %s still has: %s", c.group.seed, c.name, showPartitions([]assign.Partition{p}), other.name, c.group.describe())
+			c.group.t.Fatalf("seed %d: %s is assigned %s, which %s still owns: %s", c.group.seed, c.name, showPartitions([]assign.Partition{p}), other.name, c.group.describe())
 		}
 		c.group.owners[p] = c
 	}
@@ -202,8 +202,8 @@ func (c *groupClient) after(d time.Duration, f func()) {
 	})
 }
 
-// received returns a callback that passes a response to f, unless the process that sent the request has ended. Some
-// responses get lost instead. Then the client calls the function lost after a second.
+// received returns a callback that passes a response to f, unless the process that sent the request has ended. It drops
+// some responses at random; in that case the client calls lost() a second later.
 func received[T any](c *groupClient, lost func(), f func(T)) func(T) {
 	process, drop := c.process, c.group.rng.IntN(100) < c.group.lossPercent
 	return func(resp T) {
@@ -262,8 +262,7 @@ func (c *groupClient) beaten(resp *kmsg.ConsumerGroupHeartbeatResponse) {
 	}
 }
 
-// join sends JoinGroup. Before that, the client gives up its partitions, as Kafka's client does with the range
-// assignor.
+// join sends JoinGroup. The client first gives up its partitions, as Kafka's client does with the range assignor.
 func (c *groupClient) join() {
 	c.drop(c.owned)
 	req := kmsg.NewPtrJoinGroupRequest()

@@ -61,14 +61,14 @@ func heartbeatFailed(err error) *kmsg.ConsumerGroupHeartbeatResponse {
 	return resp
 }
 
-// heartbeatOfMember handles a heartbeat of a member that joins or stays.
+// heartbeatOfMember handles a heartbeat from a member that is joining or staying in the group.
 func (m *Machine) heartbeatOfMember(d *decision, from Client, req *kmsg.ConsumerGroupHeartbeatRequest) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
 	g, records, err := m.consumerGroupFor(req)
 	if err != nil {
 		return nil, err
 	}
 	if m.groups[g.id] != g {
-		defer g.release() // g is temporary: the replay creates the group that stays
+		defer g.release() // g is temporary: replay creates the permanent group
 	}
 	if err := g.checkCapacity(req.MemberID, req.InstanceID); err != nil {
 		return nil, err
@@ -113,8 +113,8 @@ func (c *consumerChange) apply(from Client, req *kmsg.ConsumerGroupHeartbeatRequ
 	return before, nil
 }
 
-// consumerGroupFor returns the group of a heartbeat. If a member joins a group that does not exist or that is a classic
-// group, the result is a new consumer group, and the returned records replace the classic group.
+// consumerGroupFor returns the group that a heartbeat is addressed to. If a member joins a group that does not exist or
+// that is a classic group, the result is a new consumer group, and the returned records replace the classic group.
 func (m *Machine) consumerGroupFor(req *kmsg.ConsumerGroupHeartbeatRequest) (*consumerGroup, []Record, error) {
 	switch g := m.groups[req.Group].(type) {
 	case *consumerGroup:
@@ -149,15 +149,15 @@ func (g *consumerGroup) checkCapacity(memberID string, instanceID *string) error
 	return nil
 }
 
-// findMember returns the member that has sent a heartbeat, as it is before the heartbeat. A member that joins may be
-// new, or replace a static member.
+// findMember returns the sender of a heartbeat, in its state before the heartbeat is applied. A joining member may be
+// new or may replace a static member.
 func (c *consumerChange) findMember(req *kmsg.ConsumerGroupHeartbeatRequest, classic bool) (*consumerMember, error) {
 	g, joins := c.group, req.MemberEpoch == joinEpoch
 	m := g.members[req.MemberID]
 	if req.InstanceID != nil {
 		static := g.members[g.static[*req.InstanceID]]
 		switch {
-		case classic && static != nil && static.id == req.MemberID: // the same process joins again
+		case classic && static != nil && static.id == req.MemberID: // the same process is rejoining
 		case static != nil && joins:
 			if static.epoch != leaveStaticEpoch && static.classic == nil && !classic {
 				return nil, refuse(kafka.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by member %s.",
@@ -181,7 +181,7 @@ func (c *consumerChange) findMember(req *kmsg.ConsumerGroupHeartbeatRequest, cla
 }
 
 // checkEpoch checks the member epoch of a heartbeat. The client may send its previous epoch if the last response was
-// lost, but only if it owns no partitions other than those that are assigned to it.
+// lost, but only if all the partitions it owns are assigned to it.
 func (m *consumerMember) checkEpoch(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	switch {
 	case req.MemberEpoch == joinEpoch, req.MemberEpoch == m.epoch:
@@ -196,7 +196,7 @@ func (m *consumerMember) checkEpoch(req *kmsg.ConsumerGroupHeartbeatRequest) err
 	return refuse(kafka.FencedMemberEpoch, "The member has a smaller epoch (%d) than the one known by the group coordinator (%d). It must abandon all its partitions and rejoin.", req.MemberEpoch, m.epoch)
 }
 
-// update changes the metadata of the member to that of the request. Fields that the request omits keep their values.
+// update copies the metadata from the request to the member. Fields that the request omits keep their values.
 func (m *consumerMember) update(g *consumerGroup, from Client, req *kmsg.ConsumerGroupHeartbeatRequest, classic *classicMetadata) {
 	set := func(field, value *string) {
 		if value != nil {
@@ -224,7 +224,7 @@ func (m *consumerMember) update(g *consumerGroup, from Client, req *kmsg.Consume
 	m.subscription = g.subscriptionOf(names, regex)
 }
 
-// setMember writes the metadata of the member if it has changed, and increases the group epoch if necessary.
+// setMember writes the member's metadata if it has changed, and bumps the group epoch if necessary.
 func (c *consumerChange) setMember(before, after *consumerMember) error {
 	g := c.group
 	c.member = after

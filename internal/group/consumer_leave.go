@@ -6,8 +6,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// leaveConsumerGroup handles the last heartbeat of a member. A static member can keep its place, so that there is no
-// rebalance if it returns before its session ends.
+// leaveConsumerGroup handles a member's final heartbeat. A static member can keep its membership, which avoids a
+// rebalance if it returns before its session expires.
 func (m *Machine) leaveConsumerGroup(d *decision, _ Client, req *kmsg.ConsumerGroupHeartbeatRequest) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
 	g, ok := m.groups[req.Group].(*consumerGroup)
 	if !ok {
@@ -33,7 +33,7 @@ func (m *Machine) leaveConsumerGroup(d *decision, _ Client, req *kmsg.ConsumerGr
 	return resp, nil
 }
 
-// removeMembers removes members that have left or failed, and increases the group epoch.
+// removeMembers removes members that have left or failed, and bumps the group epoch.
 func (g *consumerGroup) removeMembers(d *decision, members ...*consumerMember) {
 	c := g.change()
 	for _, m := range members {

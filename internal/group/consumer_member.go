@@ -10,24 +10,24 @@ import (
 	"github.com/gregorhq/gregor/internal/assign"
 )
 
-// consumerMember is a member of a consumer group. Only replays change it. Decisions change a copy.
+// consumerMember is a member of a consumer group. Only replay modifies it; decisions work on a copy.
 type consumerMember struct {
 	id string
 	memberMetadata
 	memberAssignment
 	target []assign.Partition // sorted; nil if the log contains none
 	timers *memberTimers
-	bytes  int64 // memory that the group counts for the member
+	bytes  int64 // memory charged to the group for this member
 }
 
 type memberTimers struct {
-	session    deadline // the member leaves if it sends no heartbeat
-	revocation deadline // the member leaves if it does not give up partitions
-	rejoin     deadline // a classic member leaves if it does not send the JoinGroup or SyncGroup request that is due
+	session    deadline // removes a member that stops sending heartbeats
+	revocation deadline // removes a member that does not give up its partitions in time
+	rejoin     deadline // removes a classic member that does not send its next JoinGroup or SyncGroup in time
 }
 
 // memberMetadata is what a member reports about itself. Strings are empty if the member has not set them. An
-// update keeps the pointers of unchanged parts, so the old and the new metadata of a member can be compared with ==.
+// update keeps the pointers of unchanged parts, so a member's old and new metadata can be compared with ==.
 type memberMetadata struct {
 	instanceID, rackID   string
 	clientID, clientHost string
@@ -127,8 +127,8 @@ func (g *consumerGroup) setAssignment(m *consumerMember, a memberAssignment) {
 // ownedBytes is the estimated memory for a partition in an assignment.
 const ownedBytes = 100
 
-// countMember updates the counted memory of a member that has changed. It counts the topics of every member, although
-// members share them, because a description of the group repeats them for each member.
+// countMember updates the memory accounting after a member has changed. Although members share their topic lists, each
+// member is charged in full, because a group description repeats the list for each member.
 func (g *consumerGroup) countMember(m *consumerMember) {
 	size := int64(memberBytes + len(m.id) + len(m.instanceID) + len(m.rackID) + len(m.clientID) + len(m.clientHost))
 	size += namesSize(m.subscription.names) + int64(len(m.subscription.regex))
@@ -198,7 +198,7 @@ func (m *consumerMember) stopTimers() {
 	m.timers.rejoin.clear()
 }
 
-// expire removes a member that has not met a deadline.
+// expire removes a member that has missed a deadline.
 func (g *consumerGroup) expire(d *decision, m *consumerMember) {
 	if g.members[m.id] == m {
 		g.removeMembers(d, m)

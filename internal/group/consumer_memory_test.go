@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// firstHeartbeat returns the heartbeat with which a member joins a group.
+// firstHeartbeat returns the heartbeat that a member sends to join a group.
 func firstHeartbeat(group, member string, topics ...string) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.RebalanceTimeoutMillis = 1, group, member, 60_000
@@ -48,7 +48,7 @@ func TestConsumerGroupsReleaseMemory(t *testing.T) {
 	if classic == "" || pool.Used() < 10_000 {
 		t.Fatalf("%d bytes are in use", pool.Used())
 	}
-	world.Run(time.Hour) // all sessions end
+	world.Run(time.Hour) // all sessions expire
 	s.DeleteGroups(&kmsg.DeleteGroupsRequest{Groups: []string{"g", "upgraded"}}, func(*kmsg.DeleteGroupsResponse) {})
 	world.Run(time.Second)
 	if pool.Used() != 0 {
@@ -83,7 +83,7 @@ func TestConsumerGroupsRejectLargeRequestsAndTooManyMembers(t *testing.T) {
 	if accepted < 10 || accepted > 200 {
 		t.Errorf("%d of 1000 members were accepted", accepted)
 	}
-	beat(t, s, firstHeartbeat("g", "m0", "t"), kafka.None) // existing members can still join again
+	beat(t, s, firstHeartbeat("g", "m0", "t"), kafka.None) // existing members can still rejoin
 	world.Run(time.Second)
 }
 
@@ -129,11 +129,11 @@ func TestMatchManyRegexesInSeveralDecisions(t *testing.T) {
 	beat(t, s, firstHeartbeat("g", "m", "u"), kafka.None)
 	group := s.Led()[0].Machine().groups["g"].(*consumerGroup)
 	if !world.RunUntil(time.Second, func() bool { return group.resolving }) {
-		t.Error("the coordinator has matched all expressions in one decision")
+		t.Error("the coordinator matched all expressions in a single decision")
 	}
 	world.Run(time.Second)
 	if len(group.regexes) != count {
-		t.Errorf("the topics of %d expressions are known, want %d", len(group.regexes), count)
+		t.Errorf("%d expressions are resolved, want %d", len(group.regexes), count)
 	}
 	for expression, resolved := range group.regexes {
 		if !slices.Equal(resolved.topics, []string{topic}) {

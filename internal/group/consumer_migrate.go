@@ -11,11 +11,11 @@ import (
 
 // A classic group becomes a consumer group when the first member that uses the consumer protocol joins. It becomes a
 // classic group again when the last such member leaves and classic members remain. group.consumer.migration.policy can
-// forbid each of these conversions. For each conversion, a single decision deletes the old records of the group and
-// writes the new ones.
+// forbid either conversion. For each conversion, a single decision deletes the group's old records and writes the
+// new ones.
 
 // upgrade returns a consumer group with the members and assignments of a classic group, and the records that replace
-// the classic group. The returned group is temporary: the replay of the records creates the one that stays.
+// the classic group. The returned group is temporary: replaying the records creates the permanent one.
 func (old *classicGroup) upgrade() (*consumerGroup, []Record, error) {
 	if err := old.checkUpgrade(); err != nil {
 		return nil, nil, err
@@ -64,7 +64,7 @@ func (old *classicGroup) checkUpgrade() error {
 	return refuse(kafka.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", old.id, why)
 }
 
-// convert returns a member of a classic group as a member of the consumer group.
+// convert converts a classic group member to a consumer group member.
 func (g *consumerGroup) convert(m *member) (*consumerMember, error) {
 	var subscription kmsg.ConsumerMemberMetadata
 	var assignment kmsg.ConsumerMemberAssignment
@@ -100,7 +100,7 @@ func (g *consumerGroup) convert(m *member) (*consumerMember, error) {
 }
 
 // downgrade replaces the group with a classic group if all remaining members use the classic protocol and the
-// configuration allows it. Otherwise, it returns false. If rebalance is set, the members have to join again.
+// configuration allows it. Otherwise, it returns false. If rebalance is set, the members have to rejoin.
 func (c *consumerChange) downgrade(d *decision, rebalance bool) bool {
 	g, members := c.group, c.members()
 	config := g.machine.config
@@ -132,12 +132,12 @@ func (c *consumerChange) downgrade(d *decision, rebalance bool) bool {
 	return true
 }
 
-// settled reports whether all members have the partitions that the latest target assignment gives them.
+// settled reports whether all members have reached the latest target assignment.
 func (c *consumerChange) settled() bool {
 	return !slices.ContainsFunc(c.members(), func(m *consumerMember) bool { return m.state != memberStable || m.epoch != c.epoch })
 }
 
-// convertBack returns a classic member of the consumer group as a member of a classic group.
+// convertBack converts a classic member of the consumer group to a classic group member.
 func (g *consumerGroup) convertBack(m *consumerMember) *member {
 	return &member{
 		id: m.id, instanceID: nullable(m.instanceID), clientID: m.clientID, host: m.clientHost,

@@ -9,8 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// checkCommit accepts the current epoch of a member. It also accepts an older one if the member has had all partitions
-// of the request since that epoch, because the client may not know its new epoch yet (KIP-1251).
+// checkCommit accepts a member's current epoch. It also accepts an older epoch if the member has owned every partition
+// in the request since then, because the client may not know its new epoch yet (KIP-1251).
 func (g *consumerGroup) checkCommit(c committer) kafka.ErrorCode {
 	if c.generation < 0 && (len(g.members) == 0 || c.transactional && c.memberID == "" && c.instanceID == nil) {
 		return kafka.None // as in a classic group
@@ -20,7 +20,7 @@ func (g *consumerGroup) checkCommit(c committer) kafka.ErrorCode {
 	case m == nil:
 		return kafka.UnknownMemberID
 	case m.classic == nil && !c.transactional && c.request.Version < 9:
-		return kafka.UnsupportedVersion // older versions do not have the errors of the consumer protocol
+		return kafka.UnsupportedVersion // older versions lack the consumer protocol's error codes
 	case c.generation == m.epoch, c.generation < m.epoch && m.classic == nil && g.assignedSince(m, c.generation, c.request):
 		return kafka.None
 	case m.classic != nil || c.request.Version < 9:
@@ -29,7 +29,7 @@ func (g *consumerGroup) checkCommit(c committer) kafka.ErrorCode {
 	return kafka.StaleMemberEpoch
 }
 
-// assignedSince reports whether a member has had all partitions of a request since an epoch.
+// assignedSince reports whether a member has owned every partition in req since the given epoch.
 func (g *consumerGroup) assignedSince(m *consumerMember, epoch int32, req *kmsg.OffsetCommitRequest) bool {
 	for _, t := range req.Topics {
 		id := kafka.TopicID(t.TopicID)

@@ -7,15 +7,15 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// memberState is how far a member has moved from its current to its target assignment. The log contains these numbers.
+// memberState is a member's progress from its current to its target assignment. The values are stored in the log.
 type memberState int8
 
 const (
 	// memberStable members have reached the target assignment of their epoch.
 	memberStable memberState = 0
-	// memberUnrevoked members have to give up partitions. Until they have done that, they stay in their epoch.
+	// memberUnrevoked members have to give up partitions. They stay in their current epoch until they do.
 	memberUnrevoked memberState = 1
-	// memberUnreleased members wait for partitions that other members still have.
+	// memberUnreleased members wait for partitions that other members still own.
 	memberUnreleased memberState = 2
 )
 
@@ -27,7 +27,7 @@ type memberAssignment struct {
 	revoking             []ownedPartition // partitions that the member has to give up
 }
 
-// ownedPartition is a partition of a member, with the epoch in which the member got it.
+// ownedPartition is a partition that a member owns, with the epoch in which it was assigned.
 type ownedPartition struct {
 	assign.Partition
 	epoch int32
@@ -83,7 +83,7 @@ func (a memberAssignment) next(r *reconciliation) memberAssignment {
 	return result
 }
 
-// unsubscribe takes away the partitions of topics that the member no longer subscribes to. It does not wait for a new
+// unsubscribe revokes the partitions of topics that the member no longer subscribes to. It does not wait for a new
 // target assignment.
 func (a memberAssignment) unsubscribe(r *reconciliation) memberAssignment {
 	if !r.subscriptionChanged {

@@ -11,10 +11,10 @@ import (
 )
 
 // In the cases below, an assignment has the form "epoch<previous-epoch state partitions / revoking partitions". For
-// example, a1@3 is partition 1 of the topic a, which the member got in epoch 3.
+// example, a1@3 is partition 1 of topic a, assigned to the member in epoch 3.
 func TestReconcile(t *testing.T) {
 	for _, test := range []struct {
-		name, before, target string // target has an epoch and partitions
+		name, before, target string // target is an epoch followed by partitions
 		owned                string // "?" if the request does not say what the client owns
 		held                 string // partitions that other members own
 		topics               string // the member's new subscription; empty if it still subscribes to a and b
@@ -29,7 +29,7 @@ func TestReconcile(t *testing.T) {
 		{name: "fewer partitions, which the client has already given up", before: "3<3 stable a1@3 a2@3", target: "4 a2 a3", owned: "a2",
 			after: "4<3 stable a2@3 a3@4"},
 		{name: "not revoked yet", before: "3<3 unrevoked a2@3 / a1@3", target: "4 a2 a3", owned: "a1 a2", after: "3<3 unrevoked a2@3 / a1@3"},
-		{name: "not known whether revoked", before: "3<3 unrevoked a2@3 / a1@3", target: "4 a2 a3", owned: "?",
+		{name: "revocation status unknown", before: "3<3 unrevoked a2@3 / a1@3", target: "4 a2 a3", owned: "?",
 			after: "3<3 unrevoked a2@3 / a1@3"},
 		{name: "revoked", before: "3<3 unrevoked a2@3 / a1@3", target: "4 a2 a3", owned: "a2", after: "4<3 stable a2@3 a3@4"},
 		{name: "revoked, but the next partitions are not free", before: "3<3 unrevoked a2@3 / a1@3", target: "4 a2 a3", owned: "a2",

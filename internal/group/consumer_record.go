@@ -10,9 +10,9 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// This file encodes and decodes the records of consumer groups. All values have version 0 and Kafka's flexible format:
-// compact strings and arrays, and tagged fields at the end of each struct. New versions of Kafka only add tags. If the
-// record of a group epoch or of a member has unknown tags, they are kept when the record is written again.
+// This file encodes and decodes the records of consumer groups. All values are version 0 and use Kafka's flexible
+// format: compact strings and arrays, and tagged fields at the end of each struct. New versions of Kafka only add tags.
+// Unknown tags in group epoch and member records are preserved when the record is rewritten.
 
 // The type of a record is stored as the version of its key, as for all records of __consumer_offsets.
 const (
@@ -52,8 +52,8 @@ func (g *consumerGroup) replayEpoch(r *kbin.Reader) {
 	}
 }
 
-// targetRecord returns the record for the epoch of the target assignment. assignedAt is in ms since 1970, or 0 if the
-// next assignment does not have to wait.
+// targetRecord returns the record for the epoch of the target assignment. assignedAt is in Unix milliseconds, or 0 if
+// the next assignment does not have to wait.
 func (g *consumerGroup) targetRecord(epoch int32, assignedAt int64) Record {
 	value := kbin.AppendInt32([]byte{0, 0}, epoch)
 	return Record{Key: consumerKey(keyTarget, g.id), Value: appendTags(value, optionalInt64(assignedAt), nil)}
@@ -169,8 +169,7 @@ func (g *consumerGroup) replayMemberAssignment(m *consumerMember, r *kbin.Reader
 	}
 }
 
-// appendOwned appends the partitions of a member. For each of them, a tagged field contains the epoch in which the
-// member got it.
+// appendOwned appends a member's partitions. A tagged field holds the epoch in which each partition was assigned.
 func appendOwned(to []byte, owned []ownedPartition) []byte {
 	topics := byTopic(withoutEpochs(owned))
 	to = kbin.AppendCompactArrayLen(to, len(topics))
@@ -185,9 +184,8 @@ func appendOwned(to []byte, owned []ownedPartition) []byte {
 	return to
 }
 
-// readOwned reads the partitions of a member. Older versions of Kafka did not write the epoch in which the member got a
-// partition. In that case, readOwned uses the member's current epoch, which cannot be lower than the missing
-// one.
+// readOwned reads a member's partitions. Older versions of Kafka did not store the epoch in which each partition was
+// assigned. In that case, readOwned uses the member's current epoch, which is an upper bound.
 func readOwned(r *kbin.Reader, memberEpoch int32) []ownedPartition {
 	var owned []ownedPartition
 	for range r.CompactArrayLen() {

@@ -11,16 +11,16 @@ import (
 
 // Members can subscribe to all topics whose names match a regular expression.
 //
-// A heartbeat does not wait until the coordinator knows the topics for a new expression. The coordinator determines the
-// topics for all expressions of a group in later decisions, and writes them to the log. If the topics for an expression
-// have changed, the group epoch increases. The coordinator does this again when topics were created or deleted, or when
-// group.consumer.regex.refresh.interval.ms has passed, but at most once per minRegexInterval.
+// A heartbeat does not wait for a new expression to be resolved to topics. The coordinator resolves all of a group's
+// expressions in later decisions and writes the results to the log. If the matching topics have changed, it bumps the
+// group epoch. It resolves the expressions again after topics are created or deleted, or after
+// group.consumer.regex.refresh.interval.ms, but at most once per minRegexInterval.
 
 // resolvedRegex contains the topics that match a regular expression.
 type resolvedRegex struct {
 	topics  []string // sorted
-	version int64    // of the topics in the cluster
-	at      int64    // when the topics were determined, in ms since 1970
+	version int64    // Topics.Version when the expression was resolved
+	at      int64    // when the expression was resolved, in Unix milliseconds
 }
 
 func (r *resolvedRegex) size() int64 { return memberBytes + namesSize(r.topics) }
@@ -60,8 +60,9 @@ func (g *consumerGroup) setRegex(expression string, resolved *resolvedRegex) {
 	}
 }
 
-// changeRegex handles the change of a member's regular expression. It returns true if the group needs a new target
-// assignment now. If the expression is new in the group, the assignment has to wait until the matching topics are known.
+// changeRegex handles a change to a member's regular expression. It returns true if the group needs a new target
+// assignment now. If the expression is new to the group, the assignment has to wait until the matching topics are
+// known.
 func (c *consumerChange) changeRegex(old, new string) (bool, error) {
 	if old == new {
 		return false, nil
@@ -92,9 +93,8 @@ func (g *consumerGroup) expressions() []string {
 	return sortNames(all)
 }
 
-// refreshRegexes determines the topics for the regular expressions of a group if that is necessary. As in Kafka, an
-// expression matches only topics that the sender of the current heartbeat may describe, even if the expression belongs
-// to another member.
+// refreshRegexes resolves a group's regular expressions if they are stale. As in Kafka, an expression matches only
+// topics that the sender of the current heartbeat may describe, even if the expression belongs to another member.
 func (m *Machine) refreshRegexes(d *decision, id string, mayDescribe func(topic string) bool) {
 	g, ok := m.groups[id].(*consumerGroup)
 	if !ok || g.resolving || !g.regexesOutdated() {
@@ -105,7 +105,7 @@ func (m *Machine) refreshRegexes(d *decision, id string, mayDescribe func(topic 
 	r.step(d)
 }
 
-// regexesOutdated reports whether it is time to determine the topics for the regular expressions of the group.
+// regexesOutdated reports whether it is time to resolve the group's regular expressions.
 func (g *consumerGroup) regexesOutdated() bool {
 	now, latest, outdated := g.machine.nowMs(), int64(0), false
 	for _, s := range g.subscriptions {
@@ -121,15 +121,15 @@ func (g *consumerGroup) regexesOutdated() bool {
 	return outdated && now-latest > minRegexInterval
 }
 
-// regexResolution determines the topics for all regular expressions of a group. It takes as many decisions as
-// necessary, so that other requests do not have to wait for long.
+// regexResolution resolves all of a group's regular expressions. It spreads the work over as many decisions as
+// necessary, so that it does not hold up other requests.
 type regexResolution struct {
 	group     *consumerGroup
-	version   int64               // of the topics in the cluster
+	version   int64               // Topics.Version when the resolution began
 	remaining []string            // expressions
 	last      string              // the last topic that was compared with the first remaining expression
 	topics    map[string][]string // by expression
-	// mayDescribe reports whether a topic may be in the result; nil for all topics.
+	// mayDescribe reports whether a topic may be in the result. If it is nil, all topics are allowed.
 	mayDescribe func(topic string) bool
 }
 

@@ -2,7 +2,7 @@ package group
 
 import "github.com/twmb/franz-go/pkg/kbin"
 
-// replayConsumer applies a record of a consumer group. The records of a group can be in any order, because the log is
+// replayConsumer applies a consumer group record. A group's records can appear in any order, because the log is
 // compacted.
 func (m *Machine) replayConsumer(r Record) {
 	key := &kbin.Reader{Src: r.Key[2:]}

@@ -23,7 +23,7 @@ func (s *scenario) After(name string, visit func(string) bool) {
 
 func (s *scenario) Version() int64 { return s.topicsVersion }
 
-// beat A: the client A sends ConsumerGroupHeartbeat with its member epoch. With epoch=0, it joins the group. Options:
+// beat A: client A sends ConsumerGroupHeartbeat with its member epoch. With epoch=0, it joins the group. Options:
 // v, group, id, instance, rack, rebalance, topics, regex, assignor, owned (such as t/0,t/1; the request omits the
 // partitions if it is "null").
 func (s *scenario) beat(c command) {
@@ -146,8 +146,8 @@ func (s *scenario) describeConsumer(c command) {
 	})
 }
 
-// showConsumerRecord returns a readable form of a record of a consumer group. It decodes the record with the functions
-// that TestConsumerRecordsMatchKafka checks.
+// showConsumerRecord formats a consumer group record. It decodes the record with the functions that
+// TestConsumerRecordsMatchKafka checks.
 func (s *scenario) showConsumerRecord(key, value []byte) string {
 	r := &kbin.Reader{Src: key[2:]}
 	group, name := r.String(), ""

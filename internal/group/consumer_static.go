@@ -3,12 +3,12 @@ package group
 import "github.com/gregorhq/gregor/internal/kafka"
 
 // Static members (KIP-345) have an instance id. When such a member restarts, the new process takes over the partitions
-// of the old one. If one of the two processes uses the classic protocol, this works at any time. If both use the
-// consumer protocol, the old process must first leave with the member epoch -2, which means that the member will return.
-// If the old process fails instead, the new one gets UNRELEASED_INSTANCE_ID until the session of the old one has ended.
+// of the old one. If either process uses the classic protocol, this works at any time. If both use the consumer
+// protocol, the old process must first leave with member epoch -2, which means that the member will return. If the
+// old process fails instead, the new one gets UNRELEASED_INSTANCE_ID until the old session expires.
 
-// checkInstance returns an error if a request has an instance id that belongs to no member, or to a member with another
-// member id. static is the member with this instance id, or nil.
+// checkInstance returns an error if a request has an instance id that belongs to no member, or to a member with a
+// different member id. static is the member with this instance id, or nil.
 func checkInstance(static *consumerMember, memberID, instanceID string) error {
 	switch {
 	case static == nil:
@@ -19,7 +19,7 @@ func checkInstance(static *consumerMember, memberID, instanceID string) error {
 	return nil
 }
 
-// replaceStatic gives the subscription and the partitions of a static member to a new process with the same instance
+// replaceStatic transfers a static member's subscription and partitions to a new process with the same instance
 // id.
 func (c *consumerChange) replaceStatic(old *consumerMember, id string) *consumerMember {
 	m := *old
@@ -35,8 +35,8 @@ func (c *consumerChange) replaceStatic(old *consumerMember, id string) *consumer
 	return &m
 }
 
-// suspend keeps the place of a static member that leaves and will return. The epochs of its partitions become 0, so that
-// the next process with the same instance id can commit offsets for them in any epoch.
+// suspend retains a static member that is leaving temporarily. It resets the epochs of the member's partitions to 0, so
+// that the next process with the same instance id can commit offsets for them in any epoch.
 func (g *consumerGroup) suspend(d *decision, m *consumerMember) {
 	a := memberAssignment{epoch: leaveStaticEpoch, previousEpoch: m.previousEpoch}
 	for _, p := range m.assigned {

@@ -2,16 +2,16 @@ package group
 
 import "time"
 
-// deadline runs a decision at a time that usually moves before it is reached, such as the end of a member's session.
-// Moving it to a later time only stores the new time, because resetting a timer for each heartbeat would be expensive.
-// When the timer fires too early, it is restarted.
+// deadline runs a decision when it expires. It is meant for deadlines that are usually extended before then, such as a
+// member's session timeout. Extending a deadline only stores the new time, because resetting a timer on every heartbeat
+// would be expensive. If the timer fires early, it is restarted.
 type deadline struct {
 	at, timerAt time.Time
 	stopTimer   func()
 }
 
 // set moves the deadline to d from now. When the deadline is reached, expire runs as a decision, unless set or clear is
-// called before. All calls for one deadline must pass the same expire function, because a running timer keeps the
+// called first. All calls for one deadline must pass the same expire function, because a running timer keeps the
 // earlier one.
 func (t *deadline) set(h host, d time.Duration, expire func(*decision)) {
 	t.at = h.Now().Add(d)

@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// maxTombstones limits the tombstones in a batch, which must not exceed max.message.bytes (1 MiB by default). With the
-// longest names of groups and topics, a tombstone has 1.3 KB.
+// maxTombstones limits the tombstones in a batch, which must not exceed max.message.bytes (1 MiB by default). With
+// maximum-length group and topic names, a tombstone takes 1.3 KB.
 const maxTombstones = 500
 
 func (m *Machine) scheduleExpiry() {
@@ -71,8 +71,9 @@ func (m *Machine) topicsDeleted(d *decision, topics []string) {
 	m.deleteTopics(d, topics, m.groupIDs(), m.replayed)
 }
 
-// deleteTopics deletes the offsets that the given groups have for topics, in as many decisions as necessary. It keeps
-// offsets whose records are after upTo: they were committed in the meantime, for new topics with the same names.
+// deleteTopics deletes the given groups' offsets for the given topics, in as many decisions as necessary. It keeps
+// offsets that were written after log offset upTo: they were committed in the meantime, for recreated topics with the
+// same names.
 func (m *Machine) deleteTopics(d *decision, topics, groups []string, upTo int64) {
 	for i, id := range groups {
 		for _, topic := range topics {

@@ -14,7 +14,7 @@ import (
 )
 
 // TestGroupStabilizesAfterFaults runs consumers of all protocol versions, which crash and restart while the
-// coordinator moves and its log stalls. A consumer must only receive assignments of its own generation. After the
+// coordinator moves and its log stalls. A consumer must only receive assignments for its own generation. After the
 // faults, all running consumers must be in one stable generation.
 func TestGroupStabilizesAfterFaults(t *testing.T) {
 	for seed := range uint64(40) {
@@ -80,7 +80,7 @@ func firstRunning(consumers []*consumer) int {
 	return 0
 }
 
-// consumer is a well-behaved member of the group g. The field process is odd while the consumer runs.
+// consumer is a well-behaved member of group g. c.process is odd while the consumer is running.
 type consumer struct {
 	t          *testing.T
 	world      *sim.World

@@ -2,12 +2,12 @@
 // It supports the classic protocol (JoinGroup, SyncGroup, Heartbeat and LeaveGroup) and the consumer protocol of KIP-848
 // (ConsumerGroupHeartbeat).
 //
-// Groups and offsets are stored in __consumer_offsets, in Kafka's own format. A response waits until the records that
-// it is based on are committed. The exceptions are the responses to Heartbeat, and to JoinGroup when it only returns a
-// new member id. Each request is answered exactly once. The same requests at the same times always lead to the same
-// records.
+// Groups and offsets are stored in __consumer_offsets, in Kafka's own format. A response is held back until the records
+// it depends on are committed. The exceptions are Heartbeat responses and JoinGroup responses that only return a new
+// member id. Each request is answered exactly once. The coordinator is deterministic: the same requests at the same
+// times always produce the same records.
 //
-// Package api calls a Service, with one method for each API. Package node tells it which partitions of
+// Package api calls a Service, which has one method per API. Package node tells the Service which partitions of
 // __consumer_offsets this node leads. Callers check permissions first. The exceptions are OffsetFetch and regular
 // expressions: the coordinator asks the caller which topics the client may see (see OffsetAccess and Client.MayDescribe).
 // Callers must not change a request until it is answered. DESIGN.md has an overview.
@@ -22,7 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/memory"
 )
 
-// Config contains settings of the broker, named in the comments.
+// Config holds the coordinator's settings. The comments name the corresponding broker configs.
 type Config struct {
 	Partitions             int32         // offsets.topic.num.partitions, used until the topic exists
 	MinSessionTimeout      time.Duration // group.min.session.timeout.ms
@@ -58,16 +58,16 @@ func DefaultConfig() Config {
 // can take that long.
 const newMemberTimeout = 5 * time.Minute
 
-// Client identifies the sender of a request in the description of a group.
+// Client identifies the sender of a request. ID and Host appear in group descriptions.
 type Client struct {
 	ID   string
 	Host string // in Kafka's format, such as "/10.0.0.1"
-	// MayDescribe reports whether the client may see a topic. A regular expression of the client matches only such
-	// topics. It is only set for the consumer protocol.
+	// MayDescribe reports whether the client may see a topic. The client's regular expressions match only such topics.
+	// MayDescribe is set only for the consumer protocol.
 	MayDescribe func(topic string) bool
 }
 
-// Topics provides the metadata of topics that the coordinator needs. Its methods may be called from any goroutine.
+// Topics provides the topic metadata that the coordinator needs. Its methods may be called from any goroutine.
 type Topics interface {
 	// PartitionCount returns 0 if the topic does not exist.
 	PartitionCount(topic string) int32
@@ -77,7 +77,7 @@ type Topics interface {
 	IDOf(name string) kafka.TopicID
 	// After visits the topics whose names sort after the given name, in order, until visit returns false.
 	After(name string, visit func(name string) bool)
-	// Version returns a number that increases after a topic or a partition was created or deleted. It is at least 1.
+	// Version returns a number that increases whenever a topic or partition is created or deleted. It is at least 1.
 	Version() int64
 }
 
@@ -94,12 +94,12 @@ type group interface {
 	checkFetch(memberID *string, epoch int32) kafka.ErrorCode
 	// checkDelete reports whether the group can be deleted now.
 	checkDelete() kafka.ErrorCode
-	// checkOffsetDelete reports whether offsets of the group can be deleted now, except those of the topics for which
+	// checkOffsetDelete reports whether the group's offsets can be deleted now, other than those of topics for which
 	// subscribes returns true.
 	checkOffsetDelete() kafka.ErrorCode
 	subscribes(topic string) bool
-	// expiresFrom returns the time from which the retention time of an offset counts (KIP-211), or false if the
-	// offset cannot expire now.
+	// expiresFrom returns the start of an offset's retention period (KIP-211), or false if the offset cannot expire
+	// now.
 	expiresFrom(topic string, o *offset) (ms int64, ok bool)
 	// unused reports whether the group can be removed once it has no offsets.
 	unused() bool
@@ -110,7 +110,7 @@ type group interface {
 	loaded()
 	// close stops the group's timers and answers all waiting requests with code.
 	close(code kafka.ErrorCode)
-	// used returns the memory that the group counts for its members. Any goroutine may call it.
+	// used returns the memory charged for the group's members. It may be called from any goroutine.
 	used() int64
 	// release returns this memory to the pool.
 	release()

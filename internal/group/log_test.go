@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// memoryLog is the log of a partition in memory. It assigns offsets, rejects appends in old epochs, and commits
+// memoryLog is an in-memory partition log. It assigns offsets, rejects appends with a stale epoch, and commits
 // immediately unless held is set.
 type memoryLog struct {
 	later func(func()) // runs a function soon, without any lock held

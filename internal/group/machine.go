@@ -16,10 +16,10 @@ import (
 // Machine is the state of one partition of __consumer_offsets: its groups and their offsets.
 //
 // Offsets change only in Replay. A classic group in memory can be ahead of the log: during a rebalance, decisions change
-// its members and start the next generation. These changes are written to the log only at the end of the rebalance, when
-// the member that leads the group has sent the assignments. If members leave or fail, that is written immediately; see
+// its members and start the next generation. These changes are written to the log only at the end of the rebalance,
+// once the group leader has sent the assignments. Members that leave or fail are recorded immediately; see
 // recordDeparture. As in Kafka, a new coordinator starts from the log. It knows nothing about a rebalance in progress,
-// such as which members have joined and which requests wait.
+// such as which members have joined and which requests are waiting.
 type Machine struct {
 	config Config
 	topics Topics
@@ -29,14 +29,14 @@ type Machine struct {
 	leading  bool
 	replayed int64 // the offset of the last record that was replayed
 
-	used         int64     // memory that is counted in config.Memory
-	pending      list.List // of all *pendingID, the oldest first
+	used         int64     // memory charged to config.Memory
+	pending      list.List // of *pendingID, oldest first
 	pendingBytes int
 	listed       atomic.Int64 // estimated size of the groups in a ListGroups response; may be read from any goroutine
 
 	transactions map[int64]*transaction // those with offsets in this partition, by producer id
-	// unconfirmed contains the latest TxnOffsetCommit request of each producer that waits until the transaction
-	// coordinator has confirmed its transaction.
+	// unconfirmed holds each producer's latest TxnOffsetCommit request while it waits for the transaction coordinator
+	// to confirm the transaction.
 	unconfirmed map[int64]*kmsg.TxnOffsetCommitRequest
 
 	// mu guards the maps below. All methods that change them run on one loop (see statemachine.Shard), which holds mu to
@@ -112,7 +112,7 @@ func (m *Machine) removeGroup(id string) {
 	}
 }
 
-// Lead starts the timers. Every member that the log contains gets a new session.
+// Lead starts the timers. Every member loaded from the log gets a new session.
 func (m *Machine) Lead() {
 	m.leading = true
 	for _, id := range m.groupIDs() {
@@ -132,8 +132,8 @@ func (m *Machine) Close() {
 
 func (m *Machine) groupIDs() []string { return slices.Sorted(maps.Keys(m.groups)) }
 
-// removeIfUnused removes a group that has never had a generation and is not used, for example because the request that
-// created it has failed.
+// removeIfUnused removes a group that is unused and has never had a generation, for example because the request that
+// created it failed.
 func (m *Machine) removeIfUnused(g *classicGroup) {
 	if g.generation == 0 && g.unused() && m.offsets[g.id] == nil {
 		m.dropGroup(g.id)

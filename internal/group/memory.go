@@ -10,8 +10,8 @@ import (
 )
 
 // Clients can create any number of groups, members and offsets, and the coordinator keeps all of them in memory.
-// Machine therefore counts them in the pool Config.Memory. When the pool is used up, the coordinator rejects new ones,
-// but existing ones continue to work. The sizes are estimates.
+// Machine therefore charges them to the Config.Memory pool. When the pool is exhausted, the coordinator rejects new
+// groups, members and offsets, but existing ones keep working. The sizes are estimates.
 const (
 	groupBytes  = 700
 	memberBytes = 700
@@ -24,14 +24,14 @@ const (
 	pendingBytes    = 500
 )
 
-// use counts bytes that the machine's state uses, or no longer uses if bytes is negative.
+// use charges memory to the machine, or releases it if bytes is negative.
 func (m *Machine) use(bytes int64) {
 	m.used += bytes
 	m.config.Memory.Add(bytes)
 }
 
-// The share of the pool, in percent, that may be in use when a new group, offset or member is accepted. Existing groups
-// may use more than new ones, so that their consumers can still restart when clients have created too many groups.
+// The pool usage, in percent, up to which a new group, offset or member is accepted. The limits are higher for existing
+// groups, so that their consumers can still restart after clients have created too many groups.
 const (
 	maxForGroups  = 85
 	maxForOffsets = 95
@@ -39,8 +39,8 @@ const (
 	maxForPending = 100 // offsets in transactions that will replace existing ones
 )
 
-// hasMemory reports whether less of the pool is in use than the given share, in percent. For a new group, the share is
-// always maxForGroups.
+// hasMemory reports whether pool usage is below the given share, in percent. For a new group, the share is always
+// maxForGroups.
 func (m *Machine) hasMemory(share int64, group string) bool {
 	if m.config.Memory == nil {
 		return true
@@ -53,13 +53,13 @@ func (m *Machine) hasMemory(share int64, group string) bool {
 	return m.config.Memory.Used() < m.config.Memory.Limit()/100*share
 }
 
-// memberMemory counts the memory of a group's members, subscriptions and regular expressions.
+// memberMemory tracks the memory used by a group's members, subscriptions and regular expressions.
 type memberMemory struct {
 	machine *Machine
 	bytes   atomic.Int64 // may be read from any goroutine
 }
 
-// use counts bytes that the group uses, or no longer uses if n is negative.
+// use charges n bytes to the group, or releases them if n is negative.
 func (u *memberMemory) use(n int64) {
 	u.bytes.Add(n)
 	u.machine.use(n)
@@ -76,7 +76,7 @@ func (m *Machine) addGroup(g group) {
 	m.listed.Add(listedGroupBytes + int64(len(g.name())))
 }
 
-// dropGroup removes a group, if it exists. The clients of waiting requests have to join again.
+// dropGroup removes a group, if it exists. Clients with waiting requests have to rejoin.
 func (m *Machine) dropGroup(id string) {
 	g := m.groups[id]
 	if g == nil {
@@ -102,7 +102,7 @@ func (o *offset) size() int64 {
 // size estimates the memory for the key of a pending offset.
 func (p groupPartition) size() int64 { return offsetBytes + int64(len(p.group)+len(p.Topic)) }
 
-// countMember updates the counted memory of a member that was added or changed.
+// countMember updates the memory accounting after a member is added or changed.
 func (g *classicGroup) countMember(m *member) {
 	size := int64(memberBytes + len(m.id) + len(m.clientID) + len(m.assignment))
 	for _, p := range m.protocols {
@@ -122,7 +122,7 @@ type pendingID struct {
 
 func (p *pendingID) size() int { return pendingBytes + len(p.id) }
 
-// addPendingID stores a member id until the client joins with it or the timeout has passed.
+// addPendingID stores a member id until the client joins with it or the timeout expires.
 func (g *classicGroup) addPendingID(d *decision, id string, timeout time.Duration) {
 	m := g.machine
 	p := &pendingID{group: g, id: id}
@@ -154,7 +154,7 @@ func (g *classicGroup) removePendingID(id string) bool {
 	return true
 }
 
-// checkIDs refuses ids that are too long. It also refuses group ids that are not valid UTF-8, because metrics cannot
+// checkIDs rejects ids that are too long. It also rejects group ids that are not valid UTF-8, because metrics cannot
 // contain them.
 func checkIDs(group string, others ...string) kafka.ErrorCode {
 	if len(group) > maxIDBytes || !utf8.ValidString(group) {

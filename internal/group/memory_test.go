@@ -60,11 +60,11 @@ func TestFullCoordinatorServesExistingGroups(t *testing.T) {
 	}
 	world.Run(time.Second)
 	if refused == 0 || refused > 950 {
-		t.Errorf("%d of 1000 new groups were refused", refused)
+		t.Errorf("%d of 1000 new groups were rejected", refused)
 	}
 	commit(s, "g0", 0, 2, func(code kafka.ErrorCode) {
 		if code != kafka.None {
-			t.Errorf("commit of an existing group: %v", code)
+			t.Errorf("commit for an existing group: %v", code)
 		}
 	})
 	joinWithNewID(s, joinRequest("g0"), func(r *kmsg.JoinGroupResponse) {
@@ -110,8 +110,8 @@ func TestDeletedGroupsReturnMemory(t *testing.T) {
 	}
 }
 
-// TestUnusedMemberIDsAreForgotten checks that clients which ask for member ids and never join cannot use up the memory,
-// and do not keep other clients from joining.
+// TestUnusedMemberIDsAreForgotten checks that clients which ask for member ids and never join can neither exhaust the
+// memory nor keep other clients from joining.
 func TestUnusedMemberIDsAreForgotten(t *testing.T) {
 	world, s, _ := leadWithMemory(1 << 30)
 	for range 10_000 {

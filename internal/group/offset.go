@@ -56,7 +56,7 @@ func firstError(codes ...kafka.ErrorCode) kafka.ErrorCode {
 	return kafka.None
 }
 
-// topicName returns the name of a topic in a request. Newer versions of requests identify topics by id.
+// topicName returns the name of a topic in a request. Newer request versions identify topics by id.
 func topicName(topics Topics, byID bool, name string, id kafka.TopicID) (string, kafka.ErrorCode) {
 	if !byID {
 		return name, kafka.None
@@ -110,7 +110,7 @@ func (m *Machine) checkMemory(at groupPartition, transactional bool) kafka.Error
 	return kafka.None
 }
 
-// utf16Length returns the length that a string has in Java, which is the number of its UTF-16 units.
+// utf16Length returns the length of s in UTF-16 code units, which is how Java measures strings.
 func utf16Length(s string) int {
 	n := 0
 	for _, r := range s {
@@ -139,7 +139,7 @@ func (m *Machine) newOffsetRecord(
 }
 
 // fetchOffsets returns the offsets of one group for OffsetFetch. As in Kafka, topics with unknown ids come last. If
-// stable is true, offsets that an open transaction may replace have the error UNSTABLE_OFFSET_COMMIT (KIP-447).
+// stable is true, offsets that an open transaction may replace are reported as UNSTABLE_OFFSET_COMMIT (KIP-447).
 func (m *Machine) fetchOffsets(version int16, req *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.OffsetFetchResponseGroup {
 	resp := kmsg.NewOffsetFetchResponseGroup()
 	resp.Group = req.Group
@@ -170,7 +170,7 @@ func (m *Machine) fetchOffsets(version int16, req *kmsg.OffsetFetchRequestGroup,
 	return resp
 }
 
-// fetchAll adds all offsets of the group to the response. If the request uses topic ids, it omits deleted topics.
+// fetchAll adds all of the group's offsets to the response. If the request uses topic ids, it omits deleted topics.
 func (m *Machine) fetchAll(resp *kmsg.OffsetFetchResponseGroup, byID, stable bool) {
 	topics := m.offsets[resp.Group]
 	for _, name := range slices.Sorted(maps.Keys(topics)) {

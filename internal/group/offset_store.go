@@ -4,10 +4,10 @@ import "github.com/gregorhq/gregor/internal/kafka"
 
 // Offsets in transactions (KIP-98)
 //
-// A client can commit offsets in the transaction in which it writes its results. The records of these offsets are in
-// transactional batches. Machine keeps the offsets as pending until the transaction ends. A commit marker turns them
-// into committed offsets, and an abort marker removes them. If the offset of a partition was also committed outside of
-// the transaction, the later record wins.
+// A client can commit offsets in the same transaction as its results. These offsets are written in transactional
+// batches. Machine keeps the offsets as pending until the transaction ends. A commit marker turns them into committed
+// offsets, and an abort marker removes them. If the offset of a partition was also committed outside of the
+// transaction, the later record wins.
 
 // topicOffsets contains a group's offsets by topic and partition.
 type topicOffsets map[string]map[int32]partitionOffset
@@ -18,7 +18,7 @@ type partitionOffset struct {
 	pending   int     // the number of open transactions with an offset for this partition
 }
 
-// groupPartition identifies the offset of a group for a partition.
+// groupPartition identifies a group's offset for a partition.
 type groupPartition struct {
 	group string
 	kafka.TopicPartition
@@ -26,7 +26,7 @@ type groupPartition struct {
 
 // transaction is an open transaction that contains offsets.
 type transaction struct {
-	epoch   int16 // of the producer, in the latest record
+	epoch   int16 // the producer epoch in the latest record
 	offsets map[groupPartition]*offset
 }
 

@@ -10,23 +10,23 @@ import (
 )
 
 // Record is a record of __consumer_offsets, as described in docs/format/groups.md. Value is nil in a tombstone.
-// During Replay, the bytes are only valid until it returns.
+// The bytes passed to Replay are valid only until it returns.
 type Record struct {
 	Key, Value []byte
 	// Producer is set if the record belongs to a transaction. All records of a decision must have the same producer,
 	// because it is a property of their batch.
 	Producer *kafka.Producer
-	// Marker is set if the record ends the producer's transaction. Then it has no key and no value.
+	// Marker is set if the record ends the producer's transaction. Key and Value are then unset.
 	Marker *record.Marker
 }
 
 // Versions of keys and values. The version of a key determines the type of the record. Records of unknown types are
 // ignored.
 const (
-	keyOffset        = 1 // and 0 in records of old Kafka versions
+	keyOffset        = 1 // and 0 in records written by old Kafka versions
 	keyGroup         = 2
 	valueOffset      = 3
-	valueOffsetID    = 4 // with the id of the topic
+	valueOffsetID    = 4 // with the topic id
 	valueOffsetUntil = 1 // with an expiry time, which clients can request in OffsetCommit v2 to v4
 	valueGroup       = 3
 )
@@ -44,8 +44,8 @@ func (codec) Encode(records []Record, now int64) ([]byte, error) {
 	}
 	batch := buildBatch(options, records, now)
 	if len(batch) > batchBytes {
-		// All members of a classic group, and all topics for a regular expression, are in one record. If the group is large,
-		// only a compressed batch does not exceed max.message.bytes.
+		// A single record holds all members of a classic group, or all topics that match a regular expression. For a
+		// large group, the batch fits within max.message.bytes only if it is compressed.
 		options.Codec = record.Zstd
 		batch = buildBatch(options, records, now)
 	}
@@ -92,8 +92,8 @@ type offset struct {
 	offset      int64
 	leaderEpoch int32
 	metadata    string
-	committed   int64         // ms since 1970
-	expires     int64         // ms since 1970; -1 to use offsets.retention.minutes
+	committed   int64         // Unix milliseconds
+	expires     int64         // Unix milliseconds; -1 to use offsets.retention.minutes
 	topicID     kafka.TopicID // zero if the client committed by name
 }
 

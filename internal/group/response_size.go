@@ -2,9 +2,9 @@ package group
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// A request of a few bytes can have a response with all groups, or with all offsets of many groups. The functions below
-// estimate how many bytes such a response uses while it is built and sent, so that the caller can wait until there is
-// enough memory. They may be called from any goroutine.
+// A request of a few bytes can produce a response that lists every group, or every offset of many groups. The functions
+// below estimate how many bytes such a response uses while it is built and sent, so that the caller can wait until
+// there is enough memory. They may be called from any goroutine.
 //
 // The constants cover both the decoded response, whose slices double in size when they grow, and the encoded one.
 const (
@@ -12,14 +12,14 @@ const (
 	fetchedGroupBytes  = 250
 	fetchedTopicBytes  = 250
 	fetchedOffsetBytes = 250
-	// describedGroupBytes and describedRatio are for descriptions of groups. A description can need describedRatio
-	// times the memory that the group counts for its members: the group counts the same number of bytes for each
-	// assigned partition, but the description repeats the topic's name, which can be longer.
+	// describedGroupBytes and describedRatio apply to group descriptions. A description can take up to describedRatio
+	// times the memory charged for the group's members: the group is charged a fixed size per assigned partition, but
+	// the description repeats the topic name, which can be longer.
 	describedGroupBytes = 350
 	describedRatio      = 4
 )
 
-// ListGroupsSize estimates the size of the response to ListGroups. It ignores the filters of the request.
+// ListGroupsSize estimates the size of the response to ListGroups. It ignores the request's filters.
 func (s *Service) ListGroupsSize() (bytes int64) {
 	for _, p := range s.Led() {
 		bytes += p.Machine().listed.Load()

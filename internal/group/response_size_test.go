@@ -44,7 +44,7 @@ func TestResponseSizesAreEstimated(t *testing.T) {
 
 	check := func(name string, estimate int64, resp kmsg.Response) {
 		if size := int64(len(resp.AppendTo(nil))); size < 20_000 || estimate < size || estimate > 20*size {
-			t.Errorf("%s: the estimate is %d bytes, the response has %d", name, estimate, size)
+			t.Errorf("%s: estimated %d bytes, but the response is %d", name, estimate, size)
 		}
 	}
 	list := kmsg.NewPtrListGroupsRequest()

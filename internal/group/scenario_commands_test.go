@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// join A: the client A sends JoinGroup with its member id, if it has one. Options: v, group, instance, type, protocols,
+// join A: client A sends JoinGroup with its member id, if it has one. Options: v, group, instance, type, protocols,
 // meta, topics (sends a consumer's subscription instead of meta), owned (partitions in the subscription, such as
 // t/0,t/1), session, rebalance, client, id (a member id, or "none").
 func (s *scenario) join(c command) {
@@ -65,9 +65,9 @@ func (s *scenario) join(c command) {
 	})
 }
 
-// sync A: the client A sends SyncGroup. assign=A:x,B:y contains an assignment. With partitions=A:t/0,A:t/1, the
-// assignments in the request and in the response have the format of Kafka's consumers. Options: v, group, gen, id,
-// instance, type, protocol.
+// sync A: client A sends SyncGroup. assign=A:x,B:y supplies the assignment. With partitions=A:t/0,A:t/1, the
+// assignments in the request and in the response use Kafka's consumer format. Options: v, group, gen, id, instance,
+// type, protocol.
 func (s *scenario) sync(c command) {
 	client := c.word(0)
 	req := kmsg.NewPtrSyncGroupRequest()
@@ -99,7 +99,7 @@ func (s *scenario) sync(c command) {
 	})
 }
 
-// heartbeat A: the client A sends Heartbeat. Options: v, group, gen, id, instance.
+// heartbeat A: client A sends Heartbeat. Options: v, group, gen, id, instance.
 func (s *scenario) heartbeat(c command) {
 	client := c.word(0)
 	req := kmsg.NewPtrHeartbeatRequest()
@@ -113,7 +113,7 @@ func (s *scenario) heartbeat(c command) {
 	})
 }
 
-// keep-alive A 3h: the client A sends a heartbeat every ten minutes for three hours.
+// keep-alive A 3h: client A sends a heartbeat every ten minutes for three hours.
 func (s *scenario) keepAlive(c command) {
 	d, err := time.ParseDuration(c.word(1))
 	if err != nil {
@@ -172,7 +172,7 @@ func partitionsOf(words []string, visit func(topic string, partition int32, offs
 	}
 }
 
-// commit A t/0:42: the client A commits offset 42. "commit - t/0:42" commits without being a member. Options: v,
+// commit A t/0:42: client A commits offset 42. "commit - t/0:42" commits without being a member. Options: v,
 // group, gen, id, instance, meta, long (sends metadata of this length instead), retention.
 func (s *scenario) commit(c command) {
 	client := c.word(0)
@@ -208,9 +208,9 @@ func (s *scenario) commit(c command) {
 	})
 }
 
-// txn-commit A t/0:42: the client A commits offset 42 in a transaction. Options: v, group, gen, id, instance, meta,
+// txn-commit A t/0:42: client A commits offset 42 in a transaction. Options: v, group, gen, id, instance, meta,
 // pid, epoch. The transaction coordinator confirms the transaction. With confirm=ERROR, it answers with that error, and
-// with confirm=later, it answers when the command "confirm" runs.
+// with confirm=later, it answers when the "confirm" command runs.
 func (s *scenario) txnCommit(c command) {
 	client := c.word(0)
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
@@ -250,7 +250,7 @@ func (s *scenario) txnCommit(c command) {
 	})
 }
 
-// confirm NONE: the transaction coordinator answers the oldest request that it has not answered, here without an error.
+// confirm NONE: the transaction coordinator answers the oldest outstanding request, in this case with success.
 func (s *scenario) confirm(c command) {
 	done := s.confirms[0]
 	s.confirms = s.confirms[1:]
@@ -268,7 +268,7 @@ func (s *scenario) marker(c command) {
 }
 
 // fetch t/0 t/1: prints committed offsets. "fetch all" prints all committed offsets of the group. Options: v, groups
-// (several since v8), stable=0 (does not require stable offsets).
+// (v8 and later accept several), stable=0 (does not require stable offsets).
 func (s *scenario) fetch(c command) {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.Version = int16(c.number("v", 9))

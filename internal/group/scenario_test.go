@@ -22,7 +22,7 @@ import (
 var rewrite = flag.Bool("rewrite", false, "rewrite the expected output in testdata")
 
 // TestScenarios runs the scenarios in testdata. Each line is a command, and the lines after it that start with two
-// spaces are the expected output. The comments on the methods of scenario describe the commands.
+// spaces are the expected output. Each command is documented on the scenario method that implements it.
 func TestScenarios(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -94,13 +94,13 @@ type scenario struct {
 	log           *memoryLog
 	printed       int // batches of the log that have been printed
 	topics        map[string]int32
-	topicVersions map[string]byte         // how often a topic has been created or deleted
-	topicsVersion int64                   // how often any topic has changed
+	topicVersions map[string]byte         // how many times a topic has been created or deleted
+	topicsVersion int64                   // how many times any topic has changed
 	ids           map[string]string       // the current member id of each client
 	gens          map[string]int32        // the current generation or member epoch of each client
 	names         []string                // pairs of a member id and its name in the output
 	taken         map[string]int          // how many member ids each client has received
-	confirms      []func(kafka.ErrorCode) // questions to the transaction coordinator without an answer
+	confirms      []func(kafka.ErrorCode) // outstanding requests to the transaction coordinator
 	output        []string
 }
 
@@ -138,7 +138,7 @@ func (s *scenario) print(format string, args ...any) {
 	s.output = append(s.output, fmt.Sprintf(format, args...))
 }
 
-// replaceIDs replaces member ids with the name of the client and a number.
+// replaceIDs replaces member ids with the client's name and a number.
 func (s *scenario) replaceIDs(text string) string {
 	for i := 0; i < len(s.names); i += 2 {
 		text = strings.ReplaceAll(text, s.names[i], s.names[i+1])
@@ -161,7 +161,7 @@ func (s *scenario) name(client, id string) {
 	}
 }
 
-// idOf returns the member id for a name in the output, or the current one of a client.
+// idOf returns the member id for a name in the output, or a client's current member id.
 func (s *scenario) idOf(name string) string {
 	for i := 0; i < len(s.names); i += 2 {
 		if s.names[i+1] == name {
@@ -264,7 +264,7 @@ func (s *scenario) run(c command) {
 	}
 }
 
-// elect: starts a new coordinator, which only knows the log. With t=0, the topic t is deleted at the same time.
+// elect: starts a new coordinator, which only knows the log. With t=0, topic t is deleted at the same time.
 func (s *scenario) elect(c command) {
 	s.log.epoch++ // no lock is needed: everything runs in this goroutine
 	s.service.Elect(0, s.log.epoch, s.log)
@@ -289,7 +289,7 @@ func (s *scenario) refuse(c command) {
 	s.log.refuse = errorNamed(c.word(0))
 }
 
-// topic t 3: creates the topic t with three partitions, or adds partitions to it. topic t 0: deletes it. With quiet=1,
+// topic t 3: creates topic t with three partitions, or adds partitions to it. topic t 0: deletes it. With quiet=1,
 // the coordinator is not notified.
 func (s *scenario) topic(c command) {
 	count, _ := strconv.Atoi(c.word(1))
@@ -303,8 +303,8 @@ func (s *scenario) topic(c command) {
 	}
 }
 
-// config size=2 delay=0ms downgrade=0: starts a coordinator with another configuration. It must be the first command.
-// With downgrade=0, consumer groups do not become classic groups again.
+// config size=2 delay=0ms downgrade=0: starts a coordinator with a different configuration. It must be the first
+// command. With downgrade=0, consumer groups do not become classic groups again.
 func (s *scenario) config(c command) {
 	config := DefaultConfig()
 	config.MaxSize = c.number("size", config.MaxSize)
@@ -318,8 +318,8 @@ func (s *scenario) config(c command) {
 	s.elect(c)
 }
 
-// log: prints the records that were written since the last "log" command. It decodes the records of offsets and classic
-// groups with kmsg and not with the functions of this package, because those are under test.
+// log: prints the records that were written since the last "log" command. It decodes offset and classic group records
+// with kmsg rather than with this package's functions, which are under test.
 func (s *scenario) showLog(command) {
 	for ; s.printed < len(s.log.batches); s.printed++ {
 		var records []string

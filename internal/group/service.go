@@ -41,8 +41,8 @@ func (s *Service) TopicsDeleted(topics ...string) {
 	}
 }
 
-// Offsets visits the committed offsets of all groups that this node coordinates, in no particular order. Metrics
-// compute the lag from them.
+// Offsets visits the committed offsets of all groups that this node coordinates, in no particular order. The consumer
+// lag metrics are computed from them.
 func (s *Service) Offsets(visit func(group string, tp kafka.TopicPartition, offset int64)) {
 	for _, p := range s.Led() {
 		for _, o := range p.Machine().listOffsets() {

@@ -29,8 +29,8 @@ func (s *Service) DescribeGroups(req *kmsg.DescribeGroupsRequest, reply func(*km
 	})
 }
 
-// DeleteGroups deletes groups without members. As in Kafka, the group id may be empty, and a group that the request
-// contains twice is deleted once.
+// DeleteGroups deletes groups without members. As in Kafka, the group id may be empty, and a group that appears twice
+// in the request is deleted once.
 func (s *Service) DeleteGroups(req *kmsg.DeleteGroupsRequest, reply func(*kmsg.DeleteGroupsResponse)) {
 	var groups []string
 	seen := map[string]bool{}

@@ -63,9 +63,9 @@ func (s *Service) checkHeartbeat(c Client, req *kmsg.ConsumerGroupHeartbeatReque
 	return checkHeartbeatSize(c, req)
 }
 
-// The metadata of a member must fit into one record, and its partitions into another. A record can contain about 1 MB.
-// The coordinator checks the limits below before it builds the records, because building them takes several times as
-// much memory as the request.
+// The metadata of a member must fit into one record, and its partitions into another. A record holds at most about 1
+// MB. The coordinator checks the limits below before it builds the records, because building them takes several times
+// as much memory as the request.
 const (
 	maxSubscriptionBytes = 500_000
 	maxOwnedPartitions   = 200_000
@@ -98,7 +98,7 @@ func checkHeartbeatSize(c Client, req *kmsg.ConsumerGroupHeartbeatRequest) error
 	return nil
 }
 
-// ConsumerGroupDescribe describes groups of the consumer protocol.
+// ConsumerGroupDescribe describes groups that use the consumer protocol.
 func (s *Service) ConsumerGroupDescribe(req *kmsg.ConsumerGroupDescribeRequest, reply func(*kmsg.ConsumerGroupDescribeResponse)) {
 	statemachine.Gather(len(req.Groups), func(i int, done func(kmsg.ConsumerGroupDescribeResponseGroup)) {
 		id := req.Groups[i]

@@ -25,7 +25,7 @@ func (s *Service) JoinGroup(c Client, req *kmsg.JoinGroupRequest, reply func(*km
 	}
 }
 
-// SyncGroup returns the assignment of a member. It replies when the leader of the group has sent the assignments.
+// SyncGroup returns the assignment of a member. It replies once the group leader has sent the assignments.
 func (s *Service) SyncGroup(req *kmsg.SyncGroupRequest, reply func(*kmsg.SyncGroupResponse)) {
 	answer := func(resp *kmsg.SyncGroupResponse) {
 		resp.Version = req.Version
@@ -43,7 +43,7 @@ func (s *Service) SyncGroup(req *kmsg.SyncGroupRequest, reply func(*kmsg.SyncGro
 }
 
 // Heartbeat renews a member's session. It succeeds while the group is being loaded. As in Kafka, the response does
-// not wait until earlier records are committed. Otherwise, members would send no more heartbeats while the log cannot
+// not wait until earlier records are committed. Otherwise, members would stop sending heartbeats while the log cannot
 // commit, and would lose their sessions.
 func (s *Service) Heartbeat(req *kmsg.HeartbeatRequest, reply func(*kmsg.HeartbeatResponse)) {
 	answer := func(code kafka.ErrorCode) {

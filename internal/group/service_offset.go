@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// OffsetCommit stores offsets. The group id may be empty, because very old consumers use that.
+// OffsetCommit stores offsets. The group id may be empty, because very old consumers send an empty one.
 func (s *Service) OffsetCommit(req *kmsg.OffsetCommitRequest, reply func(*kmsg.OffsetCommitResponse)) {
 	s.Decide(req.Group, func(m *Machine, d *decision) { m.offsetCommit(d, req, nil, reply) }, func(code kafka.ErrorCode) {
 		reply(commitFailed(s.topics, req, code))
@@ -55,15 +55,16 @@ func (s *Service) OffsetFetch(req *kmsg.OffsetFetchRequest, access *OffsetAccess
 	})
 }
 
-// OffsetAccess decides which offsets a client may read. Group reports whether it may read offsets of a group. Check returns an
-// error if it may not read the offsets of a topic, which the request identifies by name or, since v10, by id.
+// OffsetAccess decides which offsets a client may read. Group reports whether it may read a group's offsets. Check
+// returns an error if the client may not read a topic's offsets. The request identifies the topic by name or, since
+// v10, by id.
 type OffsetAccess struct {
 	Group func(id string) bool
 	Check func(topic string, id kafka.TopicID) kafka.ErrorCode
 }
 
-// fetchPermitted is like fetchGroup, but respects the permissions of the client. Topics that the client may not read get
-// an error if the request names them. If it asks for all topics, the response omits them.
+// fetchPermitted is like fetchGroup, but enforces the client's permissions. Topics that the client may not read get
+// an error if the request names them. If the request asks for all topics, the response omits them.
 func (s *Service) fetchPermitted(access *OffsetAccess, req *kmsg.OffsetFetchRequest, rg *kmsg.OffsetFetchRequestGroup, done func(kmsg.OffsetFetchResponseGroup)) {
 	if access == nil {
 		s.fetchGroup(req, rg, done)
@@ -127,7 +128,7 @@ func (s *Service) fetchGroup(
 	}, fail)
 }
 
-// singleGroup returns the only group of a request before v8, in the form that later versions use.
+// singleGroup returns the single group of a pre-v8 request, in the form that later versions use.
 func singleGroup(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGroup {
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group = req.Group
@@ -142,7 +143,7 @@ func singleGroup(req *kmsg.OffsetFetchRequest) kmsg.OffsetFetchRequestGroup {
 	return group
 }
 
-// flattenGroup converts the response for one group to a version before v8. v1 can only report errors for partitions,
+// flattenGroup converts the response for one group to the pre-v8 format. v1 can only report errors for partitions,
 // not for the group.
 func flattenGroup(resp *kmsg.OffsetFetchResponse, asked *kmsg.OffsetFetchRequestGroup) {
 	group := resp.Groups[0]

@@ -40,7 +40,7 @@ func TestPartitionForMatchesKafka(t *testing.T) {
 	for id, want := range map[string]int32{ // from java.lang.String.hashCode
 		"":                   0,
 		"hello":              99162322 % 50,
-		"polygenelubricants": 0, // the hash is the smallest int; its absolute value is 0 in Kafka
+		"polygenelubricants": 0, // hashes to math.MinInt32, whose absolute value is 0 in Kafka
 		"Aa":                 2112 % 50,
 		"BB":                 2112 % 50,
 		"\U0001F600":         1772899 % 50, // two UTF-16 units: 0xD83D * 31 + 0xDE00
@@ -51,7 +51,7 @@ func TestPartitionForMatchesKafka(t *testing.T) {
 	}
 }
 
-func TestOffsetFetchOfGroupsInSeveralPartitions(t *testing.T) {
+func TestOffsetFetchForGroupsInSeveralPartitions(t *testing.T) {
 	world := sim.New(3)
 	s := NewService(world, DefaultConfig(), fixedTopics(4), slog.New(slog.DiscardHandler))
 	for n := range int32(3) { // another node leads partition 3
@@ -95,7 +95,7 @@ func TestOffsetFetchOfGroupsInSeveralPartitions(t *testing.T) {
 func TestOnlyHeartbeatsSucceedWhileLoading(t *testing.T) {
 	world := sim.New(4)
 	log := &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(0, f) }}
-	for range 4 { // so much that the coordinator handles requests before it has read everything
+	for range 4 { // enough data that requests arrive while the coordinator is still loading
 		builder := record.NewBuilder(record.DefaultBatchOptions())
 		builder.Add(1, []byte{0, 99}, make([]byte, 1<<20))
 		if _, err := log.Append(1, builder.Build()); err != nil {
@@ -225,7 +225,7 @@ func commit(s *Service, group string, partition int32, at int64, reply func(kafk
 }
 
 // All members of a classic group are in one record. It must fit into a batch, and a new coordinator must be able to load
-// it. Otherwise, the members would join again and again.
+// it. Otherwise, the members would rejoin forever.
 func TestLargeClassicGroupIsStored(t *testing.T) {
 	s := newScenario(t)
 	s.log.maxBytes = 1 << 20
@@ -278,8 +278,8 @@ func TestOffsetsOfRecreatedTopicAreKept(t *testing.T) {
 }
 
 // TestOffsetFetchReturnsCommittedOffsets runs clients that commit and read at random, while the coordinator changes and
-// the log stalls or loses uncommitted records. A model contains the allowed results of a read: the last acknowledged
-// commit, or a later one whose result is unknown. After a value has been read, older ones are no longer allowed.
+// the log stalls or loses uncommitted records. A model tracks the allowed results of a read: the last acknowledged
+// commit, or a later one whose outcome is unknown. After a value has been read, older ones are no longer allowed.
 func TestOffsetFetchReturnsCommittedOffsets(t *testing.T) {
 	for seed := range uint64(30) {
 		world := sim.New(seed)
@@ -415,7 +415,7 @@ type realClient struct {
 	asked, answered *atomic.Int64
 }
 
-// ask sends a request and waits a little for the response. It also counts responses that come later or twice.
+// ask sends a request and waits briefly for the response. It also counts late and duplicate responses.
 func (c *realClient) ask(send func(done func())) {
 	c.asked.Add(1)
 	got := make(chan struct{}, 2)

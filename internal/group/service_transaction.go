@@ -10,13 +10,13 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// ConfirmTransaction asks the transaction coordinator whether a partition of __consumer_offsets belongs to the
-// transaction of a producer. It calls done once, from any goroutine, with an error if that is not the case.
+// ConfirmTransaction asks the transaction coordinator whether a partition of __consumer_offsets belongs to a producer's
+// transaction. It calls done once, from any goroutine, with an error if that is not the case.
 type ConfirmTransaction func(partition int32, done func(kafka.ErrorCode))
 
 // TxnOffsetCommit stores offsets that are committed together with a transaction. Before it stores the first offsets of
 // a transaction, it calls confirm. Otherwise a late request could add offsets after the transaction has ended. They
-// would stay pending, because there is no further marker (KIP-890).
+// would stay pending, because no further marker would follow (KIP-890).
 func (s *Service) TxnOffsetCommit(
 	req *kmsg.TxnOffsetCommitRequest, confirm ConfirmTransaction, reply func(*kmsg.TxnOffsetCommitResponse),
 ) {
@@ -54,22 +54,21 @@ func (m *Machine) confirmed(req *kmsg.TxnOffsetCommitRequest, code kafka.ErrorCo
 	}
 	switch {
 	case code == kafka.TransactionAbortable && req.Version < 4:
-		return kafka.InvalidTxnState // older clients do not know the new error
+		return kafka.InvalidTxnState // older clients do not recognize the new error
 	case code != kafka.None:
 		return statemachine.CoordinatorError(code)
 	case req.ProducerID < 0 || req.ProducerEpoch < 0:
 		// The transaction coordinator rejects such requests, but it is not asked if verification is disabled.
 		return kafka.InvalidProducerIDMapping
 	case !current:
-		// The answer may be outdated: a marker, another request or another coordinator came in between. The client
-		// sends the request again.
+		// The answer may be stale: a marker, another request or a coordinator change intervened. The client will retry.
 		return kafka.CoordinatorLoadInProgress
 	}
 	return kafka.None
 }
 
-// asOffsetCommit returns an OffsetCommit request with the same content. Its version is one that has the same errors as
-// the version of req.
+// asOffsetCommit returns an OffsetCommit request with the same content. It picks a version that supports the same error
+// codes as req's version.
 func asOffsetCommit(req *kmsg.TxnOffsetCommitRequest) *kmsg.OffsetCommitRequest {
 	commit := kmsg.NewPtrOffsetCommitRequest()
 	commit.Version = 8
@@ -107,7 +106,7 @@ func txnResponse(version int16, commit *kmsg.OffsetCommitResponse) *kmsg.TxnOffs
 	return resp
 }
 
-// WriteMarker ends the transaction of a producer in a partition of __consumer_offsets, and calls done when the marker
+// WriteMarker ends a producer's transaction in a partition of __consumer_offsets, and calls done when the marker
 // is committed. version is the transaction version of the producer's client.
 func (s *Service) WriteMarker(
 	partition int32, producer kafka.Producer, marker record.Marker, version int8, done func(kafka.ErrorCode),
@@ -128,8 +127,9 @@ func (s *Service) WriteMarker(
 	}, answer)
 }
 
-// checkMarker refuses a repeated marker of the previous transaction. With transaction version 2, a marker has the epoch
-// of the producer's next transaction (KIP-890). The log checks everything else, but does not know the version.
+// checkMarker rejects a duplicate marker from the previous transaction. With transaction version 2, a marker carries
+// the epoch of the producer's next transaction (KIP-890). The log checks everything else, but does not know the
+// version.
 func (m *Machine) checkMarker(producer kafka.Producer, version int8) kafka.ErrorCode {
 	if version < 2 {
 		// If a TxnOffsetCommit request is still waiting for its confirmation, the client has to send it again. The
@@ -144,8 +144,8 @@ func (m *Machine) checkMarker(producer kafka.Producer, version int8) kafka.Error
 	return kafka.None
 }
 
-// markerError converts errors of group coordinators to NOT_LEADER_OR_FOLLOWER, after which the transaction coordinator
-// sends the marker again.
+// markerError converts group coordinator errors to NOT_LEADER_OR_FOLLOWER, which makes the transaction coordinator
+// resend the marker.
 func markerError(code kafka.ErrorCode) kafka.ErrorCode {
 	switch code {
 	case kafka.CoordinatorNotAvailable, kafka.CoordinatorLoadInProgress, kafka.NotCoordinator:

@@ -57,7 +57,7 @@ type written struct {
 // history is the model: a list of all records. It computes each answer from the whole list.
 type history []written
 
-// read returns what a consumer that requires stable offsets gets.
+// read returns the result that a consumer sees when it requires stable offsets.
 func (h history) read(partition int32) string {
 	latest, unstable := int64(-1), false
 	for _, w := range h {
@@ -154,7 +154,7 @@ func offsetDeleteRequest(partition int32) *kmsg.OffsetDeleteRequest {
 	}}
 }
 
-// txnCommit commits an offset of the group g in a transaction.
+// txnCommit commits an offset for group g in a transaction.
 func txnCommit(s *Service, producer kafka.Producer, partition int32, at int64, reply func(kafka.ErrorCode)) {
 	req := &kmsg.TxnOffsetCommitRequest{Version: 5, Group: "g", ProducerID: producer.ID, ProducerEpoch: producer.Epoch, Generation: -1}
 	req.Topics = []kmsg.TxnOffsetCommitRequestTopic{

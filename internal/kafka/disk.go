@@ -1,7 +1,7 @@
 package kafka
 
-// minFreeBytes is the free space below which a disk counts as full. A full disk often has a little space left, which is
-// not enough for the next write.
+// minFreeBytes is the free space below which a disk counts as full. A full disk often has a little space left, but not
+// enough for the next write.
 const minFreeBytes = 1 << 20
 
 // DiskFull reports whether a disk has no space left for records. A negative number means that the size is unknown.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// ErrorCode is a Kafka error code. It is the number in the protocol as well as a Go error. The zero value, None, means
+// ErrorCode is a Kafka error code. It is both the value on the wire and a Go error. The zero value, None, means
 // success. Codes can be compared with == or errors.Is. The codes are those of Apache Kafka 4.4 (Errors.java).
 type ErrorCode int16
 
@@ -299,7 +299,7 @@ func (e ErrorCode) Error() string {
 	return "ERROR_" + strconv.Itoa(int(e))
 }
 
-// Code returns the number that is sent in the protocol.
+// Code returns the value that is sent on the wire.
 func (e ErrorCode) Code() int16 { return int16(e) }
 
 // AsErrorCode returns the ErrorCode that err wraps. It returns None if err is nil, and

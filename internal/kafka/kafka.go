@@ -1,8 +1,8 @@
 // Package kafka defines types that all packages share: topics and their ids,
 // partitions, nodes, producers and error codes.
 //
-// All types are plain values that can be compared, copied and used as map keys. The package does not import any other
-// package of Gregor, and does not know the wire format.
+// All types are plain values that can be compared, copied and used as map keys. The package imports no other Gregor
+// package and knows nothing about the wire format.
 package kafka
 
 import (
@@ -19,13 +19,13 @@ const Level = "4.4"
 // NodeID is the id of a cluster member, Kafka's broker id.
 type NodeID int32
 
-// NoNode means that there is no node. It has the same value in the protocol.
+// NoNode means that there is no node. The protocol uses the same value.
 const NoNode NodeID = -1
 
 // TopicID identifies a topic (KIP-516). If a topic is deleted and recreated, it gets a new id.
 type TopicID [16]byte
 
-// IsZero reports whether the id is missing, as in requests of old versions, which identify topics by name.
+// IsZero reports whether the id is missing, as in old request versions, which identify topics by name.
 func (id TopicID) IsZero() bool { return id == TopicID{} }
 
 // String returns the id as Kafka's tools print it: 22 characters of unpadded URL-safe base64.

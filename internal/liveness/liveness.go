@@ -1,9 +1,9 @@
-// Package liveness is the failure detector of a node. It collects signs that other brokers have failed, from every part
-// of the node that communicates with them, and notifies its subscribers.
+// Package liveness is a node's failure detector. Every component that talks to other brokers reports suspected failures
+// to it, and it notifies its subscribers.
 //
-// A sign is not a proof: a connection also breaks when only the network fails. The active controller decides whether a
-// broker is fenced. Until then, the metadata still names the broker as the leader of its partitions. So Settled delays
-// responses to clients until the controller has decided, but not for much longer than a second.
+// A suspicion is not proof: a network fault can also break a connection. The active controller decides whether a
+// broker is fenced. Until then, the metadata still names the broker as the leader of its partitions. Settled therefore
+// delays responses to clients until the controller has decided, but not for much longer than a second.
 package liveness
 
 import (
@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// suspectTimeout is how long a broker stays suspected after the first sign. The controller needs about 200 ms to
+	// suspectTimeout is how long a broker stays suspected after the first report. The controller needs about 200 ms to
 	// fence a broker that has died.
 	suspectTimeout = time.Second
 	// settledPoll is how often Settled checks whether the controller has decided.
@@ -35,7 +35,7 @@ type Detector struct {
 }
 
 type suspect struct {
-	epoch int64 // of the broker's registration
+	epoch int64 // the broker epoch
 	since time.Time
 }
 
@@ -44,19 +44,19 @@ func New(rt loop.Runtime, image func() *metadata.Image) *Detector {
 	return &Detector{rt: rt, loop: rt.Loop("liveness"), image: image, suspects: map[kafka.NodeID]suspect{}}
 }
 
-// Subscribe registers f to be called for each sign that a broker has failed. All calls to Subscribe must come before
-// the first sign.
+// Subscribe registers f to be called each time a broker is suspected. All calls to Subscribe must happen before the
+// first call to Suspect or SuspectEpoch.
 func (d *Detector) Subscribe(f func(kafka.NodeID)) { d.subscribers = append(d.subscribers, f) }
 
-// Suspect reports a sign that a broker has failed.
+// Suspect reports that a broker may have failed.
 func (d *Detector) Suspect(id kafka.NodeID) {
 	if b := d.image().Broker(id); b != nil {
 		d.SuspectEpoch(id, b.Epoch)
 	}
 }
 
-// SuspectEpoch is like Suspect, for callers that know to which registration of the broker the sign belongs. If the
-// broker has registered again since then, Settled does not wait for the controller.
+// SuspectEpoch is like Suspect, for callers that know the broker epoch that the suspicion applies to. If the broker has
+// re-registered since then, Settled does not wait for the controller.
 func (d *Detector) SuspectEpoch(id kafka.NodeID, epoch int64) {
 	d.mu.Lock()
 	if old, suspected := d.suspects[id]; !suspected || old.epoch != epoch {
@@ -76,7 +76,7 @@ func (d *Detector) Alive(id kafka.NodeID) {
 }
 
 // Settled runs f when the metadata is no longer likely to name a failed broker as a leader. It runs f immediately
-// unless a broker became suspected a moment ago.
+// unless a broker has just come under suspicion.
 //
 // A killed process loses all of its connections at the same time, so its clients ask other brokers for metadata within
 // a millisecond. If the response still names the dead broker as a leader, some clients do not ask again for seconds

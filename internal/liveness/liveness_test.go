@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// cluster has the metadata of two brokers.
+// cluster holds the metadata for two brokers.
 type cluster struct {
 	world *sim.World
 	image *metadata.Image
@@ -43,7 +43,7 @@ func (c *cluster) settledAfter(t *testing.T) time.Duration {
 	return c.world.Now().Sub(start)
 }
 
-func TestSubscribersAreNotifiedOfEachSign(t *testing.T) {
+func TestSubscribersAreNotifiedOfEachSuspicion(t *testing.T) {
 	c := newCluster()
 	var notified []kafka.NodeID
 	c.Subscribe(func(id kafka.NodeID) { notified = append(notified, id) })
@@ -59,17 +59,17 @@ func TestSubscribersAreNotifiedOfEachSign(t *testing.T) {
 func TestSettledWaitsForTheController(t *testing.T) {
 	c := newCluster()
 	if d := c.settledAfter(t); d != 0 {
-		t.Errorf("waits for %v without a suspected broker", d)
+		t.Errorf("waited %v with no suspected broker", d)
 	}
 	c.Suspect(1)
 	if d := c.settledAfter(t); d < suspectTimeout || d > suspectTimeout+settledPoll {
-		t.Errorf("waits for %v without a decision, want %v", d, suspectTimeout)
+		t.Errorf("waited %v with no controller decision, want %v", d, suspectTimeout)
 	}
 	c.Alive(1)
 	c.Suspect(1)
 	c.world.Schedule(100*time.Millisecond, func() { c.register(metadata.Broker{ID: 1, Epoch: 10, Fenced: true}) })
 	if d := c.settledAfter(t); d > 100*time.Millisecond+settledPoll {
-		t.Errorf("waits for %v although the broker was fenced after 100ms", d)
+		t.Errorf("waited %v although the broker was fenced after 100ms", d)
 	}
 }
 
@@ -78,10 +78,10 @@ func TestLiveBrokerIsNotSuspected(t *testing.T) {
 	c.Suspect(1)
 	c.Alive(1)
 	if d := c.settledAfter(t); d != 0 {
-		t.Errorf("waits for %v although the broker is alive", d)
+		t.Errorf("waited %v although the broker is alive", d)
 	}
 	c.SuspectEpoch(2, 19) // an earlier registration
 	if d := c.settledAfter(t); d != 0 {
-		t.Errorf("waits for %v although the broker has registered again", d)
+		t.Errorf("waited %v although the broker has re-registered", d)
 	}
 }

@@ -1,13 +1,12 @@
 // Package loop provides time, random numbers and event loops. A package that gets all of these from here can also run
 // in a simulation, where a whole cluster runs in one goroutine and a seed determines everything (package sim).
 //
-// A Loop runs functions one at a time, in the order in which they were queued. State that is used only by the functions
-// of one loop needs no lock. A Runtime provides loops, the time and random numbers. Real returns the runtime for
-// production.
+// A Loop runs functions one at a time, in the order in which they were queued. State that is accessed from only one
+// loop needs no lock. A Runtime provides loops, the time and random numbers. Real returns the production runtime.
 //
-// Two functions of the same loop never run concurrently. Loop.Do only queues its function, and never calls it directly.
-// If a function of a loop stops a timer of that loop, the timer does not fire afterwards. Queues are not bounded: callers
-// must limit how much they queue.
+// Two functions on the same loop never run concurrently. Loop.Do only queues its function, and never calls it directly.
+// A timer that is stopped from its own loop never fires afterwards. Queues are unbounded: callers must limit how much
+// they queue.
 package loop
 
 import (
@@ -26,7 +25,7 @@ type Runtime interface {
 	Rand() *rand.Rand
 	// Loop returns a new event loop. The name is for diagnostics.
 	Loop(name string) Loop
-	// Sleep pauses long background work, so that other work gets the processor and the disk. In a simulation it returns
+	// Sleep pauses long background work, leaving the CPU and the disk to other work. In a simulation it returns
 	// at once.
 	Sleep(d time.Duration)
 }
@@ -35,12 +34,12 @@ type Runtime interface {
 type Loop interface {
 	// Do queues f and returns immediately. It may be called from any goroutine, including the loop's own.
 	Do(f func())
-	// After queues f after a delay. stop cancels it. If a function of this loop calls stop, f does not run
-	// afterwards. If stop is called elsewhere, f may still run.
+	// After queues f after a delay. stop cancels it. If stop is called on this loop, f never runs afterwards. If stop
+	// is called elsewhere, f may still run.
 	After(d time.Duration, f func()) (stop func())
 }
 
-// Real returns the runtime for production: the wall clock, random numbers seeded by the system, and loops that use a
+// Real returns the production runtime: the wall clock, random numbers seeded by the system, and loops that use a
 // goroutine only while they have something to do.
 func Real() Runtime { return &realRuntime{rand: rand.New(lockedSource{})} }
 
@@ -97,7 +96,7 @@ func (l *realLoop) run() {
 	}
 }
 
-// timerResolution is the precision of Go's timers when a process has nothing else to do.
+// timerResolution is the precision of Go's timers in an otherwise idle process.
 const timerResolution = time.Millisecond
 
 func (l *realLoop) After(d time.Duration, f func()) func() {

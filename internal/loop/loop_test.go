@@ -16,7 +16,7 @@ func TestLoopRunsFunctionsInOrder(t *testing.T) {
 		l.Do(func() {
 			defer done.Done()
 			if running.Add(1) != 1 {
-				t.Error("two functions run at the same time")
+				t.Error("two functions ran concurrently")
 			}
 			if i > 0 && last.Load() != i-1 {
 				t.Errorf("function %d ran after function %d", i, last.Load())

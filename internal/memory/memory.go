@@ -1,9 +1,9 @@
 // Package memory limits the memory that a node uses for its clients.
 //
-// A Budget divides a part of the machine's memory into five parts: for requests and responses, for the content of
-// compressed batches, for consumer groups and transactions, for the producers that logs remember, and for the indexes of
-// logs. A Pool only counts memory. The package that uses it decides what happens when the pool is used up. A Gate makes
-// goroutines wait until there is enough memory. OffHeap returns memory for large buffers.
+// A Budget splits a share of the machine's memory five ways: requests and responses, decompressed batches, consumer
+// groups and transactions, producer state, and log indexes. A Pool only tracks usage; the package that uses it decides
+// what happens when it is exhausted. A Gate blocks goroutines until enough memory is free. OffHeap allocates large
+// buffers.
 package memory
 
 import (
@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// budgetPercent is the share of the available memory that clients may use. The rest is for the state of the node
-	// itself, for garbage that has not been collected, and for the page cache.
+	// budgetPercent is the share of the available memory that clients may use. The rest is for the node's own state,
+	// uncollected garbage and the page cache.
 	budgetPercent = 40
 	// minBudget and maxBudget limit the default budget.
 	minBudget = 64 << 20
@@ -24,20 +24,20 @@ const (
 
 // Budget contains the limits for the memory that a node uses for its clients.
 type Budget struct {
-	// Connections is for requests that are being read or processed, responses that are not sent yet, and fetch
+	// Connections is for requests that are being read or processed, responses that have not been sent yet, and fetch
 	// sessions.
 	Connections *Pool
-	// Decompression is for the content of compressed batches, while the broker reads their records.
+	// Decompression is for decompressed batch data, while the broker reads their records.
 	Decompression *Gate
-	// Groups is for the state of coordinators: consumer groups, their members and offsets, and transactional ids.
+	// Groups is for coordinator state: consumer groups, their members and offsets, and transactional ids.
 	Groups *Pool
-	// Producers is for what logs remember about idempotent producers, so that they can recognize duplicates. When it is
-	// used up, logs with many producers forget the oldest ones.
+	// Producers is for the idempotent producer state that logs keep to detect duplicates. When the pool is exhausted,
+	// logs with many producers evict the oldest ones.
 	Producers *Pool
-	// Indexes is for the indexes of old segments. When it is used up, indexes that are not in use are dropped, and read
-	// from disk again when they are needed.
+	// Indexes is for the indexes of old segments. When the pool is exhausted, idle indexes are evicted and later
+	// reloaded from disk on demand.
 	Indexes *Pool
-	// MaxPartitions is how many partitions the cluster may have; 0 is no limit.
+	// MaxPartitions is how many partitions the cluster may have; 0 means no limit.
 	MaxPartitions int
 }
 
@@ -45,12 +45,12 @@ type Budget struct {
 // fifth of it, and each takes about 8 KiB.
 func MaxPartitions(available int64) int { return int(available / 5 / (8 << 10)) }
 
-// DefaultBudget returns the number of bytes for clients on a machine, or in a container, with this much memory.
+// DefaultBudget returns the default budget, in bytes, for a machine or container with this much memory.
 func DefaultBudget(available int64) int64 {
 	return min(max(available/100*budgetPercent, minBudget), maxBudget)
 }
 
-// NewBudget divides a number of bytes into pools.
+// NewBudget divides total bytes among the pools.
 func NewBudget(total int64) *Budget {
 	return &Budget{
 		Connections: NewPool(total / 10 * 3), Decompression: NewGate(total / 10 * 3),
@@ -58,8 +58,7 @@ func NewBudget(total int64) *Budget {
 	}
 }
 
-// Pool counts the bytes that are in use for a purpose. A nil Pool stands for no limit; only its method Add may be
-// called.
+// Pool tracks how many bytes are in use for one purpose. A nil Pool means no limit and supports only Add.
 type Pool struct {
 	limit   int64
 	used    atomic.Int64
@@ -69,7 +68,7 @@ type Pool struct {
 // NewPool returns a pool with a limit in bytes.
 func NewPool(limit int64) *Pool { return &Pool{limit: limit, onShort: func() {}} }
 
-// OnShort sets a function that Add calls each time it adds bytes and the pool is then over its limit. It must return
+// OnShort sets a function that Add calls whenever an increase leaves the pool over its limit. The function must return
 // quickly. OnShort must be called before the pool is used.
 func (p *Pool) OnShort(f func()) { p.onShort = f }
 
@@ -82,7 +81,7 @@ func (p *Pool) Used() int64 { return p.used.Load() }
 // Free returns the number of bytes that are not in use. It is negative if the pool is over its limit.
 func (p *Pool) Free() int64 { return p.limit - p.used.Load() }
 
-// Add counts bytes that are now in use, or no longer in use if the number is negative.
+// Add charges bytes to the pool. A negative value releases them.
 func (p *Pool) Add(bytes int64) {
 	if p == nil || bytes == 0 {
 		return
@@ -92,17 +91,16 @@ func (p *Pool) Add(bytes int64) {
 	}
 }
 
-// Gate limits the memory that goroutines use for a short time. One half of it is for goroutines that need little, and
-// the other half for those that need a lot. So goroutines that need little never wait for the others. Within a half,
-// goroutines get memory in the order in which they ask for it. A nil Gate stands for no limit; only its methods Acquire
-// and Release may be called.
+// Gate limits the memory that goroutines hold for a short time. Half of it is reserved for small requests and half for
+// large ones, so small requests never wait behind large ones. Within each half, requests are served in FIFO order. A
+// nil Gate means no limit and supports only Acquire and Release.
 type Gate struct {
 	half         int64
 	small, large *semaphore.Weighted
 	used         atomic.Int64
 }
 
-// A goroutine needs little memory if it acquires at most 1/smallShare of half the gate.
+// A request counts as small if it is for at most 1/smallShare of half the gate.
 const smallShare = 8
 
 // NewGate returns a gate with a limit in bytes.
@@ -127,17 +125,17 @@ func (g *Gate) queue(bytes int64) *semaphore.Weighted {
 	return g.large
 }
 
-// Acquire waits until the bytes, at most Max, are free. Until it calls Release, the goroutine must not wait for the
-// work of other goroutines, because those may be waiting for the same gate. It may lock a mutex, unless goroutines wait
-// for the gate while they hold that mutex.
+// Acquire blocks until the given number of bytes is free. The number must not exceed Max. Until it calls Release, the
+// caller must not wait for other goroutines, because they may be blocked on the same gate. It may lock a mutex,
+// provided that no goroutine waits for the gate while holding that mutex.
 func (g *Gate) Acquire(bytes int64) {
 	if g != nil {
-		_ = g.queue(bytes).Acquire(context.Background(), bytes) // fails only if the context ends
+		_ = g.queue(bytes).Acquire(context.Background(), bytes) // fails only if the context is canceled
 		g.used.Add(bytes)
 	}
 }
 
-// Release returns the bytes of one call to Acquire. The number must be the same in both calls.
+// Release undoes one call to Acquire. It must be passed the same number of bytes.
 func (g *Gate) Release(bytes int64) {
 	if g != nil {
 		g.used.Add(-bytes)

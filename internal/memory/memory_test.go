@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestGateKeepsLimit lets many goroutines use small and large amounts of memory.
-func TestGateKeepsLimit(t *testing.T) {
+// TestGateEnforcesLimit has many goroutines acquire small and large amounts of memory.
+func TestGateEnforcesLimit(t *testing.T) {
 	g := NewGate(1000)
 	var using atomic.Int64
 	var all sync.WaitGroup

@@ -8,12 +8,12 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// The format of a batch. Fixed integers are big-endian. See docs/format/metadata.md.
+// The format of a batch. Fixed-size integers are big-endian. See docs/format/metadata.md.
 //
 //	 0  format   uint8   1
 //	 1  flags    uint8   1: part of a snapshot
-//	 2  base     int64   offset of the last batch the controller knew (see Codec); in a snapshot, the image's offset
-//	10  time     int64   ms since 1970, for information only
+//	 2  base     int64   offset of the controller's last replayed batch (see Codec); in a snapshot, the image's offset
+//	10  time     int64   Unix milliseconds; informational only
 //	18  records  …       to the end, each:
 //	             type     uvarint
 //	             version  uint8    bits 0-6; bit 7: older software may ignore an unknown type, or new fields
@@ -36,7 +36,7 @@ var ErrCorrupt = errors.New("invalid batch of metadata records")
 //
 // Base returns the offset of the last batch that was replayed. The controller's decision is based on the metadata up to
 // that offset, so Encode stores the offset in the batch. If another batch was replayed in between, the decision was
-// based on outdated metadata, and Decode skips the batch. All nodes skip the same batches. The order of the raft log
+// based on stale metadata, and Decode skips the batch. All nodes skip the same batches. The order of the raft log
 // and the epoch check in raft.Node.Append should already prevent such batches; this is a second line of defence.
 type Codec struct{ Base func() int64 }
 
@@ -44,7 +44,7 @@ type Codec struct{ Base func() int64 }
 // records it contains.
 func (Codec) BatchNumbered() {}
 
-// Encode returns a batch with the records.
+// Encode returns a batch that contains the records.
 func (c Codec) Encode(records []Record, now int64) ([]byte, error) {
 	return appendRecords(appendHeader(nil, 0, c.Base(), now), records), nil
 }
@@ -122,7 +122,7 @@ func parseBatch(batch []byte) (parsedBatch, error) {
 	return b, d.err
 }
 
-// versionOf returns the version byte of a record. Its version is the lowest one in which the record can be written, so
+// versionOf returns the version byte of a record. It picks the lowest version that can represent the record, so
 // that older software can read it.
 func versionOf(r Record) byte {
 	if v, ok := r.(interface{ version() byte }); ok {
@@ -292,14 +292,14 @@ func (d *decoder) uvarint() uint64 {
 func (d *decoder) int(bits int) int64 {
 	v, n := binary.Varint(d.bytes)
 	if n <= 0 || v>>(bits-1) != v>>63 {
-		d.fail("invalid integer, or one that is out of range")
+		d.fail("invalid or out-of-range integer")
 		return 0
 	}
 	d.bytes = d.bytes[n:]
 	return v
 }
 
-// count reads the length of a list whose elements have at least one byte each.
+// count reads the length of a list whose elements take at least one byte each.
 func (d *decoder) count() int {
 	n := d.uvarint()
 	if n > uint64(len(d.bytes)) {
@@ -353,7 +353,7 @@ func (d *decoder) directories() []DirectoryID {
 	return list
 }
 
-// listLength reads a length that encoder.nodes or encoder.directories has written. It returns -1 for nil.
+// listLength reads a length written by encoder.nodes or encoder.directories. It returns -1 for nil.
 func (d *decoder) listLength(elementSize uint64) int {
 	n := d.uvarint()
 	if n == 0 {

@@ -5,15 +5,16 @@ import (
 	"strings"
 )
 
-// ResourceType is the type of a resource that has configs, with the number that the protocol uses.
+// ResourceType is the type of a configurable resource. The values match the Kafka protocol.
 type ResourceType int8
 
 const (
 	TopicResource         ResourceType = 2
-	BrokerResource        ResourceType = 4 // the name is the id of a broker, or "" for all brokers
+	BrokerResource        ResourceType = 4 // the name is a broker id, or "" for all brokers
 	ClientMetricsResource ResourceType = 16
 	GroupResource         ResourceType = 32
-	// RoleResource is for roles, which only Gregor has. The keys are the members, such as User:alice, and RoleExists.
+	// RoleResource is for roles, which are specific to Gregor. The keys are the members, such as User:alice, and
+	// RoleExists.
 	RoleResource ResourceType = 100
 )
 
@@ -23,7 +24,7 @@ type Resource struct {
 	Name string
 }
 
-// RoleExists is a key that each role has, so that a role without members exists, too.
+// RoleExists is set on every role, so that a role can exist without members.
 const RoleExists = "exists"
 
 // key returns a map key that sorts by type, then by name.
@@ -58,7 +59,7 @@ func (c *Configs) Get(key string) (value string, ok bool) {
 // Len returns the number of keys that are set.
 func (c *Configs) Len() int { return len(c.entries) }
 
-// All is an iterator over keys and values in the order of the keys.
+// All is an iterator over the keys and values, in key order.
 func (c *Configs) All(visit func(key, value string) bool) {
 	for _, e := range c.entries {
 		if !visit(e.Key, e.Value) {

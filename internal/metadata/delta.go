@@ -18,8 +18,8 @@ import (
 // Subscribers use a delta to find out what they have to do. They compare the images only where the delta reports a
 // change, not the whole cluster.
 //
-// Only one goroutine at a time may use a delta until Image is called. After that it is read-only, and any goroutine may
-// use it.
+// A delta is not safe for concurrent use until Image is called. After that it is read-only, and any goroutine may use
+// it.
 type Delta struct {
 	base, next *Image
 	finished   bool

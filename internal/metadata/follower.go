@@ -29,7 +29,7 @@ func NewFollower() *Follower {
 // Image returns the latest published image.
 func (f *Follower) Image() *Image { return f.image.Load() }
 
-// Subscribe registers a function that Publish calls with each delta, in order. At that time, Image already returns the
+// Subscribe registers a function that Publish calls with each delta, in order. By then, Image already returns the
 // new image. If the follower already has metadata, Subscribe itself calls the function immediately, with a delta that
 // reports everything as new.
 func (f *Follower) Subscribe(changed func(*Delta)) {
@@ -55,7 +55,7 @@ func (f *Follower) Reset() {
 	f.delta = d
 }
 
-// Apply replays a committed batch. It skips the batch if the controller's decision was based on outdated metadata (see
+// Apply replays a committed batch. It skips the batch if the controller's decision was based on stale metadata (see
 // Codec).
 func (f *Follower) Apply(offset int64, batch []byte) error {
 	if f.delta == nil {
@@ -84,8 +84,8 @@ func (f *Follower) Publish() {
 	}
 }
 
-// Snapshot returns a function that passes the current image to visit, as batches. The function may run later and in any
-// goroutine.
+// Snapshot returns a function that passes the current image to visit, as batches. The function may be called later,
+// from any goroutine.
 func (f *Follower) Snapshot(now time.Time) func(visit func(batch []byte) error) error {
 	image := f.Image()
 	return func(visit func(batch []byte) error) error { return image.Snapshot(now.UnixMilli(), visit) }

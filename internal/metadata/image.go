@@ -42,7 +42,7 @@ type Image struct {
 	aclVersion int64      // see ACLVersion
 	aclChange  *aclChange // the newest one
 
-	invitations btree.Map[string, *InvitationRecord] // that were used or revoked, by raft id
+	invitations btree.Map[string, *InvitationRecord] // those that were used or revoked, by raft id
 
 	partitions int // in all topics
 
@@ -78,7 +78,7 @@ func (i *Image) Partition(topic string, partition int32) *Partition {
 	return i.Topic(topic).Partition(partition)
 }
 
-// Topics calls visit for each topic in the order of their names, until visit returns false.
+// Topics calls visit for each topic in name order, until visit returns false.
 func (i *Image) Topics(visit func(*Topic) bool) {
 	i.topics.Scan(func(_ string, t *Topic) bool { return visit(t) })
 }
@@ -100,8 +100,7 @@ func (i *Image) Broker(id kafka.NodeID) *Broker {
 	return b
 }
 
-// Brokers calls visit for each registered broker, fenced or not, in the order of their ids, until visit returns
-// false.
+// Brokers calls visit for each registered broker, fenced or not, in id order, until visit returns false.
 func (i *Image) Brokers(visit func(*Broker) bool) {
 	i.brokers.Scan(func(_ kafka.NodeID, b *Broker) bool { return visit(b) })
 }
@@ -119,7 +118,7 @@ func (i *Image) Config(kind ResourceType, name, key string) (value string, ok bo
 	return i.Configs(kind, name).Get(key)
 }
 
-// ConfiguredResources calls visit for each resource of a type that has configs, in the order of their names, until
+// ConfiguredResources calls visit for each resource of the given type that has configs, in name order, until
 // visit returns false.
 func (i *Image) ConfiguredResources(kind ResourceType, visit func(name string, c *Configs) bool) {
 	i.configs.Ascend((Resource{kind, ""}).key(), func(key string, c *Configs) bool {
@@ -134,20 +133,21 @@ func (i *Image) Feature(name string) int16 {
 	return level
 }
 
-// Features calls visit for each finalized feature in the order of their names, until visit returns false.
+// Features calls visit for each finalized feature in name order, until visit returns false.
 func (i *Image) Features(visit func(name string, level int16) bool) { i.features.Scan(visit) }
 
-// UserCredentials is the feature of brokers that can read UserCredential and LoginSecret records. It has only level 0,
-// which need not be finalized: the controller writes these records as soon as all brokers support the feature.
+// UserCredentials is the feature that a broker advertises if it can read UserCredential and LoginSecret records. Its
+// only level is 0, which need not be finalized: the controller writes these records as soon as all brokers support the
+// feature.
 const UserCredentials = "user.credentials"
 
-// Credentials returns the credentials of a user, sorted by mechanism. It returns none if the user does not exist.
+// Credentials returns the credentials of a user, sorted by mechanism. It returns nil if the user does not exist.
 func (i *Image) Credentials(user string) []*UserCredential {
 	c, _ := i.users.Get(user)
 	return c
 }
 
-// Users calls visit for each user with credentials in the order of their names, until visit returns false.
+// Users calls visit for each user with credentials, in name order, until visit returns false.
 func (i *Image) Users(visit func(name string, credentials []*UserCredential) bool) {
 	i.users.Scan(visit)
 }
@@ -155,7 +155,7 @@ func (i *Image) Users(visit func(name string, credentials []*UserCredential) boo
 // UserCount returns the number of users.
 func (i *Image) UserCount() int { return i.users.Len() }
 
-// CredentialsAt returns the credentials of a user by its index in the order of names. The index must be less than
+// CredentialsAt returns the credentials of the user at the given index, in name order. The index must be less than
 // UserCount.
 func (i *Image) CredentialsAt(index int) []*UserCredential {
 	_, c, _ := i.users.GetAt(index)
@@ -166,10 +166,11 @@ func (i *Image) CredentialsAt(index int) []*UserCredential {
 // never been a user.
 func (i *Image) LoginSecret() Secret { return i.loginSecret }
 
-// ACLFeature is the feature of brokers that can read the records of ACLs. Like UserCredentials, it has only level 0.
+// ACLFeature is the feature that a broker advertises if it can read ACL records. Like UserCredentials, it has only
+// level 0.
 const ACLFeature = "acls"
 
-// ACLs calls visit for each ACL, until visit returns false. ACLs with the same resource pattern are next to each other.
+// ACLs calls visit for each ACL, until visit returns false. ACLs with the same resource pattern are adjacent.
 func (i *Image) ACLs(visit func(*auth.ACL) bool) {
 	i.acls.Scan(func(_ string, a *auth.ACL) bool { return visit(a) })
 }
@@ -183,15 +184,15 @@ func (i *Image) HasACL(a *auth.ACL) bool {
 // ACLCount returns the number of ACLs.
 func (i *Image) ACLCount() int { return i.acls.Len() }
 
-// ACLVersion returns a number that changes when ACLs or the members of roles do. Two images of a cluster with the same
-// number have the same ACLs and members.
+// ACLVersion returns a number that changes whenever ACLs or role memberships change. Two images of a cluster with the
+// same number have the same ACLs and members.
 func (i *Image) ACLVersion() int64 { return i.aclVersion }
 
-// InvitationFeature is the feature of brokers that can read the records of invitations. Like UserCredentials, it has only
-// level 0.
+// InvitationFeature is the feature that a broker advertises if it can read invitation records. Like UserCredentials, it
+// has only level 0.
 const InvitationFeature = "invitations"
 
-// Invitation returns what has happened to an invitation, or nil if it was neither used nor revoked.
+// Invitation returns the record for an invitation, or nil if the invitation has been neither used nor revoked.
 func (i *Image) Invitation(raftID uint64) *InvitationRecord {
 	r, _ := i.invitations.Get(strconv.FormatUint(raftID, 10))
 	return r
@@ -205,16 +206,16 @@ func (i *Image) Invitations(visit func(*InvitationRecord) bool) {
 // aclChange is a change to the ACLs or to the members of a role.
 type aclChange struct {
 	auth.Change
-	version int64      // the ACLVersion after it
-	before  *aclChange // the previous change; nil if it was forgotten
+	version int64      // the ACLVersion after this change
+	before  *aclChange // the previous change; nil if it was discarded
 	known   int        // the number of changes in this list
 }
 
-// maxACLChanges is the number of changes that an image remembers. After one more, it forgets all except the newest. A batch
-// of the controller contains fewer changes.
+// maxACLChanges is the number of changes that an image retains. When the limit is exceeded, the image discards all but
+// the newest change. A single controller batch always stays below the limit.
 const maxACLChanges = 1 << 14
 
-// RoleFeature is the feature of brokers that know roles. Like UserCredentials, it has only level 0.
+// RoleFeature is the feature that a broker advertises if it supports roles. Like UserCredentials, it has only level 0.
 const RoleFeature = "roles"
 
 // Memberships calls visit for each member of each role. The members are the keys of the role's configs.
@@ -241,8 +242,8 @@ func (i *Image) changedACL(offset int64, c auth.Change) {
 	i.aclVersion, i.aclChange = next.version, next
 }
 
-// ACLChanges returns the changes since another image of the cluster, which had the given ACLVersion. ok is false if this
-// image does not remember all of them.
+// ACLChanges returns the changes made since the given ACLVersion. ok is false if the image no longer retains all of
+// them.
 func (i *Image) ACLChanges(version int64) (changes []auth.Change, ok bool) {
 	c := i.aclChange
 	for ; c != nil && c.version > version; c = c.before {
@@ -252,8 +253,8 @@ func (i *Image) ACLChanges(version int64) (changes []auth.Change, ok bool) {
 	return changes, c != nil && c.version == version
 }
 
-// DelegationTokens is the feature of brokers that can read the records of delegation tokens. Like UserCredentials, it
-// has only level 0.
+// DelegationTokens is the feature that a broker advertises if it can read delegation token records. Like
+// UserCredentials, it has only level 0.
 const DelegationTokens = "delegation.tokens"
 
 // Token returns a delegation token by id, or nil.
@@ -262,7 +263,7 @@ func (i *Image) Token(id string) *DelegationToken {
 	return t
 }
 
-// Tokens calls visit for each delegation token in the order of their ids, until visit returns false.
+// Tokens calls visit for each delegation token in id order, until visit returns false.
 func (i *Image) Tokens(visit func(*DelegationToken) bool) {
 	i.tokens.Scan(func(_ string, t *DelegationToken) bool { return visit(t) })
 }
@@ -276,7 +277,7 @@ func aclKey(a *auth.ACL) string {
 	return string(e.bytes)
 }
 
-// Topic is a topic of an image. Like everything that an image refers to, it must not be modified.
+// Topic is a topic in an image. Like everything that an image refers to, it must not be modified.
 type Topic struct {
 	Name       string
 	ID         kafka.TopicID
@@ -315,7 +316,7 @@ var (
 type Partition struct {
 	Number         int32
 	Replicas       []kafka.NodeID // the first is the preferred leader
-	Directories    []DirectoryID  // of the replicas, in the same order
+	Directories    []DirectoryID  // parallel to Replicas
 	ISR            []kafka.NodeID
 	ELR            []kafka.NodeID // eligible leader replicas (KIP-966)
 	LastKnownELR   []kafka.NodeID
@@ -338,7 +339,7 @@ type Endpoint struct {
 	Port     uint16
 }
 
-// FeatureRange is the range of levels of a feature that a broker supports.
+// FeatureRange is the range of levels that a broker supports for a feature.
 type FeatureRange struct {
 	Name     string
 	Min, Max int16
@@ -347,10 +348,10 @@ type FeatureRange struct {
 // Broker is a registered broker.
 type Broker struct {
 	ID kafka.NodeID
-	// Epoch is the offset of the registration in the metadata log, so it identifies one process of the broker.
+	// Epoch is the offset of the registration in the metadata log, so it identifies one broker process.
 	Epoch int64
-	// BootSequence counts the starts of the broker with its data directory. The controller rejects a registration
-	// with a lower one, because a newer process has registered.
+	// BootSequence counts how many times the broker has started with its data directory. The controller rejects a
+	// registration with a lower value, because that means a newer process has already registered.
 	BootSequence uint64
 	Incarnation  [16]byte // random for each process
 	Endpoints    []Endpoint
@@ -376,7 +377,7 @@ type Broker struct {
 // Active reports whether the broker can lead partitions: it is registered, not fenced, and not shutting down.
 func (b *Broker) Active() bool { return b != nil && !b.Fenced && !b.ShuttingDown }
 
-// UsesTLS reports whether the broker has a listener with TLS.
+// UsesTLS reports whether the broker has a TLS listener.
 func (b *Broker) UsesTLS() bool {
 	return slices.ContainsFunc(b.Endpoints, func(e Endpoint) bool { return e.Protocol == 1 || e.Protocol == 3 })
 }

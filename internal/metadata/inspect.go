@@ -5,7 +5,7 @@ package metadata
 type BatchInfo struct {
 	Snapshot bool  // the batch is part of a snapshot
 	Base     int64 // the offset of the last batch that the controller had replayed; in a snapshot, the image's offset
-	Time     int64 // ms since 1970
+	Time     int64 // Unix milliseconds
 	Records  []Record
 }
 

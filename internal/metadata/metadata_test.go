@@ -90,7 +90,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 	}
 }
 
-// A difference here is a change to the format on disk, which needs a new record version.
+// A difference here is a change to the on-disk format, which needs a new record version.
 func TestRecordFormatIsStable(t *testing.T) {
 	var out strings.Builder
 	for _, r := range allRecords() {
@@ -169,7 +169,7 @@ func TestPartitionChangeIncrementsEpochs(t *testing.T) {
 	}
 	i, _ = replay(i, 2, &PartitionChange{Topic: topicID(1), Leader: new(kafka.NoNode), ISR: nodes()})
 	if p := i.Partition("t", 0); p.LeaderEpoch != 1 || p.PartitionEpoch != 2 || p.Leader != kafka.NoNode || p.ISR != nil {
-		t.Errorf("after the loss of the leader: %+v", p)
+		t.Errorf("after losing the leader: %+v", p)
 	}
 }
 
@@ -220,7 +220,7 @@ func TestDeltaReportsChanges(t *testing.T) {
 		t.Errorf("changed: %s\nwant:    %s", strings.Join(got, " "), want)
 	}
 	if next.TopicCount() != 2 || next.PartitionCount() != 4 || base.TopicCount() != 3 || base.PartitionCount() != 4 {
-		t.Errorf("%d topics with %d partitions, before %d with %d",
+		t.Errorf("%d topics with %d partitions; the base has %d with %d",
 			next.TopicCount(), next.PartitionCount(), base.TopicCount(), base.PartitionCount())
 	}
 	if base.Partition("stays", 1).PartitionEpoch != 0 || len(base.Topic("stays").Partitions) != 2 {
@@ -407,7 +407,7 @@ func TestLateSubscriberReceivesFullImage(t *testing.T) {
 	f.Publish()
 	d := deltas[len(deltas)-1]
 	if len(d.TopicsDeleted()) != 1 || len(d.TopicsCreated()) != 1 || d.Base().Offset() != 1 {
-		t.Errorf("the delta of the snapshot deletes %d topics and creates %d",
+		t.Errorf("the snapshot's delta deletes %d topics and creates %d",
 			len(d.TopicsDeleted()), len(d.TopicsCreated()))
 	}
 }

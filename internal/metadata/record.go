@@ -7,15 +7,15 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// Record is one change to the metadata. A record describes a result, not an operation, so replaying it needs no
-// decisions. This file contains all types of records.
+// Record is one change to the metadata. A record describes a result, not an operation, so replaying it involves no
+// decisions. This file defines all record types.
 type Record interface {
 	recordType() recordType
 	encode(*encoder)
 	decode(*decoder)
 }
 
-// recordType identifies a type of record on disk. Numbers are never reused.
+// recordType identifies a record type on disk. Numbers are never reused.
 type recordType uint64
 
 const (
@@ -46,7 +46,7 @@ type NoOp struct{}
 
 // RegisterBroker registers a broker, or replaces its registration when it has restarted.
 type RegisterBroker struct {
-	// Broker has Epoch -1 in the log: the actual epoch is the offset of the record's batch. In a snapshot it has the
+	// Broker.Epoch is -1 in the log, where the actual epoch is the offset of the record's batch. A snapshot stores the
 	// actual epoch.
 	Broker Broker
 }
@@ -66,7 +66,7 @@ const (
 	Cleared   FlagChange = -1
 )
 
-// BrokerChange changes flags and directories of a registered broker.
+// BrokerChange changes a registered broker's flags and directories.
 type BrokerChange struct {
 	ID                 kafka.NodeID
 	Epoch              int64 // of the registration to change; a newer registration is not changed
@@ -105,18 +105,18 @@ type PartitionChange struct {
 	LastKnownELR []kafka.NodeID
 	Adding       []kafka.NodeID
 	Removing     []kafka.NodeID
-	Leader       *kafka.NodeID  // nil for no change and the same leader epoch
+	Leader       *kafka.NodeID  // nil keeps the leader and the leader epoch
 	Recovery     *RecoveryState // nil for no change
 }
 
-// ConfigRecord sets or removes a config of a resource.
+// ConfigRecord sets or removes one of a resource's configs.
 type ConfigRecord struct {
 	Resource Resource
 	Key      string
 	Value    *string // nil removes the key
 }
 
-// ProducerIDs allocates a block of producer ids. After it, all ids below Next are allocated.
+// ProducerIDs allocates a block of producer ids. Afterwards, all ids below Next are allocated.
 type ProducerIDs struct {
 	Broker kafka.NodeID // the broker that gets the block; NoNode in a snapshot
 	Epoch  int64        // of that broker's registration
@@ -129,8 +129,8 @@ type FeatureLevel struct {
 	Level int16
 }
 
-// UserCredential sets what the cluster stores to verify the password of a user, for one SCRAM mechanism. With 0
-// iterations, it removes the credential. Nodes that do not support the feature UserCredentials cannot read this record.
+// UserCredential sets the credential that verifies a user's password for one SCRAM mechanism. If Iterations is 0, it
+// removes the credential. Nodes that do not support the UserCredentials feature cannot read this record.
 type UserCredential struct {
 	User       string
 	Mechanism  int8 // as in auth.Mechanism
@@ -140,35 +140,36 @@ type UserCredential struct {
 	ServerKey  Secret
 }
 
-// LoginSecret sets the random secret from which nodes derive salts for users that do not exist. With it, clients cannot
-// find out which users exist. It is written with the first user.
+// LoginSecret sets the random secret from which nodes derive salts for users that do not exist. This keeps clients from
+// discovering which users exist. The record is written when the first user is created.
 type LoginSecret struct{ Secret Secret }
 
-// ACLRecord adds an ACL, or removes it. Nodes that do not support the feature ACLFeature cannot read this record.
+// ACLRecord adds an ACL, or removes it. Nodes that do not support ACLFeature cannot read this record.
 type ACLRecord struct {
 	ACL     auth.ACL
 	Removed bool
 }
 
-// InvitationRecord records that an invitation to a secure cluster was used or revoked. With Removed, it deletes that entry
-// after the invitation has expired. Nodes that do not support the feature InvitationFeature cannot read this record.
+// InvitationRecord records that an invitation to a secure cluster was used or revoked. With Removed set, it deletes
+// that entry once the invitation has expired. Nodes that do not support InvitationFeature cannot read this record.
 type InvitationRecord struct {
 	RaftID uint64 // identifies the invitation
-	// Machine identifies the machine that may join: it is the hash of the machine's request for a certificate. It is zero
+	// Machine identifies the machine that may join: it is the hash of the machine's certificate request. It is zero
 	// if the invitation was revoked.
 	Machine [32]byte
-	Until   int64 // when the record can be forgotten, in ms since 1970
+	Until   int64 // when the record can be discarded, in Unix milliseconds
 	Removed bool
 }
 
 // DelegationToken creates a delegation token, or changes when it expires. If End is 0, it removes the token. Nodes that do
-// not support the feature DelegationTokens cannot read this record.
+// not support the DelegationTokens feature cannot read this record.
 type DelegationToken struct {
 	ID        string         // 16 bytes; clients see the result of auth.FormatTokenID
-	Owner     auth.Principal // the user that clients with the token become
+	Owner     auth.Principal // the user that the token's bearer authenticates as
 	Requester auth.Principal
 	Renewers  []auth.Principal
-	// Issued, End and MaxEnd are in ms since 1970. The token expires at End. Renewals can postpone that until MaxEnd.
+	// Issued, End and MaxEnd are in Unix milliseconds. The token expires at End. Renewals can postpone that until
+	// MaxEnd.
 	Issued, End, MaxEnd int64
 }
 

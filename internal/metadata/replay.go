@@ -144,7 +144,7 @@ func (d *Delta) addTopic(r *TopicRecord) {
 		return
 	}
 	if old := d.next.Topic(r.Name); old != nil {
-		d.deleteTopic(old) // a name belongs to one topic: the newer one
+		d.deleteTopic(old) // names are unique; the newer topic wins
 	}
 	t := &Topic{Name: r.Name, ID: r.ID}
 	d.ownTopics[r.ID] = t

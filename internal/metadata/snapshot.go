@@ -8,7 +8,7 @@ import (
 // snapshotBatch is the approximate size of a batch in a snapshot.
 const snapshotBatch = 256 << 10
 
-// Records calls visit with records that create the image from the empty one, in a fixed order.
+// Records calls visit with the records that rebuild the image from scratch, in a fixed order.
 func (i *Image) Records(visit func(Record)) {
 	if i.clusterID != "" {
 		visit(&ClusterID{i.clusterID})
@@ -60,8 +60,8 @@ func (i *Image) Records(visit func(Record)) {
 	})
 }
 
-// Snapshot calls visit with batches that create this image, with its offset, from the empty one. There is at least one
-// batch.
+// Snapshot calls visit with the batches that rebuild the image from scratch, including its offset. There is always at
+// least one batch.
 func (i *Image) Snapshot(now int64, visit func(batch []byte) error) error {
 	var err error
 	batch := appendHeader(nil, flagSnapshot, i.offset, now)
@@ -77,7 +77,7 @@ func (i *Image) Snapshot(now int64, visit func(batch []byte) error) error {
 		}
 		batch = appendRecords(batch, []Record{r})
 	})
-	// Replaying a record sets the offset. Without this one, an image without content would lose its offset.
+	// Replaying a record sets the offset. Without this record, an image with no content would lose its offset.
 	batch = appendRecords(batch, []Record{&NoOp{}})
 	flush()
 	return err

@@ -35,8 +35,8 @@ func (s *responseSlot) Exempt()            {}
 func (s *responseSlot) Skip()              { s.done <- struct{}{} }
 func (s *responseSlot) Abort()             { s.done <- struct{}{} }
 
-// Allocations in the produce path cause garbage collections, which increase the tail latency of producers. ACLs must not
-// cause any, neither for Produce nor for Fetch.
+// Allocations in the produce path cause garbage collections, which increase the tail latency of producers. ACL checks
+// must not add allocations to either Produce or Fetch.
 func TestProduceDoesNotAllocate(t *testing.T) {
 	open := testAllocations(t, config.Static{})
 	checked := testAllocations(t, config.Static{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true"})

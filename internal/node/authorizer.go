@@ -18,12 +18,12 @@ type authorizer struct {
 	config  auth.Config
 	image   func() *metadata.Image
 	current atomic.Pointer[auth.Authorizer]
-	mu      sync.Mutex // held while the ACLs of the authorizer change
+	mu      sync.Mutex // held while the authorizer's ACLs are updated
 }
 
 // newAuthorizer returns a function that returns the configured authorizer with the current ACLs. The function is nil if
-// clients may do everything. The ACLs come from the committed metadata, even before this node has applied it to its
-// replicas. So the removal of a permission takes effect at once.
+// authorization is disabled. The ACLs come from the committed metadata, even before this node has applied it to its
+// replicas, so revoking a permission takes effect immediately.
 func newAuthorizer(l config.Layers, image func() *metadata.Image) (func() *auth.Authorizer, error) {
 	switch class := l.String("authorizer.class.name"); class {
 	case standardAuthorizer:
@@ -46,7 +46,7 @@ func newAuthorizer(l config.Layers, image func() *metadata.Image) (func() *auth.
 	return a.get, nil
 }
 
-// get applies the changes to the ACLs since the last call, and returns the authorizer.
+// get applies any ACL changes made since the last call and returns the authorizer.
 func (a *authorizer) get() *auth.Authorizer {
 	if c := a.current.Load(); c != nil && c.Version() == a.image().ACLVersion() {
 		return c

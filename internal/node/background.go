@@ -25,8 +25,8 @@ type task struct {
 // followerCheckInterval is how often a leader looks for followers that have fallen behind.
 const followerCheckInterval = 500 * time.Millisecond
 
-// The task that removes deleted files runs every log.segment.delete.delay.ms, within these bounds. A full disk gains
-// free space only when this task runs.
+// The task that removes deleted files runs every log.segment.delete.delay.ms, within these bounds. Space on a full disk
+// is freed only when this task runs.
 const (
 	minRemovalInterval = 100 * time.Millisecond
 	maxRemovalInterval = 5 * time.Second

@@ -33,17 +33,17 @@ func TestThreeNodesFormACluster(t *testing.T) {
 		}
 		for _, b := range metadata.Brokers {
 			if want := c.address(int(b.NodeID) + 1); b.Host != want.Host || b.Port != int32(want.Port) {
-				t.Errorf("%v returns broker %d with the address %s:%d", h, b.NodeID, b.Host, b.Port)
+				t.Errorf("%v reports broker %d at %s:%d", h, b.NodeID, b.Host, b.Port)
 			}
 		}
 		if voters, observers, leader := c.quorum(h); len(voters) != 3 || len(observers) != 0 || leader != 0 {
-			t.Errorf("%v has the voters %v, observers %v and leader %d", h, voters, observers, leader)
+			t.Errorf("%v reports voters %v, observers %v and leader %d", h, voters, observers, leader)
 		}
 		if c := c.request(h, kmsg.NewPtrFindCoordinatorRequest()).(*kmsg.FindCoordinatorResponse); c.ErrorCode != 0 || c.Port != 9092 {
-			t.Errorf("%v returns the coordinator %+v", h, c)
+			t.Errorf("%v returned coordinator %+v", h, c)
 		}
 		if p := c.request(h, kmsg.NewPtrInitProducerIDRequest()).(*kmsg.InitProducerIDResponse); p.ErrorCode != 0 || p.ProducerID != int64(i)*1000 {
-			t.Errorf("%v returns the producer id %+v", h, p)
+			t.Errorf("%v returned producer id %+v", h, p)
 		}
 	}
 	if got := c.hosts[0].node().Image().Topic(kafka.GroupMetadataTopic).Partitions[0].Replicas; len(got) != 3 {
@@ -102,7 +102,7 @@ func TestFrozenControllerIsReplaced(t *testing.T) {
 			}
 		}
 		if took := c.world.Now().Sub(frozenAt); took > 3*time.Second {
-			t.Errorf("creating topics takes %v", took)
+			t.Errorf("creating topics took %v", took)
 		}
 		c.await("the frozen controller is fenced", func() bool { a := c.controller(); return a != nil && a.node().Image().Broker(id).Fenced })
 		frozen.thaw()
@@ -170,7 +170,7 @@ func TestNodeWithEmptyDiskCanRejoin(t *testing.T) {
 	lost.join(nil, c.hosts[1])
 	c.awaitAgreement()
 	if id := lost.id(); id != 3 {
-		t.Errorf("the node has the id %d, want 3", id)
+		t.Errorf("the node has id %d, want 3", id)
 	}
 	remove := kmsg.NewPtrUnregisterBrokerRequest()
 	remove.BrokerID = 2
@@ -202,7 +202,7 @@ func TestNodeKeepsItsIdentityWithoutMetadata(t *testing.T) {
 	h.join(nil, c.hosts[0])
 	c.awaitAgreement()
 	if h.id() != 2 {
-		t.Errorf("the node has the id %d, want 2", h.id())
+		t.Errorf("the node has id %d, want 2", h.id())
 	}
 	for _, p := range h.node().Image().Topic("alone").Partitions {
 		if p.Leader == kafka.NoNode {
@@ -221,7 +221,7 @@ func TestNodesOfAnotherClusterAreIgnored(t *testing.T) {
 	if err := errors.Join(c.hosts[0].process.failure, other.process.failure); err != nil {
 		t.Fatal(err)
 	}
-	// By mistake, a node of the first cluster has only the address of the other cluster.
+	// A node of the first cluster is misconfigured with only the other cluster's address.
 	a := node.Admission{Cluster: c.hosts[0].node().ClusterID(), Node: 9, RaftID: 12345, Peers: []peer.Address{c.address(other.number)}}
 	lost := c.addHost()
 	lost.open(&a, nil)
@@ -244,8 +244,8 @@ func TestNodeStopsIfSeedsBelongToAnotherCluster(t *testing.T) {
 	}
 }
 
-// A copy of a data directory has the identity of the original. If a node with the copy took part in the cluster, both
-// nodes would vote, and each would replace the other's registration as a broker.
+// A copy of a data directory has the same identity as the original. If a node running on the copy joined the cluster,
+// both nodes would vote, and each would replace the other's broker registration.
 func TestCopyOfDataDirectoryIsRefused(t *testing.T) {
 	c := newClusterOfThree(t, 14)
 	original := c.hosts[1]
@@ -270,7 +270,7 @@ func TestCopyOfDataDirectoryIsRefused(t *testing.T) {
 	original.kill()
 	duplicate.disk = original.disk
 	duplicate.start()
-	c.await("the moved node serves", duplicate.serves)
+	c.await("the moved node is serving", duplicate.serves)
 }
 
 func TestCopyOfSingleNodeIsRefused(t *testing.T) {
@@ -390,7 +390,7 @@ func TestRemoveAndAddVoters(t *testing.T) {
 			c.awaitVoters(1, 2, 3)
 		}
 	}
-	// Brokers 2 and 3 remain. Only one of them votes: with two voters, the loss of either would stop the quorum.
+	// Brokers 2 and 3 remain. Only one of them votes: with two voters, losing either would stop the quorum.
 	c.await("one voter", func() bool { voters, _, _ := c.quorum(c.hosts[3]); return len(voters) == 1 })
 	add := kmsg.NewPtrAddRaftVoterRequest()
 	add.VoterID = 1
@@ -519,7 +519,7 @@ func TestPreferredLeadersReturn(t *testing.T) {
 		c.config = config.Static{"leader.imbalance.check.interval.seconds": "20", "auto.leader.rebalance.enable": enabled}
 		first := c.create()
 		for range 2 {
-			c.await("the node that joins serves", c.join(first).serves)
+			c.await("the joining node is serving", c.join(first).serves)
 		}
 		c.awaitAgreement()
 		if code := c.createTopic(first, "orders", 3); code != kafka.None {
@@ -534,7 +534,7 @@ func TestPreferredLeadersReturn(t *testing.T) {
 			return n
 		}
 		c.hosts[2].kill()
-		c.await("other nodes lead", func() bool { return notPreferred() > 0 })
+		c.await("other nodes take over as leaders", func() bool { return notPreferred() > 0 })
 		c.hosts[2].start()
 		c.awaitAgreement()
 		c.world.Run(time.Minute)
@@ -549,7 +549,7 @@ func TestNodeWithFullDiskLosesLeadership(t *testing.T) {
 	c.config = config.Static{"leader.imbalance.check.interval.seconds": "20", "min.insync.replicas": "2"}
 	first := c.create()
 	for range 2 {
-		c.await("the node that joins serves", c.join(first).serves)
+		c.await("the joining node is serving", c.join(first).serves)
 	}
 	c.awaitAgreement()
 	if code := c.createTopic(first, "orders", 3); code != kafka.None {
@@ -585,14 +585,14 @@ func TestNodeWithFullDiskLosesLeadership(t *testing.T) {
 		t.Errorf("producing to a full disk: %v", code)
 	}
 	began := c.world.Now()
-	c.await("other nodes lead", func() bool { return leads(full) == 0 })
+	c.await("other nodes take over as leaders", func() bool { return leads(full) == 0 })
 	c.await("a record is acknowledged", func() bool { return produce() == kafka.None })
 	if took := c.world.Now().Sub(began); took > 3*time.Second {
-		t.Errorf("producing was impossible for %v", took)
+		t.Errorf("produce requests failed for %v", took)
 	}
 	c.world.Run(time.Minute)
 	if n := leads(full); n > 0 {
-		t.Errorf("%d leaders have returned to the full disk", n)
+		t.Errorf("leadership of %d partitions returned to the node with the full disk", n)
 	}
 	full.faulty.Clear()
 	c.await("the node leads its partitions again", func() bool { return leads(full) == before })
@@ -601,7 +601,7 @@ func TestNodeWithFullDiskLosesLeadership(t *testing.T) {
 func TestCreateTopicSurvivesKillOfController(t *testing.T) {
 	c := newClusterOfThree(t, 23)
 	for i := range 30 {
-		// The controller is killed while it decides, or while its response is in transit.
+		// The controller is killed while it handles the request, or while its response is in flight.
 		asked := c.hosts[0]
 		if asked == c.controller() {
 			asked = c.hosts[1]
@@ -673,7 +673,7 @@ func TestFindCoordinatorDoesNotNameDeadNode(t *testing.T) {
 	}
 }
 
-// A node can be the only voter although the cluster has other brokers.
+// A node can be the only voter even if the cluster has other brokers.
 func TestOnlyVoterIsPartOfCluster(t *testing.T) {
 	c := newCluster(t, 21)
 	c.config["controller.quorum.voters.max"] = "1"
@@ -687,7 +687,7 @@ func TestOnlyVoterIsPartOfCluster(t *testing.T) {
 	if code := c.createTopic(first, "t", 2); code != kafka.None {
 		t.Fatal(code)
 	}
-	c.world.Run(3 * time.Second) // a node that is alone sends a heartbeat only every 2 s
+	c.world.Run(3 * time.Second) // a lone node sends a heartbeat only every 2 s
 	if !first.node().Clustered() {
 		t.Error("the only voter does not notice the other broker")
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/replica"
 )
 
-// layers finds effective configs: dynamic ones in the metadata override static ones, which override the defaults.
+// layers resolves effective configs: dynamic ones in the metadata override static ones, which override the defaults.
 type layers struct {
 	node   kafka.NodeID
 	static config.Static
@@ -79,14 +79,14 @@ func (c configs) Check(kind metadata.ResourceType, name, key, value string) erro
 		return config.CheckGroupChange(key, value, c.layers.of(metadata.Empty(), ""))
 	case metadata.RoleResource:
 		if p, err := auth.ParsePrincipal(key); key != metadata.RoleExists && (err != nil || p.Type != auth.Anonymous.Type || len(key) > maxMember) {
-			return fmt.Errorf("invalid member %q of a role: use User:NAME", key)
+			return fmt.Errorf("invalid role member %q: use User:NAME", key)
 		}
 		return nil
 	}
 	return config.UnknownKey(key, nil)
 }
 
-// maxMember is the maximum length, in bytes, of a principal that is a member of a role.
+// maxMember is the maximum length, in bytes, of a role member's principal.
 const maxMember = 1100
 
 func (c configs) IsList(kind metadata.ResourceType, key string) bool {
@@ -173,7 +173,8 @@ func leaderRebalanceInterval(l config.Layers) time.Duration {
 	return time.Duration(l.Int("leader.imbalance.check.interval.seconds")) * time.Second
 }
 
-// maxRetentionMinutes is a hundred years. People use larger values to keep offsets forever, but a Duration would overflow.
+// maxRetentionMinutes is a hundred years. Operators set larger values to keep offsets forever, but those would overflow
+// a Duration.
 const maxRetentionMinutes = 100 * 365 * 24 * 60
 
 func groupConfig(l config.Layers) group.Config {
@@ -190,7 +191,7 @@ func groupConfig(l config.Layers) group.Config {
 	}
 }
 
-// groupTopics provides the metadata of topics to the group coordinator.
+// groupTopics provides topic metadata to the group coordinator.
 type groupTopics struct{ publisher *publisher }
 
 func (g groupTopics) PartitionCount(topic string) int32 {
@@ -231,6 +232,6 @@ func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
 		batches = append(batches, bytes.Clone(batch))
 		return nil
 	})
-	must.NoError(err, "make the first snapshot")
+	must.NoError(err, "create the initial snapshot")
 	return batches
 }

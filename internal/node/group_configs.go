@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// consumerGroupConfig returns the settings for groups of the consumer protocol (KIP-848).
+// consumerGroupConfig returns the settings for groups that use the consumer protocol (KIP-848).
 func (n *Node) consumerGroupConfig(l config.Layers) group.ConsumerConfig {
 	policy := strings.ToLower(l.String("group.consumer.migration.policy"))
 	protocols := l.List("group.coordinator.rebalance.protocols")
@@ -31,8 +31,8 @@ func (n *Node) consumerGroupConfig(l config.Layers) group.ConsumerConfig {
 }
 
 // assignors returns the names of the configured assignors. It also accepts the names of Kafka's Java classes, such as
-// org.apache.kafka.coordinator.group.assignor.UniformAssignor. It ignores assignors that Gregor does not have. If none
-// is left, it returns the default.
+// org.apache.kafka.coordinator.group.assignor.UniformAssignor. It ignores assignors that Gregor does not implement. If
+// none are left, it returns the defaults.
 func assignors(configured []string) []string {
 	var names []string
 	for _, name := range configured {

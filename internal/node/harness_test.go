@@ -33,7 +33,7 @@ type cluster struct {
 	hosts   []*host
 	client  *sim.Process
 	slow    *host         // messages to this host take longer; may be nil
-	config  config.Static // of every node
+	config  config.Static // shared by all nodes
 }
 
 // host has an address, a disk, and a process that runs a node.
@@ -42,7 +42,7 @@ type host struct {
 	number  int
 	disk    *vfs.Memory
 	faulty  *vfs.Faulty // the disk as the current process sees it, with injected faults
-	process *process    // nil if none runs
+	process *process    // nil if no process is running
 	seeds   []peer.Address
 	refused error // why the node could not join the cluster
 	// expectRefused is set if the cluster should reject the node.
@@ -51,7 +51,7 @@ type host struct {
 
 type process struct {
 	*sim.Process
-	node    *node.Node // nil while it joins
+	node    *node.Node // nil while joining
 	serving bool
 	frozen  bool
 	failure error
@@ -72,13 +72,13 @@ func newCluster(t *testing.T, seed uint64) *cluster {
 	return c
 }
 
-// newClusterOfThree returns a cluster with three nodes, which all vote.
+// newClusterOfThree returns a cluster of three voting nodes.
 func newClusterOfThree(t *testing.T, seed uint64) *cluster {
 	c := newCluster(t, seed)
 	first := c.create()
 	for range 2 {
 		h := c.join(first)
-		c.await("the new node serves", h.serves)
+		c.await("the new node is serving", h.serves)
 	}
 	c.awaitAgreement()
 	c.awaitVoters(0, 1, 2)
@@ -100,11 +100,11 @@ func (c *cluster) addHost() *host {
 func (c *cluster) create() *host {
 	h := c.addHost()
 	h.open(nil, nil)
-	c.await("the first node serves", h.serves)
+	c.await("the first node is serving", h.serves)
 	return h
 }
 
-// join adds a host whose node joins the cluster of the seeds.
+// join adds a host whose node joins the seeds' cluster.
 func (c *cluster) join(seeds ...*host) *host {
 	h := c.addHost()
 	h.join(nil, seeds...)
@@ -172,7 +172,7 @@ func (h *host) openNode(admission *node.Admission, static config.Static) {
 	n.Start(func() { p.serving = true })
 }
 
-// kill ends the process and cuts the power of the disk, which may lose writes that were not synced.
+// kill ends the process and cuts power to the disk, which may lose writes that were not synced.
 func (h *host) kill() {
 	h.process.Kill()
 	h.process = nil
@@ -219,7 +219,7 @@ func (h *host) stop() {
 	began := h.cluster.world.Now()
 	h.cluster.await(h.String()+" stops", func() bool { return done })
 	if took := h.cluster.world.Now().Sub(began); took > 500*time.Millisecond {
-		h.cluster.t.Errorf("%v takes %v to stop", h, took)
+		h.cluster.t.Errorf("%v took %v to stop", h, took)
 	}
 	h.kill()
 }
@@ -246,7 +246,7 @@ func (c *cluster) await(what string, done func() bool) {
 	}
 }
 
-// exchange waits for the response to one request of a client.
+// exchange waits for the response to one client request.
 type exchange struct {
 	t           *testing.T
 	correlation int32
@@ -267,7 +267,7 @@ func (e *exchange) Closed(*sim.Conn) {
 	}
 }
 
-// request sends a client's request to a host. It returns nil if the connection breaks before the response.
+// request sends a client's request to a host. It returns nil if the connection breaks before the response arrives.
 func (c *cluster) request(h *host, request kmsg.Request) kmsg.Response {
 	c.t.Helper()
 	e := &exchange{t: c.t, correlation: c.rand.Int32N(1000), response: request.ResponseKind()}
@@ -281,7 +281,7 @@ func (c *cluster) request(h *host, request kmsg.Request) kmsg.Response {
 	return e.response
 }
 
-// controller returns the host with the active controller that clients can reach, or nil.
+// controller returns the host that runs the active controller and is reachable by clients, or nil.
 func (c *cluster) controller() *host {
 	for _, h := range c.hosts {
 		if h.process != nil && h.process.node != nil && !h.process.frozen && h.node().Controller.Active() && !h.isolated() {
@@ -351,10 +351,10 @@ func (c *cluster) awaitVoters(want ...int32) {
 	c.t.Fatalf("the voters are %v, want %v", got, want)
 }
 
-// awaitAgreement waits until all running nodes serve and have the same metadata.
+// awaitAgreement waits until all running nodes are serving and have the same metadata.
 func (c *cluster) awaitAgreement() {
 	c.t.Helper()
-	c.await("all nodes serve and have the same metadata", func() bool {
+	c.await("all nodes are serving and have the same metadata", func() bool {
 		controller := c.controller()
 		if controller == nil {
 			return false

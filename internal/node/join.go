@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// Admission is a cluster's response to a node that joins: the id of the cluster, and the identity of the node in it.
+// Admission is a cluster's response to a joining node: the cluster id and the node's identity in the cluster.
 type Admission struct {
 	Cluster string
 	Node    kafka.NodeID
@@ -29,18 +29,18 @@ type Admission struct {
 }
 
 // Formatted reports whether a data directory already belongs to a node. It returns an error if the directory contains
-// the logs of Apache Kafka, or if the identity of the node cannot be read.
+// Apache Kafka logs, or if the node's identity cannot be read.
 func Formatted(fs vfs.FS, dir string) (bool, error) {
-	// A meta.properties here belongs to Apache Kafka. Gregor's own is in the subdirectory with the logs.
+	// A meta.properties here belongs to Apache Kafka. Gregor's own is in the logs subdirectory.
 	if _, err := vfs.ReadFile(fs, path.Join(dir, "meta.properties"), maxPeersFile); err == nil {
-		return false, fmt.Errorf("the data directory %s contains the logs of Apache Kafka, which Gregor cannot take over: "+
+		return false, fmt.Errorf("the data directory %s contains Apache Kafka logs, which Gregor cannot take over: "+
 			"use a different --data-dir, and copy the topics, for example with Kafka's MirrorMaker", dir)
 	}
 	_, ok, err := raft.Identify(fs, path.Join(dir, "metadata"))
 	return ok, err
 }
 
-// CheckUnused returns vfs.ErrLocked if another process uses a data directory.
+// CheckUnused returns vfs.ErrLocked if another process is using the data directory.
 func CheckUnused(fs vfs.FS, dir string) error {
 	if ok, err := Formatted(fs, dir); err != nil || !ok {
 		return err
@@ -71,8 +71,8 @@ const (
 	duplicateIDTimeout = 15 * time.Second
 )
 
-// Join asks the seeds in turn to add a new node to their cluster. It retries without a time limit, and never creates a
-// new cluster instead. It calls done with the node's new identity, or with an error if the cluster refuses the node.
+// Join asks the seeds in turn to add a new node to their cluster. It retries indefinitely and never falls back to
+// creating a new cluster. It calls done with the node's new identity, or with an error if the cluster rejects the node.
 // The returned function cancels all further attempts.
 func Join(o JoinOptions, done func(Admission, error)) (cancel func()) {
 	j := &joiner{o: o, loop: o.Runtime.Loop("join"), raftID: raft.NewID(o.Runtime.Rand()), nodeID: kafka.NoNode, done: done}
@@ -112,7 +112,7 @@ type joiner struct {
 
 	raftID uint64
 	nodeID kafka.NodeID // the id to request; NoNode for any
-	logs   storage.Meta // of existing logs; zero if there are none
+	logs   storage.Meta // from the existing logs; zero if there are none
 
 	next      int       // index of the next seed to ask
 	logged    time.Time // when logError was last logged
@@ -147,7 +147,7 @@ func (j *joiner) answered(seed peer.Address, r kmsg.Response, err error) {
 		case code == kafka.NotController, code == kafka.DuplicateBrokerRegistration && now.Sub(j.began) < duplicateIDTimeout:
 			err = errors.New(response.Message)
 		default:
-			j.done(Admission{}, fmt.Errorf("the cluster at %s refuses this node: %s", seed, response.Message))
+			j.done(Admission{}, fmt.Errorf("the cluster at %s rejected this node: %s", seed, response.Message))
 			return
 		}
 	}

@@ -20,35 +20,36 @@ type lifecycle struct {
 	node     *Node
 	loop     loop.Loop
 	interval time.Duration // broker.heartbeat.interval.ms
-	// incarnation identifies this process. It is the same in every attempt to register, because the controller may
+	// incarnation identifies this process. It is the same in every registration attempt, because the controller may
 	// have accepted an attempt whose response was lost.
 	incarnation [16]byte
 	ready       func() // called once, when the node can serve clients
 
 	// The fields below are used on the loop only.
 
-	epoch        int64 // of the registration; notRegistered without one
+	epoch        int64 // the broker epoch, or notRegistered
 	started      bool
 	serving      bool
 	stopped      bool
-	refusedSince time.Time // since when the controller has refused this node; zero if it has not
+	refusedSince time.Time // when the controller began rejecting this node; zero if it has not
 	shuttingDown func()    // called when the controlled shutdown is over; nil if none is in progress
 	cancel       func()    // cancels the next heartbeat or registration
 }
 
 const (
 	notRegistered = -1
-	// startupDelay is the time between two heartbeats while the node starts, and between two attempts to register while
+	// startupDelay is the time between two heartbeats while the node starts, and between registration attempts while
 	// the quorum has no active controller. It is short, so that nodes start quickly.
 	startupDelay = 5 * time.Millisecond
 	// maxHeartbeatInterval is the longest time between two heartbeats in a cluster. It is shorter than the time after
 	// which the controller fences a broker that has lost its connection. It also keeps controlled shutdowns short: the
-	// controller ends one only when the heartbeats of all other brokers show that they have the latest metadata.
+	// controller completes a shutdown only when the heartbeats of all other brokers show that they have the latest
+	// metadata.
 	maxHeartbeatInterval = 100 * time.Millisecond
-	// refusalTimeout is how long the controller must refuse a starting node before that node stops. The refusal may be
-	// temporary: an earlier process with the same id may still be shutting down.
+	// refusalTimeout is how long a starting node keeps retrying a rejected registration before it stops. The rejection
+	// may be temporary: an earlier process with the same id may still be shutting down.
 	refusalTimeout = 20 * time.Second
-	// retryRegistration is the time between attempts to register after an error.
+	// retryRegistration is the time between registration attempts after an error.
 	retryRegistration = time.Second
 	// During a controlled shutdown, heartbeats are sent every shutdownInterval, for at most shutdownTimeout.
 	shutdownInterval = 20 * time.Millisecond
@@ -113,7 +114,7 @@ func (l *lifecycle) registered(epoch int64, err error) {
 	case l.refusedSince.IsZero():
 		l.refusedSince = now
 	case now.Sub(l.refusedSince) > refusalTimeout && !l.serving:
-		l.node.fail(fmt.Errorf("the cluster refuses this node: %w", err))
+		l.node.fail(fmt.Errorf("the cluster rejected this node: %w", err))
 		return
 	}
 	l.node.logger.Warn("cannot register with the controller, retrying", "error", err)
@@ -190,7 +191,7 @@ func (l *lifecycle) serve() {
 }
 
 // controlledShutdown makes the controller choose other leaders for the partitions that this node leads. It calls done
-// afterwards, or after an error or a timeout. If this node does not serve yet, or no other broker is active, it calls
+// afterwards, or after an error or a timeout. If this node is not serving yet, or no other broker is active, it calls
 // done immediately.
 func (l *lifecycle) controlledShutdown(done func()) {
 	l.loop.Do(func() {

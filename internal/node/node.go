@@ -3,9 +3,9 @@
 //
 // No matter how a node's process ends, no acknowledged change to the metadata is lost, and neither is a record that was
 // acknowledged with acks=all (unless the topic has ack.durability=memory). A node behaves the same in a simulation as
-// on a real machine. Packages daemon and simulation create nodes.
+// on a real machine. The daemon and simulation packages create nodes.
 //
-// Other packages implement these parts. Package node only connects them.
+// Other packages implement the components; package node only wires them together.
 package node
 
 import (
@@ -52,35 +52,35 @@ type Options struct {
 	Dir     string // the data directory
 	Config  config.Static
 	Logger  *slog.Logger
-	// Endpoints are the addresses of this node, one for each listener. Other nodes use the listener that is set as
-	// inter.broker.listener.name, or the first one.
+	// Endpoints are the addresses of this node, one for each listener. Other nodes use the listener named by
+	// inter.broker.listener.name, or else the first one.
 	Endpoints []metadata.Endpoint
-	// Peers reaches other nodes; nil if the cluster will never have other nodes.
+	// Peers is the network to other nodes; nil if the cluster will never have other nodes.
 	Peers peer.Network
 	// OwnAddress reports whether an address leads to this process, whatever host name it uses; nil if only the
 	// addresses in Endpoints do.
 	OwnAddress func(peer.Address) bool
 	// Seeds are configured addresses of other nodes, in addition to those in the data directory.
 	Seeds []peer.Address
-	// Admission is for a new data directory of a node that has joined a cluster (see Join). If it is nil and the data
-	// directory is new, Open creates a new cluster.
+	// Admission initializes the data directory of a node that has just joined a cluster (see Join). If it is nil and
+	// the data directory is new, Open creates a new cluster.
 	Admission *Admission
 	// ClusterID is the id of the new cluster that Open creates; "" for a random one.
 	ClusterID string
-	// TokenSecret is the field of the same name in api.Options.
+	// TokenSecret is passed to api.Options.
 	TokenSecret auth.TokenSecret
-	// Admit is the function of the same name in api.Options.
+	// Admit is passed to api.Options.
 	Admit func(auth.NodeIdentity, *wire.JoinClusterRequest) ([]byte, error)
-	// Audit and Registry are the functions of the same names in api.Options.
+	// Audit and Registry are passed to api.Options.
 	Audit    func(api.AuditEvent)
 	Registry func(*wire.RegistryRequest, func(*wire.RegistryResponse))
 	// CheckRecords returns the function that checks the records for a topic with these configs, or nil if the topic accepts
 	// all records. The field itself may be nil, too.
 	CheckRecords func(topic string, configs config.Layers) record.Check
 	// Advertised returns the address at which clients reach this node. peer describes the connection on which the
-	// client has asked for the address.
+	// client asked for the address.
 	Advertised func(peer server.Peer) (host string, port int32)
-	// SnapshotBytes is the size of the metadata log after which it is replaced by a snapshot; 0 for the default.
+	// SnapshotBytes is how large the metadata log may grow before it is replaced by a snapshot; 0 for the default.
 	SnapshotBytes int64
 	// Memory limits the memory that the node uses for its clients; nil for no limit.
 	Memory *memory.Budget
@@ -105,7 +105,7 @@ type Node struct {
 	id     kafka.NodeID
 	logger *slog.Logger
 	layers layers
-	// authorizer is nil if clients may do everything.
+	// authorizer is nil if authorization is disabled.
 	authorizer func() *auth.Authorizer
 	serving    atomic.Bool
 	failOnce   sync.Once
@@ -121,7 +121,7 @@ type Node struct {
 	background       *backgroundTasks
 }
 
-// Open opens a data directory, or creates it. The node does nothing before Start.
+// Open opens or creates a data directory. The node is idle until Start is called.
 func Open(o Options) (*Node, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -235,7 +235,7 @@ func (n *Node) openDirectory(static config.Layers) (err error) {
 	return err
 }
 
-// connect creates the parts that use the quorum and the directory, in the order of their dependencies.
+// connect creates the components that use the quorum and the directory, in dependency order.
 func (n *Node) connect(static config.Layers) {
 	rt := n.o.Runtime
 	n.publisher = newPublisher(n)
@@ -284,8 +284,8 @@ func (n *Node) connect(static config.Layers) {
 	n.background = newBackgroundTasks(n, static)
 }
 
-// rackAwareSelector is the only replica selector that Kafka provides (KIP-392). All others are Java classes that users
-// write.
+// rackAwareSelector is the only replica selector that Kafka provides (KIP-392). Any other selector is a user-supplied
+// Java class.
 const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 // typedCall returns Client.Call for one type of request.
@@ -298,7 +298,7 @@ func typedCall[Q kmsg.Request, R kmsg.Response](c *controller.Client) func(Q, fu
 	}
 }
 
-// Start starts the node. It calls ready once, when the node serves clients.
+// Start starts the node. It calls ready once, when the node begins serving clients.
 func (n *Node) Start(ready func()) {
 	n.lifecycle.ready = ready
 	n.follower.Subscribe(n.publisher.publish)
@@ -316,15 +316,15 @@ func (n *Node) StartingStep() string {
 	previous := n.peers.previous
 	n.peers.mu.Unlock()
 	if previous != "" {
-		return "the end of the process that runs this node at " + previous
+		return "the process running this node at " + previous + " to exit"
 	}
 	if leader, _ := n.quorum.Leader(); leader == kafka.NoNode {
-		return fmt.Sprintf("a leader of the metadata quorum: start more nodes of the cluster %v", n.peers.Addresses())
+		return fmt.Sprintf("a metadata quorum leader: start more of the cluster's nodes %v", n.peers.Addresses())
 	}
 	if n.follower.Image().Offset() > n.Image().Offset() {
-		return "the recovery of its logs"
+		return "log recovery"
 	}
-	return "its registration with the controller"
+	return "registration with the controller"
 }
 
 func (n *Node) run() {
@@ -334,12 +334,12 @@ func (n *Node) run() {
 }
 
 // Clustered reports whether the cluster has other nodes. If so, they must be able to reach this node before it is
-// ready, because the nodes may need each other to start. A node can be the only member of the quorum although there are
+// ready, because the nodes may need each other to start. A node can be the only member of the quorum even if there are
 // other brokers (controller.quorum.voters.max).
 func (n *Node) Clustered() bool { return !n.quorum.Alone() || n.peers.knowsOthers() }
 
-// Leave makes other nodes the leaders of everything that this node leads. It calls done afterwards, or after a timeout.
-// The node continues to serve until it is stopped.
+// Leave transfers leadership of everything this node leads to other nodes. It calls done afterwards, or after a
+// timeout. The node continues to serve until it is stopped.
 func (n *Node) Leave(done func()) {
 	n.lifecycle.controlledShutdown(func() { n.quorum.TransferLeadership(done) })
 }
@@ -370,7 +370,7 @@ func (n *Node) ID() kafka.NodeID { return n.id }
 // Image returns the metadata that this node has applied.
 func (n *Node) Image() *metadata.Image { return n.publisher.Image() }
 
-// Directory returns the directory with the node's logs.
+// Directory returns the node's log directory.
 func (n *Node) Directory() *storage.Directory { return n.directory }
 
 func (n *Node) onLeader(epoch int32, leads bool) {
@@ -382,7 +382,8 @@ func (n *Node) onLeader(epoch int32, leads bool) {
 	}
 }
 
-// directoryFailed is called when the disk with the logs has failed. The node cannot serve anything that is on it.
+// directoryFailed is called when the disk that holds the logs has failed. The node can no longer serve any data from
+// it.
 func (n *Node) directoryFailed(err error) {
 	n.Replicas.DirectoryFailed()
 	n.fail(fmt.Errorf("the data directory %s has failed: %w", n.directory.Path(), err))

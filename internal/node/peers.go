@@ -24,15 +24,15 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// peerDirectory holds the addresses of the other nodes. They come from the metadata, from --join, and from a file with
-// the addresses that the node last knew.
+// peerDirectory holds the addresses of the other nodes. They come from the metadata, from --join, and from a file of
+// last known addresses.
 //
-// The file has one line HOST:PORT for each node. With it, a node can find the cluster when it starts. A wrong address
-// in it only costs a connection attempt.
+// The file has one HOST:PORT line per node, and lets a node find the cluster at startup. A stale address only costs a
+// connection attempt.
 type peerDirectory struct {
 	node     *Node
 	loop     loop.Loop
-	listener string // the name of the listener for other nodes; "" for a broker's first one
+	listener string // the name of the inter-broker listener; "" for a broker's first one
 	seeds    []peer.Address
 
 	stopped bool // checkCopy must no longer start the node
@@ -84,7 +84,7 @@ func ParseAddress(text string) (peer.Address, error) {
 	return peer.Address{Host: host, Port: uint16(port)}, nil
 }
 
-// endpoint selects the endpoint for other nodes from a broker's endpoints, and returns its address.
+// endpoint selects the inter-broker endpoint from a broker's endpoints, and returns its address.
 func (d *peerDirectory) endpoint(endpoints []metadata.Endpoint) (peer.Address, bool) {
 	if len(endpoints) == 0 {
 		return peer.Address{}, false
@@ -104,7 +104,7 @@ func (d *peerDirectory) address(b *metadata.Broker) (peer.Address, bool) {
 }
 
 // LeaderOf returns the address of the broker that leads a partition, if that is another node. If the partition has no
-// leader, other is true, but the address is empty. If the partition does not exist, other is false.
+// leader, other is true and the address is empty. If the partition does not exist, other is false.
 func (n *Node) LeaderOf(topic string, partition int32) (a peer.Address, other bool) {
 	image := n.publisher.Image()
 	p := image.Partition(topic, partition)
@@ -117,10 +117,10 @@ func (n *Node) LeaderOf(topic string, partition int32) (a peer.Address, other bo
 	return a, true
 }
 
-// BrokerFor chooses a broker for a name, and returns its address if that is another node. The HTTP gateway uses it to keep
-// all its consumers of a group on one node, which need not be the group's coordinator. BrokerFor chooses only among brokers
-// in service. All nodes choose the same broker, and most names keep theirs when other brokers come and go (rendezvous
-// hashing).
+// BrokerFor chooses a broker for a name, and returns its address if that is another node. The HTTP gateway uses it to
+// keep all of a group's consumers on one node, which need not be the group's coordinator. Only active brokers are
+// considered. All nodes choose the same broker, and most names stay on the same broker as others come and go
+// (rendezvous hashing).
 func (n *Node) BrokerFor(name string) (a peer.Address, other bool) {
 	var chosen *metadata.Broker
 	highest := uint64(0)
@@ -242,8 +242,8 @@ func (d *peerDirectory) saveAddress() {
 }
 
 const (
-	// The process at the old address may be this node's previous one, which is still shutting down. checkCopy therefore
-	// asks it again every copyRetryDelay, for at most copyTimeout.
+	// The process at the old address may be this node's previous process, still shutting down. checkCopy therefore
+	// polls it every copyRetryDelay, for at most copyTimeout.
 	copyRetryDelay = 200 * time.Millisecond
 	copyTimeout    = 10 * time.Second
 	// Most processes shut down in less than copyNotice. checkCopy logs a warning only if one takes longer.
@@ -258,7 +258,7 @@ func (d *peerDirectory) stop(done func()) {
 	})
 }
 
-// checkCopy runs start unless the data directory is a copy of one that another process uses. Two processes with the
+// checkCopy runs start unless the data directory is a copy of one that another process is using. Two processes with the
 // same identity would vote twice in the metadata quorum, and each would replace the other's broker registration.
 //
 // If the node's address has changed, checkCopy asks the process at the old address for its identity.
@@ -276,8 +276,8 @@ func (d *peerDirectory) checkCopy(start func()) {
 	ask = func() {
 		n.o.Peers.Call(last, peer.Control, kmsg.NewPtrDescribeClusterRequest(), func(response kmsg.Response, err error) {
 			d.loop.Do(func() {
-				// Each node names itself as the controller, because it forwards the requests for the controller. So
-				// ControllerID is the id of the node that has answered.
+				// Each node names itself as the controller, because it forwards controller requests. ControllerID
+				// therefore identifies the responding node.
 				r, ok := response.(*kmsg.DescribeClusterResponse)
 				switch {
 				case d.stopped:
@@ -285,14 +285,14 @@ func (d *peerDirectory) checkCopy(start func()) {
 					d.setPrevious("")
 					start()
 				case n.o.Runtime.Now().Before(began.Add(copyTimeout)):
-					// The process may be ending, or still starting.
+					// The process may be shutting down or still starting.
 					if err == nil && n.o.Runtime.Now().After(began.Add(copyNotice)) && d.setPrevious(last.String()) {
-						n.logger.Warn("waiting for another process to stop: it runs this node at the node's last address", "node", n.id, "address", last.String())
+						n.logger.Warn("waiting for the process running this node at its previous address to stop", "node", n.id, "address", last.String())
 					}
 					d.loop.After(copyRetryDelay, ask)
 				case err != nil:
 					d.setPrevious("")
-					n.logger.Warn("cannot check whether the data directory is a copy: no answer from the node's last address", "address", last.String(), "error", err)
+					n.logger.Warn("cannot check whether the data directory is a copy: no response from the node's previous address", "address", last.String(), "error", err)
 					start()
 				default:
 					n.fail(fmt.Errorf("the data directory %s is a copy: node %d of the cluster is running at %s; "+
@@ -304,7 +304,7 @@ func (d *peerDirectory) checkCopy(start func()) {
 	ask()
 }
 
-// setPrevious sets d.previous, and reports whether that changes it.
+// setPrevious sets d.previous, and reports whether it changed.
 func (d *peerDirectory) setPrevious(address string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// publisher applies committed metadata to the parts of the node, one delta after another. Requests see an image only
+// publisher applies committed metadata to the node's components, one delta at a time. Requests see an image only
 // after the replicas have applied it, so that clients can use every topic that they can see.
 type publisher struct {
 	node  *Node
@@ -133,9 +133,9 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 	p.next()
 }
 
-// removeStrays removes, once, the logs of partitions that no longer belong to this node. It waits for an image with the
-// registration of this process. An older image may lack partitions that were created later, and removeStrays would
-// delete their logs.
+// removeStrays removes the logs of partitions that no longer belong to this node. It does so only once, and waits for
+// an image that contains this process's registration. An older image may lack partitions that were created later, and
+// removeStrays would delete their logs.
 func (p *publisher) removeStrays(image *metadata.Image) {
 	broker := image.Broker(p.node.id)
 	if p.strayRemoved || broker == nil || broker.BootSequence != uint64(p.node.directory.Meta().BootSeq) {
@@ -147,7 +147,7 @@ func (p *publisher) removeStrays(image *metadata.Image) {
 	}
 }
 
-// elect starts and ends coordinators after partitions of internal topics have changed their leaders.
+// elect starts and stops coordinators when the leadership of internal topic partitions changes.
 func (p *publisher) elect(delta *metadata.Delta) {
 	for _, t := range delta.TopicsDeleted() {
 		p.resignAll(t.Name)
@@ -178,7 +178,7 @@ func (p *publisher) resign(tp kafka.TopicPartition) {
 	}
 }
 
-// resignAll ends the coordinators of a topic's partitions, or of all topics if topic is empty.
+// resignAll stops the coordinators of a topic's partitions, or of all topics if topic is empty.
 func (p *publisher) resignAll(topic string) {
 	for _, tp := range slices.SortedFunc(maps.Keys(p.led), kafka.TopicPartition.Compare) {
 		if topic == "" || topic == tp.Topic {
@@ -193,7 +193,7 @@ func (p *publisher) committedOffset() int64 {
 	return min(p.node.quorum.Committed()-1, p.node.follower.Image().Offset())
 }
 
-// afterApplied runs f when the node has applied all metadata that is committed now.
+// afterApplied runs f when the node has applied all metadata committed so far.
 func (p *publisher) afterApplied(f func()) { p.afterOffset(p.committedOffset(), f) }
 
 // afterOffset runs f when the node has applied the metadata up to an offset, which it may not have received yet. If

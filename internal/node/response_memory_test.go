@@ -20,7 +20,7 @@ import (
 type reservingSlot struct {
 	short    bool // memory is short, so Reserve fails
 	reserved int64
-	response chan []byte // gets the response, or nil if the connection is closed instead
+	response chan []byte // receives the response, or nil if the connection is closed instead
 }
 
 func (*reservingSlot) Buffer() []byte                       { return nil }
@@ -62,8 +62,8 @@ func openSession(t *testing.T) (send func(kmsg.Request, *reservingSlot) []byte) 
 	}
 }
 
-// A partition may hold transactional batches for seconds, until the coordinator has confirmed their transaction. So the
-// memory for them must be reserved.
+// A partition may hold transactional batches for seconds, until the coordinator has confirmed their transaction, so
+// memory must be reserved for them.
 func TestTransactionalBatchesReserveMemory(t *testing.T) {
 	send := openSession(t)
 	produce := kmsg.NewPtrProduceRequest()
@@ -80,7 +80,7 @@ func TestTransactionalBatchesReserveMemory(t *testing.T) {
 	}
 }
 
-// Responses with all groups or all offsets can be large, so their memory must be reserved before they are built.
+// Responses that list all groups or all offsets can be large, so their memory must be reserved before they are built.
 func TestLargeGroupResponsesReserveMemory(t *testing.T) {
 	send := openSession(t)
 	call := func(req kmsg.Request) kmsg.Response {

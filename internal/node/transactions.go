@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/txn"
 )
 
-// connectTransactions creates the transaction coordinator. It returns the verifier: before this node appends the records
-// of a transaction to a partition, the verifier makes sure that the transaction includes the partition.
+// connectTransactions creates the transaction coordinator. It returns the verifier: before this node appends
+// transactional records to a partition, the verifier makes sure that the transaction includes the partition.
 func (n *Node) connectTransactions(static config.Layers, producers *txn.ProducerIDs) *txn.Verifier {
 	rt := n.o.Runtime
 	cluster := transactionCluster{groupTopics{n.publisher}, n, rt.Loop("unreachable nodes")}

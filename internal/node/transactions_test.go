@@ -12,8 +12,8 @@ import (
 )
 
 // TestCommittedTransactionSurvivesItsCoordinator kills the coordinator after it has told the client that the
-// transaction is committed. At that time, some markers may not be written yet. The next coordinator has to write them,
-// and read_committed consumers must see all records.
+// transaction is committed. At that point, some markers may not have been written yet. The next coordinator has to
+// write them, and read_committed consumers must see all records.
 func TestCommittedTransactionSurvivesItsCoordinator(t *testing.T) {
 	for seed := range uint64(8) {
 		c := newCluster(t, seed)
@@ -21,7 +21,7 @@ func TestCommittedTransactionSurvivesItsCoordinator(t *testing.T) {
 		first := c.create()
 		c.join(first)
 		c.join(first)
-		c.await("all nodes serve", func() bool { return c.hosts[1].serves() && c.hosts[2].serves() })
+		c.await("all nodes are serving", func() bool { return c.hosts[1].serves() && c.hosts[2].serves() })
 		c.awaitAgreement()
 		c.awaitVoters(0, 1, 2)
 		if code := c.createTopic(first, "t", 3); code != kafka.None {
@@ -42,14 +42,14 @@ func TestCommittedTransactionSurvivesItsCoordinator(t *testing.T) {
 	}
 }
 
-// A response to WriteTxnMarkers has the results of many transactions. If one partition delayed it for too long, the
-// coordinator would time out and send all markers again.
+// A WriteTxnMarkers response carries the results of many transactions. If one partition delayed it for too long, the
+// coordinator would time out and resend all markers.
 func TestWriteTxnMarkersRespondsBeforeCoordinatorTimesOut(t *testing.T) {
 	c := newCluster(t, 1)
 	first := c.create()
 	c.join(first)
 	c.join(first)
-	c.await("all nodes serve", func() bool { return c.hosts[1].serves() && c.hosts[2].serves() })
+	c.await("all nodes are serving", func() bool { return c.hosts[1].serves() && c.hosts[2].serves() })
 	c.awaitAgreement()
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.Version, find.CoordinatorKey = 1, "g"
@@ -75,7 +75,7 @@ func TestWriteTxnMarkersRespondsBeforeCoordinatorTimesOut(t *testing.T) {
 	}
 }
 
-// transactionalProducer is a client with the transactional id "x". It repeats requests until they succeed.
+// transactionalProducer is a client with the transactional id "x". It retries requests until they succeed.
 type transactionalProducer struct {
 	*cluster
 	producer kafka.Producer

@@ -1,9 +1,9 @@
-// Package pattern matches names with regular expressions that clients choose.
+// Package pattern matches names against client-supplied regular expressions.
 //
-// The time for a match is proportional to the size of the compiled expression and to the length of the name. A short
-// expression such as (x?){1000} has a large compiled form. So the package limits both the length of an expression and
-// its compiled size, and estimates the cost of a match in steps. Callers that match many names pause after MaxSteps, to
-// let other work run.
+// Matching time is proportional to the size of the compiled expression and to the length of the name. A short
+// expression such as (x?){1000} has a large compiled form. The package therefore limits both the length of an
+// expression and its compiled size, and estimates the cost of a match in steps. Callers that match many names pause
+// after MaxSteps, to let other work run.
 package pattern
 
 import (
@@ -17,7 +17,7 @@ const (
 	maxInstructions = 5_000
 )
 
-// MaxSteps is the number of steps after which a caller pauses. They take less than a second.
+// MaxSteps is the number of steps after which a caller should pause. That many steps take less than a second.
 const MaxSteps = 10_000_000
 
 // compileSteps is the estimated cost of Compile for each instruction.
@@ -32,7 +32,7 @@ type Pattern struct {
 	instructions int
 }
 
-// Compile returns a pattern that matches whole names. Like Kafka, it uses the syntax of RE2.
+// Compile returns a pattern that matches whole names. Like Kafka, it uses RE2 syntax.
 func Compile(expression string) (*Pattern, error) {
 	if len(expression) > maxBytes {
 		return nil, ErrTooLarge
@@ -41,7 +41,7 @@ func Compile(expression string) (*Pattern, error) {
 	if err != nil {
 		return nil, err
 	}
-	whole := `\A(?:` + parsed.String() + `)\z` // not the expression itself: it may end within a quotation that begins with \Q
+	whole := `\A(?:` + parsed.String() + `)\z` // not the raw expression, which may have an unterminated \Q
 	program, err := syntax.Compile(parsed.Simplify())
 	if err != nil || len(program.Inst) > maxInstructions {
 		return nil, ErrTooLarge

@@ -35,8 +35,8 @@ func TestInvalidExpressions(t *testing.T) {
 	}
 }
 
-// BenchmarkMaxSteps measures how long callers work before they pause, with one of the slowest expressions in proportion
-// to its size.
+// BenchmarkMaxSteps measures how long callers work before they pause, using one of the slowest expressions for its
+// size.
 func BenchmarkMaxSteps(b *testing.B) {
 	p, err := Compile("(x?){900}y")
 	if err != nil {

@@ -1,15 +1,15 @@
 // Package peer sends requests to other nodes.
 //
-// A Network carries requests of the Kafka protocol, and some of Gregor's own (package wire), to a node at an address.
+// A Network carries Kafka protocol requests, and some of Gregor's own (package wire), to a node at an address.
 // It guarantees that
 //   - each call gets one response or one error;
-//   - the other node receives the requests of one class in the order of the calls, while the connection lasts;
+//   - the other node receives the requests of one class in call order, as long as the connection stays open;
 //   - a call to an unreachable node fails quickly.
 //
 // It never retries a request, because only the caller knows whether that is safe.
 //
 // Sockets is the network of a real node; the simulation has its own. Package node passes one of them to the packages
-// that talk to other nodes. Those packages find the addresses in the metadata. This package does not read it.
+// that talk to other nodes. Those packages look up addresses in the metadata, which this package never reads.
 package peer
 
 import (
@@ -34,46 +34,45 @@ func (a Address) String() string {
 	return a.Host + ":" + strconv.Itoa(int(a.Port))
 }
 
-// Class is the class of a connection. Responses arrive in the order of the requests, so a slow request delays all
-// later ones on the same connection. Each class has its own connection to each address, which is opened by the first
-// call.
+// Class is the class of a connection. Responses arrive in request order, so a slow request delays all later ones on the
+// same connection. Each class has its own connection to each address, which is opened by the first call.
 type Class uint8
 
 const (
-	// Quorum is for raft messages and reports of replication progress. The other node answers them immediately.
+	// Quorum is for raft messages and replication progress reports. The other node answers them immediately.
 	Quorum Class = iota
 	// Control is for a node's own requests to the active controller, such as registrations and heartbeats, and for the
-	// questions that a starting node asks other nodes.
+	// queries that a starting node sends to other nodes.
 	Control
 	// Forwarded is for requests from clients that a node forwards to the active controller. They may take a long time.
 	Forwarded
-	// Records is for the fetch requests of followers, which may wait at the leader for new records.
+	// Records is for follower fetch requests, which may wait at the leader for new records.
 	Records
 	// Metadata is for requests for committed metadata, which may wait at the other node for new batches, and for
 	// snapshots.
 	Metadata
-	// Transactions is for requests of partition leaders to transaction coordinators.
+	// Transactions is for requests from partition leaders to transaction coordinators.
 	Transactions
-	// Markers is for the markers that transaction coordinators send to partition leaders. Those respond when the
+	// Markers is for the markers that transaction coordinators send to partition leaders. The leaders respond once the
 	// markers are replicated.
 	Markers
-	// Schemas is for requests to the schema registry that a node forwards.
+	// Schemas is for forwarded schema registry requests.
 	Schemas
-	// Connectors is for requests about connectors that a node forwards.
+	// Connectors is for forwarded connector requests.
 	Connectors
 )
 
-// ErrUnreachable is wrapped by errors about a node that could not be reached, or that did not respond. The node may or
-// may not have handled the request.
+// ErrUnreachable is returned, wrapped, when a node cannot be reached or does not respond. The node may or may not have
+// handled the request.
 var ErrUnreachable = errors.New("node is unreachable")
 
-// ErrNoConnection is wrapped, with ErrUnreachable, by errors about an address to which no connection could be opened.
+// ErrNoConnection is returned, wrapped together with ErrUnreachable, when a connection cannot be established.
 var ErrNoConnection = errors.New("no connection")
 
 // Network sends requests to other nodes.
 type Network interface {
-	// Call sends a request, encoded in the version that is set in it. It calls the function answered exactly once, with
-	// the response or an error. The function may run on any goroutine, but Call itself never runs it, so callers may
+	// Call sends a request, encoded in the request's own version. It invokes the answered callback exactly once, with
+	// the response or an error. The callback may run on any goroutine, but Call itself never runs it, so callers may
 	// hold locks.
 	Call(to Address, class Class, request kmsg.Request, answered func(kmsg.Response, error))
 }

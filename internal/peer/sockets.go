@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// callTimeout is the timeout of a request that the other node answers immediately.
+	// callTimeout is the timeout for a request that the other node answers immediately.
 	callTimeout = 5 * time.Second
 	// waitTimeout is added to the time that a request itself allows the other node to wait.
 	waitTimeout = 5 * time.Second
-	// quorumTimeout is the timeout in the class Quorum. All its messages are small and answered immediately, so a node
+	// quorumTimeout is the timeout for the Quorum class. Its messages are small and answered immediately, so a node
 	// that is silent for that long is unreachable or hung.
 	quorumTimeout = 3 * time.Second
-	// DialTimeout is the time after which connecting to a host that does not answer fails.
+	// DialTimeout is how long a connection attempt waits for an unresponsive host.
 	DialTimeout = 2 * time.Second
 	// handshakeTimeout is the timeout for Secure.
 	handshakeTimeout = 5 * time.Second
 	// After a failure, calls fail immediately for minBackoff. Each further failure doubles this time, up to maxBackoff.
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
-	// maxKeptBuffer is the largest send buffer that a connection keeps. It is also the size of the parts in which a
-	// connection sends large requests.
+	// maxKeptBuffer is the largest send buffer that a connection keeps. It is also the chunk size for sending large
+	// requests.
 	maxKeptBuffer = 1 << 20
 )
 
@@ -53,7 +53,7 @@ type target struct {
 	class   Class
 }
 
-// New returns a network without connections. clientID is the client id in the headers of the requests.
+// New returns a network without connections. clientID is sent in each request header.
 func New(clientID string) *Sockets {
 	return &Sockets{clientID: clientID, connections: map[target]*connection{},
 		dial: func(address string, timeout time.Duration) (net.Conn, error) {
@@ -112,7 +112,7 @@ func (s *Sockets) Close() {
 	}
 }
 
-// Timeout returns the timeout of a request: the time that the other node may wait before it responds, plus a margin.
+// Timeout returns the timeout for a request: the time that the other node may wait before it responds, plus a margin.
 func Timeout(class Class, request kmsg.Request) time.Duration {
 	if class == Quorum {
 		return quorumTimeout
@@ -129,7 +129,8 @@ func Timeout(class Class, request kmsg.Request) time.Duration {
 }
 
 // connection is the connection to one address for one class. After a failure, it is reopened when there is something to
-// send. A goroutine for writing runs while there are requests to send, and one for reading while the connection lasts.
+// send. A writer goroutine runs while there are requests to send, and a reader goroutine runs while the connection is
+// open.
 type connection struct {
 	sockets *Sockets
 	target  target
@@ -139,8 +140,8 @@ type connection struct {
 	next     int32      // the correlation id of the next request
 	out      []byte     // frames to send
 	spare    []byte     // a buffer for out
-	writing  bool       // the writing goroutine is running
-	pending  []call     // calls without a response, in the order of their requests
+	writing  bool       // the writer goroutine is running
+	pending  []call     // calls in flight, in request order
 	backoff  time.Duration
 	retryAt  time.Time // calls fail until then
 	lastErr  error
@@ -148,7 +149,7 @@ type connection struct {
 	timerDue time.Time
 	closed   bool
 
-	// progress is when bytes last arrived, or a part of a large request was last sent, in ns since 1970.
+	// progress is when bytes last arrived, or a chunk of a large request was last sent, in Unix nanoseconds.
 	progress atomic.Int64
 }
 
@@ -193,7 +194,7 @@ func (c *connection) maxSilence() time.Duration {
 	return waitTimeout
 }
 
-// setTimer makes sure that checkTimeouts runs when a call is due. The mutex must be locked.
+// setTimer makes sure that checkTimeouts runs when a call is due. c.mu must be held.
 func (c *connection) setTimer(due time.Time) {
 	if c.timer == nil {
 		c.timer, c.timerDue = time.AfterFunc(time.Until(due), c.checkTimeouts), due
@@ -226,7 +227,7 @@ func (c *connection) checkTimeouts() {
 	conn := c.conn
 	c.mu.Unlock()
 	if late {
-		c.end(conn, errors.New("no response in time"))
+		c.end(conn, errors.New("timed out waiting for a response"))
 	}
 }
 
@@ -265,10 +266,10 @@ func (c *connection) write() {
 	c.writing = false
 }
 
-// send writes frames in parts. Each part has its own timeout.
+// send writes frames in chunks. Each chunk has its own timeout.
 //
-// Sending small frames does not count as progress, because the operating system accepts many of them for a node that no
-// longer reads.
+// Sending small frames does not count as progress, because the operating system buffers many of them even if the other
+// node has stopped reading.
 func (c *connection) send(conn net.Conn, frames []byte) error {
 	for len(frames) > 0 {
 		part := frames[:min(len(frames), maxKeptBuffer)]
@@ -296,7 +297,7 @@ func (c *connection) end(conn net.Conn, err error) {
 	c.fail(err)
 }
 
-// fail closes the connection and fails all pending calls. The mutex must be locked.
+// fail closes the connection and fails all pending calls. c.mu must be held.
 func (c *connection) fail(err error) {
 	failed := c.pending
 	if c.conn != nil {
@@ -326,7 +327,7 @@ func (c *connection) fail(err error) {
 	}()
 }
 
-// read reads responses until the connection ends, and passes them to the callers.
+// read reads responses until the connection closes, and passes them to the callers.
 func (c *connection) read(conn net.Conn) {
 	in := wire.NewFrameReader(timedConn{conn, &c.progress})
 	for {

@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// node is a server that answers a ForwardRequest with the frame in it. The Listener in the request selects a different
+// node is a server that answers a ForwardRequest by echoing its frame. The request's Listener field selects a different
 // behavior: "large" repeats the frame many times, and "close" closes the connection without an answer.
 type node struct {
 	listener net.Listener
@@ -175,7 +175,7 @@ func TestLargeRequestFailsIfNodeStopsReading(t *testing.T) {
 }
 
 // sendSlowly sends a request to a node that reads one MiB per second. If exit is not nil, the node stops reading
-// after half a minute. sendSlowly returns the size of the answer, which repeats the request.
+// after half a minute. sendSlowly returns the size of the answer, which echoes the request.
 func sendSlowly(size int, exit chan struct{}) (int, error) {
 	s := New("gregor-1")
 	defer s.Close()

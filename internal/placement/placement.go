@@ -1,11 +1,11 @@
 // Package placement plans which brokers should hold the replicas of existing partitions. It balances a cluster, fills
-// new brokers, empties a broker, and adds replicas to a topic. The controller and the command "gregor cluster" carry
+// new brokers, empties a broker, and adds replicas to a topic. The controller and the "gregor cluster" command carry
 // out its plans.
 //
 // A plan copies as few replicas as possible, because copying is expensive. Changing the preferred leader costs
 // nothing. A plan never puts two replicas of a partition on the same broker. It does not increase the number of a
 // partition's replicas in a rack, unless there is no other way to empty a broker or to add replicas. The same cluster
-// always leads to the same plan. Plans count replicas and ignore their sizes.
+// always yields the same plan. Plans count replicas and ignore their sizes.
 package placement
 
 import (
@@ -41,7 +41,7 @@ type Move struct {
 
 // Plan is the planned state of a cluster.
 //
-// A plan counts the replicas and preferred leaders of each broker, for the cluster and for each topic. The cluster's
+// A plan counts each broker's replicas and preferred leaders, both cluster-wide and per topic. The cluster's
 // load decides which brokers a replica moves between, and the load of each topic decides which replica moves. If only
 // the cluster's load decided, a new broker could get all replicas of one topic and none of the next.
 type Plan struct {
@@ -51,7 +51,7 @@ type Plan struct {
 	original   [][]int32 // the original replicas of each partition
 	load                 // of the cluster
 	topics     []load
-	recipients []int32 // the brokers that can get more replicas and leaders; nil for all
+	recipients []int32 // the brokers that may receive more replicas and leaders; nil for all
 }
 
 // load counts the replicas and preferred leaders of each broker.
@@ -62,8 +62,8 @@ type load struct {
 
 func newLoad() load { return load{map[int32]int{}, map[int32]int{}} }
 
-// count adds by to the number of replicas of broker id. place is the index in the partition's list of replicas: if it is 0,
-// count also adds by to the number of preferred leaders.
+// count adjusts a broker's replica count by the given amount. place is the replica's index in the partition's replica
+// list; if it is 0, count also adjusts the broker's preferred leader count.
 func (l load) count(id int32, place, by int) {
 	l.replicas[id] += by
 	if place == 0 {
@@ -101,15 +101,15 @@ func (s *Plan) count(p *Partition, id int32, place, by int) {
 	s.topics[p.topic].count(id, place, by)
 }
 
-// replace assigns a replica to another broker. place is its index in the partition's list of replicas.
+// replace assigns a replica to another broker. place is the replica's index in the partition's replica list.
 func (s *Plan) replace(p *Partition, place int, id int32) {
 	s.count(p, p.Replicas[place], place, -1)
 	p.Replicas[place] = id
 	s.count(p, id, place, 1)
 }
 
-// replicasInRack returns how many replicas of a partition are in the same rack as broker id, not counting the replica at
-// place. A broker without a rack does not share one with any other broker.
+// replicasInRack returns how many replicas of a partition are in the same rack as broker id, not counting the replica
+// at index place. A broker without a rack does not share one with any other broker.
 func (s *Plan) replicasInRack(p *Partition, place int, id int32) (n int) {
 	for i, other := range p.Replicas {
 		if i != place && s.rack[id] != "" && s.rack[other] == s.rack[id] {
@@ -139,8 +139,8 @@ func (s *Plan) Drain(id int32) (stuck []Partition) {
 	return stuck
 }
 
-// bestBroker returns the best broker for a place in the list of replicas. It returns false if every broker already has
-// a replica.
+// bestBroker returns the best broker for the given position in the replica list. It returns false if every broker
+// already has a replica.
 func (s *Plan) bestBroker(p *Partition, place int) (best int32, found bool) {
 	for _, b := range s.brokers {
 		if !slices.Contains(p.Replicas, b.ID) && (!found || s.better(p, place, b.ID, best)) {
@@ -150,13 +150,13 @@ func (s *Plan) bestBroker(p *Partition, place int) (best int32, found bool) {
 	return best, found
 }
 
-// mayReceive reports whether a broker can get more replicas and leaders.
+// mayReceive reports whether a broker may receive more replicas and leaders.
 func (s *Plan) mayReceive(id int32) bool {
 	return s.recipients == nil || slices.Contains(s.recipients, id)
 }
 
-// better reports whether broker a is a better choice than b for a place in the list of replicas: fewer of the
-// partition's other replicas are in its rack or, if that is equal, its load is lower.
+// better reports whether broker a is a better choice than b for the given position in the replica list. It prefers the
+// broker whose rack holds fewer of the partition's other replicas, and breaks ties by load.
 func (s *Plan) better(p *Partition, place int, a, b int32) bool {
 	leaders := 0
 	if place == 0 {
@@ -190,8 +190,8 @@ func (s *Plan) SpreadTo(recipients []int32, limit int) {
 	s.recipients = nil
 }
 
-// AddReplicas adds replicas to the partitions of a topic that have fewer than the given number, as far as there are
-// enough brokers. It changes at most limit partitions, and returns how many.
+// AddReplicas adds replicas to the partitions of a topic that have fewer than the given number, as far as the number of
+// brokers allows. It changes at most limit partitions and returns the number changed.
 func (s *Plan) AddReplicas(topic string, replicas, limit int) (changed int) {
 	for i := range s.partitions {
 		p := &s.partitions[i]

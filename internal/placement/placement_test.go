@@ -26,7 +26,7 @@ func (s *Plan) loads() (replicas, leaders []int) {
 	return replicas, leaders
 }
 
-// check checks that each partition has as many replicas as before, on different brokers.
+// check verifies that each partition has as many replicas as before, on different brokers.
 func (s *Plan) check(t *testing.T) {
 	t.Helper()
 	counted := map[int32]int{}
@@ -164,7 +164,7 @@ func TestSpreadToMovesOnlyToRecipients(t *testing.T) {
 				break
 			}
 			if steps > 400 {
-				t.Fatalf("the moves do not end: %v", moves)
+				t.Fatalf("the plan does not converge: %v", moves)
 			}
 			for _, m := range moves {
 				for n, id := range m.To {
