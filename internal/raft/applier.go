@@ -9,9 +9,9 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// applier gives committed batches to the machine: in order and exactly once, although two sources deliver them. Raft
-// delivers to members, and the puller to all other nodes. A node that becomes a member, or is removed from the members,
-// may get a batch from both. So applier skips the batches that the machine already has.
+// applier applies committed batches to the machine, in order and exactly once, even though they come from two sources:
+// raft on members, and the puller on all other nodes. A node that is joining or leaving the quorum may receive a batch
+// from both, so applier skips batches that the machine already has.
 type applier struct {
 	machine Machine
 	// advanced is called after more batches have been committed and applied.
@@ -29,7 +29,7 @@ type applier struct {
 	listener func(offset int64) // see Node.OnCommitted
 }
 
-// newApplier returns an applier for a machine that has the state of a snapshot.
+// newApplier returns an applier for a machine that has been restored from a snapshot.
 func newApplier(machine Machine, s snapshotID) *applier {
 	return &applier{machine: machine, known: s.index, applied: s, recent: recentBatches{after: s.index},
 		end: int64(s.index) + 1}
@@ -48,7 +48,7 @@ func (a *applier) applyEntry(e *raftpb.Entry) error {
 	return nil
 }
 
-// apply applies the batch of an entry, unless the machine already has it.
+// apply applies an entry's batch, unless the machine already has it.
 func (a *applier) apply(index uint64, batch []byte) error {
 	if index <= a.known {
 		return nil
@@ -61,8 +61,8 @@ func (a *applier) apply(index uint64, batch []byte) error {
 	return nil
 }
 
-// isBatch reports whether an entry is for the machine. Each election appends an empty entry, and changes to the
-// membership are for raft.
+// isBatch reports whether an entry is for the machine. Each election appends an empty entry, and membership changes are
+// for raft itself.
 func isBatch(e *raftpb.Entry) bool { return e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 }
 
 // load replaces the machine's state with a snapshot.
@@ -85,7 +85,7 @@ func loadMachine(machine Machine, index uint64, batches [][]byte) error {
 	return nil
 }
 
-// announce publishes the offset after the last applied entry, and calls the functions listener and advanced.
+// announce publishes the offset after the last applied entry, and calls a.listener and a.advanced.
 func (a *applier) announce() {
 	a.mu.Lock()
 	a.end = int64(a.known) + 1
@@ -114,10 +114,10 @@ func (a *applier) listen(f func(offset int64)) {
 	}
 }
 
-// maxRecentBytes is the approximate size of the batches that are kept for nodes that pull.
+// maxRecentBytes is roughly how many bytes of batches are kept for nodes that pull.
 const maxRecentBytes = 8 << 20
 
-// recentBatches holds the last applied batches: all those with an index > after.
+// recentBatches holds the most recently applied batches: all those with index > after.
 type recentBatches struct {
 	after   uint64
 	batches []wire.MetadataBatch
@@ -140,8 +140,8 @@ func (r *recentBatches) add(index uint64, batch []byte) {
 	r.batches = append([]wire.MetadataBatch(nil), r.batches[dropped:]...)
 }
 
-// from returns the batches from an offset on: at most maxBytes, but always the first one. It also returns the offset at
-// which the caller must continue, which is end if the result contains all batches up to there.
+// from returns the batches starting at offset, up to maxBytes but always including the first. It also returns the
+// offset at which the caller must continue, which equals the end argument if no batches remain.
 func (r *recentBatches) from(offset int64, maxBytes int, end int64) ([]wire.MetadataBatch, int64) {
 	first := len(r.batches)
 	for first > 0 && r.batches[first-1].Offset >= offset {

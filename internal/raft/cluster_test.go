@@ -35,7 +35,7 @@ func seeds(count uint64) uint64 {
 // maxNode is the highest node id in a simulated cluster.
 const maxNode = 19
 
-// cluster is a simulated cluster: nodes create it, join and leave, over a network whose connections break.
+// cluster is a simulated cluster in which nodes join and leave and network connections break.
 type cluster struct {
 	t         *testing.T
 	world     *sim.World
@@ -43,7 +43,7 @@ type cluster struct {
 	rand      *rand.Rand
 	nodes     map[kafka.NodeID]*testNode
 	isolated  map[kafka.NodeID]bool // nodes that are cut off from the network
-	slow      time.Duration         // the time that each disk takes for a write
+	slow      time.Duration         // the write latency of every disk
 	batchSize int                   // the minimum size of a batch
 	maxVoters int
 	id        string
@@ -58,7 +58,7 @@ type testNode struct {
 	id           kafka.NodeID
 	disk         *vfs.Memory
 	faulty       *vfs.Faulty   // the disk as the running process sees it
-	slow         time.Duration // the time that this disk takes for a write, if longer than cluster.slow
+	slow         time.Duration // this disk's write latency, if higher than cluster.slow
 	unregistered bool          // an operator has removed the broker
 }
 
@@ -114,7 +114,7 @@ func (c *cluster) start(id kafka.NodeID) *testNode {
 	return n
 }
 
-// kill ends a node's process, and its disk loses power.
+// kill ends a node's process and cuts power to its disk.
 func (c *cluster) kill(id kafka.NodeID) {
 	n := c.nodes[id]
 	n.process.Kill()
@@ -156,8 +156,7 @@ func (c *cluster) leader() *testNode {
 	return nil
 }
 
-// peerDirectory knows all nodes that have ever started. The method Brokers leaves out those that an operator has
-// removed.
+// peerDirectory knows all nodes that have ever started. Its Brokers method omits those that an operator has removed.
 type peerDirectory struct {
 	c    *cluster
 	self kafka.NodeID
@@ -181,7 +180,7 @@ func (d peerDirectory) Addresses() (all []peer.Address) {
 	return all
 }
 
-// protocol serves the requests of other nodes, as package api does.
+// protocol serves requests from other nodes, as package api does.
 type protocol struct{ m *member }
 
 func (p protocol) Open(server.Peer) server.Session { return &session{protocol: p} }
@@ -244,7 +243,7 @@ type slowDisk struct {
 	n *testNode
 }
 
-// Do delays f if there is something to sync. It may read core.writes, because core calls it with the mutex locked.
+// Do delays f if there is something to sync. It may read core.writes, because core calls it with its mutex held.
 func (d slowDisk) Do(f func()) {
 	if slow := max(d.c.slow, d.n.slow); slow > 0 && d.n.member != nil {
 		for _, m := range d.n.core.writes {
@@ -312,8 +311,8 @@ func (c *cluster) waitForVoters(ids ...kafka.NodeID) {
 	c.checkAgreement()
 }
 
-// checkAgreement waits until all running nodes have applied the same batches, and checks that these include all
-// acknowledged ones, each once.
+// checkAgreement waits until all running nodes have applied the same batches, and checks that these include every
+// acknowledged batch exactly once.
 func (c *cluster) checkAgreement() {
 	c.t.Helper()
 	c.waitFor("agreement", func() bool {
@@ -353,7 +352,7 @@ func TestClusterGrowsToThreeVotersAndAnObserver(t *testing.T) {
 	}
 	c.start(2)
 	c.world.Run(3 * time.Second)
-	c.waitForVoters(1) // with two voters, the loss of either would stop the quorum
+	c.waitForVoters(1) // with two voters, losing either would stop the quorum
 	if members := c.nodes[1].Status().Members; len(members) != 2 {
 		t.Fatalf("members are %+v, want a voter and a learner", members)
 	}
@@ -416,7 +415,7 @@ func TestElectionSucceedsWhenAllDisksAreSlow(t *testing.T) {
 	}
 }
 
-// TestLeaderWithSlowDiskTransfersLeadership makes the disk of the leader hang, while its heartbeats continue.
+// TestLeaderWithSlowDiskTransfersLeadership makes the leader's disk hang while its heartbeats continue.
 func TestLeaderWithSlowDiskTransfersLeadership(t *testing.T) {
 	for seed := range seeds(2) {
 		c := newTrio(t, seed)
@@ -538,8 +537,8 @@ func TestTransferLeadership(t *testing.T) {
 	c.waitFor("a transfer by a follower", func() bool { return done })
 }
 
-// TestConfirmLeader checks that only the real leader is confirmed, and only after it has applied everything that was
-// committed before. An isolated leader still believes for a while that it leads.
+// TestConfirmLeader checks that only the real leader is confirmed, and only after it has applied everything committed
+// earlier. An isolated leader still believes for a while that it leads.
 func TestConfirmLeader(t *testing.T) {
 	for seed := range seeds(5) {
 		c := newTrio(t, 100+seed)
@@ -583,8 +582,8 @@ func TestConfirmLeader(t *testing.T) {
 	}
 }
 
-// TestNodeWithOldLogStops starts a node from an old copy of its disk. The copy lacks entries that the node has
-// acknowledged since.
+// TestNodeWithOldLogStops starts a node from an old copy of its disk. The copy lacks entries that the node has since
+// acknowledged.
 func TestNodeWithOldLogStops(t *testing.T) {
 	c := newTrio(t, 9)
 	restored := c.nodes[2]
@@ -605,7 +604,7 @@ func TestNodeWithOldLogStops(t *testing.T) {
 	c.kill(restored.id)
 	c.write()
 	c.checkAgreement()
-	// The error tells the operator to start the node with an empty directory. That works.
+	// The error tells the operator to start the node with an empty directory. Check that this advice works.
 	restored.disk = vfs.NewMemory()
 	c.start(restored.id)
 	c.waitForVoters(1, 2, 3)

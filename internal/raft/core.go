@@ -16,27 +16,27 @@ import (
 
 const (
 	// maxBatch is the largest batch that Append accepts. maxUncommitted limits the entries that are proposed but not
-	// yet committed; it leaves space for the batches that package statemachine has in progress.
+	// yet committed; it leaves room for the batches that package statemachine has in flight.
 	maxBatch       = 8 << 20
 	maxUncommitted = 16 << 20
 	// leaderTimeout is how long a member still relies on raft for committed entries after the leader's last message.
-	// Then it pulls them from other nodes (see puller).
+	// After that, it pulls them from other nodes (see puller).
 	leaderTimeout = 1500 * time.Millisecond
 )
 
-// core is the Raft algorithm itself: etcd's RawNode, the log in memory, and queues of the work that RawNode requests.
+// core is the Raft algorithm itself: etcd's RawNode, the in-memory log, and queues for the work that RawNode requests.
 //
 // RawNode does no I/O. It returns entries to write, entries to apply and messages to send, and needs to know when they
-// have been written and applied. core queues this work in raft's order. The disk loop writes (see disk), the raft loop
+// have been written and applied. core queues this work in raft's order. The disk loop writes (see disk); the raft loop
 // applies and sends (see Node.process).
 //
-// The other parts read a copy of the state, and change raft with update. RawNode runs under a mutex and not on a loop,
-// because Append must return an offset immediately.
+// The other components read a copy of the state, and change raft through core.update. RawNode runs under a mutex rather
+// than on a loop, because Append must return an offset immediately.
 type core struct {
 	id      uint64 // the raft id of this member
-	dir     string // the metadata directory, for errors
+	dir     string // the metadata directory, for error messages
 	runtime loop.Runtime
-	// wakeDisk and wakeRaft make the loops take their work. They are called with mu locked, so they must not block.
+	// wakeDisk and wakeRaft tell the loops that work is queued. They are called with mu held, so they must not block.
 	wakeDisk, wakeRaft func()
 
 	mu    sync.Mutex // guards all fields below
@@ -59,8 +59,8 @@ type core struct {
 	lastLedTerm uint64               // the last term in which this member knew a leader
 	heard       map[uint64]time.Time // when a member last sent a message
 
-	closed bool // raft gets no more input, but the queued work is still done
-	failed bool // no more work is done
+	closed bool // raft accepts no more input, but queued work still completes
+	failed bool // all work has stopped
 }
 
 // state is this member's view of the quorum at one moment.
@@ -80,7 +80,7 @@ func (s state) hearsLeader(now time.Time) bool {
 	return s.leads || s.leader != 0 && now.Sub(s.leaderHeard) < leaderTimeout
 }
 
-// quorumState is the state with everything that raft knows about the members.
+// quorumState extends state with everything that raft knows about the members.
 type quorumState struct {
 	state
 	commit   uint64 // the last committed entry
@@ -88,7 +88,7 @@ type quorumState struct {
 	progress []progress
 }
 
-// progress describes how much of the log a member has. Only the leader knows match.
+// progress describes how much of the log a member has. The match field is valid only on the leader.
 type progress struct {
 	id    uint64
 	voter bool
@@ -130,7 +130,7 @@ func (c *core) quorumState() quorumState {
 	return s
 }
 
-// update calls f with raft and the current state, and queues the work that results. After the node has closed or
+// update calls f with raft and the current state, and queues the resulting work. After the node has closed or
 // failed, it does nothing. f must not call core.
 func (c *core) update(f func(raw *etcd.RawNode, s state)) {
 	c.mu.Lock()
@@ -141,18 +141,18 @@ func (c *core) update(f func(raw *etcd.RawNode, s state)) {
 	}
 }
 
-// step gives raft a message from another member.
+// step passes a message from another member to raft.
 func (c *core) step(m *raftpb.Message) (err error) {
 	c.update(func(raw *etcd.RawNode, s state) {
 		c.heard[m.GetFrom()] = c.runtime.Now()
 		if err = c.checkLog(m); err == nil {
-			_ = raw.Step(m) // raft ignores messages that are out of date
+			_ = raw.Step(m) // raft ignores stale messages
 		}
 	})
 	return err
 }
 
-// checkLog fails if the leader's heartbeat shows that this member has lost a part of its log. A heartbeat commits only
+// checkLog fails if the leader's heartbeat shows that this member has lost part of its log. A heartbeat commits only
 // entries that the receiver has acknowledged, so they must be in its log. Raft itself panics if they are not.
 func (c *core) checkLog(m *raftpb.Message) error {
 	if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.term && m.GetCommit() > c.store.last() {
@@ -183,7 +183,7 @@ func (c *core) propose(epoch int32, batch []byte) (next int64, err error) {
 	return int64(c.store.last()) + 1, nil
 }
 
-// changeMembers applies a committed change to the membership.
+// changeMembers applies a committed membership change.
 func (c *core) changeMembers(change raftpb.ConfChangeI) members {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -197,12 +197,12 @@ func (c *core) setMembers(m members) {
 	c.store.members = m
 }
 
-// collect takes all work that raft has ready and queues it for the loops. The mutex must be locked, which keeps the
+// collect takes all work that raft has ready and queues it for the loops. c.mu must be held, which keeps the
 // queues in raft's order.
 func (c *core) collect() {
 	for c.raw.HasReady() {
 		ready := c.raw.Ready()
-		// The store has entries before the disk does. Raft does not read an entry from the store until a call of
+		// Entries reach the store before they reach the disk. Raft does not read an entry from the store until
 		// c.written has reported that the entry is on disk.
 		must.NoError(c.store.Append(ready.Entries), "keep entries in memory")
 		if ready.SoftState != nil {
@@ -277,7 +277,7 @@ func (c *core) takeCommitted() (committed, outbox []*raftpb.Message, ok bool) {
 	return committed, outbox, !c.failed
 }
 
-// applied tells raft that committed entries were applied, and returns the state after that.
+// applied tells raft that committed entries were applied, and returns the resulting state.
 func (c *core) applied(committed []*raftpb.Message) state {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -299,7 +299,7 @@ func (c *core) finish(work []*raftpb.Message) {
 	for _, w := range work {
 		for _, m := range w.GetResponses() {
 			if m.GetTo() == c.id {
-				_ = c.raw.Step(m) // raft ignores messages that are out of date
+				_ = c.raw.Step(m) // raft ignores stale messages
 			} else {
 				c.outbox = append(c.outbox, m)
 			}
@@ -345,8 +345,8 @@ func (c *core) snapshotWritten(id snapshotID, m members) {
 	c.store.newest, c.store.newestMembers = id, m
 }
 
-// compact records that a snapshot of this node is on disk, and drops old entries from memory. The parameter tail is the
-// number of entries before the snapshot that it keeps.
+// compact records that a local snapshot is on disk, and drops old entries from memory. It keeps the last tail entries
+// that precede the snapshot.
 func (c *core) compact(id snapshotID, m members, tail uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,9 +9,9 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// disk writes raft's entries, hard state and snapshots to disk. Each call of process takes everything that has queued
-// up, writes it as one frame and syncs once. More work queues up during the sync, so the load decides how many entries
-// share a sync. All methods run on the disk loop.
+// disk writes raft's entries, hard state and snapshots to disk. Each call to disk.process takes everything that has
+// queued up, writes it as one frame and syncs once. More work queues up during the sync, so the load determines how
+// many entries share a sync. All methods run on the disk loop.
 type disk struct {
 	*env
 	core *core
@@ -53,8 +53,7 @@ func (d *disk) write(writes []*raftpb.Message) error {
 		}
 	}
 	if !sync && len(entries) == 0 {
-		// Only the commit index has changed. The next frame includes it. If a crash loses it, the leader sends it
-		// again.
+		// Only the commit index has changed. The next frame includes it. If a crash loses it, the leader resends it.
 		d.wal.hard = hard
 		return nil
 	}

@@ -36,7 +36,7 @@ func TestFullDiskDelaysSnapshot(t *testing.T) {
 	}
 }
 
-// TestFullDiskOfLeaderDelaysNewVoter replaces a voter while the leader has no space for the snapshot that the new one
+// TestFullDiskOfLeaderDelaysNewVoter replaces a voter while the leader has no space for the snapshot that the new voter
 // needs. Until there is space, the new node is an observer: it applies committed batches, but does not vote.
 func TestFullDiskOfLeaderDelaysNewVoter(t *testing.T) {
 	c := newCluster(t, 8)

@@ -9,28 +9,28 @@ import (
 
 const (
 	tick = 50 * time.Millisecond
-	// onlyMemberTick is the tick of a leader without followers.
+	// onlyMemberTick is the tick interval for a leader without followers.
 	onlyMemberTick = 100 * time.Millisecond
 	// electionTicks is the election timeout in ticks. A member campaigns when it has not heard from a leader for 0.5 to
-	// 1 s. In Kafka, it waits for 2 s (controller.quorum.fetch.timeout.ms). Most elections start earlier, see
-	// disconnected.
+	// 1 s. Kafka waits 2 s (controller.quorum.fetch.timeout.ms). Most elections start sooner; see
+	// elections.disconnected.
 	electionTicks = 10
-	// maxSlowdown is the factor by which the election timeout may grow.
+	// maxSlowdown is the largest factor by which the election timeout may grow.
 	maxSlowdown = 8
 	// leaderGrace is how long a member waits for another message from the leader after their connection has broken.
 	leaderGrace = 50 * time.Millisecond
-	// campaignStep is the time between the campaigns of two voters that have lost the leader. A campaign that wins
-	// takes about as long, because it needs two syncs. Up to campaignJitter is added at random.
+	// campaignStep is the time between the campaigns of two voters that have lost the leader. A successful campaign
+	// takes about that long, because it needs two syncs. A random delay of up to campaignJitter is added.
 	campaignStep   = 60 * time.Millisecond
 	campaignJitter = 10 * time.Millisecond
 )
 
 // elections decides when this member campaigns. In three cases, it does not rely on raft's election timeout alone:
 //
-//   - When the only voter of a quorum starts, it campaigns immediately, because it need not wait for other candidates.
+//   - When a sole voter starts, it campaigns immediately, because it need not wait for other candidates.
 //   - When the leader's process ends, its connections break. The other voters then campaign before the timeout.
-//   - When disks are slow, the timeout expires before the votes are on disk. So raft's clock slows down with each term
-//     that had no leader.
+//   - When disks are slow, the timeout expires before the votes are on disk. Raft's clock therefore slows down
+//     with each leaderless term.
 type elections struct {
 	*env
 	core  *core
@@ -59,9 +59,9 @@ func (e *elections) tick() time.Duration {
 	return tick
 }
 
-// slowdown returns the number of ticks after which raft's clock advances by one. It doubles with each term that has had
-// no leader. A vote counts when it is on the disks of the voter and of the candidate. If that takes longer than the
-// election timeout, the next election starts too early, and no candidate ever wins.
+// slowdown returns the number of ticks after which raft's clock advances by one. It doubles with each leaderless term.
+// A vote counts only once both the voter and the candidate have it on disk. If that takes longer than the election
+// timeout, the next election starts too early, and no candidate ever wins.
 func slowdown(leaderlessTerms uint64) int {
 	if leaderlessTerms <= 1 {
 		return 1
@@ -70,11 +70,11 @@ func slowdown(leaderlessTerms uint64) int {
 }
 
 // disconnected handles a broken connection from a member. If that member leads and no other message from it arrives
-// soon, its process has probably ended. Then this member forgets the leader, which allows it to vote for a new one
+// soon, its process has probably died. This member then forgets the leader, which allows it to vote for a new one
 // immediately, and campaigns.
 //
-// The voters campaign one after another, in the order of their ids. If two campaign at the same time, they may split
-// the votes, and the next attempt follows only after half a second.
+// The voters campaign one after another, in id order. If two campaigned at the same time, they could split the vote,
+// and the next attempt would not come for half a second.
 func (e *elections) disconnected(id uint64) {
 	since := e.runtime.Now()
 	e.raftLoop.After(leaderGrace, func() {

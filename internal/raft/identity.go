@@ -20,7 +20,7 @@ import (
 //	cluster <cluster id>
 //	node <node id>
 //	raft <raft id, 16 hexadecimal digits>
-//	crc <CRC-32C of the lines before, 8 hexadecimal digits>
+//	crc <CRC-32C of the preceding lines, 8 hexadecimal digits>
 type identity struct {
 	cluster string
 	node    kafka.NodeID
@@ -82,8 +82,8 @@ func writeIdentity(fs vfs.FS, dir string, i identity) error {
 	return nil
 }
 
-// format formats a new directory: for a new cluster with one voter, or for a node that joins a cluster. If it is
-// interrupted, the next start repeats it.
+// format formats a new directory, either for a new single-voter cluster or for a joining node. If it is interrupted, it
+// runs again at the next startup.
 func (o *Options) format() (identity, error) {
 	if err := o.clearUnfinished(); err != nil {
 		return identity{}, err
@@ -101,7 +101,7 @@ func (o *Options) format() (identity, error) {
 	})
 }
 
-// formatObserver formats the directory of a node that joins a cluster. It starts with an empty snapshot, which has no
+// formatObserver formats the directory of a joining node. The node starts with an empty snapshot, which has no
 // members. Because the node is not a voter, it cannot start an election, and so it never creates its own cluster.
 func (o *Options) formatObserver() (identity, error) {
 	i := identity{cluster: o.ClusterID, node: o.Node, raft: o.RaftID}
@@ -140,8 +140,9 @@ func Identify(fs vfs.FS, dir string) (id Identity, ok bool, err error) {
 	return Identity{i.cluster, i.node}, err == nil, err
 }
 
-// clearUnfinished removes the empty log that an interrupted format left behind. It fails if the log has entries: then
-// the directory was in use and has lost its identity, and formatting it could discard committed metadata.
+// clearUnfinished removes the empty log that an interrupted format left behind. It fails if the log has entries,
+// because that means the directory was in use and has lost its identity, and formatting it could discard committed
+// metadata.
 func (o *Options) clearUnfinished() error {
 	sequences, err := walSequences(o.FS, o.Dir)
 	if err != nil {
@@ -163,7 +164,7 @@ func (o *Options) clearUnfinished() error {
 	return nil
 }
 
-// NewID returns a random raft id for a new metadata directory. A node that has lost its disk no longer knows how it has
+// NewID returns a random raft id for a new metadata directory. A node that has lost its disk no longer knows how it
 // voted. Its new id makes it a different member, so no member can vote twice in a term.
 func NewID(random *rand.Rand) uint64 {
 	for {
@@ -174,8 +175,8 @@ func NewID(random *rand.Rand) uint64 {
 	}
 }
 
-// NewClusterID returns a random cluster id in the format of Kafka's tools. It never starts with a dash, which would
-// look like a flag.
+// NewClusterID returns a random cluster id in the format that Kafka's tools use. It never starts with a dash, which
+// would look like a flag.
 func NewClusterID(random *rand.Rand) string {
 	for {
 		var id [16]byte

@@ -13,12 +13,12 @@ type LogItem struct {
 	Frame       uint64 // the number of the frame
 	Kind        string // entry, members, state, snapshot, or replaced (by a snapshot from the leader)
 	Index, Term uint64
-	Vote        uint64 // of a state: the raft id of the candidate that this member has voted for
-	Commit      uint64 // of a state: the index of the last committed entry
-	Data        []byte // of an entry: a batch, or empty; of members: raft's encoded change to the membership
+	Vote        uint64 // for state items: the raft id of the candidate that this member voted for
+	Commit      uint64 // for state items: the index of the last committed entry
+	Data        []byte // for entry items: a batch, or empty; for members items: the encoded membership change
 }
 
-// InspectLog visits the items of a file wal-*, which a running node may be writing. If it finds an incomplete frame,
+// InspectLog visits the items in a wal-* file, which a running node may be writing. If it finds an incomplete frame,
 // it stops and returns an error with the position.
 func InspectLog(fs vfs.FS, name string, visit func(LogItem) error) error {
 	data, err := vfs.ReadFile(fs, name, 1<<30)
@@ -50,7 +50,7 @@ func InspectLog(fs vfs.FS, name string, visit func(LogItem) error) error {
 	return nil
 }
 
-// itemSize returns the size of the first item, or the size of all items if the first one is invalid.
+// itemSize returns the size of the first item, or len(items) if the first one is invalid.
 func itemSize(items []byte) int {
 	size := len(items)
 	switch items[0] {
@@ -86,7 +86,7 @@ func inspected(position int64, frame uint64, kind byte, w *wal, found walContent
 	return i
 }
 
-// InspectSnapshot reads a file snapshot-*. index and term are those of the last entry that it includes.
+// InspectSnapshot reads a snapshot-* file. index and term identify the last entry that it includes.
 func InspectSnapshot(fs vfs.FS, name string) (index, term uint64, batches [][]byte, err error) {
 	data, err := vfs.ReadFile(fs, name, 1<<30)
 	if err != nil {

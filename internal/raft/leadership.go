@@ -10,13 +10,13 @@ import (
 const (
 	// heardTimeout is how recently a member must have sent a message to count as running.
 	heardTimeout = time.Second
-	// maxDiskLag is how long the leader's disk may take for entries that a majority already has on disk.
+	// maxDiskLag is how long the leader's disk may take to write entries that a majority already has on disk.
 	maxDiskLag = time.Second
-	// transferTimeout limits a transfer of the leadership.
+	// transferTimeout limits how long a leadership transfer may take.
 	transferTimeout = time.Second
 )
 
-// leadership tells this node's controller when the node starts and stops leading, and transfers the leadership to other
+// leadership tells this node's controller when the node starts and stops leading, and transfers leadership to other
 // voters.
 type leadership struct {
 	*env
@@ -69,12 +69,12 @@ func (l *leadership) transfer(to uint64, done func()) {
 	l.core.update(func(raw *etcd.RawNode, _ state) { raw.TransferLeader(to) })
 }
 
-// checkDisk transfers the leadership to another voter if this leader's own disk has fallen behind for maxDiskLag.
+// checkDisk transfers leadership to another voter if this leader's own disk has been lagging for maxDiskLag.
 //
-// Entries are committed as soon as a majority has them on disk, but a leader applies only what is on its own disk. So
-// while its disk hangs, no change to the metadata takes effect. Its followers do not notice, because heartbeats need no
-// disk. The leader stays if the quorum needs its vote, or if all disks are equally slow, because entries are then not
-// committed before they are on its disk.
+// Entries are committed as soon as a majority has them on disk, but a leader applies only what is on its own disk.
+// While its disk hangs, therefore, no metadata change takes effect. Its followers do not notice, because heartbeats
+// need no disk. The leader keeps its role if the quorum needs its vote or all disks are equally slow, because in those
+// cases no entry is committed before it is on the leader's disk.
 func (l *leadership) checkDisk() {
 	s := l.core.quorumState()
 	if !s.leads || !s.running || l.endTransfer != nil {
@@ -98,7 +98,7 @@ func (l *leadership) checkDisk() {
 	case own >= lag.index || lag.index == 0:
 		lag.index, lag.since = s.commit, now
 	case now.Sub(lag.since) >= maxDiskLag:
-		l.log.Warn("metadata disk is slow, transferring the leadership of the metadata quorum",
+		l.log.Warn("metadata disk is slow, transferring metadata quorum leadership",
 			"to", l.peers.nodeIDs(successor)[0], "slow_for", now.Sub(lag.since).Round(time.Millisecond))
 		lag.index = 0
 		l.core.update(func(raw *etcd.RawNode, _ state) { raw.TransferLeader(successor) })

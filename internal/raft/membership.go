@@ -13,9 +13,9 @@ import (
 
 const (
 	defaultMaxVoters = 3
-	// maintainTicks is the number of ticks between two checks of the membership.
+	// maintainTicks is the number of ticks between membership checks.
 	maintainTicks = 5
-	// maxLearnerLag is the number of entries that a learner may be behind when it becomes a voter.
+	// maxLearnerLag is how many entries a learner may lag behind and still be promoted to voter.
 	maxLearnerLag = 1000
 	// deadVoterTimeout is how long a voter may be down before another node takes its place.
 	deadVoterTimeout = 5 * time.Minute
@@ -36,21 +36,21 @@ type candidate struct {
 	id    uint64
 	node  kafka.NodeID
 	alive bool // registered and serving
-	ready bool // a running member that has nearly the whole log
+	ready bool // a running member that has nearly caught up
 }
 
-// change is one change to the membership: lists of raft ids.
+// change is one membership change, as lists of raft ids.
 type change struct {
 	learn, promote, demote, remove []uint64
 }
 
 func (c change) empty() bool { return len(c.learn)+len(c.promote)+len(c.demote)+len(c.remove) == 0 }
 
-// planMembers returns the next change towards an odd number of voters, at most maxVoters. The result depends only on
-// the arguments. self is the raft id of the leader.
+// planMembers returns the next change towards an odd number of voters that does not exceed maxVoters. The result
+// depends only on the arguments. self is the raft id of the leader.
 //
 // New brokers become learners first, one at a time, and voters when they are ready. The number of voters is always odd:
-// two voters are worse than one, because the loss of either stops the quorum. Unregistered members are removed.
+// two voters are worse than one, because losing either stops the quorum. Unregistered members are removed.
 // Registered members that are not needed as voters stay as learners, up to maxVoters members in total.
 func planMembers(m members, self uint64, all []candidate, maxVoters int) (c change) {
 	byID := map[uint64]candidate{}
@@ -136,7 +136,7 @@ func chooseVoters(m members, self uint64, remaining []uint64, byID map[uint64]ca
 	return slices.Sorted(slices.Values(voters))
 }
 
-// maintain proposes the next change to the membership, if this node leads and no other change is in progress. A leader
+// maintain proposes the next membership change, if this node leads and no other change is in progress. A leader
 // that an operator has excluded from the quorum transfers its leadership instead.
 func (m *membership) maintain() {
 	if m.leadership.epoch == 0 || m.peers.directory == nil || m.leadership.endTransfer != nil {
@@ -208,8 +208,8 @@ func (m *membership) candidates(brokers []Broker, s quorumState) []candidate {
 			spares-- // another broker takes its place; the dead voter may return as an observer
 			continue
 		}
-		// A member without any entry is not ready, however short the log is: it may wait for a snapshot that the leader
-		// has no space to write.
+		// A member with no entries is not ready, however short the log is: it may be waiting for a snapshot that the
+		// leader has no space to write.
 		ready := now.Sub(p.heard) < heardTimeout && p.match > 0 && p.match+maxLearnerLag >= s.last
 		all = append(all, candidate{b.ID, b.Node, b.Alive, ready})
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// TestPlanMembers has a table of memberships and brokers, with the next change. Each letter is a broker, and "a" is the
-// leader. After a letter, ! means that the broker is not ready, and ? that it is down.
+// TestPlanMembers checks the next planned change for a table of memberships and brokers. Each letter is a broker, and
+// "a" is the leader. After a letter, ! means that the broker is not ready, and ? that it is down.
 func TestPlanMembers(t *testing.T) {
 	for _, test := range []struct{ voters, learners, nodes, most, want string }{
 		{"a", "", "a", "3", ""},
 		{"a", "", "a b!", "3", "learn b"},
-		{"a", "b", "a b", "3", ""}, // b stays a learner: with two voters, the loss of either would stop the quorum
+		{"a", "b", "a b", "3", ""}, // b stays a learner: with two voters, losing either would stop the quorum
 		{"a", "b", "a b c! d!", "3", "learn c"},
 		{"a", "bc", "a b c!", "3", ""}, // b waits for c, so that there are never two voters
 		{"a", "bc", "a b c", "3", "promote b promote c"},

@@ -14,15 +14,15 @@ const (
 	// maxInFlight is the maximum number of requests in flight to a member. Further messages wait, and share the next
 	// request.
 	maxInFlight = 4
-	// maxQueued is the number of messages that may wait for a member. Further messages are dropped; raft sends them
-	// again.
+	// maxQueued is the number of messages that may wait for a member. Further messages are dropped, and raft resends
+	// them.
 	maxQueued = 4096
 )
 
-// transport carries messages to other members. It may lose, repeat and reorder them, but not change them.
+// transport carries messages to other members. It may lose, duplicate and reorder them, but must not alter them.
 type transport interface {
 	// send sends a message to a member without blocking. The other side passes it to Node.step. The transport must
-	// report the outcome of each snapshot to core.reportSnapshot, even of a lost one: until then, raft sends that
+	// report the outcome of each snapshot to core.reportSnapshot, even one that was lost: until then, raft sends that
 	// member no entries.
 	send(to uint64, message []byte, snapshot bool)
 }
@@ -40,7 +40,7 @@ type messenger struct {
 	queues map[uint64]*sendQueue
 }
 
-// sendQueue holds the messages that wait to be sent to one member.
+// sendQueue holds the messages that are waiting to be sent to one member.
 type sendQueue struct {
 	inFlight int
 	messages [][]byte
@@ -111,7 +111,7 @@ func (m *messenger) call(to uint64, class peer.Class, messages [][]byte, answere
 }
 
 // reportFailure tells the failure detector that a member did not answer. Only a leader does so: other members have
-// little to send, and may have an old address.
+// little to send, and may have a stale address.
 func (m *messenger) reportFailure(id uint64) {
 	if m.unreachable == nil || !m.core.state().leads {
 		return

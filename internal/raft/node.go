@@ -18,8 +18,8 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// Node takes part in the metadata quorum, as a member or as an observer. It connects the parts that do the work. Each
-// of them documents which lock or loop guards its fields.
+// Node takes part in the metadata quorum, as a member or as an observer. It wires together the components that do the
+// work. Each of them documents which lock or loop guards its fields.
 type Node struct {
 	*env
 	identity identity
@@ -47,17 +47,17 @@ type Node struct {
 
 	// The fields below are used on the raft loop only.
 
-	leader    uint64 // the leader that was logged last
+	leader    uint64 // the most recently logged leader
 	ticks     int
 	stopTicks func()
 }
 
-// env holds what all parts share.
+// env holds the dependencies that all components share.
 type env struct {
 	runtime loop.Runtime
 	log     *slog.Logger
 
-	raftLoop     loop.Loop // applies committed entries, sends messages, and runs most of the parts
+	raftLoop     loop.Loop // applies committed entries, sends messages, and runs most of the components
 	diskLoop     loop.Loop // writes the log
 	snapshotLoop loop.Loop // dumps the machine's state, and reads snapshots
 
@@ -115,7 +115,7 @@ func newNode(o Options) (*Node, error) {
 	return n, n.connect(&o, r)
 }
 
-// connect creates the parts. Apart from callbacks, each one uses only those before it.
+// connect creates the components. Apart from callbacks, each depends only on those created before it.
 func (n *Node) connect(o *Options, r *recovered) (err error) {
 	n.core, err = newCore(n.identity.raft, o, r)
 	if err != nil {
@@ -171,7 +171,7 @@ func (n *Node) tick() {
 }
 
 // process does what raft has queued for the raft loop: it sends messages and applies committed entries. Then it
-// notifies the parts of changes.
+// notifies the components of changes.
 func (n *Node) process() {
 	committed, outbox, ok := n.core.takeCommitted()
 	if !ok {
@@ -213,7 +213,7 @@ func (n *Node) send(outbox []*raftpb.Message) {
 	}
 }
 
-// sendSnapshot adds the data of the snapshot to a message and sends it. Because the file may be large, this runs on the
+// sendSnapshot adds the snapshot data to a message and sends it. Because the file may be large, this runs on the
 // snapshot loop.
 func (n *Node) sendSnapshot(m *raftpb.Message) {
 	data, err := n.snapshots.read(m.GetSnapshot().GetMetadata().GetIndex())
@@ -281,7 +281,7 @@ func (n *Node) logLeader(s state) {
 	}
 }
 
-// installSnapshot gives the machine a snapshot from the leader.
+// installSnapshot restores the machine from a snapshot sent by the leader.
 func (n *Node) installSnapshot(s snapshot) {
 	if err := n.snapshots.install(s); err != nil {
 		n.fail(err)
@@ -351,20 +351,20 @@ func (n *Node) ID() uint64 { return n.identity.raft }
 func (n *Node) Alone() bool { return n.core.state().members.only(n.identity.raft) }
 
 // Append proposes a batch as the leader of an epoch. It immediately returns the offset after the batch. The batch is
-// committed when the listener of OnCommitted gets that offset or a higher one.
+// committed when the OnCommitted listener receives that offset or a higher one.
 func (n *Node) Append(epoch int32, batch []byte) (next int64, err error) {
 	return n.core.propose(epoch, batch)
 }
 
-// OnCommitted sets the listener for the offset after the last entry that is committed and applied on this node. The
-// listener is called immediately with the current offset.
+// OnCommitted sets a listener that receives the offset after the last entry that is committed and applied on this node.
+// The listener is called immediately with the current offset.
 func (n *Node) OnCommitted(listener func(offset int64)) { n.applier.listen(listener) }
 
 // Committed returns the offset after the last entry that is committed and applied on this node.
 func (n *Node) Committed() int64 { return n.applier.committed() }
 
 // Read visits the batches of the log: first those of the newest snapshot, which have negative offsets, and then the
-// later ones. If from is 0, it starts at the beginning. If visit returns an error, Read stops, and a later call can
+// later ones. An offset of 0 starts at the beginning. If visit returns an error, Read stops, and a later call can
 // continue at the offset of that batch. The later call uses the same snapshot as the first one.
 func (n *Node) Read(from int64, visit func(offset int64, batch []byte) error) error {
 	return n.reader.read(from, visit)
@@ -387,8 +387,8 @@ func (n *Node) TransferLeadership(done func()) {
 	n.raftLoop.Do(func() { n.membership.transferLeadership(done) })
 }
 
-// Disconnected reports that a connection on which a member has sent messages was closed. If that member leads, this may
-// start an election early.
+// Disconnected reports that a connection on which a member was sending messages has closed. If that member leads, this
+// may start an election early.
 func (n *Node) Disconnected(id uint64) { n.elections.disconnected(id) }
 
 // FetchMetadata sends committed batches to another node. It replies when there are new ones, when the leader changes,

@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// testMachine records the batches that it gets.
+// testMachine records the batches that it receives.
 type testMachine struct {
 	lines     []string
 	published int
@@ -54,7 +54,7 @@ type member struct {
 	*Node
 	world     *sim.World
 	machine   *testMachine
-	epoch     int32 // in which it leads, or 0
+	epoch     int32 // the epoch in which it leads, or 0
 	committed int64
 	failed    []error
 }
@@ -217,11 +217,11 @@ func TestAppendChecksEpochAndSize(t *testing.T) {
 		}
 	}
 	if _, err := m.Append(m.epoch, make([]byte, maxBatch+1)); !errors.Is(err, kafka.RecordListTooLarge) {
-		t.Errorf("append of a batch that is too large: %v", err)
+		t.Errorf("appending an oversized batch: %v", err)
 	}
 }
 
-func TestOpenChecksOwnerOfDirectory(t *testing.T) {
+func TestOpenChecksDirectoryOwner(t *testing.T) {
 	world, fs := sim.New(1), vfs.NewMemory()
 	m := open(t, world, fs, func(o *Options) { o.ClusterID = "mine" })
 	if _, err := tryOpen(world, fs, nil); !errors.Is(err, vfs.ErrLocked) {
@@ -290,7 +290,7 @@ func TestSnapshotReplacesLog(t *testing.T) {
 	}
 }
 
-// A reader that continues must use the snapshot with which it began. A newer one lacks the batches that were deleted in
+// A resumed read must use the snapshot that it started with. A newer one lacks the batches that were deleted in
 // the meantime.
 func TestReadInSteps(t *testing.T) {
 	world, fs := sim.New(1), vfs.NewMemory()
@@ -327,7 +327,7 @@ func TestReadInSteps(t *testing.T) {
 		t.Errorf("read in steps: %d batches, want %d", len(steps), len(all))
 	}
 	if err := m.Read(5, nil); err != errInterrupted {
-		t.Errorf("a read that continues without a first step: %v", err)
+		t.Errorf("resuming a read that was never started: %v", err)
 	}
 }
 
@@ -374,7 +374,7 @@ func flip(t *testing.T, fs vfs.FS, name string, at int64) {
 }
 
 // TestDamagedLogIsRefused damages each byte of the log, and truncates it at each byte. Only the last frame may be
-// removed as an unfinished write.
+// discarded as a torn write.
 func TestDamagedLogIsRefused(t *testing.T) {
 	world, fs := sim.New(1), vfs.NewMemory()
 	m := open(t, world, fs, nil)
@@ -474,8 +474,8 @@ func rewrite(t *testing.T, fs vfs.FS, name string, change func(data []byte)) {
 	}
 }
 
-// TestMissingFileIsNoticedOrHarmless removes the identity file, or one of the log files except the last. Then Open must
-// fail, or the node must still have all batches.
+// TestMissingFileIsNoticedOrHarmless removes the identity file, or one of the log files except the last. Either Open
+// must fail, or the node must still have all batches.
 func TestMissingFileIsNoticedOrHarmless(t *testing.T) {
 	world, fs := sim.New(1), vfs.NewMemory()
 	m := open(t, world, fs, smallSnapshots)
@@ -505,8 +505,8 @@ func TestMissingFileIsNoticedOrHarmless(t *testing.T) {
 	}
 }
 
-// TestPowerFailureLosesNothingAcknowledged cuts the power before each change to the disk. What was acknowledged must
-// survive, in order, and everything else on the disk must have been appended.
+// TestPowerFailureLosesNothingAcknowledged cuts the power before each change to the disk. Every acknowledged batch must
+// survive, in order, and the disk must hold nothing that was never appended.
 func TestPowerFailureLosesNothingAcknowledged(t *testing.T) {
 	type cut struct {
 		fs    *vfs.Memory

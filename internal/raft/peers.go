@@ -9,8 +9,8 @@ import (
 )
 
 // peers finds other nodes: the node id and address of a member, and the leader. It combines the directory, which is
-// made from the metadata, with the addresses that other nodes have sent. Those are newer: a leader that was just
-// elected may have moved since this node last applied metadata.
+// built from the metadata, with the addresses that other nodes have sent. The latter are more recent: a leader that was
+// just elected may have moved since this node last applied metadata.
 type peers struct {
 	*env
 	core      *core
@@ -104,7 +104,7 @@ func (p *peers) moved(id uint64, to peer.Address) {
 	p.addresses[id] = to
 }
 
-// unreachable forgets the address that a member has sent, if it did not answer there.
+// unreachable forgets the address that a member has sent, if the member did not respond at that address.
 func (p *peers) unreachable(id uint64, at peer.Address) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -126,7 +126,7 @@ func (p *peers) nodes() map[uint64]kafka.NodeID {
 	return nodes
 }
 
-// nodeIDs returns the node ids of members for log messages, sorted; kafka.NoNode for unknown ones.
+// nodeIDs returns the sorted node ids of the given members, for log messages. Unknown members map to kafka.NoNode.
 func (p *peers) nodeIDs(members ...uint64) []kafka.NodeID {
 	nodes, list := p.nodes(), make([]kafka.NodeID, len(members))
 	for i, id := range members {

@@ -20,8 +20,9 @@ const (
 // pullServer sends committed batches to nodes that pull them (see puller). Every node can serve them, not only the
 // leader, because nodes apply only committed batches.
 //
-// A node that is a little behind gets the last batches from memory. One that is further behind gets the whole state. A
-// request that finds nothing new is parked until a batch is committed, the leader changes or the request times out.
+// A node that is a little behind receives the most recent batches from memory. A node that is further behind receives a
+// snapshot. A request that finds nothing new is parked until a batch is committed, the leader changes or the request
+// times out.
 type pullServer struct {
 	*env
 	core    *core
@@ -86,7 +87,7 @@ func (s *pullServer) serve(request *wire.FetchMetadataRequest, reply func(*wire.
 	return true
 }
 
-// serveSnapshot answers with the whole metadata, which it encodes on the snapshot loop.
+// serveSnapshot answers with a full metadata snapshot, which it encodes on the snapshot loop.
 func (s *pullServer) serveSnapshot(response *wire.FetchMetadataResponse, reply func(*wire.FetchMetadataResponse)) {
 	offset := int64(s.applier.known)
 	dump := s.applier.machine.Snapshot(s.runtime.Now())
@@ -103,7 +104,7 @@ func (s *pullServer) serveSnapshot(response *wire.FetchMetadataResponse, reply f
 	})
 }
 
-// serveParked answers the parked requests that have something new.
+// serveParked answers the parked requests for which there are new batches.
 func (s *pullServer) serveParked() {
 	kept := s.parked[:0]
 	for _, p := range s.parked {
@@ -117,7 +118,7 @@ func (s *pullServer) serveParked() {
 	s.parked = kept
 }
 
-// releaseParked answers all parked requests, because the leader has changed or the node stops.
+// releaseParked answers all parked requests, because the leader has changed or the node is stopping.
 func (s *pullServer) releaseParked() {
 	parked := s.parked
 	s.parked = nil

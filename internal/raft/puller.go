@@ -14,12 +14,11 @@ const (
 	// stalledTimeout is how long a member that hears from its leader waits for committed entries before it pulls them.
 	// The leader may be unable to send them: a new member needs a snapshot, and the leader's disk may be full.
 	stalledTimeout = 3 * time.Second
-	// maxPullWait is how long a response may wait for new entries. pullTimeout is the additional time after which
-	// another node is asked as well. The first response may still arrive: it takes longer if there is a lot of
-	// metadata.
+	// maxPullWait is how long a request may wait for new entries. After a further pullTimeout, the puller also asks
+	// another node. The first response may still arrive: it takes longer if there is a lot of metadata.
 	maxPullWait = 500 * time.Millisecond
 	pullTimeout = time.Second
-	// maxPulls is the maximum number of requests without a response. More of them would only slow each other down.
+	// maxPulls is the maximum number of requests in flight. More would only slow each other down.
 	maxPulls = 2
 	// maxPullBytes is the approximate size of a response.
 	maxPullBytes = 4 << 20
@@ -27,7 +26,7 @@ const (
 
 // puller fetches committed batches from other nodes while raft does not deliver them. Nodes that are not members follow
 // the log this way. So does a member that was removed but does not know it yet, or that lacks a snapshot. The puller
-// asks the leader, or one node after another if the leader is unknown or does not answer.
+// asks the leader, or each node in turn if the leader is unknown or does not answer.
 //
 // All methods run on the raft loop, which also guards the fields.
 type puller struct {
@@ -37,9 +36,9 @@ type puller struct {
 	peers   *peers
 	network peer.Network // nil if the node has no peers
 
-	pending    bool // the last request has no response yet, and has not timed out
+	pending    bool // the latest request is in flight and has not timed out
 	requests   int  // the number of requests so far
-	unanswered int  // requests without a response
+	unanswered int  // requests in flight
 	lastFailed bool
 	next       int       // selects the next node if the leader is unknown
 	progressed time.Time // when raft last delivered entries, or a node last responded
@@ -80,7 +79,7 @@ func (p *puller) pull() {
 			if isLast() {
 				p.pending = false
 			} else if err != nil {
-				return // the request had timed out, and the timeout was handled
+				return // the request already timed out, and that has been handled
 			}
 			p.handle(to, r, err)
 		})

@@ -14,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// quorum is a simulation of three voters with a fixed membership. Its network can delay, lose and repeat single
-// messages, while the network in cluster_test.go only breaks whole connections.
+// quorum is a simulation of three voters with a fixed membership. Its network can delay, lose and duplicate individual
+// messages, whereas the network in cluster_test.go only breaks whole connections.
 type quorum struct {
 	t       *testing.T
 	world   *sim.World
@@ -48,7 +48,7 @@ func newQuorum(t *testing.T, seed uint64) *quorum {
 	return q
 }
 
-// testTransport is the transport of one process of a member.
+// testTransport is the transport for one member process.
 type testTransport struct {
 	q       *quorum
 	from    uint64
@@ -77,7 +77,7 @@ func (p *testTransport) send(to uint64, message []byte, _ bool) {
 	}
 }
 
-// checkedDisk checks that the core's mutex is not locked when a file is opened. Otherwise, raft would have to wait
+// checkedDisk checks that the core's mutex is not held when a file is opened. Otherwise, raft would have to wait
 // while a large snapshot is read.
 type checkedDisk struct {
 	vfs.FS

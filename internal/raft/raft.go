@@ -1,17 +1,18 @@
 // Package raft implements the metadata quorum: a replicated log of all changes to the cluster's metadata. Some of the
 // nodes are members, which elect a leader and store the log. All other nodes are observers, which only follow the log.
-// The algorithm is that of go.etcd.io/raft; the file formats are Gregor's own.
+// The algorithm comes from go.etcd.io/raft; the file formats are Gregor's own.
 //
 // The package guarantees that
 //   - no vote and no entry is acknowledged before it is synced to disk;
-//   - each node's Machine gets all committed batches in order, exactly once per process, or a snapshot instead of them;
-//   - damage on disk is reported, never repaired, except for an unfinished write at the end of the log;
+//   - each node's Machine receives all committed batches in order, exactly once per process, or a snapshot in their
+//     place;
+//   - damage on disk is reported, never repaired, except for a torn write at the end of the log;
 //   - after a disk error, the node acknowledges nothing more, and Options.Failed is called.
 //
-// Package node opens a Node and gives it to the active controller, which uses it as its statemachine.Log.
+// Package node opens a Node and passes it to the active controller, which uses it as its statemachine.Log.
 //
 // The package does not interpret batches. What it needs to know about brokers comes from a PeerDirectory. No other
-// package imports go.etcd.io/raft. DESIGN.md explains the parts.
+// package imports go.etcd.io/raft. DESIGN.md describes the components.
 package raft
 
 import (
@@ -62,10 +63,10 @@ type Options struct {
 	Node    kafka.NodeID
 	// ClusterID is the id of the cluster. If it is empty, a new cluster gets a random id.
 	ClusterID string
-	// RaftID is the raft id, from NewID, of a node that joins the cluster ClusterID with a new directory. If it is 0
-	// and the directory is new, Open creates a new cluster.
+	// RaftID is the raft id, from NewID, of a node that is joining an existing cluster (see ClusterID) with a new
+	// directory. If it is 0 and the directory is new, Open creates a new cluster.
 	RaftID uint64
-	// Bootstrap returns the first state of a new cluster, as batches.
+	// Bootstrap returns the initial state of a new cluster, as batches.
 	Bootstrap func(clusterID string) [][]byte
 	Machine   Machine
 	// OnLeader is called with true when this node leads in an epoch and has applied everything that was committed in
@@ -75,7 +76,7 @@ type Options struct {
 	// Peers and PeerDirectory connect to other nodes. Both are nil if the node never has peers.
 	Peers         peer.Network
 	PeerDirectory PeerDirectory
-	Address       peer.Address // of this node, for other nodes
+	Address       peer.Address // where other nodes reach this one
 	MaxVoters     int          // 1, 3 or 5; 0 for 3
 	// Unreachable is called each time the leader fails to reach a member. It may be nil.
 	Unreachable func(kafka.NodeID)

@@ -16,17 +16,17 @@ type reader struct {
 	dir  string
 
 	mu      sync.Mutex
-	content *logContent // what the first step has read, for the next ones; nil if no step will follow
+	content *logContent // saved by the first step for later steps; nil if no read is in progress
 }
 
-// logContent is the content of the log at one moment: the newest snapshot, and the entries after it. The batches of the
-// snapshot have no offsets. They are numbered with negative offsets up to -1.
+// logContent is the content of the log at one moment: the newest snapshot, and the entries after it. The snapshot's
+// batches have no offsets of their own, so they are given negative offsets that end at -1.
 type logContent struct {
 	batches [][]byte
 	entries []*raftpb.Entry
 }
 
-// errInterrupted is returned if a reader cannot continue, because another one has read the log to its end since.
+// errInterrupted is returned if a read cannot resume because another reader has since read the log to the end.
 var errInterrupted = errors.New("the log is being read by another reader")
 
 // read implements Node.Read. All steps read the same content. If a later step read a newer snapshot, the caller would

@@ -66,7 +66,7 @@ func (o *Options) recover(i identity) (*recovered, error) {
 }
 
 // newestSnapshot returns the newest snapshot that is not damaged. If the newest one is damaged, nothing is lost: the
-// log reaches back to the one before it. If only a newer version of Gregor can read the newest one, newestSnapshot
+// log reaches back to the previous snapshot. If the newest snapshot requires a newer version of Gregor, newestSnapshot
 // returns an error.
 func (o *Options) newestSnapshot() (snapshot, error) {
 	indices, err := listSnapshots(o.FS, o.Dir)

@@ -13,8 +13,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// A snapshot is a file snapshot-<20 digits of index>. It contains the state of the Machine after the log entry with this
-// index, as batches that restore the state when they are applied. Integers are big-endian.
+// A snapshot is a file named snapshot-<20-digit index>. It contains the state of the Machine after the log entry with
+// this index, as batches that restore the state when they are applied. Integers are big-endian.
 //
 //	 0 "GREGORSN"
 //	 8 format    uint32   1
@@ -25,8 +25,8 @@ import (
 //	 … batches   uint8 1, uint32 length, bytes
 //	 … end       uint8 0, uint32 number of batches, uint32 CRC-32C of everything before
 //
-// A snapshot is written to a temporary file, synced and renamed. So a file with this name is complete, unless it is
-// damaged.
+// A snapshot is written to a temporary file, synced and then renamed, so a file with its final name is complete unless
+// it was damaged later.
 const (
 	snapshotMagic  = "GREGORSN"
 	snapshotFormat = 1
@@ -35,7 +35,7 @@ const (
 
 type snapshotID struct{ index, term uint64 }
 
-// members is the membership of the quorum: lists of raft ids. outgoing and learnersNext are empty except while raft
+// members is the quorum's membership, as lists of raft ids. outgoing and learnersNext are empty except while raft
 // changes the membership in a joint configuration.
 type members struct {
 	voters, learners, outgoing, learnersNext []uint64

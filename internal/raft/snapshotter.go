@@ -14,7 +14,7 @@ const (
 	// defaultTail is the number of entries before a snapshot that stay in memory, for followers that are a little
 	// behind.
 	defaultTail = 10_000
-	// noSpaceRetry is the time until the next attempt to write a snapshot, if the disk was full or too many files were
+	// noSpaceRetry is the delay before retrying a snapshot that failed because the disk was full or too many files were
 	// open.
 	noSpaceRetry = 2 * time.Second
 )
@@ -27,7 +27,7 @@ type snapshotter struct {
 	core    *core
 	applier *applier
 	disk    *disk
-	minLog  int64  // the size of the log after which a snapshot is due
+	minLog  int64  // how much the log must grow before a snapshot is due
 	tail    uint64 // see defaultTail
 
 	// The fields below are used on the raft loop only.
@@ -60,7 +60,7 @@ func (s *snapshotter) write(id snapshotID, m members, dump dumpFunc) {
 	err := writeSnapshot(s.disk.fs, s.disk.dir, id, m, dump)
 	switch {
 	case errors.Is(err, vfs.ErrNoSpace), vfs.IsTooManyFiles(err):
-		// Until an attempt succeeds, the log gets longer, and a new member may have to wait.
+		// Until an attempt succeeds, the log keeps growing, and a new member may have to wait.
 		s.log.Warn("cannot write a metadata snapshot, retrying", "error", err)
 		s.raftLoop.After(noSpaceRetry, func() {
 			s.writing, s.members = false, members{}
@@ -89,7 +89,7 @@ func (s *snapshotter) truncate(id snapshotID, m members) {
 	})
 }
 
-// read returns the file of a snapshot, after checking it. It runs on the snapshot loop.
+// read validates a snapshot file and returns its contents. It runs on the snapshot loop.
 func (s *snapshotter) read(index uint64) ([]byte, error) {
 	data, err := readSnapshotFile(s.disk.fs, s.disk.dir, index)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // store is raft's storage. The entries after the newest snapshot, and some before it, are in memory. The content
-// of the snapshot is only on disk. Raft reads the store while the mutex of core is locked, so a read must not access the
+// of the snapshot is only on disk. Raft reads the store while core.mu is held, so a read must not access the
 // disk.
 type store struct {
 	*etcd.MemoryStorage
@@ -29,7 +29,7 @@ func newStore(s snapshot, hard hardState, entries []entry) *store {
 	list := make([]*raftpb.Entry, len(entries))
 	for i, e := range entries {
 		kind := raftpb.EntryType(e.kind)
-		// Without a copy, the data would keep the whole file that it was read from in memory.
+		// Without a copy, the data would pin the contents of the whole log file in memory.
 		list[i] = &raftpb.Entry{Type: &kind, Index: new(e.index), Term: new(e.term), Data: slices.Clone(e.data)}
 	}
 	must.NoError(m.Append(list), "load entries into an empty store")
@@ -38,8 +38,8 @@ func newStore(s snapshot, hard hardState, entries []entry) *store {
 }
 
 // Snapshot returns the newest snapshot without its data, for a follower that is too far behind. Node.sendSnapshot adds
-// the data. A snapshot is not sent if the membership has changed since: a member that it does not include would reject
-// it.
+// the data. A snapshot is not sent if the membership has changed since it was taken, because a member rejects any
+// snapshot that does not list it.
 func (s *store) Snapshot() (*raftpb.Snapshot, error) {
 	if !s.newestMembers.equal(s.members) {
 		return nil, etcd.ErrSnapshotTemporarilyUnavailable
@@ -69,8 +69,7 @@ func (s *store) entriesAfter(index uint64) []*raftpb.Entry {
 	return entries
 }
 
-// compact records a new snapshot, and drops old entries. The parameter tail is the number of entries before the
-// snapshot that it keeps.
+// compact records a new snapshot and drops old entries. It keeps the last tail entries that precede the snapshot.
 func (s *store) compact(id snapshotID, m members, tail uint64) {
 	s.newest, s.newestMembers = id, m
 	first, err := s.FirstIndex()
@@ -101,7 +100,7 @@ func (m members) only(id uint64) bool {
 	return len(m.voters) == 1 && m.voters[0] == id && len(m.learners)+len(m.outgoing) == 0
 }
 
-// logger forwards raft's log messages. It panics on a fatal one, because an invariant of raft is then broken.
+// logger forwards raft's log messages. It panics on a fatal one, which means that a raft invariant is broken.
 type logger struct{ log *slog.Logger }
 
 func (l logger) Debug(v ...any)                   { l.log.Debug(fmt.Sprint(v...)) }

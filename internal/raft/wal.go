@@ -15,8 +15,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// The write-ahead log consists of files wal-<20 digits>, numbered without gaps (docs/format/metadata.md). Integers are
-// big-endian.
+// The write-ahead log consists of files named wal-<20 digits>, numbered without gaps (docs/format/metadata.md).
+// Integers are big-endian.
 //
 //	file   0 "GREGORWL"
 //	       8 format    uint32   1
@@ -27,21 +27,21 @@ import (
 //
 //	frame  0 "GWF1"
 //	       4 length    uint32   of the items
-//	       8 number    uint64   one more than that of the previous frame, also across files
+//	       8 number    uint64   the previous frame's number plus one, even across files
 //	      16 crc       uint32   CRC-32C of bytes 4-15 and the items
 //	      20 items
 //
 //	item   uint8 1: entry       uint8 type, uint64 index, uint64 term, uint32 length, data
 //	       uint8 2: hard state  uint64 term, uint64 vote, uint64 commit
-//	       uint8 3: snapshot    uint64 index, uint64 term; a snapshot of this node that is on disk
+//	       uint8 3: snapshot    uint64 index, uint64 term; a local snapshot that is on disk
 //	       uint8 4: replaced    uint64 index, uint64 term; a snapshot from the leader, replacing earlier entries
 //
-// Each frame is synced before the next one is written. So after a power failure, only the last frame can be incomplete.
-// It was never acknowledged, and is removed when the log is opened. If the format or the type of an item is unknown,
+// Each frame is synced before the next one is written, so after a power failure only the last frame can be incomplete.
+// That frame was never acknowledged, and is removed when the log is opened. If the format or an item type is unknown,
 // the log is intact, but only a newer version of Gregor can open it. Any other error means that acknowledged data is
-// damaged. Such a log cannot be opened.
+// damaged, and the log cannot be opened.
 //
-// Zeros after the last frame are space for further frames. Overwriting them changes no metadata of the file system,
+// Zeros after the last frame are preallocated space for later frames. Overwriting them changes no file system metadata,
 // which makes a sync twice as fast.
 const (
 	walMagic      = "GREGORWL"
@@ -184,7 +184,7 @@ func (w *wal) replaced(base snapshotID) error {
 	return w.writeFrame(appendHardState(item, w.hard))
 }
 
-// snapshotted writes the id of a snapshot of this node, and removes the files that have no entries after keepAfter.
+// snapshotted writes the id of a local snapshot, and removes the files that have no entries after keepAfter.
 func (w *wal) snapshotted(base snapshotID, keepAfter uint64) error {
 	w.base = base
 	if err := w.createFile(w.files[len(w.files)-1].sequence + 1); err != nil {
@@ -201,8 +201,8 @@ func (w *wal) snapshotted(base snapshotID, keepAfter uint64) error {
 
 func (w *wal) writeFrame(items []byte) error { return w.write(nil, items) }
 
-// write writes a frame with the items, and syncs the file. If the file is new, the parameter before is its header,
-// which goes to the disk in the same write.
+// write writes a frame with the items, and syncs the file. For a new file, the first argument is the file header, which
+// goes to disk in the same write as the frame.
 func (w *wal) write(before, items []byte) error {
 	frame := make([]byte, frameHeader, frameHeader+len(items))
 	copy(frame, frameMagic)
@@ -380,7 +380,8 @@ func readAll(file vfs.File) ([]byte, error) {
 	return data[:n], err
 }
 
-// readFrames adds the frames of a file to found, up to the first bad one. good is the position after the last good one.
+// readFrames adds the frames of a file to found, up to the first bad one. It returns the position after the last good
+// frame.
 func (w *wal) readFrames(data []byte, sequence uint64, found *walContents) (good int64, err error) {
 	if !validWALHeader(data) {
 		return 0, fmt.Errorf("file header: %w", errTorn)
@@ -433,8 +434,8 @@ func parseFrame(data []byte) (items []byte, number uint64, ok bool) {
 	return frame[frameHeader:], binary.BigEndian.Uint64(data[8:]), frameCRC(frame) == binary.BigEndian.Uint32(data[16:])
 }
 
-// laterFrame returns the position of the first good frame after the bad one at from, or -1. It ignores frames whose
-// number is lower than the parameter number.
+// laterFrame returns the position of the first good frame after the bad one at the given position, or -1. It ignores
+// frames numbered below the given number.
 func laterFrame(data []byte, from int64, number uint64) int64 {
 	for at := from + 1; at+frameHeader <= int64(len(data)); at++ {
 		if string(data[at:at+4]) != frameMagic {
@@ -448,7 +449,7 @@ func laterFrame(data []byte, from int64, number uint64) int64 {
 }
 
 // readItems adds the items of a frame to found. The frame's checksum is correct, so an item of an unknown type comes
-// from a newer version, and an incomplete item from a bug.
+// from a newer version, and an incomplete item indicates a bug.
 func (w *wal) readItems(items []byte, found *walContents) error {
 	for len(items) > 0 {
 		switch kind := items[0]; {
@@ -482,7 +483,7 @@ func (w *wal) readItems(items []byte, found *walContents) error {
 	return nil
 }
 
-// add adds an entry. It replaces the entries from its index on, because those are from an earlier leader.
+// add adds an entry. It replaces any entries at or after its index, because those are from an earlier leader.
 func (c *walContents) add(e entry) {
 	if len(c.entries) > 0 {
 		first, last := c.entries[0].index, c.entries[len(c.entries)-1].index

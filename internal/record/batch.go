@@ -1,5 +1,5 @@
-// Package record reads, builds and validates record batches of format v2 (KIP-98), the unit in which producers send,
-// logs store and consumers receive records. Older formats are not supported.
+// Package record reads, builds and validates v2 record batches (KIP-98), the unit in which producers send, logs store
+// and consumers receive records. Older formats are not supported.
 //
 // The functions work on a batch's bytes in place and avoid copies. They never panic on invalid input, decompress no
 // more than the caller allows, and do not change batches that they reject.
@@ -24,8 +24,8 @@ import (
 //	17  crc                   uint32   CRC-32C of everything from attributes on
 //	21  attributes            int16    bits: 0-2 codec, 3 timestamp type, 4 transactional, 5 control, 6 delete horizon
 //	23  lastOffsetDelta       int32    offset of the last record minus baseOffset
-//	27  baseTimestamp         int64    ms since 1970, or the delete horizon (if bit 6 is set); records hold deltas to it
-//	35  maxTimestamp          int64    ms since 1970
+//	27  baseTimestamp         int64    Unix ms, or the delete horizon (if bit 6 is set); base for record deltas
+//	35  maxTimestamp          int64    Unix ms
 //	43  producerId            int64    -1 without idempotence
 //	51  producerEpoch         int16
 //	53  baseSequence          int32    -1 without idempotence
@@ -50,7 +50,7 @@ const (
 	HeaderSize = 61
 	// LengthOverhead is the size of the fields that batchLength does not count: baseOffset and batchLength.
 	LengthOverhead = 12
-	// Magic is the number of format v2.
+	// Magic is the magic byte of format v2.
 	Magic = 2
 	// NoTimestamp is the timestamp of a record without one.
 	NoTimestamp = -1
@@ -69,7 +69,7 @@ const (
 // Castagnoli is the table for CRC-32C, the checksum of batches.
 var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Batch holds the bytes of a batch. Most methods read or set a field of the header, so at least HeaderSize bytes must
+// Batch holds the bytes of a batch. Most methods read or set a header field, so at least HeaderSize bytes must
 // be present. The other methods need the whole batch.
 type Batch []byte
 
@@ -115,8 +115,8 @@ func (b Batch) LogAppendTime() bool { return b.Attributes()&attributeLogAppendTi
 func (b Batch) Transactional() bool { return b.Attributes()&attributeTransactional != 0 }
 func (b Batch) Control() bool       { return b.Attributes()&attributeControl != 0 }
 
-// DeleteHorizon returns the time (ms since 1970) from which compaction may remove the batch's tombstones. ok is false
-// if it is not set.
+// DeleteHorizon returns the time, in Unix milliseconds, after which compaction may remove the batch's tombstones. ok is
+// false if it is not set.
 func (b Batch) DeleteHorizon() (ms int64, ok bool) {
 	if b.Attributes()&attributeDeleteHorizon == 0 {
 		return 0, false
@@ -139,7 +139,7 @@ func (b Batch) ComputeCRC() uint32 { return crc32.Checksum(b[offsetAttributes:],
 // UpdateCRC sets the CRC after a change to the bytes that it covers.
 func (b Batch) UpdateCRC() { binary.BigEndian.PutUint32(b[offsetCRC:], b.ComputeCRC()) }
 
-// Codec is a compression codec, with its number in the batch's attributes.
+// Codec is a compression codec. The values are those stored in a batch's attributes.
 type Codec int8
 
 // The codecs of record format v2.

@@ -18,9 +18,9 @@ type BatchOptions struct {
 
 	Transactional bool
 	Control       bool
-	// LogAppendTime is the timestamp of all records, in ms since 1970. If it is 0, each record has its own.
+	// LogAppendTime is the timestamp of all records, in Unix milliseconds. If it is 0, each record has its own.
 	LogAppendTime int64
-	// DeleteHorizon is the time from which compaction may remove tombstones, in ms since 1970; 0 if it is not set.
+	// DeleteHorizon is the time after which compaction may remove tombstones, in Unix milliseconds; 0 if it is not set.
 	DeleteHorizon int64
 }
 
@@ -29,7 +29,7 @@ func DefaultBatchOptions() BatchOptions {
 	return BatchOptions{LeaderEpoch: -1, Producer: kafka.NoProducer, Sequence: NoSequence}
 }
 
-// BatchOptionsOf returns the options with which a batch like b can be built.
+// BatchOptionsOf returns the options for building a batch like b.
 func BatchOptionsOf(b Batch) BatchOptions {
 	options := BatchOptions{
 		Codec: b.Codec(), BaseOffset: b.BaseOffset(), LeaderEpoch: b.LeaderEpoch(),
@@ -149,7 +149,7 @@ func (b Batch) setMaxTimestamp(ms int64) {
 	binary.BigEndian.PutUint64(b[offsetMaxTime:], uint64(ms))
 }
 
-// recompress returns the batch compressed with a different codec. payload is the batch's records without compression.
+// recompress returns the batch compressed with a different codec. payload holds the batch's uncompressed records.
 func (b Batch) recompress(codec Codec, level int, payload []byte) Batch {
 	expected := min(len(payload)/2, 2*len(b))
 	out := append(make([]byte, 0, HeaderSize+expected), b[:HeaderSize]...)

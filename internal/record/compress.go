@@ -19,19 +19,19 @@ import (
 // ErrTooLarge means that a batch would exceed the limit when decompressed.
 var ErrTooLarge = errors.New("record: batch exceeds the limit when decompressed")
 
-// Decompression limits the memory for the content of compressed batches.
+// Decompression limits the memory used to decompress batches.
 type Decompression struct {
 	// MaxBytes is the limit for one batch.
 	MaxBytes int
-	// Gate limits all batches that are decompressed at the same time. nil means no limit.
+	// Gate limits the total for all batches that are being decompressed at once. nil means no limit.
 	Gate *memory.Gate
 }
 
-// maxDecompressed is the maximum size of a batch after decompression, whatever the configs of its topic allow.
+// maxDecompressed is the maximum size of a batch after decompression, regardless of its topic's configs.
 const maxDecompressed = 1 << 30
 
 // DecompressionFor returns the limits for a topic that allows batches of maxBytes. They are large enough for real data,
-// and stop batches that were made to use up the memory.
+// but stop decompression bombs.
 func DecompressionFor(maxBytes int, gate *memory.Gate) Decompression {
 	limit := min(max(int64(maxBytes)*16, 64<<20), maxDecompressed)
 	if gate != nil {
@@ -41,8 +41,8 @@ func DecompressionFor(maxBytes int, gate *memory.Gate) Decompression {
 }
 
 const (
-	// The size of a batch is not known before it is decompressed. The first attempt allows expectedRatio times the
-	// compressed size, and at least minExpected. Each further attempt allows expectedGrowth times as much.
+	// A batch's decompressed size is not known in advance. The first attempt allows expectedRatio times the compressed
+	// size, and at least minExpected. Each further attempt allows expectedGrowth times as much.
 	expectedRatio  = 32
 	minExpected    = 1 << 20
 	expectedGrowth = 8
@@ -95,7 +95,7 @@ func putBuffer(b *[]byte) {
 	}
 }
 
-// Decompress returns the decompressed src, or ErrTooLarge if it has more than limit bytes.
+// Decompress returns the decompressed src, or ErrTooLarge if the result exceeds limit bytes.
 func Decompress(codec Codec, src []byte, limit int) ([]byte, error) {
 	return decompress(codec, nil, src, limit)
 }
@@ -202,8 +202,8 @@ func decompressSnappyBlock(dst, block []byte, limit int) ([]byte, error) {
 		return dst, ErrCorrupt
 	case size > limit-len(dst):
 		return dst, ErrTooLarge
-	// Snappy blocks grow less than 64-fold, because a copy takes at least two bytes and produces at most 64. If a block
-	// claims more, it is rejected before any memory is allocated.
+	// Snappy blocks expand less than 64-fold, because a copy takes at least two bytes and produces at most 64. If a
+	// block claims more, it is rejected before any memory is allocated.
 	case size > 64*len(block):
 		return dst, ErrCorrupt
 	}
@@ -215,7 +215,7 @@ func decompressSnappyBlock(dst, block []byte, limit int) ([]byte, error) {
 	return dst[:start+size], nil
 }
 
-// grow makes space for n more bytes after dst.
+// grow makes room to append n more bytes to dst.
 func grow(dst []byte, n int) []byte {
 	if cap(dst)-len(dst) >= n {
 		return dst

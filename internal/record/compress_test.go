@@ -9,7 +9,7 @@ import (
 
 var compressing = []Codec{Gzip, Snappy, LZ4, Zstd}
 
-// zeros returns a compressed batch with one record. Its value consists of zeros; the parameter size is its length.
+// zeros returns a compressed batch with one record, whose value is all zeros and has the given size.
 func zeros(codec Codec, size int) Batch {
 	options := DefaultBatchOptions()
 	options.Codec = codec
@@ -18,8 +18,7 @@ func zeros(codec Codec, size int) Batch {
 	return b.Build()
 }
 
-// TestHighlyCompressedBatchesAreRead reads batches that are too large for the buffer with which the first attempt
-// decompresses them.
+// TestHighlyCompressedBatchesAreRead reads batches that are too large for the initial decompression buffer.
 func TestHighlyCompressedBatchesAreRead(t *testing.T) {
 	gate := memory.NewGate(128 << 20)
 	for _, codec := range compressing {

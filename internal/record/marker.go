@@ -2,7 +2,7 @@ package record
 
 import "encoding/binary"
 
-// Marker is the record of a control batch that ends a transaction (KIP-98). With big-endian integers:
+// Marker is the record of a control batch that ends a transaction (KIP-98). Integers are big-endian:
 //
 //	key    version int16 0, type int16: 0 for an abort, 1 for a commit
 //	value  version int16 0, coordinatorEpoch int32
@@ -17,7 +17,8 @@ const (
 	markerCommit = 1
 )
 
-// NewMarkerBatch returns the control batch with a marker. The producer in the options identifies the transaction.
+// NewMarkerBatch returns a control batch that contains the marker. The producer in the options identifies the
+// transaction.
 func NewMarkerBatch(options BatchOptions, m Marker, timestamp int64) Batch {
 	options.Transactional, options.Control, options.Sequence = true, true, NoSequence
 	key, value := make([]byte, 4), make([]byte, 6)
@@ -30,8 +31,8 @@ func NewMarkerBatch(options BatchOptions, m Marker, timestamp int64) Batch {
 	return b.Build()
 }
 
-// Marker returns the marker in a control batch. ok is false if the batch has none. There are control batches of other
-// types, which clients ignore.
+// Marker returns the marker in a control batch. ok is false if the batch has none. Other types of control batch exist,
+// which clients ignore.
 func (b Batch) Marker() (m Marker, ok bool) {
 	if !b.Control() || b.Codec() != Uncompressed || b.Size() > int64(len(b)) {
 		return Marker{}, false

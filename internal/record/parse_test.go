@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// parseShort must return the same as parse whenever it accepts a record.
+// parseShort must return the same result as parse whenever it accepts a record.
 func TestParseShortMatchesParse(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	quick := 0

@@ -28,8 +28,8 @@ func permissiveLimits() *Limits {
 
 const now = int64(1_700_000_000_000)
 
-// kmsgBatch builds a batch with the encoder of franz-go, which is independent of this package. The parameter size is
-// the length of each value.
+// kmsgBatch builds a batch with franz-go's encoder, which is independent of this package. Each value is size bytes
+// long.
 func kmsgBatch(codec Codec, count, size int, change func(*kmsg.RecordBatch, []kmsg.Record)) Batch {
 	batch := kmsg.RecordBatch{
 		PartitionLeaderEpoch: -1, Magic: 2, Attributes: int16(codec), LastOffsetDelta: int32(count - 1),
@@ -50,7 +50,7 @@ func kmsgBatch(codec Codec, count, size int, change func(*kmsg.RecordBatch, []km
 	var payload []byte
 	for _, r := range records {
 		r.Length = 0
-		body := r.AppendTo(nil)[1:] // skip the length 0
+		body := r.AppendTo(nil)[1:] // skip the zero length prefix
 		payload = append(binary.AppendVarint(payload, int64(len(body))), body...)
 	}
 	batch.Records = compress(codec, 0, nil, payload)
@@ -79,7 +79,7 @@ func readRecords(t *testing.T, b Batch) []plainRecord {
 	return all
 }
 
-func TestReadBatchesOfKmsg(t *testing.T) {
+func TestReadKmsgBatches(t *testing.T) {
 	want := readRecords(t, kmsgBatch(Uncompressed, 20, 100, nil))
 	if len(want) != 20 || want[3].timestamp != now+3 || want[3].key != "key-3" || want[3].headers != "[{h [120]} {null []}]" {
 		t.Fatalf("wrong record: %+v", want[3])

@@ -8,8 +8,8 @@ import (
 //
 //	length          bytes after this field
 //	attributes      int8, unused
-//	timestampDelta  to the batch's baseTimestamp
-//	offsetDelta     to the batch's baseOffset
+//	timestampDelta  relative to the batch's baseTimestamp
+//	offsetDelta     relative to the batch's baseOffset
 //	keyLength       -1 for null
 //	key
 //	valueLength     -1 for null
@@ -20,7 +20,7 @@ import (
 // Record is one record of a batch. Its slices alias the batch, or a buffer that is valid only during the visit.
 type Record struct {
 	Offset    int64
-	Timestamp int64 // ms since 1970, or NoTimestamp
+	Timestamp int64 // Unix milliseconds, or NoTimestamp
 	Key       []byte
 	Value     []byte // for Key and Value, nil means null, which differs from empty
 
@@ -54,7 +54,7 @@ func (r Record) Headers() []Header {
 }
 
 // Records calls visit for each record of the batch. If the batch is compressed, a record is valid only during the call.
-// Records returns the first error of visit, ErrCorrupt or ErrTooLarge.
+// Records returns the first error from visit, ErrCorrupt or ErrTooLarge.
 func (b Batch) Records(d Decompression, visit func(Record) error) error {
 	payload, release, err := b.payload(d)
 	if err != nil {
@@ -84,7 +84,7 @@ func (b Batch) Records(d Decompression, visit func(Record) error) error {
 	return nil
 }
 
-// payload returns the batch's records without compression. They must not be used after release was called.
+// payload returns the batch's uncompressed records. They must not be used after release is called.
 func (b Batch) payload(d Decompression) (payload []byte, release func(), err error) {
 	if len(b) < HeaderSize || b.Count() < 0 {
 		return nil, nil, ErrCorrupt
@@ -135,14 +135,14 @@ func (f *fields) parse(p []byte) (rest []byte, ok bool) {
 	return p[end:], count == 0 && at == end || wellFormedHeaders(f.headers, f.headerCount)
 }
 
-// minBody is the smallest size of a record after its length: attributes, two deltas, two lengths and a header count, of
-// one byte each.
+// minBody is the minimum size of a record, excluding its length prefix: one byte each for the attributes, two deltas,
+// two lengths and the header count.
 const minBody = 6
 
-// parseShort is a fast version of parse for most records: those without headers in which every integer takes one or two
-// bytes. Most of the cost of validating an uncompressed batch is here, so the decoding of a varint is inlined five
-// times. ok is false for all other records, valid or not. f.key only says whether there is a key: it is nil if the key
-// is null, and otherwise emptyKey. parseShort sets neither f.value nor the headers.
+// parseShort is a fast path for the common case: a record without headers in which every integer takes one or two
+// bytes. Most of the cost of validating an uncompressed batch is here, so varint decoding is inlined five times. ok is
+// false for all other records, valid or not. f.key only indicates whether there is a key: it is nil if the key is null,
+// and otherwise emptyKey. parseShort sets neither f.value nor the headers.
 func (f *fields) parseShort(p []byte) (rest []byte, ok bool) {
 	if len(p) < minShortRecord {
 		return nil, false

@@ -3,9 +3,9 @@ package record
 import "errors"
 
 var (
-	// ErrShort means that the data ends within a batch, for example because a read was cut at a byte limit.
+	// ErrShort means that the data ends within a batch, for example because a read was truncated at a byte limit.
 	ErrShort = errors.New("record: incomplete batch")
-	// ErrCorrupt means that the data is not a batch of format v2.
+	// ErrCorrupt means that the data is not a v2 batch.
 	ErrCorrupt = errors.New("record: invalid batch")
 )
 
@@ -25,8 +25,8 @@ func Next(data []byte) (b Batch, rest []byte, err error) {
 	return Batch(data[:size:size]), data[size:], nil
 }
 
-// Split calls visit for each batch in data. It returns the first error of visit, ErrCorrupt if the data is invalid, or
-// ErrShort if the last batch is incomplete.
+// Split calls visit for each batch in data. It returns the first error from visit, ErrCorrupt if the data is invalid,
+// or ErrShort if the last batch is incomplete.
 func Split(data []byte, visit func(Batch) error) error {
 	for len(data) > 0 {
 		b, rest, err := Next(data)

@@ -21,15 +21,15 @@ type Limits struct {
 	// BeforeMaxMs and AfterMaxMs limit how far a timestamp may differ from the current time
 	// (message.timestamp.*.max.ms).
 	BeforeMaxMs, AfterMaxMs int64
-	// Compression is the codec in which batches are stored, or KeepCodec.
+	// Compression is the codec with which batches are stored, or KeepCodec.
 	Compression Codec
 	Levels      CompressionLevels
-	// Check checks each record. It is nil for most topics, which have no rules for the content of records.
+	// Check checks each record. It is nil for most topics, which have no rules for record contents.
 	Check Check
 }
 
-// Check decides whether a topic accepts a record. It returns the reason if the topic does not. If that is not known
-// yet, undecided is true, and the producer has to send the batch again. The function must not block.
+// Check decides whether a topic accepts a record. If not, it returns the reason. If it cannot tell yet, undecided is
+// true, and the producer has to retry the batch. The function must not block.
 type Check func(key, value []byte) (reason string, undecided bool)
 
 // KeepCodec means that batches are stored as the producer compressed them (compression.type=producer).
@@ -54,7 +54,7 @@ func (l CompressionLevels) For(codec Codec) int {
 
 // ValidationResult is the result of Validate.
 type ValidationResult struct {
-	// Batch is the batch to append if Code is None. It may be the original bytes, with changes in place, or a new
+	// Batch is the batch to append if Code is None. It may be the original bytes, modified in place, or a new
 	// batch.
 	Batch Batch
 	// MaxTimestamp is the largest timestamp in Batch.
@@ -78,9 +78,10 @@ type RecordError struct {
 // maxRecordErrors limits the size of the response if all records are invalid.
 const maxRecordErrors = 100
 
-// Validate checks a batch from a producer, and adapts it to the topic's configs. now is the current time in ms since
-// 1970. Errors are checked in the same order as in Kafka. docs/decisions/0010 lists the checks that are omitted for
-// compressed batches. Validate does not check whether producer id, epoch and sequence are valid for the partition.
+// Validate checks a batch from a producer, and adapts it to the topic's configs. now is the current time in Unix
+// milliseconds. Errors are checked in the same order as in Kafka. docs/decisions/0010 lists the checks that are omitted
+// for compressed batches. Validate does not check whether the producer id, epoch and sequence are valid for the
+// partition.
 //
 // It changes b in place, but only if it accepts the batch. It takes memory for decompression from gate, which may be
 // nil.
@@ -91,8 +92,8 @@ func Validate(b Batch, limits *Limits, gate *memory.Gate, now int64) ValidationR
 	c := validation{batch: b, limits: limits, now: now}
 	recompress := limits.Compression != KeepCodec && limits.Compression != b.Codec()
 	read := b.Codec() == Uncompressed || recompress || limits.Compacted || limits.MaxRecordBytes > 0 || limits.Check != nil
-	// If the timestamps in the header are valid, the records need not be read. If not, they are read, because the error
-	// lists the invalid ones.
+	// If the timestamps in the header are valid, the records need not be read. Otherwise they are read, so that the
+	// error can list the invalid records.
 	if !read && c.validHeaderTimestamps() {
 		c.maxTime = b.MaxTimestamp()
 		return c.accept(b)
@@ -117,7 +118,7 @@ func validateHeader(b Batch, limits *Limits) ValidationResult {
 	case b.BaseOffset() != 0:
 		return reject(kafka.InvalidRecord, "the base offset must be 0")
 	case len(b) > limits.MaxBytes:
-		return reject(kafka.MessageTooLarge, fmt.Sprintf("the batch has %d bytes, but max.message.bytes is %d", len(b), limits.MaxBytes))
+		return reject(kafka.MessageTooLarge, fmt.Sprintf("the batch is %d bytes, but max.message.bytes is %d", len(b), limits.MaxBytes))
 	case b.CRC() != b.ComputeCRC():
 		return reject(kafka.CorruptMessage, "the batch's checksum does not match")
 	case b.Count() <= 0 || b.LastOffsetDelta() < 0 || b.LastOffsetDelta() != b.Count()-1:
@@ -146,7 +147,7 @@ type validation struct {
 	maxTime   int64
 	ordered   bool   // offset deltas are 0, 1, 2, …
 	badTime   bool   // a timestamp is out of bounds
-	badRecord string // the first error of a record that does not concern its timestamp
+	badRecord string // the first record error that is not about a timestamp
 	undecided bool   // see Check
 	errors    []RecordError
 }
@@ -156,7 +157,7 @@ func (c *validation) validHeaderTimestamps() bool {
 	return !c.batch.LogAppendTime() && !c.outOfBounds(c.batch.MaxTimestamp()) && !c.outOfBounds(c.batch.BaseTimestamp())
 }
 
-// validateRecords validates a batch with its records.
+// validateRecords validates a batch by reading its records.
 func (c *validation) validateRecords(payload []byte, recompress bool) ValidationResult {
 	if !c.walk(payload) {
 		return reject(kafka.InvalidRecord, "the batch's records are malformed")
@@ -180,7 +181,7 @@ func (c *validation) validateRecords(payload []byte, recompress bool) Validation
 		batch = batch.recompress(c.limits.Compression, c.limits.Levels.For(c.limits.Compression), payload)
 	}
 	if len(batch) > c.limits.MaxBytes {
-		return reject(kafka.MessageTooLarge, fmt.Sprintf("the recompressed batch has %d bytes, but max.message.bytes is %d", len(batch), c.limits.MaxBytes))
+		return reject(kafka.MessageTooLarge, fmt.Sprintf("the recompressed batch is %d bytes, but max.message.bytes is %d", len(batch), c.limits.MaxBytes))
 	}
 	return c.accept(batch)
 }
@@ -279,7 +280,7 @@ func (c *validation) outOfBounds(timestamp int64) bool {
 // accept checks the batch's final size, and sets its largest timestamp and its timestamp type.
 func (c *validation) accept(batch Batch) ValidationResult {
 	if len(batch) > c.limits.SegmentBytes {
-		return reject(kafka.RecordListTooLarge, fmt.Sprintf("the batch has %d bytes, but segment.bytes is %d", len(batch), c.limits.SegmentBytes))
+		return reject(kafka.RecordListTooLarge, fmt.Sprintf("the batch is %d bytes, but segment.bytes is %d", len(batch), c.limits.SegmentBytes))
 	}
 	attributes := batch.Attributes()
 	if c.limits.LogAppendTime {

@@ -45,7 +45,7 @@ func TestValidate(t *testing.T) {
 		{name: "checksum", after: func(b Batch) Batch { b[len(b)-1]++; return b }, want: kafka.CorruptMessage},
 		{name: "truncated", after: func(b Batch) Batch { return b[:len(b)-1] }, want: kafka.CorruptMessage},
 		{name: "empty", after: func(Batch) Batch { return nil }, want: kafka.CorruptMessage},
-		{name: "count 0", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.NumRecords, b.LastOffsetDelta = 0, -1 }, want: kafka.InvalidRecord},
+		{name: "zero records", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.NumRecords, b.LastOffsetDelta = 0, -1 }, want: kafka.InvalidRecord},
 		{name: "count and last offset disagree", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.LastOffsetDelta++ }, want: kafka.InvalidRecord},
 		{name: "control", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.Attributes |= attributeControl }, want: kafka.InvalidRecord},
 		{name: "delete horizon", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.Attributes |= attributeDeleteHorizon }, want: kafka.InvalidRecord},

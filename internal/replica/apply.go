@@ -12,7 +12,7 @@ import (
 )
 
 // Apply brings the node's replicas in line with the metadata. It calls done when every new log is open, or has failed
-// to open. The caller must not apply the next delta before that.
+// to open. The caller must not apply the next delta until then.
 func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	for _, topic := range delta.TopicsDeleted() {
 		m.deleteTopic(topic)
@@ -52,11 +52,11 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	finish()
 }
 
-// Image returns the metadata that was applied last or is being applied.
+// Image returns the metadata that is being applied or was applied most recently.
 func (m *Manager) Image() *metadata.Image { return m.image.Load() }
 
-// register sets m.registered when the first image with the registration of this process arrives. It returns true for
-// that image only.
+// register sets m.registered when the first image that contains this process's registration arrives. It returns true
+// for that image only.
 func (m *Manager) register(image *metadata.Image) (first bool) {
 	if m.registered.Load() {
 		return false
@@ -69,7 +69,7 @@ func (m *Manager) register(image *metadata.Image) (first bool) {
 	return true
 }
 
-// ownPartitions returns all partitions with a replica on this node, as updates without a change.
+// ownPartitions returns all partitions with a replica on this node, as no-op updates.
 func (m *Manager) ownPartitions(image *metadata.Image) (updates []metadata.PartitionUpdate) {
 	image.Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
@@ -203,7 +203,7 @@ func (m *Manager) applyConfigs(delta *metadata.Delta, configs Configs) {
 	}
 }
 
-// configure gives the partitions of a topic their new settings.
+// configure applies new settings to the topic's partitions.
 func (t *Topic) configure(configs Configs) {
 	settings := configs.TopicSettings(t.Name)
 	t.settings = &settings

@@ -29,8 +29,8 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// cluster simulates some brokers that replicate one topic. It kills processes, loses data that was not synced, and loses
-// messages. The controller is a real one, and never fails.
+// cluster simulates several brokers that replicate one topic. It kills processes, discards unsynced data and drops
+// messages. The controller is the real implementation, and never fails.
 type cluster struct {
 	t          *testing.T
 	world      *sim.World
@@ -62,10 +62,10 @@ type process struct {
 	broker    *broker
 	directory *storage.Directory
 	replicas  *replica.Manager
-	queue     []*metadata.Delta // to apply
+	queue     []*metadata.Delta // waiting to be applied
 	applying  bool
-	image     *metadata.Image // that was applied last
-	epoch     int64           // of the registration
+	image     *metadata.Image // the most recently applied image
+	epoch     int64           // the broker epoch
 }
 
 var errLost = fmt.Errorf("%w: the message was lost", peer.ErrUnreachable)
@@ -159,11 +159,11 @@ func (c *cluster) startController() {
 	c.await("the controller is active", c.controller.Active)
 }
 
-// await lets time pass until a condition holds. what describes the condition.
+// await advances time until a condition holds. The string describes the condition in the failure message.
 func (c *cluster) await(what string, holds func() bool) {
 	c.t.Helper()
 	if !c.world.RunUntil(30*time.Second, holds) {
-		c.t.Fatalf("not true after 30 s: %s", what)
+		c.t.Fatalf("timed out after 30 s: %s", what)
 	}
 }
 
@@ -247,8 +247,8 @@ func (c *cluster) TopicSettings(string) replica.Settings { return c.settings }
 
 // control simulates the network between the broker and the controller. It calls request, which passes a request to the
 // controller. When the controller responds, request must call answer with a function that handles the response. control
-// runs this function in the broker's process. If faults is set, the request or the response may be lost. The process then
-// runs lost instead.
+// runs this function in the broker's process. If c.faults is set, the request or the response may be dropped, in which
+// case the process calls lost() instead.
 func (p *process) control(request func(answer func(func())), lost func()) {
 	c := p.broker.cluster
 	if c.faults && c.rand.IntN(20) == 0 {
@@ -299,7 +299,7 @@ func (p *process) heartbeat() {
 	}, again)
 }
 
-// stop kills the process of a broker, and also cuts the power of its disk if power is set.
+// stop kills a broker's process. If its argument is true, it also cuts power to the disk.
 func (b *broker) stop(power bool) {
 	if b.process == nil {
 		return
@@ -309,7 +309,7 @@ func (b *broker) stop(power bool) {
 	if power {
 		b.disk = b.disk.Crash(b.cluster.rand)
 	}
-	b.disk = b.disk.Clone() // without the lock of the dead process
+	b.disk = b.disk.Clone() // drops the dead process's lock
 }
 
 // leader returns the leader in the metadata, or nil. It may be down.
@@ -553,7 +553,7 @@ func TestConsumersFetchFromTheirRack(t *testing.T) {
 		near = p.Replicas[0]
 	}
 	if r := fetch(leader, fmt.Sprint("rack ", near), 0); r.PreferredReplica != near || r.Records.Size > 0 {
-		t.Errorf("a client in the rack of broker %d is sent to broker %d, with %d bytes", near, r.PreferredReplica, r.Records.Size)
+		t.Errorf("a client in broker %d's rack is sent to broker %d, with %d bytes", near, r.PreferredReplica, r.Records.Size)
 	}
 	if r := fetch(c.brokers[near-1], fmt.Sprint("rack ", near), 0); r.Error != kafka.None || r.Records.Size == 0 || r.PreferredReplica != kafka.NoNode {
 		t.Errorf("the replica in the rack returns %+v", r)

@@ -9,8 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/storage"
 )
 
-// Connection is the state of one client connection: its produce requests that wait to be appended, and its fetch
-// requests that wait for records.
+// Connection is the state of one client connection: the produce requests waiting to be appended, and the fetch requests
+// waiting for records.
 //
 // Produce requests that arrive together are appended together: each partition is locked once and written once for all
 // of them. Except for Close, only the goroutine that reads from the connection may call the exported methods.
@@ -34,11 +34,11 @@ type TopicRef struct {
 }
 
 // noLeaderEpoch is the leader epoch that RefuseMissing stores with a refused batch: a node does not know the epoch of a
-// partition that it does not have. It differs from the epoch with which Stage checks later batches. So if the log has
-// batches of the producer, refusedBatches lets later ones pass, and the log itself checks which one comes next.
+// partition that it does not have. It differs from the epoch that Stage uses to check later batches, so if the log has
+// batches from the producer, refusedBatches lets later ones through, and the log itself checks which one comes next.
 const noLeaderEpoch = -1
 
-// partitionProducer is a producer of one partition.
+// partitionProducer identifies a producer writing to one partition.
 type partitionProducer struct {
 	topic     string
 	id        kafka.TopicID
@@ -68,8 +68,8 @@ func (c *Connection) RefuseMissing(r *Produce, index int, topic TopicRef, number
 	}
 }
 
-// Stage validates a batch, which the next Flush then appends. It refuses the batch if an earlier one of the same producer
-// for this partition was refused on this connection.
+// Stage validates a batch, which the next Flush then appends. It refuses the batch if an earlier batch from the same
+// producer to this partition was refused on this connection.
 func (c *Connection) Stage(r *Produce, index int, topic TopicRef, p *Partition, batch record.Batch, nowMs int64) {
 	if len(c.refused.byKey) > 0 {
 		producer := batch.Producer()
@@ -115,7 +115,7 @@ func (c *Connection) Flush() {
 }
 
 func (c *Connection) appendStaged() {
-	// Sorting is cheap: nearly always, the batches are for one partition, or in order already.
+	// Sorting is cheap: the batches are nearly always for one partition, or already in order.
 	slices.SortFunc(c.staged, func(a, b *Staged) int {
 		if a.partition != b.partition {
 			return a.partition.compare(b.partition)

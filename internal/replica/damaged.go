@@ -14,19 +14,19 @@ import (
 // log immediately would be wrong: the replica may be in the ISR because of the records that it had, and may still be
 // elected.
 //
-// So the node reports the damage to the controller first. The controller removes the replica from the ISR and the
-// eligible leader replicas, and starts a new leader epoch. In that epoch, the leader adds a replica to the ISR only
+// The node therefore reports the damage to the controller first. The controller removes the replica from the ISR and
+// the eligible leader replicas, and starts a new leader epoch. In that epoch, the leader adds a replica to the ISR only
 // after it has fetched, and a damaged replica does not fetch. The node waits until its metadata has the new epoch, and
-// the replica is neither in the ISR nor among the eligible leader replicas. Then no committed record depends on the
-// log, and the node deletes it.
+// the replica is neither in the ISR nor among the eligible leader replicas. At that point no committed record depends
+// on the log, and the node deletes it.
 //
 // If no other replica has all committed records, the controller refuses. The log then stays as it is until an operator
 // decides what to do.
 
 const (
-	// damageReportInterval is the time until a damaged replica is reported again, if the metadata has not changed.
+	// damageReportInterval is the delay before a damaged replica is reported again, if the metadata has not changed.
 	damageReportInterval = 5 * time.Second
-	// damageRefusedInterval is the time until a damaged replica is reported again after the controller has refused to
+	// damageRefusedInterval is the delay before a damaged replica is reported again after the controller has refused to
 	// remove it.
 	damageRefusedInterval = 30 * time.Second
 )
@@ -141,7 +141,7 @@ func (m *Manager) reportDamage(damaged []*Partition) {
 	})
 }
 
-// damageRefused is called when the controller has refused to remove a damaged replica, because no other one has all
+// damageRefused is called when the controller has refused to remove a damaged replica, because no other replica has all
 // committed records.
 func (p *Partition) damageRefused() {
 	p.mu.Lock()
@@ -151,7 +151,7 @@ func (p *Partition) damageRefused() {
 	p.mu.Unlock()
 	if !logged {
 		p.manager.logger.Error("replica damaged, and no other replica has all committed records: stop this node, and restore the files "+
-			"or give up the lost records with 'gregor partition elect TOPIC:PARTITION --unclean'", "partition", p.TopicPartition.String())
+			"or accept the data loss with 'gregor partition elect TOPIC:PARTITION --unclean'", "partition", p.TopicPartition.String())
 	}
 }
 

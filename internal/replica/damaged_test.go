@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// runChecks lets some time pass in which every broker checks its replicas twice a second.
+// runChecks advances time by d while every broker checks its replicas twice a second.
 func (c *cluster) runChecks(d time.Duration) {
 	for until := c.world.Now().Add(d); c.world.Now().Before(until); c.world.Run(500 * time.Millisecond) {
 		for _, b := range c.brokers {
@@ -25,7 +25,7 @@ func (c *cluster) runChecks(d time.Duration) {
 	}
 }
 
-// changeSegment changes the file of a broker's oldest or newest segment.
+// changeSegment modifies a broker's oldest or newest segment file.
 func (b *broker) changeSegment(newest bool, change func(f vfs.File) error) {
 	names, err := b.disk.List("data/logs/orders-0")
 	if err != nil {
@@ -179,7 +179,7 @@ func TestDamagedReplicaIsKeptIfOthersLackRecords(t *testing.T) {
 	c.settle()
 }
 
-// A follower does not append a damaged batch, and fetches it again. After some repetitions, the leader checks its log.
+// A follower does not append a damaged batch, and fetches it again. After a few retries, the leader checks its log.
 func TestLeaderWithDamagedRecordsIsReplaced(t *testing.T) {
 	c := newCluster(t, 5, 3, nil)
 	c.run(20)

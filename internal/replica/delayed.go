@@ -12,7 +12,7 @@ import (
 // completions collects what a partition finishes while its lock is held. The callbacks run after the lock is released.
 type completions struct {
 	batches  []*Staged
-	requests []*Produce // Connection.Flush is done with them; some of their batches may still wait
+	requests []*Produce // Connection.Flush is done with them; some of their batches may still be waiting
 	fetches  []*FetchRequest
 	commits  []commit
 
@@ -29,7 +29,7 @@ type commit struct {
 	watermark int64
 }
 
-// completionsPool saves allocations: each flush of the disk completes requests of every partition that it made durable.
+// completionsPool saves allocations: each disk flush completes requests for every partition that it made durable.
 var completionsPool = sync.Pool{New: func() any { return new(completions) }}
 
 func (c *completions) addBatch(s *Staged) {
@@ -79,8 +79,7 @@ func (c *completions) reset() {
 		deletions: c.deletions[:0], committed: c.committed[:0]}
 }
 
-// produceQueue holds the batches of produce requests that wait for the high watermark, in the order in which they
-// arrived.
+// produceQueue holds the produced batches that are waiting for the high watermark, in arrival order.
 type produceQueue struct {
 	entries []produceWait
 	head    int
@@ -203,7 +202,7 @@ func (d *deadline) cancel() {
 	list.mu.Unlock()
 }
 
-// tick fails the requests that are due. Whether a batch still waits is known only under its partition's lock.
+// tick fails the requests that are due. Whether a batch is still waiting is known only under its partition's lock.
 func (d *deadlines) tick() {
 	now := d.rt.Now()
 	var due []expiry
@@ -235,7 +234,7 @@ type expiry struct {
 	serial    uint64
 }
 
-// expire fails a batch if it still waits to be committed, or for the coordinator to confirm its transaction.
+// expire fails a batch if it is still waiting to be committed, or for the coordinator to confirm its transaction.
 func (p *Partition) expire(s *Staged, serial uint64) {
 	var done completions
 	p.mu.Lock()

@@ -62,7 +62,7 @@ func (d *Deletion) commitTimeout() {
 	d.timeout(&d.Partition.uncommittedDeletions, kafka.OffsetOutOfRange)
 }
 
-// timeout removes a deletion from a list of its partition and fails it, if it is still there.
+// timeout removes a deletion from one of its partition's lists and fails it, if it is still there.
 func (d *Deletion) timeout(list *[]*Deletion, code kafka.ErrorCode) {
 	p := d.Partition
 	p.mu.Lock()
@@ -89,7 +89,7 @@ func (p *Partition) releaseCommitted(watermark int64, done *completions) {
 	})
 }
 
-// start continues a deletion whose records are committed now. It queues the work on the loop of logStarts, because
+// start continues a deletion whose records are committed now. It queues the work on the logStarts loop, because
 // deleting records waits for the disk.
 func (d *Deletion) start() {
 	d.stop()
@@ -142,8 +142,8 @@ func (d *Deletion) awaitFollowers(timeout time.Duration) {
 	done.run()
 }
 
-// deleteTo deletes the records before an offset from this node's log, and returns the new log start. It replaces the
-// offset -1 with the high watermark. The partition's lock is held.
+// deleteTo deletes the records before an offset from this node's log, and returns the new log start. It replaces an
+// offset of -1 with the high watermark. The partition's lock is held.
 func (p *Partition) deleteTo(offset *int64) (logStart int64, code kafka.ErrorCode) {
 	if code := p.leads(-1); code != kafka.None {
 		return -1, code
@@ -164,7 +164,7 @@ func (p *Partition) deleteTo(offset *int64) (logStart int64, code kafka.ErrorCod
 	return log.LogStart(), kafka.None
 }
 
-// completeDeletions completes the deletions that were carried out by all replicas that are live or could be elected.
+// completeDeletions completes the deletions that every live or electable replica has carried out.
 // The partition's lock is held.
 func (p *Partition) completeDeletions(done *completions) {
 	if len(p.deletions) == 0 {
@@ -209,7 +209,7 @@ func (d *Deletion) complete() {
 	d.Done(d.low, d.code)
 }
 
-// logStarts makes new log starts durable for the partitions that this node follows, many at a time. Only then does the
+// logStarts persists new log start offsets, in batches, for the partitions that this node follows. Only then does the
 // node report them to the leaders.
 type logStarts struct {
 	manager *Manager

@@ -11,7 +11,7 @@ import (
 
 func TestDeleteRecordsWaitsForCommit(t *testing.T) {
 	c := newCluster(t, 31, 3, nil)
-	c.await("the leader leads", func() bool {
+	c.await("the leader is serving", func() bool {
 		p := c.leader().process.partition()
 		return p != nil && p.State().Leading
 	})
@@ -29,7 +29,7 @@ func TestDeleteRecordsWaitsForCommit(t *testing.T) {
 		d.Produce(r)
 		d.Flush()
 	}
-	// deleteTo starts a deletion. finished reports whether the deletion has ended. Its result is then in code.
+	// deleteTo starts a deletion. finished reports whether the deletion has ended. Once it has, *code holds the result.
 	deleteTo := func(offset int64, timeout time.Duration) (finished func() bool, code *kafka.ErrorCode) {
 		done := false
 		code = new(kafka.ErrorCode)
@@ -54,7 +54,7 @@ func TestDeleteRecordsWaitsForCommit(t *testing.T) {
 		t.Errorf("got %v; the log starts at %d", *code, p.Log().LogStart())
 	}
 	if finished, code := deleteTo(6, 10*time.Second); !finished() || *code != kafka.OffsetOutOfRange {
-		t.Errorf("after the end of the log: finished %v, code %v", finished(), *code)
+		t.Errorf("beyond the log end: finished %v, code %v", finished(), *code)
 	}
 	// Without followers, nothing is committed.
 	for _, b := range c.brokers {

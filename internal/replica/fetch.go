@@ -19,14 +19,14 @@ type FetchPartition struct {
 	Offset    int64
 	LastEpoch int32 // the leader epoch of the last record that the client has, or -1 (KIP-595)
 	MaxBytes  int32
-	// Follows is set in the request of a follower. The next fields then describe the follower's own log: its high
+	// Follows is set in a follower's request. The next fields then describe the follower's own log: its high
 	// watermark (KIP-1166), its start, and its durable end.
 	Follows   bool
 	Watermark int64
 	LogStart  int64
 	Durable   int64 // -1 if the follower did not send it
 
-	partition   *Partition // nil if this node has no replica; unavailable is then the error to return
+	partition   *Partition // nil if this node has no replica; p.unavailable then holds the error
 	unavailable kafka.ErrorCode
 }
 
@@ -38,8 +38,8 @@ type FetchRequest struct {
 
 	// SessionID and SessionEpoch identify a fetch session. ByTopicID reports whether the request identifies topics by
 	// id (version 13 and later). Partitions contains the partitions that are new in the session or have changed, and
-	// Forgotten those to remove from it. With the epoch FinalEpoch, the request reads Partitions without a session, and
-	// closes the session SessionID, if there is one.
+	// Forgotten those to remove from it. With FinalEpoch, the request reads Partitions without a session, and closes
+	// the session identified by SessionID, if any.
 	SessionID, SessionEpoch int32
 	ByTopicID               bool
 	Partitions              []FetchPartition
@@ -51,7 +51,7 @@ type FetchRequest struct {
 	ReadCommitted bool
 	// Access decides which topics the client may read; nil for all.
 	Access Access
-	// Follower is the broker that replicates with this request; nil for a consumer.
+	// Follower is the replicating broker that sent the request; nil for a consumer.
 	Follower *Follower
 	// AnyReplica allows a follower to serve the consumer. Rack is the consumer's rack, or empty (KIP-392).
 	AnyReplica bool
@@ -71,14 +71,14 @@ type FetchRequest struct {
 	throttled bool // a follower has to wait for its quota, although there are records
 	// beyondEnd is set when a consumer seems to have read records that are not in this node's log: it asks for an offset
 	// after the end, or the leader epoch of its last record does not match. This node may have been cut off from the
-	// cluster and lack records that a newer leader has committed. So finish first checks whether the node's metadata is
-	// up to date.
+	// cluster and lack records that a newer leader has committed. FetchRequest.finish therefore first checks whether
+	// the node's metadata is up to date.
 	beyondEnd bool
 	confirmed bool // the check is done
 	upToDate  bool // its result
 }
 
-// Access decides which topics a client may read. The id is zero if there is no topic with the name.
+// Access decides which topics a client may read. The id is zero if no topic has that name.
 type Access interface {
 	MayRead(topic string, id kafka.TopicID) bool
 }
@@ -92,7 +92,7 @@ type FetchResponse struct {
 	Results    []wire.FetchResult
 }
 
-// Follower is a replicating broker, with the epoch of its registration.
+// Follower is a replicating broker, with its broker epoch.
 type Follower struct {
 	ID    kafka.NodeID
 	Epoch int64
@@ -119,7 +119,7 @@ func (m *Manager) resolve(p *FetchPartition, byID bool) {
 	}
 }
 
-// dropRepeated keeps one entry for each partition. As in Kafka, the last one counts.
+// dropRepeated keeps one entry for each partition. As in Kafka, the last one wins.
 func dropRepeated(all []FetchPartition) []FetchPartition {
 	if !mayRepeat(all) {
 		return all
@@ -172,7 +172,7 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 	if r.session.session == nil {
 		r.reading = dropRepeated(r.reading)
 	}
-	r.signals.Store(1) // until this goroutine has read, no other one may
+	r.signals.Store(1) // no other goroutine may read before this one has
 	if r.Connection != nil {
 		r.Connection.addFetch(r)
 	}
@@ -278,18 +278,18 @@ func (r *FetchRequest) park() {
 
 // wake makes the request read again, unless it has been completed.
 //
-// Several goroutines may wake a request at the same time, and reading takes a while. So they only count signals: the
-// goroutine that raises the count from zero reads, and reads again until no signal has arrived since the last read
-// began. The count is one when the request arrives, because the goroutine that calls Fetch reads first. After the last
-// read it stays above zero, so later signals have no effect.
+// Several goroutines may wake a request at the same time, and reading takes a while, so they only increment a signal
+// count: the goroutine that raises the count from zero reads, and reads again until no signal has arrived since the
+// last read began. The count is one when the request arrives, because the goroutine that calls Fetch reads first. After
+// the last read it stays above zero, so later signals have no effect.
 func (r *FetchRequest) wake() {
 	if n := r.signals.Add(1); n == 1 {
 		r.readAgain(n)
 	}
 }
 
-// readAgain reads until there are enough records or no signal has arrived since the last read began. seen is the number
-// of signals at that time.
+// readAgain reads until there are enough records or no signal has arrived since the last read began. The argument is
+// the signal count at the start of the first read.
 func (r *FetchRequest) readAgain(seen int64) {
 	for {
 		if r.read() || r.timedOut.Load() {
@@ -410,7 +410,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 }
 
 // beyondLogEnd returns the error for a consumer that seems to have read records that are not in this node's log. It
-// sets beyondEnd, so that finish checks the node's metadata.
+// sets beyondEnd, so that r.finish checks the node's metadata.
 func (r *FetchRequest) beyondLogEnd() kafka.ErrorCode {
 	r.beyondEnd = true
 	if r.confirmed && !r.upToDate {
@@ -442,7 +442,7 @@ func (p *Partition) readRange(log *storage.Log, want *FetchPartition, result *wi
 	return found.NextOffset
 }
 
-// clearBounds resets the offsets that an error response does not have.
+// clearBounds resets the offsets that an error response omits.
 func clearBounds(result *wire.FetchResult) {
 	result.HighWatermark, result.LastStableOffset, result.LogStart, result.Aborted = -1, -1, -1, nil
 }

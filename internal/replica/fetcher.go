@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// followerFetchVersion is the version of Fetch that followers send: it has topic ids, and the follower's high
+	// followerFetchVersion is the version of Fetch that followers send. It carries topic ids and the follower's high
 	// watermark (KIP-1166).
 	followerFetchVersion = 18
-	// fetchRetryDelay is the time before the fetcher retries a leader, or one of its partitions, after an error.
+	// fetchRetryDelay is the delay before the fetcher retries a leader, or one of its partitions, after an error.
 	fetchRetryDelay = 100 * time.Millisecond
 )
 
@@ -41,9 +41,9 @@ type fetcher struct {
 	forgotten []sessionKey
 
 	sent    int             // the number of requests so far
-	pending []*pendingFetch // requests without a response, oldest first
-	urgent  bool            // a partition was added or its delay is over: send a request although another is waiting
-	waking  bool            // a timer will send a request for partitions that wait
+	pending []*pendingFetch // requests in flight, oldest first
+	urgent  bool            // a partition was added or its delay is over: send a request even if one is in flight
+	waking  bool            // a timer will send a request for delayed partitions
 	paused  bool
 	closed  bool
 }
@@ -52,14 +52,14 @@ type fetcher struct {
 type fetchedPartition struct {
 	partition *Partition
 	key       sessionKey
-	requested logState // the log state that the leader has in the session
-	since     int      // the first request with that state; responses to earlier ones are outdated
+	requested logState // the log state last sent to the leader in this session
+	since     int      // the first request with that state; responses to earlier ones are stale
 	inSession bool
 	notBefore time.Time // the partition waits until then
-	watermark int64     // the last known high watermark of the leader; -1 for none
+	watermark int64     // the leader's last known high watermark; -1 for none
 }
 
-// pendingFetch is a request without a response.
+// pendingFetch is a request in flight.
 type pendingFetch struct {
 	number  int
 	session int32
@@ -176,7 +176,7 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 		f.wakeIn(earliest.Sub(now))
 	}
 	if fetched == 0 {
-		return nil // forgotten is kept for the next request
+		return nil // f.forgotten is kept for the next request
 	}
 	if f.session != 0 {
 		f.appendForgotten(r)

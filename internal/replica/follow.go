@@ -68,7 +68,7 @@ func (p *Partition) admit(r *FetchRequest, want *FetchPartition, result *wire.Fe
 		return log, result.Error
 	}
 	if want.Offset > log.End() || want.Offset < result.LogStart {
-		return refuse(kafka.OffsetOutOfRange) // the result has the log start, where the follower may start over
+		return refuse(kafka.OffsetOutOfRange) // the result carries the log start, where the follower may start over
 	}
 	return log, kafka.None
 }
@@ -136,7 +136,8 @@ const (
 	fetchFailed               // fetch again after a delay
 )
 
-// applyFetched applies a response of the leader to this replica. requested is the state of the log in the request.
+// applyFetched applies the leader's response to this replica. The logState argument is the state that the request
+// reported.
 func (p *Partition) applyFetched(leader kafka.NodeID, requested logState, r *kmsg.FetchResponseTopicPartition) fetchOutcome {
 	done := completionsPool.Get().(*completions)
 	p.mu.Lock()
@@ -150,7 +151,7 @@ func (p *Partition) applyFetched(leader kafka.NodeID, requested logState, r *kms
 
 func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, r *kmsg.FetchResponseTopicPartition, done *completions) fetchOutcome {
 	log := p.log.Load()
-	// After a change of the leader or its epoch, the response may belong to a different history of the log.
+	// After a leader or epoch change, the response may belong to a different history of the log.
 	if !p.follows(leader) || p.leaderEpoch != requested.epoch || log == nil || log.Offline() || log.End() != requested.offset {
 		return fetchStale
 	}
@@ -189,7 +190,8 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 }
 
 // truncate truncates the log to the last offset that it may have in common with the leader's. epoch and end come from
-// the leader's response: the last leader epoch that the logs may share, and its end offset in the leader's log.
+// the leader's response: they are the last leader epoch that the logs may share, and its end offset in the leader's
+// log.
 func (p *Partition) truncate(log *storage.Log, epoch int32, end int64) fetchOutcome {
 	if own, ownEnd := log.EndOffsetForEpoch(epoch); own >= 0 {
 		end = min(end, ownEnd)

@@ -25,9 +25,9 @@ func TestFollowerStartsInsideBatch(t *testing.T) {
 	_, err := p.appendFetched(p.Log(), batch, 9)
 	p.mu.Unlock()
 	if start, end := p.Log().LogStart(), p.Log().End(); err != nil || start != 9 || end != 13 {
-		t.Errorf("the log has the offsets [%d, %d): %v", start, end, err)
+		t.Errorf("the log covers offsets [%d, %d): %v", start, end, err)
 	}
 	if tooEarly == nil {
-		t.Error("records were dropped that the leader still has")
+		t.Error("dropped records that the leader still has")
 	}
 }

@@ -19,20 +19,20 @@ type leadership struct {
 	epoch          int32 // leader epoch
 	partitionEpoch int32
 	epochStart     int64          // the end of the log when the epoch began
-	deletedTo      int64          // records before this were deleted durably: a replica that still has them must not lead
+	deletedTo      int64          // earlier records were deleted durably: a replica that still has them must not lead
 	isr            []kafka.NodeID // in the metadata
 	recovering     bool           // elected although it may lack committed records
 	proposal       *proposal      // pending at the controller; nil for none
 	// unresolved contains the members of refused proposals. A copy of such a proposal may still reach another
 	// controller, which may accept it, until a change to the partition is committed.
 	unresolved []kafka.NodeID
-	followers  []follower // the other replicas, in the order of assignment
+	followers  []follower // the other replicas, in assignment order
 }
 
 // follower is another replica, as the leader sees it.
 type follower struct {
 	id          kafka.NodeID
-	brokerEpoch int64 // of the process that has fetched; -1 for none
+	brokerEpoch int64 // of the process that last fetched; -1 for none
 	fetched     bool  // in this leader epoch: its log is known to be a prefix of the leader's, up to validated
 	validated   int64 // the end of that prefix
 	durable     int64 // the end of the part that is on its disk
@@ -43,9 +43,9 @@ type follower struct {
 	lastFetch time.Time
 
 	sentFrom int64 // the first offset in the last response; -1 for none
-	repeats  int   // how often it has asked for that offset again
+	repeats  int   // how many times it has refetched that offset
 
-	blocking      time.Time // when it became the only one that holds the high watermark back; zero if it is not
+	blocking      time.Time // when it became the only follower holding back the high watermark; else zero
 	rejoinBackoff time.Duration
 	rejoinAfter   time.Time // it must not rejoin the ISR before this time
 }
@@ -67,7 +67,7 @@ type registrations interface {
 	brokerEpoch(id kafka.NodeID) int64
 }
 
-// newLeadership starts a leader epoch. The log has the offsets [logStart, epochStart), and nothing is known about the
+// newLeadership starts a leader epoch. The log covers offsets [logStart, epochStart), and nothing is known about the
 // followers.
 func newLeadership(self kafka.NodeID, state *metadata.Partition, logStart, epochStart int64, now time.Time) *leadership {
 	l := &leadership{self: self, epoch: state.LeaderEpoch, epochStart: epochStart, deletedTo: logStart}
@@ -75,7 +75,7 @@ func newLeadership(self kafka.NodeID, state *metadata.Partition, logStart, epoch
 	return l
 }
 
-// adopt applies a change to the partition within the leader epoch. It makes all older proposals void.
+// adopt applies a change to the partition within the leader epoch. It invalidates all older proposals.
 func (l *leadership) adopt(state *metadata.Partition, now time.Time) {
 	if l.isr != nil && state.PartitionEpoch <= l.partitionEpoch {
 		return
@@ -107,12 +107,12 @@ func (l *leadership) follower(id kafka.NodeID) *follower {
 }
 
 // fetched handles a fetch from a follower whose log is a prefix of the leader's up to offset. durable is the follower's
-// durable end, or -1 if the request does not contain it, and logStart the start of its log. end is the end of the
-// leader's log.
+// durable end, or -1 if the request does not contain it, and logStart is its log start offset. The end argument is the
+// leader's log end offset.
 func (l *leadership) fetched(id kafka.NodeID, brokerEpoch, offset, durable, logStart, end int64, now time.Time) {
 	f := l.follower(id)
 	if f == nil || brokerEpoch < f.brokerEpoch {
-		return // an old request of an earlier process
+		return // a stale request from an earlier process
 	}
 	if brokerEpoch > f.brokerEpoch || !f.fetched {
 		*f = follower{id: id, brokerEpoch: brokerEpoch, fetched: true, logStart: -1, sentFrom: -1, caughtUp: f.caughtUp, rejoinBackoff: f.rejoinBackoff, rejoinAfter: f.rejoinAfter}
@@ -136,8 +136,8 @@ func (l *leadership) sent(id kafka.NodeID, end int64) {
 	}
 }
 
-// repeatsFetch is called when a follower fetches from an offset. It reports whether the follower has done that too
-// often for a lost response to be the reason. The follower then seems unable to use the records.
+// repeatsFetch is called when a follower fetches from an offset. It reports whether the follower has fetched that
+// offset too many times for lost responses to explain it, which suggests that the follower cannot append the records.
 func (l *leadership) repeatsFetch(id kafka.NodeID, offset int64) bool {
 	f := l.follower(id)
 	if f == nil || f.sentFrom != offset {
@@ -150,7 +150,7 @@ func (l *leadership) repeatsFetch(id kafka.NodeID, offset int64) bool {
 	return f.repeats%maxRepeats == 0
 }
 
-// progress records how much of a follower's log is durable, and reports whether that is new.
+// progress records how much of a follower's log is durable, and reports whether the durable offset advanced.
 func (l *leadership) progress(id kafka.NodeID, brokerEpoch, durable int64) bool {
 	f := l.follower(id)
 	if f == nil || !f.fetched || f.brokerEpoch != brokerEpoch {
@@ -163,7 +163,7 @@ func (l *leadership) progress(id kafka.NodeID, brokerEpoch, durable int64) bool 
 }
 
 // held returns the end of the records that count as replicated to a follower: those on disk, or those in memory if the
-// topic requires no more.
+// topic has ack.durability=memory.
 func (f *follower) held(memory bool) int64 {
 	switch {
 	case !f.fetched:
@@ -185,8 +185,8 @@ func (l *leadership) maximal(visit func(f *follower)) {
 	}
 }
 
-// committed returns the offset up to which every member of the maximal ISR has the log. own is that offset for this
-// node.
+// committed returns the offset up to which every member of the maximal ISR has the log. The first argument is that
+// offset for this node.
 func (l *leadership) committed(own int64, memory bool) int64 {
 	l.maximal(func(f *follower) { own = min(own, f.held(memory)) })
 	return own
@@ -198,7 +198,7 @@ type lag struct {
 	slow time.Duration // replica.slow.evict.ms: how long a single follower may hold the high watermark back
 }
 
-// maxRepeats is how often a follower repeats a fetch before the leader verifies the records.
+// maxRepeats is how many times a follower repeats a fetch before the leader verifies the records.
 const maxRepeats = 3
 
 // A follower that was removed from the ISR for being slow may rejoin only after a backoff. It starts at
@@ -208,8 +208,8 @@ const (
 	maxRejoinBackoff = 20 * time.Second
 )
 
-// propose returns the next proposal for the controller. It returns nil if none is needed, or if one is pending. end is
-// the end of the log, watermark the high watermark.
+// propose returns the next proposal for the controller. It returns nil if none is needed, or if one is pending. The end
+// and watermark arguments are the log end offset and the high watermark.
 func (l *leadership) propose(lag lag, end, watermark int64, minISR int, memory bool, brokers registrations, now time.Time) *proposal {
 	if l.proposal != nil {
 		return nil
@@ -238,8 +238,8 @@ func (l *leadership) mayJoin(f *follower, watermark int64, memory bool, brokers 
 	return f.fetched && held >= watermark && held >= l.epochStart && f.logStart >= l.deletedTo && !now.Before(f.rejoinAfter) && brokers.eligible(f.id, f.brokerEpoch)
 }
 
-// shrunk returns the ISR without the followers that have fallen behind. If it leaves out the one that slowest returns,
-// it also starts the rejoin backoff of that follower.
+// shrunk returns the ISR without the followers that have fallen behind. If it evicts the follower chosen by l.slowest,
+// it also starts that follower's rejoin backoff.
 func (l *leadership) shrunk(lag lag, end, watermark int64, minISR int, memory bool, now time.Time) []kafka.NodeID {
 	slow := l.slowest(lag, end, watermark, minISR, memory, now)
 	return slices.DeleteFunc(slices.Clone(l.isr), func(id kafka.NodeID) bool {
@@ -305,7 +305,7 @@ func (l *leadership) createProposal(isr []kafka.NodeID, brokers registrations) *
 
 // refused handles a proposal that the controller has refused because of one of its members. Its members stay in the
 // maximal ISR until a change with a later partition epoch is committed, because until then a controller may accept a
-// copy of the proposal. So the current ISR is proposed next: that increases the partition epoch.
+// copy of the proposal. The leader therefore proposes the current ISR next, which bumps the partition epoch.
 func (l *leadership) refused(p *proposal) {
 	if l.proposal == p {
 		l.proposal, l.unresolved = nil, append(l.unresolved, p.isr...)

@@ -3,7 +3,7 @@ package replica
 import "github.com/gregorhq/gregor/internal/kafka"
 
 // Retain rolls the active segment of each log if it is due, and deletes segments that exceed the log's retention time
-// or size. It also drops the state of producers that have expired.
+// or size. It also drops expired producer state.
 func (m *Manager) Retain() {
 	now := m.now()
 	m.Partitions(func(p *Partition) {
@@ -66,16 +66,16 @@ func (m *Manager) Flush() {
 	})
 }
 
-// Checkpoint writes the checkpoint files of all logs. They contain, among other offsets, the one from which the next start
-// of the node recovers each log.
+// Checkpoint writes the checkpoint files of all logs. Among other offsets, they hold each log's recovery point for the
+// next startup.
 func (m *Manager) Checkpoint() {
 	if err := m.directory.Checkpoint(); err != nil {
 		m.logger.Warn("cannot write checkpoints", "error", err)
 	}
 }
 
-// SaveLogStarts writes the same files as Checkpoint, but returns the error. They contain the start of each log, so that
-// deleted records do not come back after a crash.
+// SaveLogStarts writes the same files as Checkpoint, but returns the error. The files hold each log's start offset, so
+// that deleted records do not come back after a crash.
 func (m *Manager) SaveLogStarts() error { return m.directory.Checkpoint() }
 
 // Close stops all replicas. Pending requests fail with NOT_LEADER_OR_FOLLOWER. The logs stay open until the directory

@@ -42,7 +42,7 @@ func (b *broker) leads() bool {
 // that a consumer has already seen (KIP-207).
 func TestNewLeaderHidesUnknownOffsets(t *testing.T) {
 	c := newCluster(t, 1, 3, nil)
-	c.await("the leader leads", func() bool { return c.leader().leads() })
+	c.await("the leader is serving", func() bool { return c.leader().leads() })
 	c.produce(-1)
 	c.await("all replicas know that the record is committed", func() bool {
 		for _, b := range c.brokers {
@@ -85,7 +85,7 @@ func TestNewLeaderHidesUnknownOffsets(t *testing.T) {
 	}{
 		{11, replica.LatestTimestamp, kafka.OffsetNotAvailable, -1},
 		{5, replica.LatestTimestamp, kafka.OffsetNotAvailable, -1},
-		{4, replica.LatestTimestamp, kafka.LeaderNotAvailable, -1}, // clients before v5 do not know OFFSET_NOT_AVAILABLE
+		{4, replica.LatestTimestamp, kafka.LeaderNotAvailable, -1}, // OFFSET_NOT_AVAILABLE was added in v5
 		{1, replica.LatestTimestamp, kafka.LeaderNotAvailable, -1},
 		{11, replica.MaxTimestamp, kafka.OffsetNotAvailable, -1},
 		{11, sent, kafka.OffsetNotAvailable, -1},
@@ -95,7 +95,7 @@ func TestNewLeaderHidesUnknownOffsets(t *testing.T) {
 		{11, replica.EarliestLocalTimestamp, kafka.None, 0},
 	} {
 		if code, offset := c.listOffsets(leader, q.version, q.timestamp); code != q.code || offset != q.offset {
-			t.Errorf("v%d of timestamp %d: %v, offset %d; want %v, offset %d", q.version, q.timestamp, code, offset, q.code, q.offset)
+			t.Errorf("v%d, timestamp %d: %v, offset %d; want %v, offset %d", q.version, q.timestamp, code, offset, q.code, q.offset)
 		}
 	}
 	c.connectAll()

@@ -23,9 +23,9 @@ type FoundOffset struct {
 
 var nothingFound = FoundOffset{-1, -1, -1}
 
-// OffsetFor finds an offset by timestamp, or by one of the special timestamps. If committed is true, it considers only
-// records that read_committed consumers can read. It returns kafka.OffsetNotAvailable if a new leader does not know yet
-// whether the offset is committed.
+// OffsetFor finds an offset by timestamp, or by one of the special timestamps. If the committed flag is set, it
+// considers only records that read_committed consumers can read. It returns kafka.OffsetNotAvailable if a new leader
+// does not know yet whether the offset is committed.
 func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool) (FoundOffset, kafka.ErrorCode) {
 	p.mu.Lock()
 	code, epochStart, epoch := p.leads(clientEpoch), int64(0), p.leaderEpoch
@@ -37,8 +37,8 @@ func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool
 		return nothingFound, code
 	}
 	log, end := p.log.Load(), p.watermark.Load()
-	// A new leader does not know yet what was committed before its epoch. Its answer could be lower than that of the
-	// previous leader (KIP-207).
+	// A new leader does not know yet what was committed before its epoch. Its answer could be lower than the previous
+	// leader's (KIP-207).
 	lags := end < epochStart
 	if committed {
 		end = p.LastStableOffset()
@@ -92,7 +92,7 @@ func (p *Partition) EpochEnd(epoch, clientEpoch int32) (found int32, end int64, 
 	return found, end, kafka.None
 }
 
-// hasBatches reports whether the log is open and remembers a batch of an idempotent producer.
+// hasBatches reports whether the log is open and remembers a batch from the given idempotent producer.
 func (p *Partition) hasBatches(id int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/storage"
 )
 
-// reopenDelay is the time between two attempts to open a log.
+// reopenDelay is the delay between attempts to open a log.
 const reopenDelay = time.Second
 
 // open opens the log of a partition. If that fails, the partition is offline. Unless the whole directory has failed,
@@ -61,7 +61,7 @@ func (m *Manager) reopen(p *Partition) {
 	p.reapply()
 }
 
-// reapply applies the last state from the metadata again, because the partition has a new log.
+// reapply reapplies the latest state from the metadata, because the partition has a new log.
 func (p *Partition) reapply() {
 	var done completions
 	p.mu.Lock()

@@ -18,7 +18,7 @@ type Partition struct {
 	manager  *Manager
 	settings atomic.Pointer[Settings]
 	log      atomic.Pointer[storage.Log] // nil until it is open
-	// watermark is the high watermark: consumers read below it. Writers hold mu, readers need not.
+	// watermark is the high watermark: consumers read below it. Writers hold mu; readers need not.
 	watermark atomic.Int64
 
 	mu          sync.Mutex
@@ -31,8 +31,8 @@ type Partition struct {
 	deleted     bool
 	failed      string              // why the log could not be opened; empty if it could
 	damage      damage              // of the current log
-	fetchedFrom kafka.NodeID        // the leader from which a fetcher of this node copies the log; NoNode for none
-	state       *metadata.Partition // in the metadata that was applied last
+	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
+	state       *metadata.Partition // from the most recently applied metadata
 
 	refused         refusedBatches[int64]  // by producer id
 	held            map[int64]*heldBatches // by producer id; see transactions.go
@@ -51,7 +51,7 @@ type Partition struct {
 	committed func(offset int64)
 }
 
-// State is the replica's role in the metadata that was applied last.
+// State is the replica's role in the most recently applied metadata.
 type State struct {
 	Leader      kafka.NodeID
 	LeaderEpoch int32
@@ -76,7 +76,7 @@ func (p *Partition) HighWatermark() int64 { return p.watermark.Load() }
 
 // LastStableOffset returns the offset up to which read_committed consumers can read (KIP-98).
 func (p *Partition) LastStableOffset() int64 {
-	watermark := p.watermark.Load() // must be read before FirstUnstable; see there
+	watermark := p.watermark.Load() // must be read before FirstUnstable; see its doc comment
 	if log := p.log.Load(); log != nil {
 		return min(watermark, log.FirstUnstable())
 	}
@@ -118,7 +118,7 @@ func (p *Partition) apply(state *metadata.Partition) {
 	done.run()
 }
 
-// changeState is the part of apply for which the partition's lock is held.
+// changeState is the part of Partition.apply that runs with the partition's lock held.
 func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	p.setState(state)
 	log := p.log.Load()
@@ -157,8 +157,8 @@ func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, do
 	p.advance(log, done)
 }
 
-// advance raises the leader's high watermark to the end of the records that all in-sync replicas have. It adds to done
-// the requests that this completes. The partition's lock is held.
+// advance raises the leader's high watermark to the end of the records that all in-sync replicas have. It queues the
+// completions for the requests that this satisfies. The partition's lock is held.
 func (p *Partition) advance(log *storage.Log, done *completions) {
 	if !p.leading || p.lead == nil {
 		return
@@ -183,8 +183,8 @@ func (p *Partition) advance(log *storage.Log, done *completions) {
 	}
 }
 
-// raiseWatermark raises the high watermark, on leaders and followers. It adds to done the requests that waited for
-// this. The partition's lock is held.
+// raiseWatermark raises the high watermark, on leaders and followers. It queues the completions for the requests that
+// were waiting for it. The partition's lock is held.
 func (p *Partition) raiseWatermark(log *storage.Log, end int64, done *completions) {
 	p.watermark.Store(end)
 	log.SetHighWatermark(end)
@@ -192,7 +192,7 @@ func (p *Partition) raiseWatermark(log *storage.Log, end int64, done *completion
 	p.releaseCommitted(end, done)
 }
 
-// wakeFetches adds all waiting fetch requests to done, which makes them read again. The partition's lock is held.
+// wakeFetches queues a wakeup for all waiting fetch requests, so that they read again. The partition's lock is held.
 func (p *Partition) wakeFetches(done *completions) {
 	done.fetches = append(append(done.fetches, p.parkedConsumers...), p.parkedFollowers...)
 }
@@ -278,7 +278,7 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 	}
 	batches, appends = p.holdUnconfirmed(log, batches, appends, done)
 	if len(appends) > 0 {
-		// Each batch that was not written has the error as well.
+		// The error is also recorded in each batch that was not written.
 		_ = log.AppendAsLeader(p.leaderEpoch, now, appends)
 	}
 	logStart := log.LogStart()

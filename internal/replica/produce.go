@@ -14,7 +14,7 @@ type Produce struct {
 	Acks        int16
 	TimeoutMs   int32
 	Transaction Transaction
-	// Batches contains one batch for each partition of the request, in the order of the request.
+	// Batches contains one batch for each partition of the request, in request order.
 	Batches []Staged
 	// Done is called once, from any goroutine, when every batch has its result. The object may then be reused.
 	Done func()
@@ -24,7 +24,7 @@ type Produce struct {
 	deadline deadline
 }
 
-// Staged is the batch of a produce request for one partition, and its result.
+// Staged is a produce request's batch for one partition, and its result.
 type Staged struct {
 	storage.Append
 	Topic     int   // index of the topic in the request
@@ -34,7 +34,7 @@ type Staged struct {
 	Records   []record.RecordError
 	partition *Partition
 	request   *Produce
-	order     int   // position among the staged batches of the connection
+	order     int   // position among the connection's staged batches
 	epoch     int32 // the leader epoch in which the log refused the batch
 	confirmed bool  // the transaction coordinator has confirmed the batch's transaction
 	undecided bool  // see record.ValidationResult

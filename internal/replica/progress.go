@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// Progress handles a follower's report about how much of its logs is durable. Outdated entries are ignored.
+// Progress handles a follower's report of its durable offsets. Stale entries are ignored.
 func (m *Manager) Progress(r *wire.ProgressRequest) {
 	for i := range r.Partitions {
 		report := &r.Partitions[i]
@@ -37,9 +37,9 @@ func (p *Partition) progress(id kafka.NodeID, brokerEpoch int64, report *wire.Pr
 	completionsPool.Put(done)
 }
 
-// reporter tells one leader how much of this node's logs is durable. It sends one message at a time. The next message
-// covers all partitions that have made progress in the meantime. A message may get lost: the next fetch request has the
-// same information.
+// reporter reports this node's durable offsets to one leader. It sends one message at a time. The next message
+// covers all partitions that have made progress in the meantime. A lost message is harmless: the next fetch request
+// carries the same information.
 type reporter struct {
 	manager *Manager
 	leader  kafka.NodeID
@@ -149,7 +149,7 @@ func (m *Manager) follow(p *Partition) {
 	}
 }
 
-// allLinks returns the links to all leaders that this node follows or has followed, in the order of their node ids.
+// allLinks returns the links to all leaders that this node follows or has followed, in node id order.
 func (m *Manager) allLinks() []*link {
 	m.linking.Lock()
 	defer m.linking.Unlock()

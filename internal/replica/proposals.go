@@ -9,11 +9,11 @@ import (
 	"github.com/gregorhq/gregor/internal/loop"
 )
 
-// alterPartitionVersion is the version of AlterPartition that leaders send: it has topic ids, and the broker epoch of
-// each ISR member (KIP-903).
+// alterPartitionVersion is the version of AlterPartition that leaders send. It carries topic ids and the broker epoch
+// of each ISR member (KIP-903).
 const alterPartitionVersion = 3
 
-// proposalRetryDelay is the time before a proposal without an answer is resent.
+// proposalRetryDelay is the delay before an unanswered proposal is resent.
 const proposalRetryDelay = 50 * time.Millisecond
 
 // proposed is one partition's proposal.
@@ -25,13 +25,13 @@ type proposed struct {
 // proposals sends proposed ISRs to the controller. A request contains all current proposals, and only one request is in
 // flight at a time.
 //
-// A proposal without an answer is retried, unless the partition has withdrawn it. It keeps its broker epochs. With newer
+// An unanswered proposal is retried, unless the partition has withdrawn it. It keeps its broker epochs. With newer
 // ones, the ISR could include a broker that has restarted since the leader checked its log.
 type proposals struct {
 	manager *Manager
 	loop    loop.Loop
 	queue   []proposed
-	sending bool // a request is in flight, or waits for a retry
+	sending bool // a request is in flight, or a retry is pending
 	closed  bool
 }
 
@@ -90,8 +90,8 @@ func (m *Manager) alterRequest(batch []proposed) *kmsg.AlterPartitionRequest {
 	return r
 }
 
-// answered handles refused proposals, and resends those without a decision. An accepted proposal ends when the new ISR
-// arrives in the metadata.
+// answered handles refused proposals, and resends those without a decision. An accepted proposal is cleared when the
+// new ISR arrives in the metadata.
 func (s *proposals) answered(batch []proposed, r *kmsg.AlterPartitionResponse, err error) {
 	s.sending = false
 	if err != nil || r.ErrorCode != 0 {
@@ -154,8 +154,8 @@ func (p *Partition) refuseProposal(proposal *proposal) {
 	done.run()
 }
 
-// CheckReplicas proposes new ISRs: without followers that have fallen behind, and with followers that have caught up.
-// It also looks for damaged replicas of this node.
+// CheckReplicas proposes new ISRs that drop followers that have fallen behind and add those that have caught up. It
+// also looks for damaged replicas on this node.
 func (m *Manager) CheckReplicas() {
 	m.checkDamage()
 	m.Partitions(func(p *Partition) {

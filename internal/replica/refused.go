@@ -15,15 +15,15 @@ import (
 //
 // An idempotent producer has several batches in flight. If the first is refused and the second accepted, the first can
 // no longer be written. A log does not always notice: it accepts any sequence number from a producer that it does not
-// know, because it may have forgotten that producer. So refusedBatches remembers, for each producer, the first batch
-// that was refused and has not been resent. All batches after it are refused as well.
+// know, because it may have forgotten that producer. refusedBatches therefore remembers, for each producer, the first
+// batch that was refused and has not been resent. All batches after it are refused as well.
 //
 // A partition refuses these later batches with the same error as the first one, as Kafka does while the cause persists.
 // OUT_OF_ORDER_SEQUENCE_NUMBER would be wrong: librdkafka then either starts a new epoch, in which it may write records
 // a second time, or gives up.
 //
-// Each partition has a refusedBatches for the batches that it refuses, with producer ids as keys. Each connection has
-// one for batches to partitions that the node does not have, with partitions and producer ids as keys.
+// Each partition has a refusedBatches for the batches that it refuses, keyed by producer id. Each connection has
+// one for batches to partitions that the node does not have, keyed by partition and producer id.
 type refusedBatches[K comparable] struct {
 	rt    loop.Runtime
 	limit int
@@ -44,9 +44,8 @@ const (
 	// order.
 	maxRefusedBatches      = 10_000
 	maxRefusedOnConnection = 100
-	// refusedLifetime is longer than the time for which producers try to send a batch (by default, delivery.timeout.ms
-	// is 2 minutes). If a producer has not resent a refused batch by then, it never will, so the batch must not block
-	// later ones.
+	// refusedLifetime is longer than producers keep retrying a batch (by default, delivery.timeout.ms is 2 minutes). If
+	// a producer has not resent a refused batch by then, it never will, so the batch must not block later ones.
 	refusedLifetime = 5 * time.Minute
 )
 
@@ -67,8 +66,8 @@ func (r *refusedBatches[K]) add(key K, batch record.Batch, leaderEpoch int32, co
 }
 
 // check returns the error for a batch that follows a refused one, or kafka.None if it may be appended. logKnows reports
-// whether the log has batches of the producer. If it does, and the leader epoch has changed since the refusal, the log
-// itself checks which batch comes next: it may contain batches that this node refused and another leader accepted.
+// whether the log has batches from the producer. If it does, and the leader epoch has changed since the refusal, the
+// log itself checks which batch comes next: it may contain batches that this node refused and another leader accepted.
 func (r *refusedBatches[K]) check(key K, batch record.Batch, leaderEpoch int32, logKnows bool) kafka.ErrorCode {
 	old, refused := r.byKey[key]
 	if !refused || batch.Control() { // markers have no sequence numbers

@@ -55,7 +55,7 @@ func TestRefusedBatchBlocksLaterOnes(t *testing.T) {
 	}
 	add(r, batchFrom(one, 7), 1, kafka.NotEnoughReplicas)
 	if check(r, batchFrom(kafka.Producer{ID: 1, Epoch: 1}, 8), 1, false) != kafka.None {
-		t.Error("a batch of an old producer epoch blocks the new epoch")
+		t.Error("a batch from an old producer epoch blocks the new epoch")
 	}
 }
 

@@ -1,18 +1,18 @@
-// Package replica manages the replicas of partitions on this node. It appends the batches of producers to the
-// partitions that this node leads, copies the records of other partitions from their leaders, moves high watermarks,
-// and serves fetch requests. A record is committed, and becomes readable, when every in-sync replica has it on disk (or
-// in memory, if the topic requires no more).
+// Package replica manages the replicas of partitions on this node. It appends produced batches to the partitions that
+// this node leads, replicates the other partitions from their leaders, advances high watermarks, and serves fetch
+// requests. A record is committed, and becomes readable, when every in-sync replica has it on disk (or in memory, with
+// ack.durability=memory).
 //
 // The package guarantees:
 //
 //   - No record is readable before it is committed.
 //   - A produce request with acks=all succeeds only after its records are committed.
-//   - The batches of a connection are appended in the order of their requests.
+//   - Batches from one connection are appended in request order.
 //   - Every waiting request is answered exactly once.
 //   - No callback runs while a partition's lock is held.
 //
-// Package replica gets requests from package api, and metadata from package node. It proposes ISRs to the controller,
-// which accepts or rejects them and elects the leaders. See DESIGN.md.
+// Package replica receives requests from package api, and metadata from package node. It proposes ISRs to the
+// controller, which accepts or rejects them and elects the leaders. See DESIGN.md.
 package replica
 
 import (
@@ -36,7 +36,7 @@ import (
 	"github.com/gregorhq/gregor/internal/storage"
 )
 
-// Settings are the settings of a topic that concern its replicas.
+// Settings holds the topic settings that affect replicas.
 type Settings struct {
 	Storage storage.Options
 	Limits  record.Limits
@@ -48,7 +48,7 @@ type Settings struct {
 	Throttle  Throttle
 }
 
-// Configs returns the settings of topics.
+// Configs provides each topic's settings.
 type Configs interface {
 	TopicSettings(topic string) Settings
 }
@@ -67,7 +67,7 @@ type Options struct {
 
 	// The fields below are for clusters.
 
-	// Network reaches other nodes, at the addresses that Address returns.
+	// Network sends requests to other nodes, at the addresses that Address returns.
 	Network peer.Network
 	Address func(*metadata.Broker) (peer.Address, bool)
 	// AlterPartition proposes ISRs to the active controller. After an error, the proposals may or may not have been
@@ -121,8 +121,8 @@ type Manager struct {
 	delayed   loop.Loop
 	sessions  *fetchSessions
 	openers   []loop.Loop
-	// creator creates the logs of new partitions, one after the other. Each needs several syncs. With many of them at the
-	// same time, all other writes to the disk would wait.
+	// creator creates the logs of new partitions, one at a time. Each log needs several syncs, so creating many at once
+	// would stall all other disk writes.
 	creator   loop.Loop
 	deadlines deadlines
 
@@ -140,9 +140,9 @@ type Manager struct {
 	// confirmTransaction may be nil.
 	confirmTransaction func(string, kafka.Producer, kafka.TopicPartition, bool, func(kafka.ErrorCode))
 
-	// image is the metadata that was applied last or is being applied.
+	// image is the metadata that is being applied or was applied most recently.
 	image atomic.Pointer[metadata.Image]
-	// registered is set when the metadata contains the registration of this process. Until then, the metadata still
+	// registered is set when the metadata contains this process's registration. Until then, the metadata still
 	// describes this node's previous process, which may have lost records that it had not synced. If this process led
 	// in the same epochs, one epoch could have two histories.
 	registered atomic.Bool
@@ -150,7 +150,7 @@ type Manager struct {
 	linking sync.Mutex
 	links   map[kafka.NodeID]*link
 
-	reopening sync.Mutex // held while a log is reopened or replaced; guards the field closed; locked before all other mutexes
+	reopening sync.Mutex // held while a log is reopened or replaced; guards m.closed; acquired before other locks
 	closed    bool
 
 	mu     sync.RWMutex
@@ -231,14 +231,14 @@ func (m *Manager) TopicByID(id kafka.TopicID) *Topic {
 	return t
 }
 
-// topics returns all topics, in the order of their names.
+// topics returns all topics, sorted by name.
 func (m *Manager) topics() []*Topic {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return slices.SortedFunc(maps.Values(m.byName), func(a, b *Topic) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// Partitions visits all replicas of this node.
+// Partitions visits all replicas on this node.
 func (m *Manager) Partitions(visit func(*Partition)) {
 	for _, t := range m.topics() {
 		for _, p := range *t.partitions.Load() {
@@ -275,7 +275,7 @@ func (m *Manager) address(id kafka.NodeID) (peer.Address, bool) {
 	return m.addressOf(b)
 }
 
-// Directory returns the directory with the logs.
+// Directory returns the log directory.
 func (m *Manager) Directory() *storage.Directory { return m.directory }
 
 func (m *Manager) now() int64 { return m.rt.Now().UnixMilli() }

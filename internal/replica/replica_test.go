@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// fixture has a manager with one topic. It uses an in-memory disk and virtual time.
+// fixture holds a manager with one topic. It uses an in-memory disk and virtual time.
 type fixture struct {
 	t         *testing.T
 	world     *sim.World
@@ -87,7 +87,7 @@ func (s *fixture) replicate(number int32, id kafka.NodeID) {
 		f.Partitions = []FetchPartition{{ID: topicT, Number: number, Epoch: -1, Offset: from, LastEpoch: -1, MaxBytes: 1 << 20, Durable: from}}
 		s.manager.Fetch(f, func(resp *FetchResponse) {
 			if code := resp.Results[0].Error; code != kafka.None {
-				s.t.Fatalf("follower %d gets %v", id, code)
+				s.t.Fatalf("follower %d got %v", id, code)
 			}
 			resp.Results[0].Records.Release()
 		})
@@ -160,7 +160,7 @@ func TestAcksAllWaitsForDisk(t *testing.T) {
 	s.world.Run(time.Second)
 	s.expect(all, 1, kafka.None, kafka.None)
 	if hw := s.partition(0).HighWatermark(); hw != 6 {
-		t.Errorf("got the high watermark %d, want 6", hw)
+		t.Errorf("got high watermark %d, want 6", hw)
 	}
 }
 
@@ -337,6 +337,6 @@ func TestMachineLogReportsCommittedOffset(t *testing.T) {
 	s.send(r)
 	s.expect(r, 1, kafka.None, kafka.None, kafka.None)
 	if committed[0] != 5 || committed[1] != 5 {
-		t.Errorf("got the committed offsets %v, want 5 for partitions 0 and 1", committed)
+		t.Errorf("got committed offsets %v, want 5 for partitions 0 and 1", committed)
 	}
 }

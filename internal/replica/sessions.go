@@ -13,30 +13,30 @@ import (
 )
 
 const (
-	// defaultSessions is the default of max.incremental.fetch.session.cache.slots.
+	// defaultSessions is the default value of max.incremental.fetch.session.cache.slots.
 	defaultSessions = 1000
-	// sessionEviction is how long a session must be idle before any new one may replace it. Until then, only a larger
-	// one may (Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS).
+	// sessionEviction is how long a session must be idle before any new session may evict it. Until then, only a larger
+	// session may (Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS).
 	sessionEviction = 2 * time.Minute
 
-	// InitialEpoch and FinalEpoch are the session epochs of full fetch requests: the first one opens a session, the
-	// second one closes the session or fetches without one (KIP-227).
+	// InitialEpoch and FinalEpoch are the session epochs of full fetch requests: the former opens a session, and the
+	// latter closes the session or fetches without one (KIP-227).
 	InitialEpoch = 0
 	FinalEpoch   = -1
 )
 
 // fetchSessions remembers which partitions each client fetches. A client with a session sends only the partitions that
-// it adds, changes or removes, and the response has only the partitions with something new (KIP-227).
+// it adds, changes or removes, and the response includes only the partitions with something new (KIP-227).
 type fetchSessions struct {
 	rt loop.Runtime
 
 	memory *memory.Pool // nil for no limit
 
 	mu        sync.Mutex
-	slots     int   // for consumers; the sessions of followers are limited by the number of brokers
-	used      int64 // bytes that the sessions of consumers use
+	slots     int   // for consumers; follower sessions are limited by the number of brokers
+	used      int64 // bytes used by consumer sessions
 	byID      map[int32]*fetchSession
-	consumers list.List // of the sessions of consumers, the least recently used first
+	consumers list.List // consumer sessions, least recently used first
 }
 
 // fetchSession is the set of partitions that one client fetches, in the order in which they are read.
@@ -80,7 +80,7 @@ func newFetchSessions(rt loop.Runtime, slots int, pool *memory.Pool) *fetchSessi
 	return &fetchSessions{rt: rt, memory: pool, slots: slots, byID: map[int32]*fetchSession{}}
 }
 
-// SetFetchSessionSlots sets how many fetch sessions of consumers the node keeps.
+// SetFetchSessionSlots sets how many consumer fetch sessions the node keeps.
 func (m *Manager) SetFetchSessionSlots(slots int) {
 	m.sessions.mu.Lock()
 	m.sessions.slots = slots
@@ -101,8 +101,8 @@ const (
 	sessionShare   = 4
 )
 
-// resize changes the number of bytes that the sessions of consumers use. If there is too little memory, it changes
-// nothing and returns false. The caller holds s.mu.
+// resize adjusts the memory charged for consumer sessions. If there is too little memory, it changes nothing and
+// returns false. The caller holds s.mu.
 func (s *fetchSessions) resize(change int64) bool {
 	if s.memory == nil {
 		return true
@@ -143,7 +143,7 @@ func (s *fetchSessions) open(r *FetchRequest) kafka.ErrorCode {
 		return kafka.FetchSessionIDNotFound // makes the client send a full request
 	}
 	if code == kafka.None && len(r.reading) == 0 {
-		s.remove(session.id)     // the response has the session id 0
+		s.remove(session.id)     // the response carries session id 0
 		r.reading = r.Partitions // as in Kafka, even if the request also removes them from the session
 		return kafka.None
 	}
@@ -151,8 +151,8 @@ func (s *fetchSessions) open(r *FetchRequest) kafka.ErrorCode {
 	return code
 }
 
-// account updates the number of bytes that the session uses, after partitions were added or removed. It returns false
-// if there is too little memory for the larger session.
+// account updates the memory charged for a session after partitions were added or removed. It returns false if there is
+// too little memory for the larger session.
 func (s *fetchSessions) account(session *fetchSession) bool {
 	size := session.size()
 	s.mu.Lock()
@@ -292,14 +292,14 @@ func (s *fetchSession) rotate(served map[*sessionPartition]bool) {
 func (p *sessionPartition) update(r *wire.FetchResult) (changed bool) {
 	changed = r.Records.Size > 0 || !p.answered || r.Error != kafka.None || r.DivergingEpoch >= 0 || r.PreferredReplica >= 0 ||
 		p.watermark != r.HighWatermark || p.logStart != r.LogStart
-	// After an error, the next response has to tell the client that the error is over.
+	// After an error, the next response has to tell the client that the error has cleared.
 	p.watermark, p.logStart, p.answered = r.HighWatermark, r.LogStart, r.Error == kafka.None
 	return changed
 }
 
-// create opens a session for a full request and returns its id. To make space, it may evict an older session of a
-// consumer. If there is still no free slot or too little memory, or if the request has no partitions, create returns 0,
-// and the client continues without a session.
+// create opens a session for a full request and returns its id. To make room, it may evict an older consumer session.
+// If there is still no free slot or too little memory, or if the request has no partitions, create returns 0, and the
+// client continues without a session.
 func (s *fetchSessions) create(r *FetchRequest) int32 {
 	if len(r.reading) == 0 {
 		return 0
@@ -339,8 +339,8 @@ func (s *fetchSessions) removeAbandoned() {
 	}
 }
 
-// evict removes the consumer session that has been idle for longest, if it has been idle for sessionEviction or is
-// smaller than its replacement. It reports whether it removed one. The caller holds s.mu.
+// evict removes the least recently used consumer session, if it has been idle for sessionEviction or is smaller than
+// its replacement. It reports whether it removed one. The caller holds s.mu.
 func (s *fetchSessions) evict(replacement *fetchSession) bool {
 	oldest := s.consumers.Front()
 	if oldest == nil {
@@ -354,7 +354,7 @@ func (s *fetchSessions) evict(replacement *fetchSession) bool {
 	return true
 }
 
-// size returns about how many bytes the session uses.
+// size estimates how many bytes the session uses.
 func (s *fetchSession) size() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

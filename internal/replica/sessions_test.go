@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// openNew opens a session for the partitions 0 to n-1 of a topic. It returns the session's id, or 0 if there is no free
+// openNew opens a session for partitions 0 to n-1 of a topic. It returns the session's id, or 0 if there is no free
 // slot or too little memory.
 func openNew(s *fetchSessions, n int) int32 { return openNewFor(s, n, nil) }
 
@@ -27,7 +27,7 @@ func openNewFor(s *fetchSessions, n int, follower *Follower) int32 {
 	return r.response.SessionID
 }
 
-// The records of the first partitions may fill the whole response. So partitions with records move to the end of the
+// The records of the first partitions may fill the whole response, so partitions with records move to the end of the
 // session, where the next fetch reads them last.
 func TestFetchSessionServesPartitionsInTurn(t *testing.T) {
 	s := newFetchSessions(loop.Real(), 10, nil)
@@ -70,7 +70,7 @@ func TestFetchSessionEpochWrapsToOne(t *testing.T) {
 	}
 }
 
-// If all slots are taken, the response has the session id 0, and the client continues without a session.
+// If all slots are taken, the response carries session id 0, and the client continues without a session.
 func TestFetchSessionsAreLimited(t *testing.T) {
 	s := newFetchSessions(loop.Real(), 2, nil)
 	for range 2 {
@@ -86,7 +86,7 @@ func TestFetchSessionsAreLimited(t *testing.T) {
 	}
 }
 
-func TestFollowersGetSessionsAlthoughConsumersHaveAllSlots(t *testing.T) {
+func TestFollowersGetSessionsWhenAllSlotsAreTaken(t *testing.T) {
 	s := newFetchSessions(loop.Real(), 2, nil)
 	for range 2 {
 		openNew(s, 5)
@@ -99,8 +99,8 @@ func TestFollowersGetSessionsAlthoughConsumersHaveAllSlots(t *testing.T) {
 	}
 }
 
-// TestAbandonedSessionsOfFollowersEnd opens a new session for a follower that has lost its first one.
-func TestAbandonedSessionsOfFollowersEnd(t *testing.T) {
+// TestAbandonedFollowerSessionsAreRemoved opens a new session for a follower that has lost its first one.
+func TestAbandonedFollowerSessionsAreRemoved(t *testing.T) {
 	s := newFetchSessions(loop.Real(), 2, nil)
 	abandoned := openNewFor(s, 1, &Follower{})
 	s.byID[abandoned].lastUsed = time.Now().Add(-sessionEviction)
@@ -111,7 +111,7 @@ func TestAbandonedSessionsOfFollowersEnd(t *testing.T) {
 	}
 }
 
-func TestEmptyFetchSessionEnds(t *testing.T) {
+func TestEmptyFetchSessionIsClosed(t *testing.T) {
 	s := newFetchSessions(loop.Real(), 1, nil)
 	id := openNew(s, 1)
 	r := &FetchRequest{SessionID: id, SessionEpoch: 1, Forgotten: []FetchPartition{{Topic: "t"}}}
@@ -133,14 +133,15 @@ func TestFetchSessionForgetsAddedPartition(t *testing.T) {
 	if code := s.open(r); code != kafka.None || len(r.reading) != 1 || r.reading[0].Topic != "t" {
 		t.Errorf("%v; the session has %+v", code, r.reading)
 	}
-	// If that leaves the session empty, it ends, and the request is served without a session.
+	// If that leaves the session empty, it is closed, and the request is served without a session.
 	r = &FetchRequest{SessionID: id, SessionEpoch: 2, Partitions: added, Forgotten: append(added, FetchPartition{Topic: "t"})}
 	if code := s.open(r); code != kafka.None || len(r.reading) != 1 || r.reading[0].Topic != "u" || len(s.byID) != 0 {
 		t.Errorf("%v; the request reads %+v; there are %d sessions", code, r.reading, len(s.byID))
 	}
 }
 
-// A session that would exceed the memory limit is not opened. If an existing session would exceed it, the session ends.
+// A session that would exceed the memory limit is not opened. If an existing session would exceed it, that session is
+// closed.
 func TestSessionsHaveMemoryLimit(t *testing.T) {
 	pool := memory.NewPool(sessionShare * 100 * (partitionBytes + 1))
 	s := newFetchSessions(loop.Real(), 10, pool)

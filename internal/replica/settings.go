@@ -58,7 +58,8 @@ func SettingsFrom(l config.Layers) Settings {
 		}}
 }
 
-// unlimitedRecordBytes is the default of max.decompressed.message.bytes. It means no limit: no record is that large.
+// unlimitedRecordBytes is the default value of max.decompressed.message.bytes. It means no limit: no record is that
+// large.
 const unlimitedRecordBytes = math.MaxInt32 - 8
 
 var codecNames = map[string]record.Codec{"producer": record.KeepCodec, "uncompressed": record.Uncompressed,

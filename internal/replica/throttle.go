@@ -24,7 +24,7 @@ type Throttle struct {
 	LeaderRate, FollowerRate int64
 }
 
-// ReplicaSet is a set of replicas, as in the configs: "*" for all, or a list of PARTITION:BROKER.
+// ReplicaSet is a set of replicas, written in configs as "*" for all, or a list of PARTITION:BROKER.
 type ReplicaSet struct {
 	all  bool
 	some map[replicaOf]bool
@@ -97,7 +97,7 @@ func (q *quota) record(now time.Time, bytes int) {
 	q.samples[len(q.samples)-1].bytes += int64(bytes)
 }
 
-// exceeded reports whether the rate in the window is higher than rate bytes per second.
+// exceeded reports whether the measured rate is above the given rate, in bytes per second.
 func (q *quota) exceeded(now time.Time, rate int64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -137,9 +137,9 @@ func (p *Partition) throttles(follower kafka.NodeID) bool {
 		p.manager.sent.exceeded(p.manager.rt.Now(), p.settings.Load().Throttle.LeaderRate)
 }
 
-// mustThrottle reports whether this replica has to wait before it fetches more. end is the end of its log, and
-// watermark the last known high watermark of the leader, or -1. A replica that has reached the high watermark is
-// practically in sync, and does not wait.
+// mustThrottle reports whether this replica has to wait before it fetches more. The arguments are its log end offset
+// and the leader's last known high watermark (or -1). A replica that has reached the high watermark is practically in
+// sync, and does not wait.
 func (p *Partition) mustThrottle(end, watermark int64, now time.Time) bool {
 	return p.throttledAsFollower() && (watermark < 0 || end < watermark) &&
 		p.manager.received.exceeded(now, p.settings.Load().Throttle.FollowerRate)

@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/replica"
 )
 
-// throttledAt returns a change to a topic's settings that throttles the replicas in a list. The rates are bytes per
-// second; math.MaxInt64 sets no limit.
+// throttledAt returns a function that changes a topic's settings to throttle the listed replicas. The rates are bytes
+// per second; math.MaxInt64 sets no limit.
 func throttledAt(list string, leader, follower int64) func(*replica.Settings) {
 	return func(s *replica.Settings) {
 		set := replica.ParseReplicaSet([]string{list})

@@ -10,12 +10,12 @@ import (
 	"github.com/gregorhq/gregor/internal/storage"
 )
 
-// Verification of transactions (KIP-890)
+// Transaction verification (KIP-890)
 //
 // A transactional batch can arrive late, for example after its transaction has timed out and was aborted. If it were
-// written, it would open a transaction that never ends, and no read_committed consumer would get past it. So before a
-// batch opens a transaction in a partition, the leader asks the transaction coordinator whether the producer has a
-// transaction that includes the partition. The partition holds the batch until the coordinator answers.
+// written, it would open a transaction that never ends, and no read_committed consumer would get past it. Therefore,
+// before a batch opens a transaction in a partition, the leader asks the transaction coordinator whether the producer
+// has a transaction that includes the partition. The partition holds the batch until the coordinator answers.
 //
 // A producer does not wait for the response before it sends more batches. The partition holds these batches as well, so
 // that they stay behind the first one. If a marker arrives before the coordinator's answer, the answer may be about the
@@ -61,7 +61,7 @@ func (r *Produce) RefuseAll(code kafka.ErrorCode) {
 	}
 }
 
-// heldBatches contains the batches of one producer that wait until the coordinator has confirmed their transaction.
+// heldBatches contains one producer's batches while they wait for the coordinator to confirm their transaction.
 type heldBatches struct {
 	batches     []*Staged
 	leaderEpoch int32
@@ -130,7 +130,7 @@ func (h *heldBatches) add(s *Staged) {
 }
 
 // endedBy reports whether a marker may end the transaction of the held batches. Otherwise, it is the marker of an earlier
-// transaction. With transaction version 2, the next transaction already has the epoch of the marker.
+// transaction. With transaction version 2, the next transaction already uses the marker's epoch.
 func (h *heldBatches) endedBy(markerEpoch int16, version int8) bool {
 	epoch := h.batches[0].Batch.Producer().Epoch
 	return markerEpoch > epoch || markerEpoch == epoch && version < 2
@@ -148,7 +148,7 @@ func (h *heldBatches) remove(s *Staged, serial uint64) bool {
 }
 
 // confirmed handles the coordinator's answer: it appends the held batches, or refuses them if code is an error. The
-// answer concerns one epoch of the producer. For batches of other epochs, the partition asks again.
+// answer applies to one producer epoch. For batches of other epochs, the partition asks again.
 func (p *Partition) confirmed(producer kafka.Producer, held *heldBatches, code kafka.ErrorCode) {
 	var done completions
 	p.mu.Lock()
@@ -170,7 +170,7 @@ func (p *Partition) confirmed(producer kafka.Producer, held *heldBatches, code k
 		case code == kafka.None || !s.confirmed:
 			batches, appends = append(batches, s), append(appends, &s.Append)
 		case code == kafka.NotEnoughReplicas || code == kafka.ConcurrentTransactions || code == kafka.NotLeaderOrFollower:
-			p.refuse(s, code, &done) // the producer sends the batch again
+			p.refuse(s, code, &done) // the producer will retry the batch
 		default:
 			p.reject(s, code, &done)
 		}
@@ -195,9 +195,8 @@ func (p *Partition) failHeld(code kafka.ErrorCode, done *completions) {
 	clear(p.held)
 }
 
-// MarkerTimeout is how long a marker may take until it is committed. It is shorter than the timeout of the
-// coordinator's request. Otherwise one slow partition would delay the response, and the coordinator would send all
-// markers again.
+// MarkerTimeout is how long a marker may take to commit. It is shorter than the timeout of the coordinator's request.
+// Otherwise one slow partition would delay the response, and the coordinator would resend all markers.
 const MarkerTimeout = 3 * time.Second
 
 // AppendMarker ends a producer's transaction in this partition. It calls done when the marker is committed, or with an

@@ -31,7 +31,8 @@ func (s *fixture) marker(producer kafka.Producer, commit bool, version int8) *ka
 }
 
 // confirmations replaces the transaction coordinator, which has to confirm that the partition belongs to a transaction.
-// It returns a list that gets one function for each request of the partition. A test calls the function to respond.
+// It returns a list to which a callback is appended for each request that the partition makes. A test calls the
+// callback to respond.
 func (s *fixture) confirmations() *[]func(kafka.ErrorCode) {
 	var asked []func(kafka.ErrorCode)
 	s.manager.confirmTransaction = func(id string, _ kafka.Producer, _ kafka.TopicPartition, add bool, done func(kafka.ErrorCode)) {
@@ -110,8 +111,8 @@ func TestMarkerInvalidatesConfirmation(t *testing.T) {
 	}
 }
 
-// The timeout of a request also covers the time in which its batches wait for the coordinator. Later batches are refused,
-// too, until the producer has sent the first one again.
+// A request's timeout also covers the time that its batches spend waiting for the coordinator. Later batches are
+// refused, too, until the producer has resent the first one.
 func TestUnconfirmedBatchesTimeOut(t *testing.T) {
 	s := newFixture(t, 1, []kafka.NodeID{1}, nil)
 	asked := s.confirmations()
@@ -168,7 +169,7 @@ func TestReadCommittedFetchStopsAtOpenTransaction(t *testing.T) {
 	s.marker(producer, false, 0)
 	s.world.Run(time.Second)
 	if *answers != 1 {
-		t.Fatal("the consumer got no response after the end of the transaction")
+		t.Fatal("the consumer got no response after the transaction ended")
 	}
 	if r := f.response.Results[0]; r.LastStableOffset != 4 || len(r.Aborted) != 1 || r.Aborted[0].Producer != 9 || r.Aborted[0].FirstOffset != 1 {
 		t.Errorf("after the marker: %+v", r)
@@ -191,8 +192,8 @@ func TestMarkerDoesNotReorderRefusedBatches(t *testing.T) {
 	s.expect(second, 1, kafka.ConcurrentTransactions)
 }
 
-// After the marker of a client with transaction version 2, the log knows the epoch of the next transaction, but none of
-// its batches.
+// After a marker for a client that uses transaction version 2, the log knows the epoch of the next transaction, but
+// none of its batches.
 func TestTransactionBeginsWithFirstSequence(t *testing.T) {
 	s := newFixture(t, 1, []kafka.NodeID{1}, nil)
 	asked := s.confirmations()
@@ -206,7 +207,7 @@ func TestTransactionBeginsWithFirstSequence(t *testing.T) {
 	}
 }
 
-func TestConfirmationConcernsOneEpoch(t *testing.T) {
+func TestConfirmationAppliesToOneEpoch(t *testing.T) {
 	s := newFixture(t, 1, []kafka.NodeID{1}, nil)
 	asked := s.confirmations()
 	late, next := s.transactional(kafka.Producer{ID: 1, Epoch: 5}, 0), s.transactional(kafka.Producer{ID: 1, Epoch: 6}, 0)

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// avroType is a type of an Avro schema. Types can contain themselves.
+// avroType is a type in an Avro schema. Types can be recursive.
 type avroType struct {
 	kind     string // "record", "error", "enum", "fixed", "array", "map", "union", or the name of a primitive type
 	name     avroName
@@ -75,7 +75,7 @@ type avroSchema struct {
 	root     *avroType
 	defaults defaults
 	own      map[avroName]bool      // the names that the schema defines itself
-	names    map[avroName]*avroType // also those of its imports
+	names    map[avroName]*avroType // includes the names from its imports
 }
 
 func parseAvro(source Source) (string, rules, error) {
@@ -93,7 +93,7 @@ func parseAvro(source Source) (string, rules, error) {
 	return s.print(false), s, nil
 }
 
-// parse parses a type. Names without a namespace belong to space.
+// parse parses a type. Unqualified names belong to the given namespace.
 func (s *avroSchema) parse(v *value, space string) (*avroType, error) {
 	switch v.kind {
 	case text:
@@ -118,7 +118,7 @@ func (s *avroSchema) parse(v *value, space string) (*avroType, error) {
 		key := map[string]string{"array": "items", "map": "values"}[t.kind]
 		elements := v.get(key)
 		if elements == nil {
-			return nil, fmt.Errorf("missing %q of type %q", key, t.kind)
+			return nil, fmt.Errorf("missing %q in type %q", key, t.kind)
 		}
 		of, err := s.parse(elements, space)
 		t.types = []*avroType{of}
@@ -173,7 +173,7 @@ func (s *avroSchema) parseUnion(v *value, space string) (*avroType, error) {
 func (s *avroSchema) parseNamed(t *avroType, v *value, space string) error {
 	name, ok := v.str("name")
 	if !ok {
-		return fmt.Errorf("missing \"name\" of type %q", t.kind)
+		return fmt.Errorf("missing \"name\" in type %q", t.kind)
 	}
 	if own, ok := v.str("namespace"); ok {
 		space = own
@@ -206,11 +206,11 @@ func (s *avroSchema) parseNamed(t *avroType, v *value, space string) error {
 	case "fixed":
 		size := v.get("size")
 		if size == nil || size.kind != number {
-			return fmt.Errorf("missing \"size\" of fixed %q", name)
+			return fmt.Errorf("missing \"size\" in fixed %q", name)
 		}
 		t.size = size.text
 		if n, err := strconv.ParseInt(size.text, 10, 32); err != nil || n < 0 {
-			return fmt.Errorf("invalid size %s of fixed %q", size.text, name)
+			return fmt.Errorf("invalid size %s in fixed %q", size.text, name)
 		}
 		return nil
 	}
@@ -236,7 +236,7 @@ func (t *avroType) parseEnum(v *value) error {
 		t.symbols, ok = symbols.texts()
 	}
 	if !ok {
-		return fmt.Errorf("missing \"symbols\" of enum %q", t.name)
+		return fmt.Errorf("missing \"symbols\" in enum %q", t.name)
 	}
 	seen := map[string]bool{}
 	for _, symbol := range t.symbols {
@@ -255,13 +255,13 @@ func (t *avroType) parseEnum(v *value) error {
 func (s *avroSchema) parseFields(t *avroType, v *value) error {
 	fields := v.get("fields")
 	if fields == nil || fields.kind != array {
-		return fmt.Errorf("missing \"fields\" of record %q", t.name)
+		return fmt.Errorf("missing \"fields\" in record %q", t.name)
 	}
 	seen := map[string]bool{}
 	for _, f := range fields.items {
 		name, ok := f.str("name")
 		if !ok || !validAvroName(name) {
-			return fmt.Errorf("invalid name %q of a field in record %q", name, t.name)
+			return fmt.Errorf("invalid field name %q in record %q", name, t.name)
 		}
 		if seen[name] {
 			return fmt.Errorf("record %q has two fields named %q", t.name, name)
@@ -269,7 +269,7 @@ func (s *avroSchema) parseFields(t *avroType, v *value) error {
 		seen[name] = true
 		inner := f.get("type")
 		if inner == nil {
-			return fmt.Errorf("missing \"type\" of field %q in record %q", name, t.name)
+			return fmt.Errorf("missing \"type\" for field %q in record %q", name, t.name)
 		}
 		typ, err := s.parse(inner, t.name.space)
 		if err != nil {
@@ -280,28 +280,28 @@ func (s *avroSchema) parseFields(t *avroType, v *value) error {
 			return err
 		}
 		if order := f.get("order"); order != nil && !slices.Contains([]string{"ascending", "descending", "ignore"}, order.textOr("")) {
-			return fmt.Errorf("invalid order of field %q in record %q: use ascending, descending or ignore", name, t.name)
+			return fmt.Errorf("invalid order for field %q in record %q: use ascending, descending or ignore", name, t.name)
 		}
 		t.fields = append(t.fields, avroField{name, aliases, typ, f})
 	}
-	for _, f := range t.fields { // now all fields of records that contain themselves are known
+	for _, f := range t.fields { // by now, all fields of recursive records are known
 		if d := f.other.get("default"); d != nil && !s.defaults.accept(f.typ, d) {
 			if s.defaults.exhausted() {
 				return fmt.Errorf("%w: its defaults have too many unions", ErrTooLarge)
 			}
-			return fmt.Errorf("the default %.100s of field %q in record %q does not have the type of the field", d.appendTo(nil, false), f.name, t.name)
+			return fmt.Errorf("the default %.100s for field %q in record %q does not match the field's type", d.appendTo(nil, false), f.name, t.name)
 		}
 	}
 	return nil
 }
 
-// defaults checks and normalizes defaults. It counts its steps: each branch of a union can contain the same fields with the same
-// unions, so a small schema can have a huge number of ways to read a default.
+// defaults checks and normalizes default values. It counts its steps: each branch of a union can contain the same
+// fields with the same unions, so a small schema can have a huge number of ways to read a default.
 type defaults struct{ steps int }
 
 func (d *defaults) exhausted() bool { return d.steps > maxSteps }
 
-// accept reports whether v can be a default of a type.
+// accept reports whether v is a valid default for type t.
 func (d *defaults) accept(t *avroType, v *value) bool {
 	if d.steps += 1 + len(t.fields) + len(t.symbols)/16; d.exhausted() {
 		return false
@@ -346,7 +346,7 @@ func (d *defaults) branch(union *avroType, v *value) *avroType {
 	return nil
 }
 
-// normal returns the normal form of a default: numbers of the types float and double have a fraction.
+// normal returns the normal form of a default: float and double values are written with a fractional part.
 func (d *defaults) normal(t *avroType, v *value) *value {
 	switch {
 	case (t.kind == "float" || t.kind == "double") && v.kind == number && !strings.ContainsAny(v.text, ".eE"):

@@ -12,13 +12,13 @@ func (s *avroSchema) compare(newer rules, c *collector) {
 	(&avroComparison{newComparison[avroType](c)}).read(newer.(*avroSchema).root, s.root, nil)
 }
 
-// avroPromotions maps the type of a reader to the other types that it can read. For example, a reader that expects a long
+// avroPromotions maps a reader's type to the other types that it can read. For example, a reader that expects a long
 // can read an int.
 var avroPromotions = map[string][]string{
 	"long": {"int"}, "float": {"int", "long"}, "double": {"int", "long", "float"}, "bytes": {"string"}, "string": {"bytes"},
 }
 
-// read reports whether a reader with the schema r can read what a writer wrote with the schema w.
+// read reports whether reader schema r can read data written with writer schema w.
 func (c *avroComparison) read(r, w *avroType, at *path) bool {
 	return c.once(w, r, at, func() bool {
 		switch {
@@ -49,7 +49,7 @@ func (c *avroComparison) readUnion(r, w *avroType, at *path) bool {
 	if slices.ContainsFunc(r.types, func(branch *avroType) bool { return c.try(func() bool { return c.read(branch, w, at) }) }) {
 		return true
 	}
-	return c.report("MISSING_UNION_BRANCH", at, fmt.Sprintf("the reader's union has no type for %s", w.label()))
+	return c.report("MISSING_UNION_BRANCH", at, fmt.Sprintf("the reader's union has no branch for %s", w.label()))
 }
 
 func (t *avroType) label() string {
@@ -62,7 +62,7 @@ func (t *avroType) label() string {
 // readSame compares types of the same kind, or of kinds that avroPromotions allows.
 func (c *avroComparison) readSame(r, w *avroType, at *path) bool {
 	ok := true
-	// Namespaces don't matter: programs in different languages, or of different teams, use different ones for the same type.
+	// Namespaces don't matter: different languages or teams often use different namespaces for the same type.
 	if r.name.short != w.name.short && !slices.Contains(r.aliases, w.name) {
 		ok = c.report("NAME_MISMATCH", at, fmt.Sprintf("the reader expects %s, but the writer uses %s", r.name, w.name))
 	}

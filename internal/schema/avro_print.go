@@ -2,11 +2,11 @@ package schema
 
 import "slices"
 
-// avroPrinter prints schemas like the Java library, because registries compare their texts: with the properties that Avro
-// defines in a fixed order, and all others after them.
+// avroPrinter prints schemas exactly as the Java library does, because registries compare schemas as text. The
+// properties that Avro defines come first, in a fixed order, followed by all others.
 type avroPrinter struct {
 	b        []byte
-	own      map[avroName]bool // the types whose definition is not printed yet; for all others, only the name is printed
+	own      map[avroName]bool // types whose definition has yet to be printed; all others are printed by name
 	defaults defaults
 	normal   bool // whether to sort the other properties, and to print the normal form of defaults
 }

@@ -8,12 +8,12 @@ import (
 const (
 	// maxSteps limits the work of a comparison to about a second.
 	maxSteps = 1_000_000
-	// maxRecursion limits the stack of a comparison. Types that refer to each other in circles can be compared in long
-	// sequences of pairs.
+	// maxRecursion limits the stack depth of a comparison. Mutually recursive types can produce long chains of pairs to
+	// compare.
 	maxRecursion = 10_000
 	// maxProblems is the maximum number of problems that a comparison reports.
 	maxProblems = 50
-	// maxPath is how many names of a path are printed.
+	// maxPath is the maximum number of path elements that are printed.
 	maxPath = 30
 )
 
@@ -21,11 +21,11 @@ const (
 type collector struct {
 	lenient  bool
 	steps    int
-	trying   int // above 0 while the method try runs
+	trying   int // above 0 while collector.try is running
 	problems []Problem
 }
 
-// path is the place of a node in a schema. Its text is needed only if there is a problem.
+// path is the location of a node in a schema. It is formatted only if there is a problem.
 type path struct {
 	parent *path
 	name   string
@@ -71,11 +71,11 @@ func (c *collector) try(compare func() bool) bool {
 	return ok
 }
 
-// comparison compares two schemas whose nodes have the type N and may refer to each other in circles.
+// comparison compares two schemas whose nodes are of type N and may form cycles.
 //
 // It compares each pair of nodes only once, because a schema can have exponentially many paths to a node. A pair that is
-// being compared counts as compatible where it occurs again within itself. If it turns out to be incompatible, the
-// verdicts that relied on it are forgotten.
+// being compared counts as compatible wherever it recurs within itself. If it turns out to be incompatible, the
+// verdicts that relied on it are discarded.
 type comparison[N any] struct {
 	*collector
 	depth    int
@@ -87,7 +87,7 @@ func newComparison[N any](c *collector) comparison[N] {
 	return comparison[N]{collector: c, verdicts: map[[2]*N]*Problem{}}
 }
 
-// once calls the function compare for a pair of nodes, unless it knows the result. That function returns whether the
+// once calls compare() for a pair of nodes, unless the result is already cached. The callback returns whether the
 // nodes are compatible, and reports a problem if they are not.
 func (c *comparison[N]) once(older, newer *N, at *path, compare func() bool) bool {
 	pair := [2]*N{older, newer}

@@ -14,17 +14,16 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// maxDecoded limits the JSON text of a record. A few bytes can stand for billions of empty elements.
+// maxDecoded limits the size of a record's JSON. A few bytes can encode billions of empty elements.
 const maxDecoded = 16 << 20
 
 var errMismatch = errors.New("the data does not match the schema")
 
-// Decode returns the JSON for data that a serializer has written with this schema. The data begins after the id of the
-// schema.
+// Decode converts data that a serializer wrote with this schema to JSON. The data begins after the schema id.
 func (s *Schema) Decode(data []byte) ([]byte, error) { return s.rules.decode(data, false) }
 
-// DecodeTagged is like Decode, but uses the JSON encoding of Avro for unions: a value that is not null becomes an
-// object with the name of its type, such as {"string": "a"}.
+// DecodeTagged is like Decode, but uses Avro's JSON encoding for unions: a non-null value becomes an object keyed by
+// its type name, such as {"string": "a"}.
 func (s *Schema) DecodeTagged(data []byte) ([]byte, error) { return s.rules.decode(data, true) }
 
 func (*jsonSchema) decode(data []byte, _ bool) ([]byte, error) {
@@ -34,7 +33,7 @@ func (*jsonSchema) decode(data []byte, _ bool) ([]byte, error) {
 	return data, nil
 }
 
-// decode reads the indexes of the message within the file, and then the message.
+// decode reads the message indexes, which locate the message type in the file, and then the message.
 func (f *protobufFile) decode(data []byte, _ bool) ([]byte, error) {
 	count, n := binary.Varint(data)
 	if n <= 0 || count < 0 || count > maxDepth {
@@ -71,7 +70,7 @@ func (f *protobufFile) decode(data []byte, _ bool) ([]byte, error) {
 }
 
 func (s *avroSchema) decode(data []byte, tagged bool) ([]byte, error) {
-	if s.root.kind == "bytes" { // serializers write these without their length
+	if s.root.kind == "bytes" { // serializers write top-level bytes without a length prefix
 		return appendBytes(nil, data), nil
 	}
 	r := avroReader{rest: data, tagged: tagged}
@@ -87,12 +86,12 @@ func (s *avroSchema) decode(data []byte, tagged bool) ([]byte, error) {
 // avroReader converts binary Avro to JSON. Bytes become strings with one character for each byte.
 type avroReader struct {
 	rest, out []byte
-	tagged    bool // whether values of unions have the names of their types
+	tagged    bool // whether union values are tagged with their type names
 }
 
 func (r *avroReader) read(t *avroType, depth int) error {
 	if depth > maxDepth || len(r.out) > maxDecoded {
-		return errors.New("the data is too large for JSON, or has too many levels")
+		return errors.New("the data is too large or too deeply nested to convert to JSON")
 	}
 	switch t.kind {
 	case "null":
@@ -170,8 +169,8 @@ func (r *avroReader) read(t *avroType, depth int) error {
 	return nil
 }
 
-// blocks reads the elements of an array or map. Each block begins with the number of its elements. If that is negative, the
-// size of the block follows.
+// blocks reads the elements of an array or map. Each block begins with its element count. If the count is negative, the
+// block's size in bytes follows.
 func (r *avroReader) blocks(t *avroType, depth int) error {
 	brackets := "[]"
 	if t.kind == "map" {
@@ -234,7 +233,7 @@ func (r *avroReader) index(length int) (int64, error) {
 	return n, err
 }
 
-// float appends a number. JSON has no infinite numbers, so they become strings.
+// float appends a number. JSON cannot represent NaN or infinity, so those become strings.
 func (r *avroReader) float(f float64, bits int) {
 	if math.IsNaN(f) || math.IsInf(f, 0) {
 		r.out = appendString(r.out, strconv.FormatFloat(f, 'g', -1, bits))

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// Encode converts JSON to the data that a serializer writes after the id of the schema. It is the reverse of Decode,
-// and also accepts what DecodeTagged returns. Missing fields of Avro records get their defaults. If the JSON does not
+// Encode converts JSON to the data that a serializer writes after the schema id. It is the inverse of Decode,
+// and also accepts what DecodeTagged returns. Missing Avro record fields take their defaults. If the JSON does not
 // match the schema, the error names the field.
 func (s *Schema) Encode(text []byte) ([]byte, error) { return s.rules.encode(text) }
 
@@ -24,15 +24,15 @@ func (s *Schema) Encode(text []byte) ([]byte, error) { return s.rules.encode(tex
 func parseData(text []byte) (*value, error) {
 	v, err := parseJSON(string(text))
 	if errors.Is(err, ErrTooLarge) {
-		return nil, fmt.Errorf("the JSON has more than %d levels", maxDepth)
+		return nil, fmt.Errorf("the JSON is nested more than %d levels deep", maxDepth)
 	}
 	return v, err
 }
 
-// position matches the beginning of the errors of package protojson, whose white space varies at random.
+// position matches the prefix of protojson error messages, whose white space varies at random.
 var position = regexp.MustCompile(`^proto:[ \x{a0}]*(\(line \d+:\d+\): )?`)
 
-// encode writes the first message of the file. Its index is 0, for which serializers write a single byte.
+// encode encodes the data as the file's first message type. Its index is 0, for which serializers write a single byte.
 func (f *protobufFile) encode(text []byte) ([]byte, error) {
 	if f.Messages().Len() == 0 {
 		return nil, errors.New("the schema has no message")
@@ -49,7 +49,7 @@ func (s *avroSchema) encode(text []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.root.kind == "bytes" { // serializers write these without their length
+	if s.root.kind == "bytes" { // serializers write top-level bytes without a length prefix
 		if b, ok := v.bytes(); ok {
 			return b, nil
 		}
@@ -63,17 +63,17 @@ func (s *avroSchema) encode(text []byte) ([]byte, error) {
 // avroWriter converts JSON to binary Avro.
 type avroWriter struct {
 	out []byte
-	// unions chooses the types of values in unions. Its limit on steps also applies to writing, because a short text can
-	// stand for many nested records whose fields get their defaults. These defaults can be long, so maxDecoded limits the
-	// size of the data.
+	// unions chooses the branch for each union value. Its step limit also applies to writing, because a short input can
+	// expand into many nested records whose fields take their defaults. These defaults can be long, so maxDecoded
+	// limits the size of the data.
 	unions defaults
 }
 
-// fieldError is an error at a place in the data. Validation often tries many schemas and drops their errors, so Error
-// formats the text on demand.
+// fieldError is an error at a specific location in the data. Validation often tries many schemas and discards their
+// errors, so Error formats the message on demand.
 type fieldError struct {
 	at     *path
-	format string // of the text after the name of the field
+	format string // for the text after the field name
 	args   []any
 }
 
@@ -118,7 +118,7 @@ func (v *value) start(b []byte) []byte {
 	return append(b, brackets[1])
 }
 
-// mismatch returns the error for a value that does not have the type that the schema wants at a place.
+// mismatch returns the error for a value whose type does not match what the schema expects at the given path.
 func mismatch(at *path, want any, v *value) error {
 	return failure(at, ": expected %v, got %v", want, preview{v})
 }
@@ -185,13 +185,13 @@ func (w *avroWriter) write(t *avroType, v *value, at *path, depth int) error {
 	return nil
 }
 
-// decimal returns a number. Infinite numbers are strings, because JSON has none.
+// decimal parses a floating-point number. NaN and infinity are written as strings, because JSON cannot represent them.
 func (v *value) decimal(bits int) (float64, bool) {
 	n, err := strconv.ParseFloat(v.text, bits)
 	return n, err == nil && (v.kind == number || v.kind == text && (math.IsNaN(n) || math.IsInf(n, 0)))
 }
 
-// bytes returns the bytes that a string stands for: one for each character.
+// bytes returns the bytes that a string encodes: one per character.
 func (v *value) bytes() ([]byte, bool) {
 	b := make([]byte, 0, len(v.text))
 	for _, r := range v.text {
@@ -237,9 +237,9 @@ func (w *avroWriter) writeUnion(t *avroType, v *value, at *path, depth int) erro
 	return w.write(t.types[i], v, at, depth+1)
 }
 
-// branch returns the index of the type that a value of a union has, or -1, and the value itself. The value can name its
-// type, as in {"string": "a"}. If it does not, and more than one type is possible, branch chooses the first one that
-// accepts it.
+// branch returns the index of the union branch that a value belongs to, or -1, along with the untagged value. The value
+// can name its type, as in {"string": "a"}. If it does not, and more than one type is possible, branch chooses the
+// first one that accepts it.
 func (w *avroWriter) branch(t *avroType, v *value) (int, *value) {
 	possible, first := 0, -1
 	for i, branch := range t.types {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// encoding is a case for Encode. want is what Decode returns, or a part of the error if it begins with "!".
+// encoding is a test case for Encode. want is what Decode returns or, if it begins with "!", a substring of the error.
 type encoding struct {
 	format             Format
 	schema, data, want string
@@ -96,7 +96,7 @@ func TestEncode(t *testing.T) {
 	}
 }
 
-// TestUnionsKeepTheirTypeNames decodes unions for clients that expect the JSON encoding of Avro.
+// TestUnionsKeepTheirTypeNames decodes unions for clients that expect Avro's JSON encoding.
 func TestUnionsKeepTheirTypeNames(t *testing.T) {
 	s, err := Parse(Source{Format: Avro, Text: `{"type":"array","items":["null","string",{"type":"record","name":"a.R","fields":[]}]}`})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// repeat calls text with the numbers from 0 to n-1, and returns the results, separated by commas.
+// repeat calls text(i) for each i in [0, n), and joins the results with commas.
 func repeat(n int, text func(i int) string) string {
 	all := make([]string, n)
 	for i := range all {
@@ -17,7 +17,7 @@ func repeat(n int, text func(i int) string) string {
 }
 
 // cycle returns an Avro schema of n records, each of which refers to the next one, and the last one to the first. The
-// records are nested, because Avro requires that a name is defined before it is used.
+// records are nested, because Avro requires a name to be defined before it is used.
 func cycle(n int) string {
 	s := `"R0"`
 	for i := n - 1; i >= 0; i-- {
@@ -27,7 +27,7 @@ func cycle(n int) string {
 }
 
 // TestHostileSchemasHaveLimits parses and compares schemas that would need an extreme amount of time or memory without
-// the limits of this package.
+// this package's limits.
 func TestHostileSchemasHaveLimits(t *testing.T) {
 	deepest := maxDepth/2 - 1
 	records := func(field string) string { // a union of 300 records with one field each
@@ -61,9 +61,9 @@ func TestHostileSchemasHaveLimits(t *testing.T) {
 		{"nested types", Avro, strings.Repeat(`{"type":"array","items":`, 40_000), ""},
 		{"nested options", Protobuf, "option (x) = {" + strings.Repeat("a{", 400_000), ""},
 		{"nested messages", Protobuf, strings.Repeat("message M{", 90_000), ""},
-		{"references in a circle", JSON, `{"$ref":"#/definitions/a","definitions":{"a":{"$ref":"#/definitions/b"},"b":{"$ref":"#/definitions/a"}}}`, `{"type":"string"}`},
+		{"circular references", JSON, `{"$ref":"#/definitions/a","definitions":{"a":{"$ref":"#/definitions/b"},"b":{"$ref":"#/definitions/a"}}}`, `{"type":"string"}`},
 		{"a type that contains itself", Avro, cycle(1), cycle(1)},
-		{"types in circles of different lengths", Avro, cycle(deepest / 4), cycle(deepest/4 - 1)},
+		{"type cycles of different lengths", Avro, cycle(deepest / 4), cycle(deepest/4 - 1)},
 		{"unions of records", Avro, records("a"), records("b")},
 		{"defaults for many unions", Avro, unions, ""},
 		{"allOf in allOf", JSON, strings.Replace(allOf, "{", `{"definitions":{"a":{"type":"string"}},`, 1), strings.Replace(allOf, "{", `{"definitions":{"a":{"type":"integer"}},`, 1)},
@@ -96,8 +96,8 @@ func TestHostileSchemasHaveLimits(t *testing.T) {
 	}
 }
 
-// fuzz parses a text. If it is a valid schema, its canonical and normal forms must not change when they are parsed again,
-// and the schema must be compatible with itself.
+// fuzz parses arbitrary input. If it is a valid schema, its canonical and normal forms must not change when they are
+// parsed again, and the schema must be compatible with itself.
 func fuzz(f *testing.F, format Format) {
 	for _, c := range readLines[compatCase](f, "compat-cases.jsonl") {
 		if c.Format == format && c.Old != "" {
