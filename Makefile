@@ -2,12 +2,14 @@
 
 GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
-FLAGS   := -trimpath -ldflags "-s -w -X github.com/gregorhq/gregor/internal/cli.version=$(VERSION)"
+FLAGS   := -ldflags "-s -w -X github.com/gregorhq/gregor/internal/cli.version=$(VERSION)"
 N       ?= 1000
 SECONDS_EACH ?= 60
 DURATION ?= 20m
 
 export CGO_ENABLED = 0
+# With the same flags, building, vetting and testing compile each dependency only once.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams cross clean
 
