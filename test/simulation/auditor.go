@@ -55,7 +55,7 @@ func (a *auditor) start() {
 	})
 }
 
-// readPartition reads a partition up to an offset with a new consumer, and checks the records.
+// readPartition reads a partition up to the end offset with a new consumer, and checks the records.
 func (a *auditor) readPartition(tp kafka.TopicPartition, end int64) {
 	p := a.sim.model.partition(tp)
 	a.sim.expect(end >= p.end(),

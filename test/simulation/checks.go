@@ -9,7 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// finalChecks kills all nodes or cuts their power. After their restart, it compares all of their data with the model.
+// finalChecks kills all nodes or cuts their power. Once they have restarted, it compares all of their data with the
+// model.
 func (s *simulation) finalChecks() {
 	powerCut := s.rand.IntN(2) == 0
 	for _, h := range s.hosts {
@@ -34,7 +35,7 @@ func (s *simulation) finalChecks() {
 }
 
 // compareReplicas checks that all replicas of a partition hold the same batches below the lowest high watermark. It
-// leaves out topics with retention or compaction, because each replica deletes records at its own time.
+// skips topics with retention or compaction, because each replica deletes records on its own schedule.
 func (s *simulation) compareReplicas() {
 	for _, name := range sortedKeys(s.model.topics) {
 		if permanentTopics[name].policy != keepAll {
@@ -90,7 +91,7 @@ func (s *simulation) comparePartition(tp kafka.TopicPartition) {
 	}
 }
 
-// checkSnapshot checks that a snapshot of the node's metadata loads as the same metadata.
+// checkSnapshot checks that the node's metadata survives a round trip through a snapshot.
 func (h *host) checkSnapshot(when string) {
 	if h.process == nil || h.process.node == nil {
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// client is the part that all simulated client programs share. It keeps a connection to each node, and replaces broken
+// client is the common base of all simulated clients. It keeps a connection to each node, and replaces broken
 // ones.
 type client struct {
 	sim         *simulation
@@ -82,7 +82,7 @@ func (c *client) send(to *conn, request kmsg.Request, version int16) (correlatio
 // received handles a response. It must belong to the oldest pending request.
 func (c *client) received(from *conn, frame []byte) {
 	c.sim.expect(len(frame) >= 8 && int(binary.BigEndian.Uint32(frame)) == len(frame)-4,
-		"%s: a response of %d bytes has a wrong size prefix", c.name, len(frame))
+		"%s: a response of %d bytes has the wrong size prefix", c.name, len(frame))
 	c.sim.expect(len(from.pending) > 0, "%s: a response without a request", c.name)
 	k := from.pending[0]
 	from.pending = from.pending[1:]
@@ -101,7 +101,7 @@ func (c *client) received(from *conn, frame []byte) {
 	k.done(response)
 }
 
-// closed ends the pending calls of a broken connection: it calls done with nil for each.
+// closed fails the pending calls on a broken connection by calling done with nil for each.
 func (c *client) closed(broken *conn) {
 	pending := broken.pending
 	broken.pending = nil
@@ -111,7 +111,7 @@ func (c *client) closed(broken *conn) {
 	}
 }
 
-// disconnect breaks all connections of the client.
+// disconnect breaks all of the client's connections.
 func (c *client) disconnect() {
 	for _, h := range c.sim.hosts {
 		if conn := c.conns[h]; conn != nil {
@@ -125,7 +125,7 @@ func (c *client) retry(f func()) {
 	c.sim.after(c.sim.between(2*time.Millisecond, 100*time.Millisecond), f)
 }
 
-// retriable reports whether a client should send the same request again after an error.
+// retriable reports whether a client should retry a request after an error.
 func retriable(code kafka.ErrorCode) bool {
 	switch code {
 	case kafka.NotLeaderOrFollower, kafka.KafkaStorageError, kafka.LeaderNotAvailable, kafka.RequestTimedOut, kafka.CoordinatorLoadInProgress,
@@ -136,21 +136,21 @@ func retriable(code kafka.ErrorCode) bool {
 	return false
 }
 
-// tooFewBrokers reports whether an error means that too few brokers are running, or in sync.
+// tooFewBrokers reports whether an error means that too few brokers are running or in sync.
 func tooFewBrokers(code kafka.ErrorCode) bool {
 	return code == kafka.InvalidReplicationFactor || code == kafka.NotEnoughReplicasAfterAppend || code == kafka.InvalidReplicaAssignment
 }
 
-// expectError fails the run unless an error can result from a fault.
+// expectError fails the run unless the error is one that a fault can cause.
 func (c *client) expectError(code int16, request string, args ...any) {
 	e := kafka.ErrorCode(code)
 	c.sim.expect(retriable(e) || c.sim.multiNode() && tooFewBrokers(e),
 		"%s: %s: unexpected error %v", c.name, fmt.Sprintf(request, args...), e)
 }
 
-// expectEventually checks the effect of an acknowledged change. ok is whether the client sees it. With a single node,
-// the run fails if ok is false. In a cluster, a node learns of changes through other nodes with a delay, so
-// expectEventually returns false and calls tryAgain later. If the change never arrives, the client does not finish,
+// expectEventually checks the effect of an acknowledged change. ok says whether the client sees the change. With a
+// single node, the run fails if ok is false. In a cluster, changes take time to propagate between nodes,
+// so expectEventually returns false and calls tryAgain later. If the change never arrives, the client does not finish,
 // which fails the run.
 func (c *client) expectEventually(ok bool, tryAgain func(), format string, args ...any) bool {
 	if !ok && c.sim.multiNode() {

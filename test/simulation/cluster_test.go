@@ -42,7 +42,7 @@ func TestTopicCreatedOnFullDiskWorksAfterSpaceIsFreed(t *testing.T) {
 	}
 	s.hosts[0].faults.fullDir = ""
 	if !s.runUntil(3*time.Second, func() bool { return s.counts["records acknowledged"] > 0 }) {
-		t.Fatal("no record was acknowledged within 3 s after the disk had space again")
+		t.Fatal("no record was acknowledged within 3 s of freeing disk space")
 	}
 }
 
@@ -64,8 +64,8 @@ func TestNodeStoppedWhileJoiningCanJoinLater(t *testing.T) {
 }
 
 // TestMetadataDoesNotNameDeadLeader kills the leader of a partition and immediately asks the other nodes for the
-// leader, before the controller has fenced the dead one. If they still named it, a client would try to connect to it
-// for seconds.
+// leader, before the controller has fenced the dead one. If they still returned the dead node, a client would spend
+// seconds trying to connect to it.
 func TestMetadataDoesNotNameDeadLeader(t *testing.T) {
 	for seed := range uint64(5) {
 		s := newSimulation(seed, Options{})
@@ -77,10 +77,10 @@ func TestMetadataDoesNotNameDeadLeader(t *testing.T) {
 		if !s.runUntil(10*time.Second, func() bool { return created && s.outOfSync() == "" }) {
 			t.Fatal("the topic was not created")
 		}
-		s.runFor(2 * time.Second) // all followers fetch by now
+		s.runFor(2 * time.Second) // let all followers start fetching
 		dead := s.hosts[s.anyImage().Partition("t", 0).Leader]
 		dead.kill("to test the metadata of the other nodes")
-		s.runFor(30 * time.Millisecond) // until the other nodes notice that the connections broke
+		s.runFor(30 * time.Millisecond) // let the other nodes notice the broken connections
 		responses := 0
 		for _, other := range s.hosts {
 			if other == dead {

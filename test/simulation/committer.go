@@ -72,7 +72,7 @@ func newOffsetCommit(group, topic string, partition int32, offset int64) *kmsg.O
 	return request
 }
 
-// fetchOffset reads and checks the committed offset of a partition of the topic "plain". It repeats the request until
+// fetchOffset reads and checks the committed offset of a partition of the topic "plain". It retries until
 // the coordinator returns the offset, and then calls done.
 func (c *client) fetchOffset(group string, partition int32, done func()) {
 	tryAgain := func() { c.retry(func() { c.fetchOffset(group, partition, done) }) }
@@ -106,7 +106,7 @@ func (c *client) fetchOffset(group string, partition int32, done func()) {
 			return
 		}
 		if !c.sim.isCoordinator(c.from.process, group) {
-			tryAgain() // a former coordinator may return old offsets, as in Kafka
+			tryAgain() // a former coordinator may return stale offsets, as in Kafka
 			return
 		}
 		c.sim.model.readOffset(group, partition, acked, response.Topics[0].Partitions[0].Offset)

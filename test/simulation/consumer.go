@@ -18,7 +18,7 @@ type consumer struct {
 	fetchers  map[*host]*fetcher
 }
 
-// fetcher is the fetch session of a consumer with one node.
+// fetcher is a consumer's fetch session with one node.
 type fetcher struct {
 	host     *host
 	session  int32
@@ -26,10 +26,10 @@ type fetcher struct {
 	inFlight bool
 }
 
-// position is how far a consumer has read a partition.
+// position is a consumer's position in a partition.
 type position struct {
 	kafka.TopicPartition
-	next      int64 // -1 before the consumer knows the log start
+	next      int64 // -1 until the consumer knows the log start
 	fetcher   *fetcher
 	seeking   bool             // the consumer is looking up the log start, and does not fetch until it knows it
 	inSession bool             // the fetch session has the current position
@@ -76,7 +76,8 @@ func (c *consumer) idle() bool {
 	return true
 }
 
-// seekToStart moves a position to the log start, unless it is already past it. Afterwards, it calls the function then.
+// seekToStart moves a position to the log start, unless it is already past it. It calls the then callback when it is
+// done.
 func (c *consumer) seekToStart(p *position, then func()) {
 	if p.fetcher != nil {
 		p.fetcher.endSession()
@@ -96,7 +97,7 @@ func (c *consumer) seekToStart(p *position, then func()) {
 	})
 }
 
-// observeLogStart checks a log start offset. It must not go back while the same process leads the partition. After a
+// observeLogStart checks a log start offset. It must not decrease while the same process leads the partition. After a
 // crash, it may be lower until retention runs again.
 func (c *consumer) observeLogStart(p *position, start, deletedTo int64) {
 	from := c.from.process
@@ -109,13 +110,13 @@ func (c *consumer) observeLogStart(p *position, start, deletedTo int64) {
 	c.sim.model.observeLogStart(c.sim.model.partition(p.TopicPartition), start, deletedTo)
 }
 
-// Special timestamps of ListOffsets.
+// Special ListOffsets timestamps.
 const (
 	latest   = -1
 	earliest = -2
 )
 
-// listOffset looks up the offset of a timestamp.
+// listOffset looks up the offset for a timestamp.
 func (c *client) listOffset(tp kafka.TopicPartition, timestamp int64, done func(offset int64, ok bool)) {
 	request := kmsg.NewPtrListOffsetsRequest()
 	request.ReplicaID = -1
@@ -138,7 +139,7 @@ func (c *client) listOffset(tp kafka.TopicPartition, timestamp int64, done func(
 	})
 }
 
-// fetchAll sends a fetch request to each leader, unless one is in flight.
+// fetchAll sends a fetch request to each leader that has none in flight.
 func (c *consumer) fetchAll() {
 	for _, p := range c.positions {
 		if p.next >= 0 && !p.seeking && (p.fetcher == nil || !p.fetcher.inFlight) {
@@ -159,8 +160,8 @@ func (c *consumer) fetcher(h *host) *fetcher {
 	return c.fetchers[h]
 }
 
-// assignFetcher moves a position to the fetcher of the partition's leader. It ends the fetch session that contained the
-// position before.
+// assignFetcher moves a position to the fetcher of the partition's leader. It ends the position's previous fetch
+// session.
 func (c *consumer) assignFetcher(p *position) {
 	f := c.fetcher(c.sim.leader(p.TopicPartition))
 	if f == p.fetcher || f.inFlight {
@@ -267,15 +268,15 @@ func (c *consumer) handleFetch(f *fetcher, fetched map[*position]fetchedPosition
 	c.sim.after(pause+c.sim.between(0, 20*time.Millisecond), c.fetchAll)
 }
 
-// position returns the consumer's position in a partition of a fetch response. Responses identify topics by name up to
-// version 12, and by id since version 13.
+// position returns the consumer's position for a partition in a fetch response. Responses identify topics by name up to
+// version 12, and by id from version 13 on.
 func (c *consumer) position(topic *kmsg.FetchResponseTopic, number int32) *position {
 	for _, p := range c.positions {
 		if p.Partition == number && (c.version < 13 && p.Topic == topic.Topic || c.version >= 13 && c.sim.model.topics[p.Topic].id == topic.TopicID) {
 			return p
 		}
 	}
-	c.sim.expect(false, "%s: the response has a partition that was not requested: %s-%d", c.name, topic.Topic, number)
+	c.sim.expect(false, "%s: the response contains an unrequested partition: %s-%d", c.name, topic.Topic, number)
 	return nil
 }
 
@@ -329,7 +330,7 @@ func (c *consumer) handleRecords(p *position, result *kmsg.FetchResponseTopicPar
 		return err
 	})
 	if err != nil && err != record.ErrShort {
-		// The node does not verify checksums for consumers, so only they notice flipped bits.
+		// The node does not verify checksums when it serves consumers, so only the consumer notices flipped bits.
 		c.sim.expect(c.from.process.host.faults.corrupt, "%s: %s: %v", c.name, p, err)
 		c.sim.count("corrupt batches read", 1)
 		p.inSession = false

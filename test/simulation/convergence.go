@@ -14,8 +14,8 @@ import (
 const convergenceTimeout = 30 * time.Second
 
 // waitUntil runs events until done returns true, and fails the run if that takes longer than convergenceTimeout. The
-// parameter since names the event from which the cluster should have recovered by then. The failure message contains
-// this name and the result of unfinished.
+// since argument names the event that the cluster is recovering from. It appears in the failure message, along with the
+// result of calling unfinished.
 func (s *simulation) waitUntil(done func() bool, since string, unfinished func() string) {
 	if s.runUntil(convergenceTimeout, done) {
 		return
@@ -100,7 +100,7 @@ func (s *simulation) unfinished() string {
 		all = append(all, fmt.Sprintf("host %d still has corrupt files", s.corrupted.number))
 	}
 	if node := s.awaitingReplicas(); node != "" {
-		all = append(all, node+" has joined, but has no replicas yet")
+		all = append(all, node+" has joined but has no replicas yet")
 	}
 	for _, w := range s.workloads {
 		if !w.idle() {

@@ -12,7 +12,7 @@ import (
 // seconds, and replaces the disk with an empty one.
 //
 // The node may notice the flipped bits when it opens a file, when it reads the file for a client, when a follower
-// rejects a batch, or never. It may also refuse to start. But no client may get a record that differs from the
+// rejects a batch, or never. It may also refuse to start. But no client may receive a record that differs from the
 // acknowledged one. No other fault occurs in the meantime, because the cluster may lose records when two of three disks
 // fail.
 func (i *injector) corrupt() {
@@ -54,7 +54,7 @@ func (i *injector) corruptWhenHealthy(tries int) {
 	})
 }
 
-// replaceCorruptDisk starts the host with an empty disk as soon as the other nodes can do without it.
+// replaceCorruptDisk starts the host with an empty disk as soon as the other nodes no longer need its data.
 func (i *injector) replaceCorruptDisk(h *host) {
 	s := i.sim
 	if !s.dispensable(h) {

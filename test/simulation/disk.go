@@ -9,19 +9,19 @@ import (
 )
 
 var (
-	// errDead is the result of every disk operation of a dead process.
+	// errDead is returned by every disk operation once the process is dead.
 	errDead = errors.New("the process is dead")
-	// errIO is the error of a broken disk.
+	// errIO is the error that a failing disk returns.
 	errIO = errors.New("input/output error")
 )
 
 // diskFaults are the current and upcoming faults of a host's disk.
 type diskFaults struct {
-	occurred   bool        // the current process got an error, or may get one
-	readFailed bool        // a read of the current process failed: partitions stay offline until it restarts
+	occurred   bool        // the current process has hit a disk error, or may hit one
+	readFailed bool        // a read by the current process failed: partitions stay offline until it restarts
 	corrupt    bool        // files have flipped bits
-	fullDir    string      // there is no space in paths that contain this; "" for none
-	errors     []diskError // errors of upcoming operations
+	fullDir    string      // paths that contain this string are out of space; "" for none
+	errors     []diskError // errors to inject into upcoming operations
 	powerCutAt int         // 1 if the power fails before the next change, 2 for the one after it, …; 0 for never
 	changes    int         // number of changes to the disk so far, by all processes
 	// preallocated is the size up to which each file can be written while the disk is full.
@@ -35,10 +35,10 @@ type diskError struct {
 	err     error
 }
 
-// clear ends all faults. Flipped bits stay.
+// clear ends all faults. Flipped bits remain.
 func (d *diskFaults) clear() { d.fullDir, d.errors, d.powerCutAt = "", nil, 0 }
 
-// startProcess forgets the errors of the previous process.
+// startProcess clears the error state left by the previous process.
 func (d *diskFaults) startProcess() { d.occurred, d.readFailed = d.fullDir != "" || d.corrupt, false }
 
 // hasSpace reports whether a file can be created or can grow.
@@ -55,7 +55,7 @@ func (h *host) filesystem(p *process) vfs.FS {
 	return fs
 }
 
-// processFS is the disk of a host as one process sees it. It injects the host's faults, and fails once the process is
+// processFS is one process's view of its host's disk. It injects the host's faults, and fails once the process is
 // dead.
 type processFS struct {
 	vfs.FS
@@ -63,7 +63,7 @@ type processFS struct {
 	locked  map[string]bool
 }
 
-// beforeChange returns the error of an operation that is about to change the disk. It may cut the power.
+// beforeChange returns the error, if any, for an operation that is about to change the disk. It may cut the power.
 func (fs *processFS) beforeChange(op, name string) error {
 	h := fs.process.host
 	if fs.process.Dead() {
@@ -86,7 +86,7 @@ func (fs *processFS) beforeChange(op, name string) error {
 	return nil
 }
 
-// nextError returns the injected error of an operation, or nil.
+// nextError returns the error to inject into an operation, or nil.
 func (fs *processFS) nextError(op, name string) error {
 	s, h := fs.process.sim, fs.process.host
 	for i := range h.faults.errors {
@@ -197,7 +197,7 @@ func (fs *processFS) SyncFiles(files []vfs.File) error {
 	return fs.checkAlive()
 }
 
-// Lock locks a file until the lock is closed or the process ends, like the lock of a real file.
+// Lock locks a file until the lock is closed or the process ends, like a real file lock.
 func (fs *processFS) Lock(name string) (io.Closer, error) {
 	if fs.locked[name] {
 		return nil, vfs.ErrLocked

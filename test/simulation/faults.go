@@ -54,7 +54,7 @@ func newInjector(s *simulation) *injector {
 	return i
 }
 
-// start schedules the next fault, and further ones after it.
+// start schedules the next fault, which in turn schedules the one after it.
 func (i *injector) start() {
 	if i.stopped || i.left <= 0 {
 		return
@@ -73,7 +73,7 @@ func (i *injector) start() {
 
 func (i *injector) stop() { i.stopped = true }
 
-// slowReader decides at random whether a new connection of a client reads its responses slowly.
+// slowReader decides at random whether a new client connection reads its responses slowly.
 func (i *injector) slowReader() bool {
 	if i.slowReaders == 0 || i.stopped || i.sim.rand.IntN(i.slowReaders) > 0 {
 		return false
@@ -95,25 +95,25 @@ func (i *injector) kill()     { i.randomHost().kill("now") }
 func (i *injector) powerCut() { i.randomHost().powerCut("now") }
 func (i *injector) restart()  { i.randomHost().restart() }
 
-// powerCutSoon cuts the power of a host before one of its next changes to the disk.
+// powerCutSoon cuts a host's power just before one of its next few disk changes.
 func (i *injector) powerCutSoon() { i.randomHost().faults.powerCutAt = 1 + i.sim.rand.IntN(40) }
 
-// powerCutInRecovery cuts the power of a host, and again while the node recovers.
+// powerCutInRecovery cuts a host's power, and cuts it again while the node recovers.
 func (i *injector) powerCutInRecovery() {
 	h := i.randomHost()
 	h.powerCut("now")
 	h.faults.powerCutAt = 1 + i.sim.rand.IntN(60)
 }
 
-// powerCutAll cuts the power of all hosts at once.
+// powerCutAll cuts power to all hosts at once.
 func (i *injector) powerCutAll() {
 	for _, h := range i.sim.hosts {
 		h.powerCut("of all hosts")
 	}
 }
 
-// killDuringSync kills a process while it waits for a slow disk. Later it cuts the power while the next process runs,
-// which may have relied on data that the first one had written but not synced.
+// killDuringSync kills a process while it waits for a slow disk. Later it cuts the power while the next process is
+// running. That process may have relied on data that the first one wrote but did not sync.
 func (i *injector) killDuringSync() {
 	s, h := i.sim, i.randomHost()
 	h.slowdown = 200
@@ -138,7 +138,7 @@ func (i *injector) failWrite() {
 }
 func (i *injector) failRead() { i.failNext(30, "read") }
 
-// failNext makes one of the next n matching operations of a host's disk return an error.
+// failNext makes one of the next n matching operations on a host's disk return an error.
 func (i *injector) failNext(n int, ops ...string) {
 	op := ops[0]
 	if len(ops) > 1 {
@@ -165,14 +165,14 @@ func (i *injector) slowDisk() {
 	i.sim.after(i.sim.between(100*time.Millisecond, 4*time.Second), func() { h.slowdown = 1 })
 }
 
-// clockJump changes the wall clock of a host. Its node notices at its next start.
+// clockJump changes a host's wall clock. The node sees the change the next time it starts.
 func (i *injector) clockJump() {
 	h := i.randomHost()
 	h.clockSkew += i.sim.between(-2*time.Minute, 2*time.Minute)
 	i.sim.fault("clock jump", "host %d, now off by %v", h.number, h.clockSkew)
 }
 
-// breakConnections breaks some or all connections of a node.
+// breakConnections breaks some or all of a node's connections.
 func (i *injector) breakConnections() {
 	p := i.randomHost().process
 	if p == nil {
@@ -190,7 +190,7 @@ func (i *injector) breakConnections() {
 // direction is one direction of the network between two hosts.
 type direction struct{ from, to *host }
 
-// cut stops the traffic in some directions for a while.
+// cut blocks traffic in the given directions for a while.
 func (i *injector) cut(kind string, directions ...direction) {
 	s := i.sim
 	setCut := func(cut bool) {
@@ -221,7 +221,7 @@ func (i *injector) cutOneWay() {
 	i.cut("one direction cut", direction{from, to})
 }
 
-// split divides the hosts into two parts that cannot reach each other.
+// split divides the hosts into two groups that cannot reach each other.
 func (i *injector) split() {
 	var directions []direction
 	at := 1 + i.sim.rand.IntN(len(i.sim.hosts)-1)

@@ -19,8 +19,8 @@ const (
 	fuzzMaxMemory = 192 << 20
 )
 
-// FuzzSession sends arbitrary requests to a node, one after the other. In the input, each request is preceded by its
-// length in two bytes. The node must not panic or use too much memory.
+// FuzzSession sends arbitrary requests to a node, one after the other. In the input, each request has a two-byte length
+// prefix. The node must not panic or use too much memory.
 func FuzzSession(f *testing.F) {
 	for _, seed := range sessionSeeds() {
 		f.Add(seed)
@@ -40,7 +40,7 @@ func FuzzSession(f *testing.F) {
 	})
 }
 
-// sendRequests sends an input of FuzzSession to the node. It opens a new connection when the node rejects a request.
+// sendRequests sends a FuzzSession input to the node. It opens a new connection when the node rejects a request.
 func (s *simulation) sendRequests(input []byte) {
 	open := func() server.Session {
 		return s.hosts[0].process.node.API.Open(server.Peer{Listener: "PLAINTEXT", LocalHost: "127.0.0.1", RemoteHost: "127.0.0.1"})
@@ -78,7 +78,7 @@ func (ignoredResponse) Exempt()            {}
 func (ignoredResponse) Skip()              {}
 func (ignoredResponse) Abort()             {}
 
-// sessionSeeds returns the initial inputs: requests of each type, and some sequences of requests that depend on each
+// sessionSeeds returns the seed corpus: requests of each type, and some sequences of requests that depend on each
 // other.
 func sessionSeeds() (seeds [][]byte) {
 	format := kmsg.NewRequestFormatter(kmsg.FormatterClientID("seed"))

@@ -9,8 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// member is a member of a classic consumer group. It joins, gets partitions, commits offsets for them, and sometimes
-// leaves.
+// member is a member of a classic consumer group. It joins, is assigned partitions, commits offsets for them, and
+// sometimes leaves.
 type member struct {
 	*client
 	group      string
@@ -65,7 +65,7 @@ func (m *member) join() {
 	protocol := kmsg.NewJoinGroupRequestProtocol()
 	protocol.Name, protocol.Metadata = "split", []byte("x")
 	request.Protocols = append(request.Protocols, protocol)
-	confirmed := m.sim.model.group(m.group).generation // the highest one that a SyncGroup response has confirmed
+	confirmed := m.sim.model.group(m.group).generation // the highest generation that a SyncGroup response has confirmed
 	version := int16(m.sim.rand.IntN(10))
 	if m.instance != nil {
 		version = max(version, 5)
@@ -147,8 +147,8 @@ func (m *member) sync(joined *kmsg.JoinGroupResponse) {
 	})
 }
 
-// ownerName returns the name of the member in the model. A static member stays the same when it gets a new member id
-// (KIP-345).
+// ownerName returns the member's name in the model. A static member keeps its identity when it is assigned a new member
+// id (KIP-345).
 func (m *member) ownerName() string {
 	if m.instance != nil {
 		return *m.instance
@@ -234,7 +234,7 @@ func (m *member) commit(partition int32) {
 	})
 }
 
-// leave leaves the group and joins it again later.
+// leave leaves the group and rejoins later.
 func (m *member) leave() {
 	m.state = leaving
 	request := kmsg.NewPtrLeaveGroupRequest()

@@ -18,11 +18,11 @@ type host struct {
 	sim        *simulation
 	number     int // also the node id
 	config     config.Static
-	process    *process // nil while none runs
+	process    *process // nil while no process is running
 	disk       *vfs.Memory
 	faults     diskFaults
-	slowdown   float64       // of disk syncs; 1 is normal
-	clockSkew  time.Duration // of the wall clock
+	slowdown   float64       // factor by which disk syncs are slowed; 1 is normal
+	clockSkew  time.Duration // wall clock offset
 	joins      bool          // with an empty disk, the node joins the cluster instead of forming a new one
 	joined     bool          // the node has served clients at least once
 	addedLater bool          // added while the cluster was in use
@@ -32,7 +32,7 @@ func newHost(s *simulation, number int) *host {
 	return &host{sim: s, number: number, disk: vfs.NewMemory(), slowdown: 1, joins: number > 0}
 }
 
-// address returns the address of the host's node, for nodes and clients.
+// address returns the address at which clients and other nodes reach the host's node.
 func (h *host) address() peer.Address {
 	return peer.Address{Host: fmt.Sprint("host", h.number), Port: 9092}
 }
@@ -47,10 +47,10 @@ func (h *host) seeds() (all []peer.Address) {
 	return all
 }
 
-// running reports whether the node is open. It may not serve clients yet.
+// running reports whether the node is open. It may not be serving clients yet.
 func (h *host) running() bool { return h.process != nil && h.process.node != nil && !h.process.Dead() }
 
-// serves reports whether the node serves clients.
+// serves reports whether the node is serving clients.
 func (h *host) serves() bool { return h.process != nil && h.process.serving }
 
 // start starts a process, which opens the data directory or joins the cluster.
@@ -143,7 +143,7 @@ func (h *host) losePower() {
 	h.sim.model.powerLost()
 }
 
-// replaceDisk gives the host an empty disk, with which its node joins the cluster again.
+// replaceDisk gives the host an empty disk, so its node has to rejoin the cluster.
 func (h *host) replaceDisk() {
 	h.sim.fault("empty disk", "on host %d", h.number)
 	h.disk, h.faults, h.joins = vfs.NewMemory(), diskFaults{}, true

@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// addHostLater adds a host to the cluster in some runs, while clients work and faults occur. The controller has to
-// move replicas to it.
+// addHostLater adds a host to the cluster in some runs, while clients are running and faults are being injected. The
+// controller has to move replicas to it.
 func (s *simulation) addHostLater() {
 	if !s.multiNode() || s.options.Mutant != nil || s.rand.IntN(3) > 0 {
 		return

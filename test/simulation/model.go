@@ -10,7 +10,7 @@ import (
 )
 
 // model records what the nodes have acknowledged and returned. Its methods fail the run when a response contradicts
-// that.
+// that history.
 //
 // The value of each record contains its producer, its partition and a number. So the model detects records that are
 // lost, duplicated, reordered, changed, or in the wrong partition.
@@ -20,7 +20,7 @@ type model struct {
 	deletedTopics  map[kafka.TopicID]string
 	hasCoordinator bool
 	partitions     map[kafka.TopicPartition]*partition
-	producerIDs    map[int64]string // which producer got each id
+	producerIDs    map[int64]string // which producer was assigned each id
 	writers        map[string]*writer
 	groups         map[string]*groupModel
 	transactions   []*transaction
@@ -34,7 +34,7 @@ type topic struct {
 	partitions int32
 }
 
-// policy determines which records of a topic the node may delete.
+// policy determines which of a topic's records the node may delete.
 type policy uint8
 
 const (
@@ -59,7 +59,7 @@ type partition struct {
 	offsets   map[string]int64 // offset of each value in committed that an idempotent producer wrote
 	// written contains the values that were acknowledged with acks=1. A power cut may lose them.
 	written   map[int64]string
-	logStart  int64 // the highest one that a client has seen
+	logStart  int64 // the highest log start offset that a client has seen
 	deletedTo int64 // the highest offset that DeleteRecords has acknowledged
 }
 
@@ -93,7 +93,7 @@ func recordValue(producer string, tp kafka.TopicPartition, n int) string {
 	return fmt.Sprintf("%s|%s|%d|%d|%s", producer, tp.Topic, tp.Partition, n, strings.Repeat("x", n*37%90))
 }
 
-// parseValue is the inverse of recordValue. It returns false for any other text.
+// parseValue is the inverse of recordValue. It returns false for any other string.
 func parseValue(v string) (producer string, tp kafka.TopicPartition, n int, ok bool) {
 	f := strings.Split(v, "|")
 	if len(f) != 5 {
@@ -161,7 +161,7 @@ func (m *model) powerLost() {
 	}
 }
 
-// read checks a record that a consumer got, and adds it to the model.
+// read checks a record that a consumer received, and adds it to the model.
 func (m *model) read(p *partition, offset int64, v string) {
 	m.checkSent(p, offset, v)
 	m.commit(p, offset, v, "read by a consumer")
@@ -186,7 +186,7 @@ func (m *model) observeLogStart(p *partition, start, deletedTo int64) {
 	p.logStart = max(p.logStart, start)
 }
 
-// assignProducerID records that a producer got an id, which no other producer may have.
+// assignProducerID records that a producer was assigned an id, and checks that the id is unique.
 func (m *model) assignProducerID(id int64, name string) {
 	other, taken := m.producerIDs[id]
 	m.sim.expect(!taken, "%s got the producer id %d, which %s already has", name, id, other)
@@ -202,7 +202,7 @@ func (p *partition) end() int64 {
 	return end
 }
 
-// checkLog compares a partition with the model. The log has the offsets [start, end), and records contains the values
+// checkLog compares a partition with the model. The log spans the offsets [start, end), and records contains the values
 // that were read from it, by offset. checkLog removes the values before start from records.
 func (m *model) checkLog(p *partition, start, end int64, records map[int64]string) {
 	offsets := make([]int64, 0, len(p.committed))
@@ -234,7 +234,7 @@ func (m *model) checkLog(p *partition, start, end int64, records map[int64]strin
 	m.checkOrder(p, records)
 }
 
-// hasNewerRecord reports whether a key has a record after an offset.
+// hasNewerRecord reports whether there is a record with the given key after offset.
 func hasNewerRecord(records map[int64]string, offset int64, key string) bool {
 	for o, v := range records { // any order
 		if o > offset && recordKey(v) == key {
@@ -275,12 +275,12 @@ func (m *model) checkOrder(p *partition, records map[int64]string) {
 }
 
 // checkTopics compares the topics that a node returned with the model. It returns a description of one difference, or
-// "". The parameter existing contains the permanent topics at the time of the request, because later ones may be
-// missing in the response.
+// "". The existing slice lists the permanent topics that existed when the request was sent; topics created later may be
+// missing from the response.
 func (m *model) checkTopics(existing []string, got map[kafka.TopicID]bool) string {
 	for id, name := range m.deletedTopics { // any order
 		if got[id] {
-			return fmt.Sprintf("topic %s exists after its deletion", name)
+			return fmt.Sprintf("topic %s still exists after being deleted", name)
 		}
 	}
 	for _, name := range existing {

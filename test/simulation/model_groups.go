@@ -4,14 +4,15 @@ import "fmt"
 
 // groupModel records what the coordinators of a consumer group have acknowledged.
 type groupModel struct {
-	generation int32                      // the highest one that a SyncGroup response has confirmed
+	generation int32                      // the highest generation that a SyncGroup response has confirmed
 	owners     map[string]string          // the member that owns a partition, by "generation/partition"
 	offsets    map[int32]*committedOffset // by partition
-	// transactional is set if offsets are committed in transactions. They are then stable only when the transaction has ended.
+	// transactional is set if offsets are committed in transactions. Such offsets become stable only when the
+	// transaction ends.
 	transactional bool
 }
 
-// committedOffset is the range in which a partition's committed offset must be. Each commit is higher than the
+// committedOffset is the range in which a partition's committed offset must lie. Each commit is higher than the
 // previous one.
 type committedOffset struct {
 	acked int64
@@ -36,7 +37,7 @@ func (g *groupModel) offset(partition int32) *committedOffset {
 	return o
 }
 
-// assign records that a member owns a partition in a generation, in which no other member may own it.
+// assign records that a member owns a partition in a generation, and checks that no other member does.
 func (m *model) assign(group string, generation int32, member string, partition int32) {
 	g := m.group(group)
 	key := fmt.Sprint(generation, "/", partition)

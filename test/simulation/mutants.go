@@ -16,8 +16,8 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// Mutant is a bug that is planted on purpose, to test that the simulation finds it. It changes the disks, the
-// configuration or the requests that nodes get, so production code does not need to support it.
+// Mutant is a deliberately planted bug, used to test that the simulation finds it. It changes the disks, the
+// configuration or the requests that nodes receive, so production code does not need to support it.
 type Mutant struct {
 	Name string
 	Doc  string
@@ -31,7 +31,7 @@ type Mutant struct {
 	Config config.Static
 	// ClientRequest changes a request from a client to a node. The frame begins with the size of the request.
 	ClientRequest func(frame []byte) []byte
-	// NodeRequest changes a request from a node to another node.
+	// NodeRequest changes a request from one node to another.
 	NodeRequest func(request kmsg.Request)
 }
 
@@ -86,7 +86,7 @@ var Mutants = []Mutant{
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
-		Name: "no-truncation", Doc: "files are never truncated, so incomplete writes stay", First: 8, Seeds: 200, Nodes: 1,
+		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 8, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
@@ -95,7 +95,7 @@ var Mutants = []Mutant{
 	},
 }
 
-// DiskBug makes disk operations return success although they fail or have no effect.
+// DiskBug makes disk operations report success even though they fail or have no effect.
 type DiskBug struct {
 	SkipSync         func(name string) bool
 	SkipSyncDir      bool
@@ -160,7 +160,7 @@ type buggyFile struct {
 	bug *DiskBug
 }
 
-// WriteAt writes p. Some frames of the journal make recovery ignore the earlier records of a partition. With
+// WriteAt writes p. Some journal frames make recovery ignore the earlier records of a partition. With
 // KeepTruncated, WriteAt changes these frames so that recovery ignores nothing.
 func (f *buggyFile) WriteAt(p []byte, offset int64) (int, error) {
 	const entry, position, upTo = 52, 52 + 28, 52 + 40 // in a frame; see docs/format/log.md
@@ -228,7 +228,7 @@ func reportAllDurable(request kmsg.Request) {
 	}
 }
 
-// abortOffsets changes the markers that end transactions in groups.
+// abortOffsets turns commit markers for the group metadata topic into abort markers.
 func abortOffsets(request kmsg.Request) {
 	if r, ok := request.(*kmsg.WriteTxnMarkersRequest); ok {
 		for i := range r.Markers {
@@ -239,7 +239,7 @@ func abortOffsets(request kmsg.Request) {
 	}
 }
 
-// removeLastFetchedEpoch removes the field with which a leader detects that a follower's log has diverged.
+// removeLastFetchedEpoch removes the field that a leader uses to detect that a follower's log has diverged.
 func removeLastFetchedEpoch(request kmsg.Request) {
 	if r, ok := request.(*kmsg.FetchRequest); ok {
 		for i := range r.Topics {

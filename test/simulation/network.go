@@ -6,8 +6,8 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// latency returns how long a message takes. A message of a client is sometimes very late. A message between nodes is
-// late only while a fault delays all messages from the one node to the other.
+// latency returns how long a message takes. Messages to or from a client are occasionally very slow. Messages between
+// nodes are slow only while a fault delays that link.
 func (s *simulation) latency(from, to *sim.Process) time.Duration {
 	if from == s.clients || to == s.clients {
 		if s.rand.IntN(200) == 0 {
@@ -22,11 +22,11 @@ func (s *simulation) latency(from, to *sim.Process) time.Duration {
 	return d
 }
 
-// conn is a connection of a client to a node.
+// conn is a client's connection to a node.
 type conn struct {
 	*sim.Conn
 	client  *client
-	process *process // the server's
+	process *process // the process at the server end
 	pending []*call  // in the order in which they were sent
 }
 

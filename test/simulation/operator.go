@@ -9,7 +9,7 @@ import (
 )
 
 // operator does what administrators do: it reassigns partitions, cancels reassignments, elects preferred leaders, and
-// removes and adds voters of the metadata quorum.
+// removes and adds metadata quorum voters.
 type operator struct {
 	*client
 	busy bool
@@ -59,7 +59,7 @@ func (o *operator) drawReplicas() []int32 {
 	return slices.Clip(all[:o.sim.replicationFactor()])
 }
 
-// reassign moves a partition to other nodes. With nil, it cancels the current reassignment.
+// reassign moves a partition to other nodes. Passing nil cancels the current reassignment.
 func (o *operator) reassign(tp kafka.TopicPartition, to []int32) {
 	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	request.TimeoutMillis = 3000
@@ -102,8 +102,8 @@ func (o *operator) electLeader(tp kafka.TopicPartition) {
 	})
 }
 
-// removeVoter removes a node from the metadata quorum. The controller makes another node a voter instead. If that is
-// not possible, it may remove a second voter, to keep their number odd.
+// removeVoter removes a node from the metadata quorum. The controller promotes another node in its place. If that is
+// not possible, it may remove a second voter, to keep the number of voters odd.
 func (o *operator) removeVoter(node int32) {
 	request := kmsg.NewPtrRemoveRaftVoterRequest()
 	request.VoterID = node

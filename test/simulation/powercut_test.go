@@ -6,7 +6,7 @@ import (
 )
 
 // TestPowerCutBeforeAnyDiskChange runs the same short scenario on one node many times. Each run cuts the power before
-// a different change to the disk, from the creation of the data directory to the end of a graceful stop. After the
+// a different disk change, from the creation of the data directory to the end of a graceful stop. After the
 // restart, the node must have everything that it acknowledged. Unless GREGOR_TEST_ROUNDS is set, the test covers only
 // every fourth change.
 func TestPowerCutBeforeAnyDiskChange(t *testing.T) {
@@ -29,8 +29,8 @@ func TestPowerCutBeforeAnyDiskChange(t *testing.T) {
 	}
 }
 
-// runPowerCut runs a scenario on one node and cuts the power before a change to the disk, counted from 1. With 0, the
-// power stays on. Up to the power cut, all runs are identical.
+// runPowerCut runs a scenario on one node and cuts the power before the given disk change, counting from 1. If change
+// is 0, the power stays on. Up to the power cut, all runs are identical.
 func runPowerCut(change int) Result {
 	seedRaft(1)
 	s := newSimulation(1, Options{})

@@ -25,7 +25,7 @@ type process struct {
 	*sim.Process
 	sim          *simulation
 	host         *host
-	number       int // unique in a run; the first process has the number 1
+	number       int // unique in a run; numbering starts at 1
 	node         *node.Node
 	fs           vfs.FS
 	serving      bool
@@ -33,8 +33,8 @@ type process struct {
 	clockSkew    time.Duration
 	loops        []*processLoop
 	current      *processLoop // the loop that is running a function
-	failure      error        // the error with which the node gave up
-	syncFailedAt time.Time    // when a sync of a log failed; zero for never
+	failure      error        // the node's fatal error
+	syncFailedAt time.Time    // when a log sync failed; zero for never
 }
 
 // join asks the cluster to accept the node, which has no data yet.
