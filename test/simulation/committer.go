@@ -72,6 +72,15 @@ func newOffsetCommit(group, topic string, partition int32, offset int64) *kmsg.O
 	return request
 }
 
+// fetchOffsets calls fetchOffset for one partition after another, and then calls done.
+func (c *client) fetchOffsets(group string, partitions []int32, done func()) {
+	if len(partitions) == 0 {
+		done()
+		return
+	}
+	c.fetchOffset(group, partitions[0], func() { c.fetchOffsets(group, partitions[1:], done) })
+}
+
 // fetchOffset reads and checks the committed offset of a partition of the topic "plain". It retries until
 // the coordinator returns the offset, and then calls done.
 func (c *client) fetchOffset(group string, partition int32, done func()) {

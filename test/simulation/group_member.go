@@ -143,7 +143,10 @@ func (m *member) sync(joined *kmsg.JoinGroupResponse) {
 			}
 		}
 		m.sim.count("generations joined", 1)
-		m.fetchOffsets(m.owned)
+		m.fetchOffsets(m.group, m.owned, func() {
+			m.state = stable
+			m.schedule()
+		})
 	})
 }
 
@@ -154,16 +157,6 @@ func (m *member) ownerName() string {
 		return *m.instance
 	}
 	return m.id
-}
-
-// fetchOffsets reads the committed offsets of the assigned partitions.
-func (m *member) fetchOffsets(partitions []int32) {
-	if len(partitions) == 0 {
-		m.state = stable
-		m.schedule()
-		return
-	}
-	m.fetchOffset(m.group, partitions[0], func() { m.fetchOffsets(partitions[1:]) })
 }
 
 // schedule runs the next action of a stable member after a pause.

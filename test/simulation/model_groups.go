@@ -7,6 +7,7 @@ type groupModel struct {
 	generation int32                      // the highest generation that a SyncGroup response has confirmed
 	owners     map[string]string          // the member that owns a partition, by "generation/partition"
 	offsets    map[int32]*committedOffset // by partition
+	claims     map[int32]*claim           // the latest one for each partition, in the consumer protocol
 	// transactional is set if offsets are committed in transactions. Such offsets become stable only when the
 	// transaction ends.
 	transactional bool
@@ -22,7 +23,7 @@ type committedOffset struct {
 func (m *model) group(name string) *groupModel {
 	g := m.groups[name]
 	if g == nil {
-		g = &groupModel{owners: map[string]string{}, offsets: map[int32]*committedOffset{}}
+		g = &groupModel{owners: map[string]string{}, offsets: map[int32]*committedOffset{}, claims: map[int32]*claim{}}
 		m.groups[name] = g
 	}
 	return g
@@ -46,6 +47,21 @@ func (m *model) assign(group string, generation int32, member string, partition 
 			"group %s: in generation %d, %s and %s both own partition %d", group, generation, owner, member, partition)
 	}
 	g.owners[key] = member
+}
+
+// claim records that a member of the consumer protocol got a partition in an epoch. Responses can arrive late, so the new
+// claim may already be superseded.
+func (g *groupModel) claim(partition, epoch int32) *claim {
+	c, latest := &claim{epoch: epoch}, g.claims[partition]
+	if latest != nil && latest.epoch > epoch {
+		c.superseded = true
+		return c
+	}
+	if latest != nil {
+		latest.superseded = true
+	}
+	g.claims[partition] = c
+	return c
 }
 
 // readOffset checks a committed offset that a client has read. acked is the highest offset that had been acknowledged

@@ -93,6 +93,14 @@ var Mutants = []Mutant{
 		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 1, Seeds: 50, Nodes: 3,
 		NodeRequest: abortOffsets,
 	},
+	{
+		Name: "aborts-commit", Doc: "aborted transactions get commit markers", First: 1, Seeds: 50, Nodes: 3,
+		NodeRequest: commitAlways,
+	},
+	{
+		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 1, Seeds: 100, Nodes: 1,
+		ClientRequest: removeOwnedPartitions,
+	},
 }
 
 // DiskBug makes disk operations report success even though they fail or have no effect.
@@ -237,6 +245,30 @@ func abortOffsets(request kmsg.Request) {
 			}
 		}
 	}
+}
+
+// commitAlways turns every marker into a commit marker.
+func commitAlways(request kmsg.Request) {
+	if r, ok := request.(*kmsg.WriteTxnMarkersRequest); ok {
+		for i := range r.Markers {
+			r.Markers[i].Committed = true
+		}
+	}
+}
+
+// removeOwnedPartitions makes members of the consumer protocol report that they own no partitions.
+func removeOwnedPartitions(frame []byte) []byte {
+	h, err := wire.ParseHeader(frame[4:])
+	if err != nil || h.Key != kmsg.ConsumerGroupHeartbeat.Int16() {
+		return frame
+	}
+	request, err := wire.Decode(h.Key, h.Version, h.Body)
+	if err != nil {
+		return frame
+	}
+	heartbeat := request.(*kmsg.ConsumerGroupHeartbeatRequest)
+	heartbeat.Topics = heartbeat.Topics[:0]
+	return wire.AppendRequest(nil, h.Correlation, string(h.ClientID), heartbeat)
 }
 
 // removeLastFetchedEpoch removes the field that a leader uses to detect that a follower's log has diverged.

@@ -177,6 +177,11 @@ func (s *simulation) drawConfig() config.Static {
 		"log.cleaner.min.cleanable.ratio":         "0.1",
 		"auto.create.topics.enable":               "false",
 
+		"group.consumer.heartbeat.interval.ms":     "500",
+		"group.consumer.min.heartbeat.interval.ms": "500",
+		"group.consumer.session.timeout.ms":        "3000",
+		"group.consumer.min.session.timeout.ms":    "3000",
+
 		"transaction.state.log.num.partitions":                        draw(1, 3),
 		"transaction.state.log.segment.bytes":                         draw(1000, 10000),
 		"transaction.state.log.replication.factor":                    "1",

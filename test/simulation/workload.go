@@ -54,6 +54,9 @@ func (s *simulation) addWorkloads() {
 	for i := range s.rand.IntN(4) {
 		add(newMember(s, fmt.Sprintf("member%d", i), "team", len(plain), s.rand.IntN(3) == 0))
 	}
+	for i := range s.rand.IntN(4) {
+		add(newConsumerMember(s, fmt.Sprintf("consumer-member%d", i), "crew", len(plain)))
+	}
 }
 
 // partitionsOf returns the first n partitions of a topic.
