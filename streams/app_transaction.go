@@ -16,27 +16,27 @@ import (
 )
 
 // With Config.ExactlyOnce, an instance has one transactional producer for all its tasks. One transaction is always
-// open. A commit adds the offsets of the inputs to the transaction, ends it and begins the next one. The broker rejects
-// offsets that an instance sends with an outdated generation of the group (KIP-447), so only the current owner of a
-// task can commit.
+// open. A commit adds the input offsets to the transaction, ends it and begins the next one. The broker rejects offsets
+// that are sent with a stale group generation (KIP-447), so only the current owner of a task can commit.
 //
-// If a transaction cannot be committed, a new producer with the same transactional ID takes the place of the old one.
-// This aborts the transaction, whatever its state is. Then all tasks restart from the last commit: they restore their
-// stores and read their inputs again. Stores on disk are usually in the state of that commit already, because their
-// rows are written only after the transaction has ended. The exception is a task with too many uncommitted rows to keep
-// in memory: it writes them earlier, and after an abort it discards its database and restores all rows.
+// If a transaction cannot be committed, a new producer with the same transactional ID replaces the old one. This aborts
+// the transaction, whatever state it is in. Then all tasks restart from the last commit: they restore their stores and
+// read their inputs again. Stores on disk usually match that commit already, because their rows are written only after
+// the transaction has ended. The exception is a task with too many uncommitted rows to keep in memory: it writes them
+// earlier, and after an abort it discards its database and restores all rows.
 //
 // When a task moves to another instance, it has to wait until the transaction of its previous owner has ended. Only
-// then does the broker return the task's committed offsets. The task also reads its changelogs up to their ends, so it
-// gets all records of that transaction, unless it was aborted.
+// then does the broker return the task's committed offsets. The task also reads its changelogs to the end, so it sees
+// every record of that transaction unless the transaction was aborted.
 
-// transactionError is an error that prevents the commit of the current transaction.
+// transactionError is an error that prevents the current transaction from committing.
 type transactionError struct{ error }
 
 func (e transactionError) Unwrap() error { return e.error }
 
-// abortOn returns nil if the app can recover from err by aborting the current transaction. The next round then aborts
-// it and restarts the tasks. Otherwise, or if commits have failed for too long, abortOn returns err.
+// abortOn returns nil if the app can recover from err by aborting the current transaction. The next iteration of the
+// main loop then aborts the transaction and restarts the tasks. Otherwise, or if commits have been failing for too
+// long, abortOn returns err.
 func (a *App) abortOn(err error) error {
 	if !a.config.ExactlyOnce || !errors.As(err, &transactionError{}) || !isTransient(err) {
 		return err
@@ -68,7 +68,7 @@ func (a *App) startTransactions(ctx context.Context, setup *kgo.Client) error {
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "gregor-streams", "1"
 	resp, err := req.RequestWith(ctx, setup)
 	if err != nil {
-		return fmt.Errorf("streams: get the features of the cluster: %w", err)
+		return fmt.Errorf("streams: get cluster features: %w", err)
 	}
 	a.addsOffsets = true
 	for _, f := range resp.FinalizedFeatures {
@@ -83,8 +83,8 @@ func (a *App) startTransactions(ctx context.Context, setup *kgo.Client) error {
 }
 
 // setTransactionalID chooses the transactional ID of this instance. It is stored in the state directory, so that an
-// instance that restarts after a crash aborts its old transaction at once. Without a state directory, the tasks have to
-// wait until that transaction times out.
+// instance that restarts after a crash aborts its old transaction immediately. Without a state directory, the tasks
+// have to wait until that transaction times out.
 func (a *App) setTransactionalID() error {
 	id := []byte(rand.Text())
 	if a.config.StateDir != "" {
@@ -132,11 +132,11 @@ func (a *App) newProducer(ctx context.Context) error {
 	return nil
 }
 
-// transactionTimeout is the time after which the broker aborts a transaction. Other instances may have to wait that
-// long for the tasks of an instance that has crashed.
+// transactionTimeout is how long a transaction may stay open before the broker aborts it. Other instances may have to
+// wait that long to take over the tasks of a crashed instance.
 func (c Config) transactionTimeout() time.Duration { return c.CommitInterval + 10*time.Second }
 
-// closeProducer aborts the current transaction, so that other instances do not have to wait for its timeout.
+// closeProducer aborts the current transaction, so that other instances do not have to wait for it to time out.
 func (a *App) closeProducer() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -178,7 +178,7 @@ func (a *App) restartTasks(ctx context.Context) error {
 // endTransaction commits the records that were written since the last commit, together with the offsets in the request,
 // and begins the next transaction. If it returns errPostponed, the transaction is still open.
 func (a *App) endTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) (deleted map[string]bool, err error) {
-	// If the requests were canceled when the app stops, the outcome would be unknown.
+	// Don't cancel the requests when the app stops, because that would leave their outcome unknown.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.config.transactionTimeout())
 	defer cancel()
 	if len(offsets.Topics) > 0 {

@@ -20,7 +20,7 @@ import (
 	"github.com/gregorhq/gregor/streams/diskstore"
 )
 
-// countOnce counts the records for each first letter of their values, with a store in memory and a store on disk. Each
+// countOnce counts records by the first letter of their value, in both an in-memory store and an on-disk store. Each
 // record produces a result from both stores, so the results for a letter are 1, 2, 3 and so on. If a record is lost or
 // processed twice, or if a store does not match the committed offsets, there is a gap or a duplicate.
 func countOnce(b *streams.Builder) {
@@ -82,7 +82,7 @@ func TestExactlyOnceWhenInstancesAreKilled(t *testing.T) {
 	t.Logf("%d records", sent)
 }
 
-// wantState waits until the instance has all tasks, and checks the counts of the keys a to e in a store.
+// wantState waits until the instance owns all tasks, then checks a store's counts for keys a through e.
 func (r *instance) wantState(store string, want int64) {
 	r.t.Helper()
 	got := map[string]int64{}
@@ -97,8 +97,8 @@ func (r *instance) wantState(store string, want int64) {
 	}
 }
 
-// wantCounts reads a topic with the isolation level read_committed. The values of each of the keys a to e must be 1, 2,
-// 3 and so on, up to last.
+// wantCounts reads a topic with read_committed isolation. For each of the keys a through e, the values must be 1, 2, 3
+// and so on, up to last.
 func (c *cluster) wantCounts(topic string, last int) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 60*time.Second)
@@ -142,7 +142,7 @@ func (c *cluster) fence(stateDir string) {
 }
 
 // If another producer takes over the transactional ID, the instance continues from its last commit. This also works
-// with the transactions of brokers before KIP-890.
+// with the transaction protocol that predates KIP-890.
 func TestFencedProducerRestartsTasks(t *testing.T) {
 	t.Parallel()
 	for version := int16(1); version <= 2; version++ {
@@ -169,8 +169,8 @@ func TestFencedProducerRestartsTasks(t *testing.T) {
 	}
 }
 
-// If there are too many uncommitted rows to keep in memory, they are written to the disk. After an abort, the task must
-// not use them.
+// If there are too many uncommitted rows to keep in memory, they are written to disk. After an abort, the task must not
+// use them.
 func TestAbortDiscardsRowsOnDisk(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"lines": 1, "out": 1})
@@ -193,7 +193,7 @@ func TestAbortDiscardsRowsOnDisk(t *testing.T) {
 		c.send("lines", string(rune('a'+i%5)), "", records)
 	}
 	c.flush()
-	waitUntil(t, "the restart of the tasks", func() bool { return r.app.Metrics().Aborts > 0 })
+	waitUntil(t, "the tasks to restart", func() bool { return r.app.Metrics().Aborts > 0 })
 	r.waitForProcessed(records + 5) // by a new task, which starts from the beginning
 	r.close()
 	c.wantCounts("out", records/5+1)
@@ -235,7 +235,7 @@ func TestExactlyOnceWhenInstancesJoinAndLeave(t *testing.T) {
 }
 
 // The marker at the end of a transaction counts as processed, so a task that has processed all records has no lag.
-func TestTransactionMarkersAreNoLag(t *testing.T) {
+func TestTransactionMarkersDoNotCountAsLag(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "out": 1})
 	producer, err := kgo.NewClient(kgo.SeedBrokers(c.addr), kgo.TransactionalID("writer"), kgo.DefaultProduceTopic("in"))
@@ -254,7 +254,7 @@ func TestTransactionMarkersAreNoLag(t *testing.T) {
 		if err := producer.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 			t.Fatal(err)
 		}
-		waitUntil(t, "a commit of the offset after the marker", func() bool {
+		waitUntil(t, "the offset after the marker to be committed", func() bool {
 			tasks := r.app.Metrics().Tasks
 			return len(tasks) == 1 && tasks[0].Inputs[0].Committed == end && tasks[0].Inputs[0].Lag == 0
 		})

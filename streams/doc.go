@@ -31,10 +31,10 @@
 //
 // A [Topic] describes a topic and its types. A [KVStore], [WindowStore] or [SessionStore] describes a state store.
 // Declare each of them once, and use it for sources, sinks, processors, queries and tests. Their With methods return
-// changed copies.
+// modified copies.
 //
-// Operators that keep the types of a [Stream] or [Table] are methods, such as [Stream.Filter]. Operators that introduce
-// a new type are functions, such as [MapValues], because methods cannot have type parameters.
+// Operators that preserve the types of a [Stream] or [Table] are methods, such as [Stream.Filter]. Operators that
+// introduce a new type are functions, such as [MapValues], because methods cannot have type parameters.
 //
 // # State
 //
@@ -47,23 +47,22 @@
 // # Null keys and values
 //
 // A nil pointer, slice, map or interface is written as Kafka's null, and null is read as nil. Other types, such as
-// string, cannot represent null. Functions are not called for a null value that their parameter cannot represent:
-// [MapValues] and [Stream.Filter] pass the record on, [Map] and [SelectKey] drop it. A null key that the parameter
-// cannot represent is passed as the zero value. In a [Table], a null value deletes the row. Use [serde.Nullable] to see
-// nulls of any type.
+// string, cannot represent null. An operator does not call your function with a null value that the parameter's type
+// cannot represent: [MapValues] and [Stream.Filter] forward the record, while [Map] and [SelectKey] drop it. A null key
+// that the type cannot represent is passed as the zero value. In a [Table], a null value deletes the row. Use
+// [serde.Nullable] to see nulls of any type.
 //
 // # Delivery guarantee
 //
-// By default, processing is at least once: after a crash, records that were processed since the last commit are
-// processed again. With [Config].ExactlyOnce, each record takes effect exactly once. The results, the changes to the
-// stores and the offsets are then written in one transaction for each commit, and an instance that starts after a crash
-// continues from the last commit. This covers everything in Kafka, but not side effects such as requests to other
-// systems.
+// The default guarantee is at-least-once: after a crash, records that were processed since the last commit are
+// processed again. With [Config].ExactlyOnce, each record takes effect exactly once. Each commit then writes the
+// results, store updates and offsets in one transaction, and an instance that starts after a crash continues from the
+// last commit. This covers everything in Kafka, but not side effects such as requests to other systems.
 //
 // # Compatibility with Kafka Streams
 //
-// The package follows Kafka Streams 4.4: the same results in the same order with the same timestamps, the same bytes in
-// changelog and repartition topics, and the same generated names. An application can therefore move from Java to Go and
-// back with its state. The documentation of each function names its Java counterpart in parentheses, and describes how
-// the two differ.
+// The package follows Kafka Streams 4.4: it produces the same results in the same order with the same timestamps, the
+// same bytes in changelog and repartition topics, and the same generated names. An application can therefore move from
+// Java to Go and back with its state. The documentation of each function names its Java counterpart in parentheses, and
+// describes how the two differ.
 package streams

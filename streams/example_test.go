@@ -79,7 +79,7 @@ func ExampleStream_Split() {
 	// A1 = 20
 }
 
-// This topology emits the highest temperature of each minute once, ten seconds after the minute has ended.
+// This topology emits each minute's highest temperature just once, ten seconds after the minute has ended.
 func ExampleAggregateByWindow() {
 	readings := streams.NewTopic("readings", serde.String, serde.Int64)
 	highest := streams.NewTopic("highest", streams.TimeWindowedSerde(serde.String, time.Minute), serde.Int64)
@@ -165,8 +165,8 @@ func ExampleCogroup() {
 	// ann = 2
 }
 
-// This topology reports for each impression whether it was clicked within ten minutes. The result of an impression
-// without a click is emitted when the ten minutes have passed.
+// This topology reports for each impression whether it was clicked within ten minutes. The result for an impression
+// without a click is emitted once the ten minutes have passed.
 func ExampleLeftJoinStreams() {
 	impressions := streams.NewTopic("impressions", serde.String, serde.String)
 	clicks := streams.NewTopic("clicks", serde.String, serde.String)
@@ -191,7 +191,7 @@ func ExampleLeftJoinStreams() {
 	// u2 = hats was not clicked
 }
 
-// Each order is joined with the tier that the customer has when the order arrives.
+// Each order is joined with the customer's tier at the time the order arrives.
 func ExampleLeftJoinStreamTable() {
 	orders := streams.NewTopic("orders", serde.String, serde.Int64)
 	tiers := streams.NewTopic("tiers", serde.String, serde.String)
@@ -234,7 +234,7 @@ func ExampleJoinTables() {
 	// 7 is deleted
 }
 
-// Orders refer to products. When the price of a product changes, the result of each of its orders is updated.
+// Orders refer to products. When a product's price changes, the result is updated for every order of that product.
 func ExampleJoinTablesOnForeignKey() {
 	orders := streams.NewTopic("orders", serde.String, serde.String) // order -> product
 	products := streams.NewTopic("products", serde.String, serde.Int64)
@@ -257,7 +257,7 @@ func ExampleJoinTablesOnForeignKey() {
 	// o2 = 4
 }
 
-// This topology counts the customers of each city. When a customer moves, both cities are updated.
+// This topology counts the customers in each city. When a customer moves, both cities are updated.
 func ExampleGroupTableBy() {
 	cities := streams.NewTopic("cities", serde.String, serde.String)
 	sizes := streams.NewTopic("sizes", serde.String, serde.Int64)
@@ -278,7 +278,7 @@ func ExampleGroupTableBy() {
 	// Rome = 1
 }
 
-// debounce forwards the last value of a key when the key has not changed for five seconds.
+// debounce forwards a key's latest value once the key has not been updated for five seconds.
 type debounce struct {
 	c    *streams.ProcessorContext[string, string]
 	last *streams.KVState[string, string]

@@ -12,9 +12,9 @@ import (
 	"github.com/gregorhq/gregor/streams/streamstest"
 )
 
-// These tests cover differences that live comparisons with Kafka Streams have found; see test/compat/streams.
+// These tests cover differences that were found by running side by side with Kafka Streams; see test/compat/streams.
 
-// feedOne makes the topology process a record. The key "null" stands for a null key.
+// feedOne feeds one record to the topology. The key "null" stands for a null key.
 func feedOne(t *testing.T, d *streamstest.Driver, topic, key, value string, at int64, headers ...streams.Header) {
 	t.Helper()
 	m := engine.Message{Topic: topic, Value: []byte(value), Timestamp: at, Headers: headers}
@@ -77,9 +77,9 @@ func TestRepartitionKeepsNullKeysForLeftJoins(t *testing.T) {
 	}
 }
 
-// As in Java, the changelog of a join's window store has the headers of the records, but the changelog of the store for
-// unmatched records has none. An updated window result has the headers of the record that caused the update, and an
-// updated session result has none.
+// As in Java, record headers are written to the changelog of a join's window store, but not to that of its store of
+// unmatched records. An updated window result carries the headers of the record that caused the update, and an updated
+// session result has none.
 func TestHeadersMatchJava(t *testing.T) {
 	header := streams.Header{Key: "h", Value: []byte("1")}
 	d := run(t, streams.Config{}, func(b *streams.Builder) {
@@ -113,7 +113,7 @@ func TestHeadersMatchJava(t *testing.T) {
 	}
 }
 
-// A record that had no match before a restart gets its result as soon as stream time passes its window.
+// The result for a record that was unmatched before a restart is emitted as soon as stream time passes its window.
 func TestUnmatchedRecordsAreEmittedAfterRestart(t *testing.T) {
 	build := func(b *streams.Builder) {
 		w := streams.Within(ms(10))
@@ -139,8 +139,8 @@ func TestUnmatchedRecordsAreEmittedAfterRestart(t *testing.T) {
 }
 
 // The changelog of a window store keeps rows one day longer than the aggregation needs. This is also the case if the
-// aggregation emits its results on close, although the store itself then keeps rows for longer. The changelog of a join
-// is not compacted, because each key is written only once.
+// aggregation emits its results on close, although the store itself then keeps rows for longer. A join's changelogs are
+// not compacted, because each key is written only once.
 func TestWindowChangelogConfigsMatchJava(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "other": 1, "out": 1})
@@ -173,7 +173,7 @@ func TestWindowChangelogConfigsMatchJava(t *testing.T) {
 
 func reduceText(agg, v string) string { return agg + v }
 
-// Records of several topics are processed in the order of their extracted timestamps.
+// Records from multiple topics are processed in the order of their extracted timestamps.
 func TestInputsAreProcessedByTimestamp(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"L": 1, "R": 1, "out": 1})
@@ -205,7 +205,7 @@ func TestInputsAreProcessedByTimestamp(t *testing.T) {
 	c.waitForTable("out", want)
 }
 
-// A read-only store has the rows of the records that the task has processed, and not those of later ones.
+// A read-only store reflects only the records that the task has processed so far.
 func TestReadOnlyStoreHasNoLaterRows(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"names": 1, "in": 1, "out": 1})

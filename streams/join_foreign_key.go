@@ -14,13 +14,13 @@ import (
 // (KTable.join with a foreign key extractor, KIP-213). The result is updated when either side changes. A row for which
 // foreign returns ok = false has no result.
 //
-// The two rows may be in different tasks. The task of the left row therefore subscribes to the right row through an
-// internal topic, and receives the responses through another one.
+// The two rows may be in different tasks. The left row's task therefore subscribes to the right row through an internal
+// topic, and receives the responses through a second internal topic.
 func JoinTablesOnForeignKey[K, V, FK, FV, R any](left *Table[K, V], right *Table[FK, FV], foreign func(k K, v V) (fk FK, ok bool), f func(k K, v V, fv FV) R, opts ...Option) *Table[K, R] {
 	return joinForeign(left, right, foreign, false, func(k K, v V, fv opt[FV]) R { return f(k, v, fv.v) }, opts)
 }
 
-// LeftJoinTablesOnForeignKey is like [JoinTablesOnForeignKey], with a result for every row of the left table
+// LeftJoinTablesOnForeignKey is like [JoinTablesOnForeignKey], but produces a result for every row of the left table
 // (KTable.leftJoin). fv is nil if there is no matching row.
 func LeftJoinTablesOnForeignKey[K, V, FK, FV, R any](left *Table[K, V], right *Table[FK, FV], foreign func(k K, v V) (fk FK, ok bool), f func(k K, v V, fv *FV) R, opts ...Option) *Table[K, R] {
 	return joinForeign(left, right, foreign, true, func(k K, v V, fv opt[FV]) R { return f(k, v, fv.pointer()) }, opts)
@@ -28,14 +28,14 @@ func LeftJoinTablesOnForeignKey[K, V, FK, FV, R any](left *Table[K, V], right *T
 
 const foreignPrefix = "KTABLE-FK-JOIN-"
 
-// foreignJoin contains the values that the nodes of a foreign-key join share. Its methods add the nodes, in the order
-// of processing:
+// foreignJoin holds the state shared by the nodes of a foreign-key join. These methods add the nodes, listed in
+// processing order:
 //
 //   - addSubscribe: when a left row changes, it subscribes to the right row that it refers to.
-//   - addReceive: the task of the right row stores the subscription.
-//   - addLookUp: the task of the right row responds with the current row.
+//   - addReceive: the right row's task stores the subscription.
+//   - addLookUp: the right row's task responds with the current row.
 //   - addRespondToAll: when a right row changes, its task sends the new row to all subscribers.
-//   - addResolve: the task of the left row joins the response with the left row.
+//   - addResolve: the left row's task joins the response with the left row.
 type foreignJoin[K, V, FK, FV, R any] struct {
 	left        *Table[K, V]
 	right       *Table[FK, FV]
@@ -95,7 +95,7 @@ func joinForeign[K, V, FK, FV, R any](left *Table[K, V], right *Table[FK, FV], f
 	return foreignResult[K, R](b, o, resolve, left.keys)
 }
 
-// foreignResult returns the table of the results.
+// foreignResult returns the result table.
 func foreignResult[K, R any](b *Builder, o options, resolve *node, keys serde.Serde[K]) *Table[K, R] {
 	handle, _ := storeOption[K, R](b, o)
 	if handle.keys == nil {
@@ -173,7 +173,7 @@ func (j *foreignJoin[K, V, FK, FV, R]) subscribeInner(t *streamTask, c change[V]
 	}
 }
 
-// pipeSubscriptions adds the internal topic through which subscriptions reach the tasks of the right rows.
+// pipeSubscriptions adds the internal topic through which subscriptions reach the tasks that own the right rows.
 func (j *foreignJoin[K, V, FK, FV, R]) pipeSubscriptions(b *Builder, from *node, sink, source, topic string) *node {
 	values := serde.New(nil, layout.ParseSubscription)
 	t := Topic[FK, layout.Subscription]{name: topic, keys: j.foreignKeys, values: values}
@@ -182,7 +182,7 @@ func (j *foreignJoin[K, V, FK, FV, R]) pipeSubscriptions(b *Builder, from *node,
 	})
 }
 
-// subscriptionStore stores which left rows subscribe to each right row.
+// subscriptionStore tracks which left rows subscribe to each right row.
 type subscriptionStore struct {
 	rows store.KeyValue // layout.CombinedKey -> layout.Subscription
 	log  changelog
@@ -287,7 +287,7 @@ func (j *foreignJoin[K, V, FK, FV, R]) addRespondToAll(b *Builder, name string) 
 	})
 }
 
-// pipeResponses adds the internal topic through which responses reach the tasks of the left rows.
+// pipeResponses adds the internal topic through which responses reach the tasks that own the left rows.
 func (j *foreignJoin[K, V, FK, FV, R]) pipeResponses(b *Builder, from []*node, sink, source, topic string) *node {
 	values := serde.New(nil, func(b []byte) (a foreignResponse, err error) {
 		a.response, err = layout.ParseResponse(b)

@@ -11,15 +11,15 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// JoinStreamTable joins each record of a stream with the table's row of the same key (KStream.join with a KTable).
+// JoinStreamTable joins each record of a stream with the table row that has the same key (KStream.join with a KTable).
 // Records with a null value or without a matching row are dropped. Updates to the table do not produce results.
 //
-// If the table has a history, the row is the one that was valid at the record's timestamp; see also [WithJoinGrace].
+// If the table is versioned, the join uses the row that was valid at the record's timestamp; see also [WithJoinGrace].
 func JoinStreamTable[K, V, T, R any](s *Stream[K, V], t *Table[K, T], f func(k K, v V, row T) R, opts ...Option) *Stream[K, R] {
 	return joinTable(s, t, false, func(k K, v V, row opt[T]) R { return f(k, v, row.v) }, opts)
 }
 
-// LeftJoinStreamTable is like [JoinStreamTable], but also has a result for each record without a matching row
+// LeftJoinStreamTable is like [JoinStreamTable], but also produces a result for each record without a matching row
 // (KStream.leftJoin with a KTable). row is then nil.
 func LeftJoinStreamTable[K, V, T, R any](s *Stream[K, V], t *Table[K, T], f func(k K, v V, row *T) R, opts ...Option) *Stream[K, R] {
 	return joinTable(s, t, true, func(k K, v V, row opt[T]) R { return f(k, v, row.pointer()) }, opts)
@@ -32,8 +32,8 @@ func JoinStreamGlobalTable[K, V, GK, GV, R any](s *Stream[K, V], t *GlobalTable[
 	return joinGlobal(s, t, key, false, func(k K, v V, row opt[GV]) R { return f(k, v, row.v) }, opts)
 }
 
-// LeftJoinStreamGlobalTable is like [JoinStreamGlobalTable], but also has a result for each record without a matching
-// row (KStream.leftJoin with a GlobalKTable). row is then nil.
+// LeftJoinStreamGlobalTable is like [JoinStreamGlobalTable], but also produces a result for each record without a
+// matching row (KStream.leftJoin with a GlobalKTable). row is then nil.
 func LeftJoinStreamGlobalTable[K, V, GK, GV, R any](s *Stream[K, V], t *GlobalTable[GK, GV], key func(K, V) (gk GK, ok bool), f func(k K, v V, row *GV) R, opts ...Option) *Stream[K, R] {
 	return joinGlobal(s, t, key, true, func(k K, v V, row opt[GV]) R { return f(k, v, row.pointer()) }, opts)
 }
@@ -89,7 +89,7 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 	buffer := ""
 	if o.grace != nil {
 		if !table.impl.versioned() {
-			b.fail("WithJoinGrace needs a table with a history: pass a KVStore with WithHistory to TableFrom")
+			b.fail("WithJoinGrace needs a versioned table: pass a KVStore with WithHistory to TableFrom")
 		}
 		buffer = name + "-Buffer"
 		addGraceBuffer(b, buffer, s.keys, s.values)
@@ -133,8 +133,8 @@ type lookup[K, V, TK, T, R any] struct {
 	nulls nulls[R]
 }
 
-// usable reports whether a record can have a result, and counts it as dropped if not. A record has no result if its
-// value is null, or if it has no key to look up and the join is not a left join (KIP-962).
+// usable reports whether a record can produce a result, and counts it as dropped if not. A record produces no result if
+// its value is null, or if it has no key to look up and the join is not a left join (KIP-962).
 func (l *lookup[K, V, TK, T, R]) usable(r *rec[K, V]) bool {
 	if !r.value.ok || !l.left && !l.key(r).ok {
 		l.task.drop()
@@ -157,7 +157,7 @@ func (l *lookup[K, V, TK, T, R]) do(r *rec[K, V]) {
 	}
 }
 
-// graceBuffer holds the records of a stream that wait for late updates to the table (KIP-923), ordered by time.
+// graceBuffer holds the stream records that are waiting for late updates to the table (KIP-923), ordered by time.
 type graceBuffer[K, V any] struct {
 	task     *streamTask
 	keys     serde.Serde[K]
@@ -189,8 +189,8 @@ func (s *graceBuffer[K, V]) restore(m engine.Message) error {
 	return nil
 }
 
-// put buffers a record. It returns false if the record need not wait, because its grace period is already over, or because it has no
-// key and so cannot match a row of the table.
+// put buffers a record. It returns false if the record need not wait, because its grace period is already over, or
+// because it has no key and so cannot match a row of the table.
 func (s *graceBuffer[K, V]) put(r *rec[K, V], grace int64) bool {
 	k := encode(s.keys, r.key)
 	if k == nil || *s.observed-grace > r.time {
@@ -207,7 +207,7 @@ func (s *graceBuffer[K, V]) put(r *rec[K, V], grace int64) bool {
 	return true
 }
 
-// evict calls the function do for each record whose grace period is over, and removes the record.
+// evict removes each record whose grace period is over, after passing it to the callback.
 func (s *graceBuffer[K, V]) evict(grace int64, do func(*rec[K, V])) {
 	for key, value := range s.rows.Range(nil, nil, false) {
 		time, k, _, err := layout.ParseTimeFirstKey(key)

@@ -11,34 +11,35 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// JoinWindow limits the time between two records that are joined (Java's JoinWindows). A record of the left stream is
-// joined with the records of the right stream that are at most Before earlier or After later, both inclusive. Records
-// that arrive late by up to Grace are still joined.
+// JoinWindow limits the time between two records that are joined (Java's JoinWindows). A left record with timestamp t
+// is joined with the right records whose timestamps are in [t-Before, t+After]. Records that arrive late by up to Grace
+// are still joined.
 type JoinWindow struct{ Before, After, Grace time.Duration }
 
 // Within returns a window that joins records whose timestamps differ by at most d
 // (JoinWindows.ofTimeDifferenceWithNoGrace).
 func Within(d time.Duration) JoinWindow { return JoinWindow{Before: d, After: d} }
 
-// JoinStreams joins records of two streams that have the same key and are within the window (KStream.join). Each pair
-// has a result, whose timestamp is the later of the two. Records with a null key or value are dropped.
+// JoinStreams joins records from two streams that have the same key and are within the window (KStream.join). Each pair
+// produces a result with the later of the two timestamps. Records with a null key or value are dropped.
 func JoinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w JoinWindow, f func(k K, l V1, r V2) R, opts ...Option) *Stream[K, R] {
 	return joinStreams(left, right, w, innerJoin, func(k K, l opt[V1], r opt[V2]) R { return f(k, l.v, r.v) }, opts)
 }
 
-// LeftJoinStreams is like [JoinStreams], but also has a result for each record of the left stream that has no match
-// (KStream.leftJoin). f then gets r = nil, and the result is emitted when the window and its grace period have ended
-// (KIP-633). A record of the left stream with a null key has no match (KIP-962).
+// LeftJoinStreams is like [JoinStreams], but also produces a result for each left record that has no match
+// (KStream.leftJoin). In that case f is called with a nil r, and the result is emitted when the window and its grace
+// period have ended (KIP-633). A left record with a null key never matches (KIP-962).
 func LeftJoinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w JoinWindow, f func(k K, l V1, r *V2) R, opts ...Option) *Stream[K, R] {
 	return joinStreams(left, right, w, leftJoin, func(k K, l opt[V1], r opt[V2]) R { return f(k, l.v, r.pointer()) }, opts)
 }
 
-// OuterJoinStreams is like [LeftJoinStreams] for the records of both streams (KStream.outerJoin).
+// OuterJoinStreams is like [LeftJoinStreams], but produces results for unmatched records from both streams
+// (KStream.outerJoin).
 func OuterJoinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w JoinWindow, f func(k K, l *V1, r *V2) R, opts ...Option) *Stream[K, R] {
 	return joinStreams(left, right, w, outerJoin, func(k K, l opt[V1], r opt[V2]) R { return f(k, l.pointer(), r.pointer()) }, opts)
 }
 
-// streamJoin contains the values that both sides of a join share.
+// streamJoin holds the state shared by both sides of a join.
 type streamJoin[K, V1, V2, R any] struct {
 	kind           joinKind
 	before         int64
@@ -47,7 +48,7 @@ type streamJoin[K, V1, V2, R any] struct {
 	keys           serde.Serde[K]
 	lefts          serde.Serde[V1]
 	rights         serde.Serde[V2]
-	unmatchedStore string // name of the store of records without a match so far; "" in an inner join
+	unmatchedStore string // name of the store for unmatched records; "" in an inner join
 	join           func(K, opt[V1], opt[V2]) R
 }
 
@@ -131,8 +132,8 @@ func alignJoin[K, V1, V2 any](left *Stream[K, V1], right *Stream[K, V2], name st
 	return left.repartitioned(leftPrefix), right.repartitioned(rightPrefix)
 }
 
-// joinBufferStore is a window store of the records of one side. It can have several records with the same key and
-// timestamp. Its values are the encoded values without a timestamp.
+// joinBufferStore is a window store that holds the records from one side of a join. It can hold several records with
+// the same key and timestamp. Its values are the encoded values without a timestamp.
 type joinBufferStore[K, V any] struct {
 	keys   serde.Serde[K]
 	values serde.Serde[V]
@@ -166,7 +167,7 @@ func (s *joinBufferStore[K, V]) restore(m engine.Message) error {
 }
 
 // put adds a record. A record with a null value uses up a sequence number and is written to the changelog, as in Java,
-// but has no row.
+// but is not stored.
 func (s *joinBufferStore[K, V]) put(r *rec[K, V]) {
 	*s.seq = (*s.seq + 1) & math.MaxInt32
 	seq := int32(*s.seq)
@@ -177,7 +178,7 @@ func (s *joinBufferStore[K, V]) put(r *rec[K, V]) {
 	s.log.write(layout.WindowKey(key, r.time, seq), value, r.time, r.headers...)
 }
 
-// addJoinWindow adds the node that stores the records of one side, so that the other side can find them.
+// addJoinWindow adds the node that stores the records from one side, so that the other side can find them.
 func addJoinWindow[K, V any](b *Builder, name string, parent *node, storeName string) *node {
 	return addNode(b, name, []*node{parent}, []string{storeName}, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
 		state := stateOf[*joinBufferStore[K, V]](t, storeName)
@@ -190,9 +191,9 @@ func addJoinWindow[K, V any](b *Builder, name string, parent *node, storeName st
 	})
 }
 
-// unmatchedRecords is the store of the records of both sides that have had no match so far, ordered by time, side and
-// key. The two sides share it. It also has the stream time of the join, and lowest, an estimate of the lowest timestamp
-// of the records.
+// unmatchedRecords stores the records from both sides that have not been matched yet, ordered by time, side and key.
+// The two sides share it. It also tracks the join's stream time and, in the lowest field, an estimate of the earliest
+// stored timestamp.
 type unmatchedRecords struct {
 	rows     store.KeyValue // layout.UnmatchedKey -> layout.AppendUnmatched
 	log      changelog
@@ -229,11 +230,11 @@ func (s *unmatchedRecords) remove(key []byte, at int64) {
 	s.log.write(key, nil, at)
 }
 
-// joinSide is the node of one side of a join in a task. V is the type of its own values, V2 that of the other side.
+// joinSide processes one side of a join within a task. V is the type of its own values, V2 that of the other side.
 type joinSide[K, V, V2, R any] struct {
 	task          *streamTask
 	left          bool
-	outer         bool // records without a match have a result
+	outer         bool // unmatched records produce a result
 	before, after int64
 	grace         int64
 	join          func(K, opt[V], opt[V2]) R
@@ -244,7 +245,7 @@ type joinSide[K, V, V2, R any] struct {
 	results       nulls[R]
 	keys          serde.Serde[K]
 	out           *forwarder[K, R]
-	// unmatchedResult returns the result of a record of either side that has no match.
+	// unmatchedResult returns the result for an unmatched record from either side.
 	unmatchedResult func(left bool, key opt[K], value []byte) opt[R]
 }
 
@@ -304,9 +305,9 @@ func (s *joinSide[K, V, V2, R]) forward(r *rec[K, V], this opt[V], other opt[V2]
 	s.out.forward(&rec[K, R]{r.key, s.results.some(s.join(r.key.v, this, other)), time, r.headers})
 }
 
-// sendUnmatched emits the results of records without a match whose windows have closed. The window of a record closes
-// when stream time is more than Grace beyond the last possible match. The last possible match for a record of the left
-// stream is at its timestamp plus After; for one of the right stream, at its timestamp plus Before.
+// sendUnmatched emits results for unmatched records whose windows have closed. A record's window closes when stream
+// time is more than Grace past the last possible match, which is at the record's timestamp plus After for a left
+// record, or plus Before for a right record.
 func (s *joinSide[K, V, V2, R]) sendUnmatched(r *rec[K, V]) {
 	u := s.unmatched
 	switch {
@@ -314,8 +315,8 @@ func (s *joinSide[K, V, V2, R]) sendUnmatched(r *rec[K, V]) {
 		return
 	case u.lowest == math.MaxInt64 && (u.scanned || s.after+s.grace == 0):
 		// After a scan, this value of lowest means that the store is empty. After a restart, it means that the store
-		// has not been scanned yet. Java then scans it only if after+grace is not 0: the sum of the highest possible
-		// time and after+grace overflows, so that a window seems to have closed.
+		// has not been scanned yet. Java then scans it only if after+grace is not 0: adding after+grace to the maximum
+		// time overflows, which makes it look as if a window had closed.
 		return
 	}
 	u.scanned = true
@@ -334,8 +335,8 @@ func (s *joinSide[K, V, V2, R]) sendUnmatched(r *rec[K, V]) {
 		open := time+wait+s.grace >= u.observed
 		typed := decode(s.keys, nulls[K]{}, k)
 		for _, v := range values {
-			// lowest becomes the timestamp of the record at which the scan stops. The timestamp of the first
-			// record that stays would be more precise, but then results would be emitted at different times than in
+			// u.lowest becomes the timestamp of the record at which the scan stops. The timestamp of the first
+			// remaining record would be more precise, but then results would be emitted at different times than in
 			// Java.
 			if u.lowest = time; leftOpen && rightOpen {
 				return // no later record can have a closed window

@@ -5,19 +5,19 @@ import (
 )
 
 // JoinTables joins the rows of two tables that have the same key (KTable.join). The result is updated when either side
-// changes, and exists while both rows exist. Its timestamp is the later of the two.
+// changes, and exists while both rows exist. It takes the later of the two timestamps.
 func JoinTables[K, V1, V2, R any](left *Table[K, V1], right *Table[K, V2], f func(k K, l V1, r V2) R, opts ...Option) *Table[K, R] {
 	return joinTables(left, right, innerJoin, func(k K, l opt[V1], r opt[V2]) R { return f(k, l.v, r.v) }, opts)
 }
 
-// LeftJoinTables is like [JoinTables], with a result for every row of the left table (KTable.leftJoin). r is nil if
-// there is no matching row.
+// LeftJoinTables is like [JoinTables], but produces a result for every row of the left table (KTable.leftJoin). r is
+// nil if there is no matching row.
 func LeftJoinTables[K, V1, V2, R any](left *Table[K, V1], right *Table[K, V2], f func(k K, l V1, r *V2) R, opts ...Option) *Table[K, R] {
 	return joinTables(left, right, leftJoin, func(k K, l opt[V1], r opt[V2]) R { return f(k, l.v, r.pointer()) }, opts)
 }
 
-// OuterJoinTables is like [JoinTables], with a result for every row of either table (KTable.outerJoin). The value of a
-// missing row is nil.
+// OuterJoinTables is like [JoinTables], but produces a result for every row of either table (KTable.outerJoin). The
+// value of a missing row is nil.
 func OuterJoinTables[K, V1, V2, R any](left *Table[K, V1], right *Table[K, V2], f func(k K, l *V1, r *V2) R, opts ...Option) *Table[K, R] {
 	return joinTables(left, right, outerJoin, func(k K, l opt[V1], r opt[V2]) R { return f(k, l.pointer(), r.pointer()) }, opts)
 }
@@ -51,7 +51,7 @@ func (j *tableJoin[K, V1, V2, R]) sendOldValues(bool) bool {
 
 func (j *tableJoin[K, V1, V2, R]) versioned() bool { return j.store != "" && j.isVersioned }
 
-// result returns the joined row, or null if the rows have no result.
+// result returns the joined row, or null if the join produces no result for these rows.
 func (j *tableJoin[K, V1, V2, R]) result(k K, l opt[V1], r opt[V2]) opt[R] {
 	switch {
 	case j.kind == innerJoin && !(l.ok && r.ok), j.kind == leftJoin && !l.ok, !l.ok && !r.ok:
@@ -133,8 +133,8 @@ func joinTables[K, V1, V2, R any](left *Table[K, V1], right *Table[K, V2], kind 
 	return &Table[K, R]{b, merge, left.keys, handle.values, j}
 }
 
-// addTableJoinSide adds the node that processes the updates to one side. needOther is set if there is no result without
-// a row of the other side. *old reports whether downstream nodes need old values.
+// addTableJoinSide adds the node that processes the updates to one side. needOther is set if a result requires a row on
+// the other side. *old reports whether downstream nodes need old values.
 func addTableJoinSide[K, V, V2, R any](b *Builder, name string, side *Table[K, V], others getterSupplier[K, V2], needOther bool, old *bool,
 	result func(K, opt[V], opt[V2]) opt[R]) *node {
 	history := side.impl.versioned()

@@ -16,10 +16,10 @@ import (
 )
 
 // Each model remembers the whole input and computes the results from their definition. The engine must produce the same
-// results, although it computes them incrementally, out of order, and forgets expired rows.
+// results, even though it computes them incrementally from out-of-order input and discards expired rows.
 
-// modelRecord is a record of either input. Each value is a different power of two, so that a sum shows which values it
-// contains.
+// modelRecord is a record from either input. Each value is a different power of two, so that a sum shows which values
+// it contains.
 type modelRecord struct {
 	right bool
 	key   string
@@ -32,7 +32,7 @@ func (e modelRecord) String() string {
 	return fmt.Sprintf("{%v %s=%d/%v@%d}", e.right, e.key, e.value, e.null, e.time)
 }
 
-// recordsOf decodes an input from fuzzed bytes, two for each record.
+// recordsOf decodes an input from fuzzed bytes, using two bytes per record.
 func recordsOf(data []byte) (all []modelRecord) {
 	now := int64(0)
 	for i := 0; i+1 < len(data) && len(all) < 60; i += 2 {
@@ -103,7 +103,7 @@ func windowOut(t *streams.Table[streams.Windowed[string], int64]) {
 	}).To(intsOut)
 }
 
-// applyUpdates applies updates to a table.
+// applyUpdates replays a table's update stream into a map.
 func applyUpdates(table map[string]int64, updates []streams.Record[string, int64]) {
 	for _, r := range updates {
 		if r.NullValue {
@@ -121,7 +121,7 @@ func sameRows(t *testing.T, all []modelRecord, got, want map[string]int64) {
 	}
 }
 
-// leftOnly returns the records whose values are not null, as records of the left input.
+// leftOnly drops the records with null values and assigns the rest to the left input.
 func leftOnly(all []modelRecord) (lefts []modelRecord) {
 	for _, e := range all {
 		if !e.null {
@@ -185,7 +185,7 @@ func FuzzModelTimeWindows(f *testing.F) {
 	})
 }
 
-// The records of a key belong to the same session if no gap between them is longer than the inactivity gap.
+// Records with the same key belong to the same session if no gap between them is longer than the inactivity gap.
 func FuzzModelSessions(f *testing.F) {
 	fuzz(f, func(t *testing.T, all []modelRecord) {
 		all = leftOnly(all)
@@ -472,8 +472,8 @@ func FuzzModelGroupedTables(f *testing.F) {
 	})
 }
 
-// A record of a stream is joined with the current row of the table. If the table has a history, it is joined with the
-// row that was valid at the record's timestamp.
+// A stream record is joined with the current table row. If the table is versioned, the record is joined with the row
+// that was valid at the record's timestamp.
 func FuzzModelStreamTableJoins(f *testing.F) {
 	fuzz(f, func(t *testing.T, all []modelRecord) {
 		for _, versioned := range []bool{false, true} {
@@ -505,8 +505,8 @@ func FuzzModelStreamTableJoins(f *testing.F) {
 	})
 }
 
-// history returns the updates to e's row in the order of their arrival. For a table with a history, it returns those up
-// to e's timestamp, in the order of their timestamps.
+// history returns the updates to e's row in arrival order. For a versioned table, it returns only the updates up to e's
+// timestamp, in timestamp order.
 func history(all []modelRecord, e modelRecord, versioned bool) (rows []modelRecord) {
 	for _, o := range all {
 		if o.right && o.key == e.key && (!versioned || o.time <= e.time) {

@@ -28,21 +28,21 @@ type optionFunc func(*options)
 
 func (f optionFunc) apply(o *options) { f(o) }
 
-// WithName names the node of an operator, and the repartition topic and stores that Java names after it (Java's Named,
-// Grouped.as, StreamJoined.as and so on).
+// WithName names an operator's node, as well as any repartition topic and stores whose names Java derives from it
+// (Java's Named, Grouped.as, StreamJoined.as and so on).
 func WithName(name string) Option { return optionFunc(func(o *options) { o.name = name }) }
 
-// WithStoreName names the stores of a stream-stream join, and with them their changelog topics
+// WithStoreName names the stores of a stream-stream join, and therefore their changelog topics
 // (StreamJoined.withStoreName).
 func WithStoreName(name string) Option { return optionFunc(func(o *options) { o.storeName = name }) }
 
 // WithPartitions sets the number of partitions of a repartition topic (Repartitioned.withNumberOfPartitions). The
-// default is the number that a join with another topic requires, or else the highest number of partitions of the topics
-// that feed it.
+// default is the number that a join with another topic requires, or otherwise the highest partition count among the
+// upstream topics.
 func WithPartitions(n int) Option { return optionFunc(func(o *options) { o.partitions = n }) }
 
 // WithJoinGrace makes a stream-table join wait for late updates to the table: it buffers the stream's records until
-// stream time has advanced by d (Joined.withGracePeriod, KIP-923). The table must have a history; see
+// stream time has advanced by d (Joined.withGracePeriod, KIP-923). The table must be versioned; see
 // [KVStore.WithHistory].
 func WithJoinGrace(d time.Duration) Option { return optionFunc(func(o *options) { o.grace = &d }) }
 
@@ -53,8 +53,8 @@ type StateStore interface {
 	define(b *Builder, where string) string
 }
 
-// WithStores connects stores to a processor, which can then open them (Java's connectProcessorAndStateStores). It adds
-// the stores that are not part of the topology yet.
+// WithStores connects stores to a processor, which can then open them (Java's connectProcessorAndStateStores). Stores
+// that are not yet part of the topology are added to it.
 func WithStores(stores ...StateStore) Option {
 	return optionFunc(func(o *options) { o.stores = append(o.stores, stores...) })
 }

@@ -10,8 +10,8 @@ import (
 
 // A Record is a record as processors see it (Java's org.apache.kafka.streams.processor.api.Record).
 //
-// NullKey and NullValue report whether the key or value is null in Kafka. If so, Key or Value is nil if its type has a
-// nil, and its zero value otherwise.
+// NullKey and NullValue report whether the key or value is null in Kafka. If so, Key or Value is nil if its type can be
+// nil, and the zero value otherwise.
 type Record[K, V any] struct {
 	Key       K
 	Value     V
@@ -31,7 +31,7 @@ type opt[T any] struct {
 	ok bool
 }
 
-// rec is a record between two nodes. Nodes share it, so they must not change it.
+// rec is a record passed between nodes. Nodes share it, so they must not modify it.
 type rec[K, V any] struct {
 	key     opt[K]
 	value   opt[V]
@@ -39,14 +39,14 @@ type rec[K, V any] struct {
 	headers []Header
 }
 
-// change is the value of a record between two table nodes: the new row and, if a downstream node has asked for it, the
-// old one. latest is false for an out-of-order update to a versioned table.
+// change is the value of a record passed between table nodes: the new row and, if a downstream node has asked for it,
+// the old one. latest is false for an out-of-order update to a versioned table.
 type change[V any] struct {
 	new, old opt[V]
 	latest   bool
 }
 
-// update is a record of a table.
+// update is a record that describes a change to a table.
 type update[K, V any] = rec[K, change[V]]
 
 // timestamped is a row of a table with its timestamp.
@@ -55,7 +55,7 @@ type timestamped[V any] struct {
 	time int64
 }
 
-// nilable reports whether nil is a value of T. If so, nil stands for null.
+// nilable reports whether a T can be nil. If so, nil stands for null.
 func nilable[T any]() bool {
 	switch reflect.TypeFor[T]().Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface, reflect.Func, reflect.Chan:
@@ -65,7 +65,7 @@ func nilable[T any]() bool {
 }
 
 // isNil reports whether v is nil. T must be nilable. A nilable value is nil if and only if its first word is zero:
-// that word is the pointer itself, the data of a slice, or the type of an interface. Reflection would allocate each
+// that word is the pointer itself, a slice's data pointer, or an interface's type word. Reflection would allocate each
 // value on the heap.
 func isNil[T any](v T) bool { return *(*unsafe.Pointer)(unsafe.Pointer(&v)) == nil }
 
@@ -82,8 +82,8 @@ func (n nulls[T]) some(v T) opt[T] {
 	return opt[T]{v, true}
 }
 
-// canShow reports whether a function with a parameter of type T can be called with o. It cannot if o is null and T has
-// no nil.
+// canShow reports whether a function with a parameter of type T can be called with o. It cannot if o is null and T
+// cannot be nil.
 func (n nulls[T]) canShow(o opt[T]) bool { return o.ok || n.nilable }
 
 func (o opt[T]) pointer() *T {
@@ -131,5 +131,5 @@ func windowed[K any](key K, start, end int64) opt[Windowed[K]] {
 // windowEnd is called through an interface by nodes that do not know K.
 func (w Windowed[K]) windowEnd() int64 { return w.End.UnixMilli() }
 
-// equalKeys reports whether two keys are equal, comparing what pointers point to.
+// equalKeys reports whether two keys are equal, following pointers rather than comparing addresses.
 func equalKeys[K any](a, b K) bool { return reflect.DeepEqual(a, b) }

@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// The files recording_*_test.go define the topologies whose results were recorded with Java Kafka Streams. Values are
+// The recording_*_test.go files define the topologies whose results were recorded with Java Kafka Streams. Values are
 // pointers, so that functions receive nulls, as in Java.
 
 type str = *string
@@ -57,7 +57,7 @@ func mergeSessions(_ str, x, y str) str           { return plus("(", x, "&", y, 
 func joined(_ str, a, b str) str                  { return plus(a, "+", b) }
 func keyed(name string) streams.KVStore[str, str] { return streams.NewKVStore(name, strs, strs) }
 
-// missing returns the value of a row of the other side of a join, or nil if there is no row.
+// missing dereferences the row from the other side of a join. It returns nil if there is no row.
 func missing(p *str) str {
 	if p == nil {
 		return nil
@@ -88,8 +88,8 @@ func atoi(v string) int {
 	return n
 }
 
-// number returns the number after a mark in a name, for example 10 after "g" in "tumbling20-g10". It returns 0 if the
-// name does not contain the mark.
+// number returns the number that follows mark in name, for example 10 after "g" in "tumbling20-g10". It returns 0 if
+// the name does not contain the mark.
 func number(name, mark string) int {
 	i := strings.LastIndex(name, mark)
 	if i < 0 {
@@ -103,7 +103,7 @@ func number(name, mark string) int {
 	return atoi(digits[:end])
 }
 
-// recorded contains, for each family of recordings, the function that builds the topology with a given name. See family.
+// recorded maps each family of recordings (see the family function) to a function that builds a topology by name.
 var recorded = map[string]func(b *streams.Builder, name string){
 	"stateless":    stateless,
 	"repartition":  repartitioned,
@@ -199,7 +199,7 @@ func tables(b *streams.Builder, name string) {
 	}
 }
 
-// windowTable returns the windowed aggregation for the topologies "window/…", "window-final/…" and "suppress/…".
+// windowTable returns the windowed aggregation for the "window/…", "window-final/…" and "suppress/…" topologies.
 func windowTable(b *streams.Builder, name string, onClose bool) *streams.Table[streams.Windowed[str], str] {
 	g := streams.StreamFrom(b, in).GroupByKey()
 	_, kind, _ := strings.Cut(name, "/")

@@ -8,8 +8,8 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// Most of these topologies chain several operators, each of which relies on the old values and deletions that the one
-// before it forwards. The others consist of a single operator, such as the count of a hopping window.
+// Most of these topologies chain several operators, each of which relies on the old values and deletions forwarded by
+// its predecessor. The rest consist of a single operator, such as a hopping-window count.
 
 func init() { recorded["x"] = func(b *streams.Builder, name string) { chained[name](b) } }
 

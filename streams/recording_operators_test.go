@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// The topologies in this file cover what the other recorded topologies do not use: further sources and sinks, changed
-// keys, custom names, more kinds of windows and stores, and error handlers.
+// The topologies in this file cover features that the other recorded topologies do not use: more sources and sinks, key
+// changes, custom names, more kinds of windows and stores, and error handlers.
 
 func init() {
 	recorded["op"] = func(b *streams.Builder, name string) { further[name](b) }
@@ -46,7 +46,7 @@ func eventTime(r streams.Record[str, str], partitionTime time.Time) (time.Time, 
 	return time.UnixMilli(2 * r.Timestamp.UnixMilli()), nil
 }
 
-// uneven are windows whose sizes alternate between 10 and 30 ms.
+// uneven defines windows whose sizes alternate between 10 and 30 ms.
 type uneven struct{}
 
 func (uneven) Size() time.Duration        { return ms(30) }

@@ -19,7 +19,7 @@ type (
 	strContext = streams.ProcessorContext[str, str]
 )
 
-// processor is a processor that calls the functions init and take.
+// processor is a Processor that delegates to its init and take functions.
 type processor struct {
 	init func(c *strContext) error
 	take func(c *strContext, r strRecord) error
@@ -45,8 +45,8 @@ func withValue(r strRecord, v str) strRecord {
 	return r
 }
 
-// storing adds a processor with a store. For each record with a key, the processor calls the function use and forwards
-// its result.
+// storing adds a processor with a store. For each record with a key, the processor calls use(rows, r) and forwards the
+// result.
 func storing[R any](b *streams.Builder, open func(streams.StoreContext) R, use func(rows R, r strRecord) str, store streams.Option) {
 	streams.Process(source(b), func() streams.Processor[str, str, str, str] {
 		var rows R
@@ -65,7 +65,7 @@ func storing[R any](b *streams.Builder, open func(streams.StoreContext) R, use f
 	}, store).To(out)
 }
 
-// pieces is a list of strings. Its method text joins them with commas.
+// pieces is a list of strings. Its text method joins them with commas.
 type pieces []string
 
 func (l *pieces) add(parts ...any) { *l = append(*l, *plus(parts...)) }
@@ -128,7 +128,7 @@ func (f *mirror) Process(r strRecord) error {
 	return nil
 }
 
-// numbering appends to each value how often its key has occurred.
+// numbering appends to each value the number of times its key has been seen.
 type numbering struct {
 	rows *streams.KVState[str, int64]
 	c    *strContext

@@ -21,8 +21,8 @@ import (
 	"github.com/gregorhq/gregor/streams/streamstest"
 )
 
-// A recording contains the results of Java Kafka Streams for one topology and one random input. It is a line of a
-// *.jsonl.gz file.
+// A recording contains the results of Java Kafka Streams for one topology and one random input. Each line of a
+// *.jsonl.gz file is one recording.
 type recording struct {
 	Name  string `json:"name"`
 	Seed  int    `json:"seed"`
@@ -40,7 +40,7 @@ type step struct {
 	Internal []internal `json:"internal"`
 }
 
-// result is a record of the output topic.
+// result is a record in the output topic.
 type result struct {
 	Key   *string `json:"key"`
 	Value *string `json:"value"`
@@ -51,7 +51,7 @@ func (r result) String() string {
 	return fmt.Sprintf("%s=%s@%d", printed(r.Key), printed(r.Value), r.Time)
 }
 
-// internal is a record of a changelog or repartition topic, with hexadecimal key and value.
+// internal is a record in a changelog or repartition topic. Its key and value are hex-encoded.
 type internal struct {
 	Topic   string            `json:"topic"`
 	Key     *string           `json:"key"`
@@ -75,8 +75,8 @@ func printed(s *string) string {
 	return *s
 }
 
-// recordingDirs returns the directories with recordings: testdata, and those in GREGOR_STREAMS_RECORDINGS. named
-// contains only the latter.
+// recordingDirs returns the directories with recordings: testdata, and those in GREGOR_STREAMS_RECORDINGS. The second
+// result contains only the latter.
 func recordingDirs() (all []string, named map[string]bool) {
 	named = map[string]bool{}
 	all = append(all, "testdata")
@@ -88,7 +88,7 @@ func recordingDirs() (all []string, named map[string]bool) {
 	return all, named
 }
 
-// The results must match Java's after each record. If the recording has the records of internal topics, they must
+// The results must match Java's after each record. If the recording includes records from internal topics, those must
 // match byte for byte.
 func TestRecordingsMatch(t *testing.T) {
 	all, named := recordingDirs()
@@ -117,7 +117,7 @@ func TestRecordingsMatch(t *testing.T) {
 // seeds is how many of the 20 recordings of each topology in testdata are replayed.
 var seeds = 4 * rounds
 
-// read calls visit for each recording in a file if want returns true for its name and seed.
+// read calls visit for each recording in a file whose name and seed satisfy want.
 func read(t *testing.T, file string, want func(name string, seed int) bool, visit func(recording)) {
 	f, err := os.Open(file)
 	if err != nil {
@@ -171,14 +171,13 @@ func losesFinalResult(file, name string) bool {
 	return inMemory(file) && strings.HasPrefix(name, "window-final/")
 }
 
-// hasUnstableOrder reports whether the order of the records in a topic is arbitrary: Java writes the changes to a
-// suppression buffer in the order of a hash table. In a compacted topic, the order of different keys does not matter.
+// hasUnstableOrder reports whether the order of the records in a topic is arbitrary: Java writes a suppression buffer's
+// changes in hash table order. In a compacted topic, the order across keys does not matter.
 func hasUnstableOrder(topic string) bool {
 	return strings.Contains(topic, "KTABLE-SUPPRESS-STATE-STORE")
 }
 
-// loadFinalResults returns the recordings of RocksDB stores that replace the recordings for which losesFinalResult
-// returns true.
+// loadFinalResults returns the RocksDB recordings that stand in for those for which losesFinalResult returns true.
 func loadFinalResults(t *testing.T, files []string, count int) map[scenario]recording {
 	found := map[scenario]recording{}
 	for _, file := range files {
@@ -209,13 +208,13 @@ func replayFile(t *testing.T, file string, count int, finalResults map[scenario]
 	})
 	t.Logf("%d of %d recordings match (%d topologies, %d internal records)", good, total, len(equal), internals)
 	if total == 0 {
-		t.Error("the file has no recordings")
+		t.Error("the file contains no recordings")
 	}
 }
 
 func sameResult(a, b result) bool { return a.String() == b.String() }
 
-// options returns the builder options that make rows expire as in the Java stores of the recording.
+// options returns the builder options that make rows expire as they did in the Java stores used for the recording.
 func options(file, name string) []streams.BuilderOption {
 	if inMemory(file) && !losesFinalResult(file, name) {
 		return nil
@@ -249,8 +248,8 @@ func TestRecordingsMatchOnDisk(t *testing.T) {
 	}
 }
 
-// replay processes the input of a recording. After each step, it calls the function after, and then compares the
-// results. It returns the number of internal records that matched.
+// replay processes the input of a recording. After each step, it calls the after hook and then compares the results. It
+// returns the number of internal records that matched.
 func replay(t *testing.T, r recording, opts []streams.BuilderOption, after func(d *streamstest.Driver, step int) error) (internals int, err error) {
 	build, ok := recorded[family(r.Name)]
 	if !ok {
@@ -285,7 +284,7 @@ func replay(t *testing.T, r recording, opts []streams.BuilderOption, after func(
 	return internals, nil
 }
 
-// family returns the part of a recording's name that is a key of the map recorded.
+// family returns the part of a recording's name that serves as its key in the recorded map.
 func family(name string) string {
 	head, _, _ := strings.Cut(name, "/")
 	if f, _, ok := strings.Cut(name, "-"); ok && (f == "tt" || f == "st" || f == "sg" || f == "fk" || f == "ss") {
@@ -342,8 +341,7 @@ func internalRecords(d *streamstest.Driver) []engine.Message {
 	return all
 }
 
-// compareInternal compares the records of each topic. The recording does not contain the order of records in different
-// topics.
+// compareInternal compares records topic by topic, because the recording does not preserve their order across topics.
 func compareInternal(got []engine.Message, want []internal) error {
 	expected, have := map[string][]string{}, map[string][]string{}
 	for _, w := range want {

@@ -18,10 +18,9 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the current results to testdata/scripts")
 
-// Each script in testdata/scripts must give the results that it lists. The first line of a script is "topology name",
-// with a name from the map scripted. Each further line is a record "topic key=value @time" or "wait duration". The
-// indented lines below are its results.
-// Lines that start with # are comments.
+// Each script in testdata/scripts must produce the results that it lists. The first line of a script is "topology
+// name", where name is a key in the scripted map. Each subsequent line is either a record, "topic key=value @time", or
+// "wait duration", and the indented lines below it are its results. Lines that start with # are comments.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/scripts/*.txt")
 	if err != nil || len(files) == 0 {

@@ -31,8 +31,8 @@ func (k storeOptions) backendOr(b *Builder) StoreBackend {
 	return b.backend
 }
 
-// define calls add, which adds a store, unless the topology already has a store with this name. It records an error if
-// that store has different types. It returns the name.
+// define calls add to add a store, unless the topology already has one with this name. It records an error if the
+// existing store has different types. It returns the name.
 func define(b *Builder, name string, kind reflect.Type, add func()) string {
 	switch n := b.stores[name]; {
 	case name == "":
@@ -53,7 +53,7 @@ func sameKey[K any](s serde.Serde[K], a, b opt[K]) bool {
 	return bytes.Equal(encoded(s, a.v), encoded(s, b.v))
 }
 
-// stateOf returns a store of the task. The builder has checked its types.
+// stateOf returns one of the task's stores. The builder has already checked its types.
 func stateOf[S any](t *streamTask, name string) S {
 	s, ok := t.open(name).(S)
 	if !ok {

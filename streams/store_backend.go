@@ -6,9 +6,9 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
 
-// A StoreBackend keeps the rows of stores outside the memory of the process. Package
-// [github.com/gregorhq/gregor/streams/diskstore] provides one that keeps them on disk. Other modules cannot implement
-// this interface; to use a database of your own, see [KVStore.WithSupplier].
+// A StoreBackend keeps store data outside the process's memory. Package [github.com/gregorhq/gregor/streams/diskstore]
+// provides one that keeps them on disk. Other modules cannot implement this interface; to use a database of your own,
+// see [KVStore.WithSupplier].
 type StoreBackend interface {
 	// OpenDatabase opens the database of one task in a directory, or in memory if dir is empty. Package streams calls
 	// it.
@@ -16,8 +16,8 @@ type StoreBackend interface {
 }
 
 // WithDefaultBackend sets the [StoreBackend] of all stores that do not set one themselves, including those that joins
-// create (Java's dsl.store.suppliers.class). By default, stores are in memory. Stores of global tables, stores with
-// [KVStore.WithLRU] and the buffers of suppressions are always in memory.
+// create (Java's dsl.store.suppliers.class). By default, stores are in memory. Global stores, stores that use
+// [KVStore.WithLRU] and suppression buffers are always in memory.
 func WithDefaultBackend(backend StoreBackend) BuilderOption {
 	return func(b *Builder) { b.backend = backend }
 }
@@ -105,9 +105,9 @@ func (t *streamTask) numberOf(n *storeNode, name string, initial int64) *int64 {
 	return &initial
 }
 
-// Save commits the task's database, if it has one. offsets has, for each changelog topic, the offset after the last
-// record that the rows reflect. An app calls Save after it has restored the stores, and after each commit of the
-// offsets of the task's inputs.
+// Save commits the task's database, if it has one. offsets maps each changelog topic to the offset after the last
+// record that the rows reflect. An app calls Save after it has restored the stores, and each time it commits the task's
+// input offsets.
 func (t *streamTask) Save(offsets map[string]int64) (err error) {
 	defer t.recoverError(&err)
 	if t.db == nil {
@@ -129,7 +129,7 @@ func (t *streamTask) savedOffset(changelog string) (offset int64, ok bool) {
 	return t.db.Offset(changelog)
 }
 
-// beginRestore announces that rows come from changelogs until the next Save.
+// beginRestore declares that all rows written until the next Save come from changelogs.
 func (t *streamTask) beginRestore() error {
 	if t.db == nil {
 		return nil

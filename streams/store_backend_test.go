@@ -61,7 +61,7 @@ func TestRestoreContinuesFromStateDir(t *testing.T) {
 	runOnce(stateDir, 0)
 	runOnce(stateDir, 0)
 	runOnce(t.TempDir(), logged())                       // nothing on disk
-	runOnce(stateDir, logged()-offsetAfterTwoRuns(t, c)) // the directory lacks the changes of one run
+	runOnce(stateDir, logged()-offsetAfterTwoRuns(t, c)) // the directory is one run behind
 }
 
 // offsetAfterTwoRuns returns the end offset of the changelog after the first two runs. The state directory reflects the
@@ -175,7 +175,7 @@ func (s *outputLog) want(t *testing.T, out, log string) {
 	s.out, s.log = nil, nil
 }
 
-// A cached store forwards the last of several changes to a row at a commit, or when the cache is full.
+// A cached store forwards only the last of several changes to a row, on commit or when the cache is full.
 func TestCachedStoreForwardsOnlyLastChange(t *testing.T) {
 	b := streams.NewBuilder()
 	joined := stream(b, "in").GroupByKey().Reduce(func(a, v string) string { return a + v }, kv("st").WithCaching())
@@ -210,7 +210,7 @@ func TestCachedStoreForwardsOnlyLastChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	out.want(t, "[]", "[]")
-	for i := range 6 { // the cache has no space for a seventh
+	for i := range 6 { // the cache has room for only six rows
 		feed(fmt.Sprint(i), "x", 10)
 	}
 	out.want(t, "[]", "[]")
@@ -270,7 +270,7 @@ func TestCachingKeepsFinalRows(t *testing.T) {
 		return out
 	}
 	uncached, cached := run(false), run(true)
-	// present leaves out deleted rows: a cache never sends a row that is created and deleted between two flushes.
+	// present filters out deleted rows: a cache never sends a row that is created and deleted between two flushes.
 	present := func(all map[string]string) map[string]string {
 		rows := maps.Clone(all)
 		maps.DeleteFunc(rows, func(_, v string) bool { return v == "" })
@@ -284,7 +284,7 @@ func TestCachingKeepsFinalRows(t *testing.T) {
 	}
 }
 
-// The changelog of a cached store with a limited number of rows has the same rows as the store.
+// The changelog of a cached LRU store contains the same rows as the store.
 func TestChangelogOfCachedLRUStoreHasNoEvictedRows(t *testing.T) {
 	b := streams.NewBuilder()
 	few := kv("few").WithLRU(2).WithCaching()

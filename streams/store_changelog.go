@@ -10,7 +10,7 @@ type changelog struct {
 	topic string // "" if the store has no changelog
 }
 
-// changelogOf returns the changelog of a store. When the task restores the store, it calls restore for each record of
+// changelogOf returns the changelog of a store. When the task restores the store, it calls restore for each record in
 // the changelog topic.
 func (t *streamTask) changelogOf(n *storeNode, restore func(engine.Message) error) changelog {
 	if !n.logged {
@@ -22,7 +22,7 @@ func (t *streamTask) changelogOf(n *storeNode, restore func(engine.Message) erro
 		t.inDatabase[topic] = true
 	}
 	if n.changelog != "" {
-		return changelog{task: t} // the source topic already has every change
+		return changelog{task: t} // the source topic already contains every change
 	}
 	return changelog{t, topic}
 }

@@ -1,8 +1,8 @@
 package streams
 
-// AddReadOnlyStore adds a store with the latest value of each key of a topic, for processors to read
-// (addReadOnlyStateStore, KIP-813). The topic also serves as the changelog of the store. Connect the store to a
-// processor with [WithStores].
+// AddReadOnlyStore adds a store that holds the latest value of each key in a topic, for processors to read
+// (addReadOnlyStateStore, KIP-813). The topic also serves as the store's changelog. Connect the store to a processor
+// with [WithStores].
 func AddReadOnlyStore[K, V any](b *Builder, topic Topic[K, V], rows KVStore[K, V], opts ...Option) {
 	if rows.name == "" {
 		b.fail("a read-only store needs a name")

@@ -65,8 +65,7 @@ type taskOutput struct{ sent, logged []engine.Message }
 func (a *taskOutput) Send(m engine.Message) { a.sent = append(a.sent, m) }
 func (a *taskOutput) Log(m engine.Message)  { a.logged = append(a.logged, m) }
 
-// Stores keep headers with their rows. The records in the changelog have the same headers, so that restored rows have
-// them, too.
+// Stores keep headers with their rows. Changelog records carry the same headers, so the headers survive a restore.
 func TestStoresKeepHeaders(t *testing.T) {
 	for name, opts := range map[string][]streams.BuilderOption{"memory": nil, "disk": {streams.WithDefaultBackend(diskstore.Pebble)}} {
 		t.Run(name, func(t *testing.T) {
@@ -116,7 +115,7 @@ func TestStoresKeepHeaders(t *testing.T) {
 	}
 }
 
-// Using headers with a store that does not keep them is an error, and so is a store with headers and a history.
+// Using headers with a store that does not keep them is an error, and so is a versioned store with headers.
 func TestPutWithHeadersNeedsStoreWithHeaders(t *testing.T) {
 	bare := streams.NewKVStore("rows", plain, plain)
 	d := run(t, streams.Config{}, func(b *streams.Builder) {

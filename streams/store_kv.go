@@ -13,7 +13,7 @@ import (
 )
 
 // A KVStore describes a key-value store, which keeps a value and its timestamp for each key (Java's Materialized with a
-// TimestampedKeyValueStore). The With methods return changed copies. If the name is empty, the topology generates one.
+// TimestampedKeyValueStore). The With methods return modified copies. If the name is empty, the topology generates one.
 //
 // Pass a KVStore to an operator to materialize its result, or to [WithStores] to use it in a processor.
 type KVStore[K, V any] struct {
@@ -23,21 +23,21 @@ type KVStore[K, V any] struct {
 }
 
 // NewKVStore returns the description of a key-value store. The serdes may be nil if the types have default serdes, or
-// if the operator knows them.
+// if the operator can infer them.
 func NewKVStore[K, V any](name string, keys serde.Serde[K], values serde.Serde[V]) KVStore[K, V] {
 	return KVStore[K, V]{storeOptions{name: name}, keys, values}
 }
 
-// WithHistory makes the store keep old versions of each value for the given time (Java's VersionedKeyValueStore,
-// KIP-889). If a stream is joined with a table in such a store, each record is joined with the row that was valid at
-// the record's timestamp.
+// WithHistory makes the store versioned: it keeps old versions of each value for the given duration (Java's
+// VersionedKeyValueStore, KIP-889). If a stream is joined with a table in such a store, each record is joined with the
+// row that was valid at the record's timestamp.
 func (s KVStore[K, V]) WithHistory(history time.Duration) KVStore[K, V] {
 	s.versioned, s.history = true, history
 	return s
 }
 
-// WithLRU limits the store to n rows (Stores.lruMap). When it is full, it deletes the least recently used row, from
-// the changelog as well. Java leaves the deleted rows in the changelog if the store belongs to an operator.
+// WithLRU limits the store to n rows (Stores.lruMap). When the store is full, it evicts the least recently used row and
+// also deletes it from the changelog. Java leaves evicted rows in the changelog if the store belongs to an operator.
 func (s KVStore[K, V]) WithLRU(n int) KVStore[K, V] {
 	s.maxRows = n
 	return s
@@ -60,15 +60,15 @@ func (s KVStore[K, V]) WithSupplier(open func(task TaskID, name string) (BytesSt
 
 // WithCaching holds back changes until the next commit, or until the cache is full (Materialized.withCachingEnabled,
 // [Config].CacheMaxBytes). If a row changes several times in between, only its last value is written to the changelog
-// and forwarded. A store with a history is never cached. In Java, caching is on by default.
+// and forwarded. Versioned stores are never cached. In Java, caching is on by default.
 func (s KVStore[K, V]) WithCaching() KVStore[K, V] {
 	s.cached = true
 	return s
 }
 
 // WithHeaders makes the store keep record headers with its values (Java's TimestampedKeyValueStoreWithHeaders,
-// KIP-1271). A processor sets them with [KVState.PutWithHeaders]; operators set none. A store with a history cannot
-// keep headers.
+// KIP-1271). A processor sets them with [KVState.PutWithHeaders]; operators set none. A versioned store cannot keep
+// headers.
 func (s KVStore[K, V]) WithHeaders() KVStore[K, V] {
 	s.headers = true
 	return s
@@ -93,7 +93,7 @@ type BytesStore interface {
 	// Put sets the value of a key. A nil value deletes the key.
 	Put(key, value []byte)
 	// Range returns the keys in [from, to] with their values, in ascending or descending order. A nil bound means no
-	// bound. The iteration must show the store as it was when the iteration started.
+	// bound. The iterator must see the store as it was when the iteration started.
 	Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte]
 	// Len returns the number of keys.
 	Len() int
@@ -105,7 +105,7 @@ func (s KVStore[K, V]) Open(c StoreContext) *KVState[K, V] {
 	return &KVState[K, V]{s.name, state, t}
 }
 
-// KVState is an open key-value store of a task (Java's KeyValueStore and VersionedKeyValueStore).
+// KVState is an open key-value store in a task (Java's KeyValueStore and VersionedKeyValueStore).
 type KVState[K, V any] struct {
 	name  string
 	state *typedKV[K, V]
@@ -124,13 +124,13 @@ func (r *KVState[K, V]) GetWithTimestamp(key K) (value V, at time.Time, ok bool)
 	return row.v, time.UnixMilli(row.time), row.ok
 }
 
-// GetAsOf returns the value that a key had at the given time. A store without a history returns the current value.
+// GetAsOf returns the value that a key had at the given time. An unversioned store returns the current value.
 func (r *KVState[K, V]) GetAsOf(key K, at time.Time) (value V, ok bool) {
 	row := r.state.asOf(key, at.UnixMilli())
 	return row.v, row.ok
 }
 
-// GetAsOfWithTimestamp is like [KVState.GetAsOf], and also returns the timestamp of the value.
+// GetAsOfWithTimestamp is like [KVState.GetAsOf], but also returns the timestamp of the value.
 func (r *KVState[K, V]) GetAsOfWithTimestamp(key K, at time.Time) (value V, set time.Time, ok bool) {
 	row := r.state.asOf(key, at.UnixMilli())
 	return row.v, time.UnixMilli(row.time), row.ok
@@ -162,11 +162,11 @@ func (r *KVState[K, V]) Delete(key K) { r.put(key, opt[V]{}, r.task.time) }
 
 func (r *KVState[K, V]) put(key K, value opt[V], at int64) { r.state.put(key, value, at, r.task.time) }
 
-// All returns all keys and values, ordered by the encoded keys. The iteration shows the store as it was when the
-// iteration started. Stores with a history do not support iteration.
+// All returns all keys and values, ordered by the encoded keys. The iterator sees the store as it was when the
+// iteration started. Versioned stores do not support iteration.
 func (r *KVState[K, V]) All() iter.Seq2[K, V] { return r.walk(nil, nil, false) }
 
-// Backward is like [KVState.All] in descending order.
+// Backward is like [KVState.All], but iterates in descending order.
 func (r *KVState[K, V]) Backward() iter.Seq2[K, V] { return r.walk(nil, nil, true) }
 
 // Range returns the keys in [from, to] with their values, ordered by the encoded keys.
@@ -174,11 +174,11 @@ func (r *KVState[K, V]) Range(from, to K) iter.Seq2[K, V] {
 	return r.walk(encoded(r.state.keys, from), encoded(r.state.keys, to), false)
 }
 
-// Prefix returns the keys whose encoding starts with a prefix, with their values (Java's prefixScan).
+// Prefix returns the keys whose encoding starts with prefix, along with their values (Java's prefixScan).
 func (r *KVState[K, V]) Prefix(prefix []byte) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		if r.state.rows == nil {
-			must(fmt.Errorf("streams: store %s has a history, so it does not support iteration", r.name))
+			must(fmt.Errorf("streams: store %s is versioned, so it does not support iteration", r.name))
 		}
 		for k, v := range r.state.rows.Range(prefix, nil, false) {
 			if !bytes.HasPrefix(k, prefix) || !yield(decode(r.state.keys, nulls[K]{}, k).v, r.state.row(v).v) {
@@ -190,7 +190,7 @@ func (r *KVState[K, V]) Prefix(prefix []byte) iter.Seq2[K, V] {
 
 func (r *KVState[K, V]) walk(from, to []byte, backwards bool) iter.Seq2[K, V] {
 	if r.state.rows == nil {
-		must(fmt.Errorf("streams: store %s has a history, so it does not support iteration", r.name))
+		must(fmt.Errorf("streams: store %s is versioned, so it does not support iteration", r.name))
 	}
 	return func(yield func(K, V) bool) {
 		for k, v := range r.state.rows.Range(from, to, backwards) {
@@ -204,7 +204,7 @@ func (r *KVState[K, V]) walk(from, to []byte, backwards bool) iter.Seq2[K, V] {
 // Len returns the number of rows.
 func (r *KVState[K, V]) Len() int {
 	if r.state.rows == nil {
-		must(fmt.Errorf("streams: store %s has a history, so it does not support Len", r.name))
+		must(fmt.Errorf("streams: store %s is versioned, so it does not support Len", r.name))
 	}
 	return r.state.rows.Len()
 }
@@ -287,7 +287,7 @@ func (s *typedKV[K, V]) getBytes(key []byte) timestamped[V] {
 	return s.row(s.rows.Get(key))
 }
 
-// asOf returns the row at a time. A store without a history returns the current row.
+// asOf returns the row as of the given time. An unversioned store returns the current row.
 func (s *typedKV[K, V]) asOf(key K, time int64) timestamped[V] {
 	if s.history == nil {
 		return s.get(key)
@@ -319,9 +319,9 @@ func (s *typedKV[K, V]) headers(key K) []Header {
 	return s.format.headersOf(s.rows.Get(encoded(s.keys, key)))
 }
 
-// put sets or deletes a row. The parameter time is the timestamp of the value, and at is that of the current record. In
-// a store without a history, a deletion has the timestamp of the current record, and both results are true. With a
-// history, the results are those of Put of [store.Versioned].
+// put sets or deletes a row. It takes two timestamps: the value's (time) and the current record's (at). In an
+// unversioned store, a deletion uses the current record's timestamp, and both results are always true. In a versioned
+// store, the results are those of [store.Versioned].Put.
 func (s *typedKV[K, V]) put(key K, value opt[V], time, at int64, headers ...Header) (kept, latest bool) {
 	k, v := encoded(s.keys, key), encode(s.values, value)
 	if s.history != nil {

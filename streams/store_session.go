@@ -12,7 +12,7 @@ import (
 )
 
 // A SessionStore describes a session store, which keeps a value for each key and session (Java's Materialized with a
-// SessionStore). The With methods return changed copies. If the name is empty, the topology generates one.
+// SessionStore). The With methods return modified copies. If the name is empty, the topology generates one.
 type SessionStore[K, V any] struct {
 	storeOptions
 	keys   serde.Serde[K]
@@ -20,13 +20,13 @@ type SessionStore[K, V any] struct {
 }
 
 // NewSessionStore returns the description of a session store. The serdes may be nil if the types have default serdes,
-// or if the operator knows them.
+// or if the operator can infer them.
 func NewSessionStore[K, V any](name string, keys serde.Serde[K], values serde.Serde[V]) SessionStore[K, V] {
 	return SessionStore[K, V]{storeOptions{name: name}, keys, values}
 }
 
-// WithRetention makes the store keep sessions longer than the aggregation needs, for queries
-// (Materialized.withRetention). A store for a processor must have a retention.
+// WithRetention makes the store keep sessions longer than the aggregation needs them, so that they can be queried
+// (Materialized.withRetention). A store that a processor uses must have a retention period.
 func (s SessionStore[K, V]) WithRetention(d time.Duration) SessionStore[K, V] {
 	s.retention = d
 	return s
@@ -65,7 +65,7 @@ func (s SessionStore[K, V]) Open(c StoreContext) *SessionState[K, V] {
 	return &SessionState[K, V]{s.name, state, t}
 }
 
-// SessionState is an open session store of a task (Java's SessionStore).
+// SessionState is an open session store in a task (Java's SessionStore).
 type SessionState[K, V any] struct {
 	name  string
 	state *typedSessions[K, V]
@@ -102,7 +102,7 @@ func (r *SessionState[K, V]) Delete(w Windowed[K]) {
 }
 
 // Find returns the sessions of a key that end at earliestEnd or later and start at latestStart or earlier, ordered by
-// their end.
+// end time.
 func (r *SessionState[K, V]) Find(key K, earliestEnd, latestStart time.Time) iter.Seq2[Windowed[K], V] {
 	rows := r.state.find(key, earliestEnd.UnixMilli(), latestStart.UnixMilli())
 	return func(yield func(Windowed[K], V) bool) {
@@ -121,7 +121,7 @@ func (s SessionStore[K, V]) isSet() bool { return s.name != "" || s.keys != nil 
 func (s SessionStore[K, V]) define(b *Builder, where string) string {
 	return define(b, s.name, reflect.TypeFor[*typedSessions[K, V]](), func() {
 		if s.retention <= 0 {
-			b.fail("session store %s needs a retention to be used in a processor: call WithRetention", s.name)
+			b.fail("session store %s needs a retention period to be used in a processor: call WithRetention", s.name)
 		}
 		s.addTo(b, s.name, where, 0, 0, false)
 	})
@@ -156,7 +156,7 @@ type typedSessions[K, V any] struct {
 	cache  *recordCache[Windowed[K], V]
 }
 
-// sessionRow is a session of a key with its value.
+// sessionRow is one of a key's sessions, with its value.
 type sessionRow[K, V any] struct {
 	key        K
 	start, end int64

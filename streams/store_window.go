@@ -12,7 +12,7 @@ import (
 )
 
 // A WindowStore describes a window store, which keeps a value and its timestamp for each key and window (Java's
-// Materialized with a TimestampedWindowStore). The With methods return changed copies. If the name is empty, the
+// Materialized with a TimestampedWindowStore). The With methods return modified copies. If the name is empty, the
 // topology generates one.
 type WindowStore[K, V any] struct {
 	storeOptions
@@ -21,13 +21,13 @@ type WindowStore[K, V any] struct {
 }
 
 // NewWindowStore returns the description of a window store. The serdes may be nil if the types have default serdes, or
-// if the operator knows them.
+// if the operator can infer them.
 func NewWindowStore[K, V any](name string, keys serde.Serde[K], values serde.Serde[V]) WindowStore[K, V] {
 	return WindowStore[K, V]{storeOptions{name: name}, keys, values}
 }
 
-// WithRetention makes the store keep windows longer than the aggregation needs, for queries
-// (Materialized.withRetention). A store for a processor must have a retention.
+// WithRetention makes the store keep windows longer than the aggregation needs them, so that they can be queried
+// (Materialized.withRetention). A store that a processor uses must have a retention period.
 func (s WindowStore[K, V]) WithRetention(d time.Duration) WindowStore[K, V] {
 	s.retention = d
 	return s
@@ -66,7 +66,7 @@ func (s WindowStore[K, V]) Open(c StoreContext) *WindowState[K, V] {
 	return &WindowState[K, V]{s.name, state, t}
 }
 
-// WindowState is an open window store of a task (Java's WindowStore).
+// WindowState is an open window store in a task (Java's WindowStore).
 type WindowState[K, V any] struct {
 	name  string
 	state *typedWindows[K, V]
@@ -129,7 +129,7 @@ func (s WindowStore[K, V]) isSet() bool { return s.name != "" || s.keys != nil |
 func (s WindowStore[K, V]) define(b *Builder, where string) string {
 	return define(b, s.name, reflect.TypeFor[*typedWindows[K, V]](), func() {
 		if s.retention <= 0 {
-			b.fail("window store %s needs a retention to be used in a processor: call WithRetention", s.name)
+			b.fail("window store %s needs a retention period to be used in a processor: call WithRetention", s.name)
 		}
 		s.addTo(b, s.name, where, 0, 0, false)
 	})
@@ -164,7 +164,7 @@ type typedWindows[K, V any] struct {
 	cache  *recordCache[Windowed[K], V]
 }
 
-// windowRow is a window of a key with its value.
+// windowRow is one of a key's windows, with its value.
 type windowRow[K, V any] struct {
 	key   K
 	start int64
@@ -201,8 +201,8 @@ func (s *typedWindows[K, V]) headers(key K, start int64) []Header {
 	return s.format.headersOf(s.rows.Get(encoded(s.keys, key), start))
 }
 
-// put sets or deletes the value of a window. The parameter at is the timestamp of a deletion. end is used only if the
-// store is cached: the cache forwards the change later, with the start and the end of the window.
+// put sets or deletes the value of a window. The at argument is the timestamp to use for a deletion. The window's end
+// is needed only if the store is cached, because the cache later forwards the change with both window bounds.
 func (s *typedWindows[K, V]) put(key K, start, end int64, value timestamped[V], at int64, headers ...Header) {
 	k, v := encoded(s.keys, key), encode(s.values, value.opt)
 	logged := layout.WindowKey(k, start, 0)

@@ -9,9 +9,9 @@ import (
 
 // A Stream is an unbounded sequence of records, each of which is an independent event (Java's KStream).
 //
-// If V cannot represent null, functions are not called for records with a null value. Operators that change the key,
-// such as [Map] and [SelectKey], drop such a record. Operators that keep the key, such as [MapValues] and
-// [Stream.Filter], pass it on. See the package documentation.
+// If V cannot represent null, operators do not call your functions for records with a null value. Operators that change
+// the key, such as [Map] and [SelectKey], drop such a record. Operators that keep the key, such as [MapValues] and
+// [Stream.Filter], forward it. See the package documentation.
 type Stream[K, V any] struct {
 	b       *Builder
 	node    *node
@@ -50,7 +50,7 @@ func (s *Stream[K, V]) filter(f func(K, V) bool, want bool, opts []Option) *Stre
 	})
 }
 
-// Peek calls f for each record and passes the record on (KStream.peek).
+// Peek calls f for each record and forwards the record unchanged (KStream.peek).
 func (s *Stream[K, V]) Peek(f func(K, V), opts ...Option) *Stream[K, V] {
 	name := s.b.nodeName(optionsOf(opts).name, "KSTREAM-PEEK-")
 	return derive(s, name, s.keys, s.values, s.rekeyed, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
@@ -69,7 +69,7 @@ func (s *Stream[K, V]) ForEach(f func(K, V), opts ...Option) {
 	s.forEach(s.b.nodeName(optionsOf(opts).name, "KSTREAM-FOREACH-"), f)
 }
 
-// Print writes each record to w as a line "[label]: key, value" (KStream.print).
+// Print writes each record to w as a line of the form "[label]: key, value" (KStream.print).
 func (s *Stream[K, V]) Print(w io.Writer, label string, opts ...Option) {
 	s.forEach(s.b.nodeName(optionsOf(opts).name, "KSTREAM-PRINTER-"), func(k K, v V) {
 		_, err := fmt.Fprintf(w, "[%s]: %v, %v\n", label, k, v)
@@ -106,7 +106,7 @@ func Map[K, V, K2, V2 any](s *Stream[K, V], f func(K, V) (K2, V2), opts ...Optio
 	}, opts...)
 }
 
-// TryMap is like [Map] with a function that may fail. Errors are passed to [ErrorHandlers].OnProcess.
+// TryMap is like [Map], but f may return an error. Errors are passed to [ErrorHandlers].OnProcess.
 func TryMap[K, V, K2, V2 any](s *Stream[K, V], f func(K, V) (K2, V2, error), opts ...Option) *Stream[K2, V2] {
 	name := s.b.nodeName(optionsOf(opts).name, "KSTREAM-MAP-")
 	return derive(s, name, nil, nil, true, func(t *streamTask, out *forwarder[K2, V2]) func(*rec[K, V]) {
@@ -145,8 +145,7 @@ func MapValues[K, V, V2 any](s *Stream[K, V], f func(V) V2, opts ...Option) *Str
 	return TryMapValues(s, func(_ K, v V) (V2, error) { return f(v), nil }, opts...)
 }
 
-// TryMapValues is like [MapValuesWithKey] with a function that may fail. Errors are passed to
-// [ErrorHandlers].OnProcess.
+// TryMapValues is like [MapValuesWithKey], but f may return an error. Errors are passed to [ErrorHandlers].OnProcess.
 func TryMapValues[K, V, V2 any](s *Stream[K, V], f func(K, V) (V2, error), opts ...Option) *Stream[K, V2] {
 	name := s.b.nodeName(optionsOf(opts).name, "KSTREAM-MAPVALUES-")
 	return derive(s, name, s.keys, nil, s.rekeyed, func(t *streamTask, out *forwarder[K, V2]) func(*rec[K, V]) {
@@ -163,7 +162,7 @@ func TryMapValues[K, V, V2 any](s *Stream[K, V], f func(K, V) (V2, error), opts 
 	})
 }
 
-// FlatMapValues replaces each record with records of the same key, one for each value that f emits
+// FlatMapValues replaces each record with one record for each value that f emits, keeping the key
 // (KStream.flatMapValues).
 func FlatMapValues[K, V, V2 any](s *Stream[K, V], f func(v V, emit func(V2)), opts ...Option) *Stream[K, V2] {
 	name := s.b.nodeName(optionsOf(opts).name, "KSTREAM-FLATMAPVALUES-")
@@ -179,7 +178,7 @@ func FlatMapValues[K, V, V2 any](s *Stream[K, V], f func(v V, emit func(V2)), op
 	})
 }
 
-// MapValuesWithKey is like [MapValues], and also passes the key to f.
+// MapValuesWithKey is like [MapValues], but also passes the key to f.
 func MapValuesWithKey[K, V, V2 any](s *Stream[K, V], f func(K, V) V2, opts ...Option) *Stream[K, V2] {
 	return TryMapValues(s, func(k K, v V) (V2, error) { return f(k, v), nil }, opts...)
 }

@@ -22,14 +22,14 @@ type cogroupPart[K, A any] struct {
 	session func(name string, parent *node, init func() A, merge func(K, A, A) A, w SessionWindows, table *sessionTable[K, A]) *node
 }
 
-// Cogroup starts a CogroupedStream with its first grouped stream (KGroupedStream.cogroup). add adds a value of this
-// stream to the aggregate.
+// Cogroup starts a CogroupedStream with its first grouped stream (KGroupedStream.cogroup). The add function folds a
+// value from this stream into the aggregate.
 func Cogroup[K, V, A any](g *GroupedStream[K, V], add func(k K, v V, agg A) A) *CogroupedStream[K, A] {
 	return CogroupWith(&CogroupedStream[K, A]{b: g.s.b, keys: g.s.keys}, g, add)
 }
 
-// CogroupWith adds a grouped stream to a CogroupedStream (CogroupedKStream.cogroup). add adds a value of this stream to
-// the aggregate.
+// CogroupWith adds a grouped stream to a CogroupedStream (CogroupedKStream.cogroup). The add function folds a value
+// from this stream into the aggregate.
 func CogroupWith[K, V, A any](c *CogroupedStream[K, A], g *GroupedStream[K, V], add func(k K, v V, agg A) A) *CogroupedStream[K, A] {
 	part := cogroupPart[K, A]{
 		parent: g.parent,

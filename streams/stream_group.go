@@ -13,7 +13,8 @@ type GroupedStream[K, V any] struct {
 }
 
 // GroupByKey groups the stream by its keys (KStream.groupByKey). If an earlier operator may have changed the keys, the
-// stream is repartitioned first. The repartition topic is named after the option [WithName], or else after the store.
+// stream is repartitioned first. The repartition topic takes its name from the [WithName] option if given, and
+// otherwise from the store.
 func (s *Stream[K, V]) GroupByKey(opts ...Option) *GroupedStream[K, V] {
 	o := optionsOf(opts)
 	return &GroupedStream[K, V]{s: s, name: o.name, partitions: o.partitions}
@@ -38,7 +39,7 @@ func (g *GroupedStream[K, V]) parent(keys serde.Serde[K], storeName string) *nod
 		return g.s.node
 	}
 	if g.through != nil {
-		for range 3 { // Java uses up the names of a sink, a filter and a source here
+		for range 3 { // Java generates names for a sink, a filter and a source here
 			g.s.b.nextName("")
 		}
 		return g.through
@@ -61,7 +62,7 @@ func (g *GroupedStream[K, V]) parent(keys serde.Serde[K], storeName string) *nod
 // step adds a value to an aggregate. It returns the new aggregate, and the old one for downstream nodes.
 type step[K, V, A any] struct {
 	apply func(k K, v V, old opt[A]) (now, was opt[A])
-	// ignoresValue is set for counts. In time windows and sessions, they include records with a null value.
+	// ignoresValue is set for counts, which in time windows and sessions include records with a null value.
 	ignoresValue bool
 }
 
@@ -91,11 +92,11 @@ func reduceStep[K, V any](f func(V, V) V) step[K, V, V] {
 	}}
 }
 
-// Count counts the records of each key (KGroupedStream.count). It does not count records with a null value. The zero
-// KVStore materializes the counts in a store with a generated name.
+// Count counts records by key (KGroupedStream.count). It does not count records with a null value. The zero KVStore
+// materializes the counts in a store with a generated name.
 func (g *GroupedStream[K, V]) Count(counts KVStore[K, int64], opts ...Option) *Table[K, int64] {
 	if counts.name == "" && counts.isSet() {
-		g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java uses up an index here
+		g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java consumes a name index here
 	}
 	if counts.values == nil {
 		counts.values = serde.Int64
@@ -103,7 +104,8 @@ func (g *GroupedStream[K, V]) Count(counts KVStore[K, int64], opts ...Option) *T
 	return aggregate(g, countStep[K, V](), counts, "KSTREAM-AGGREGATE-", opts)
 }
 
-// Reduce combines the values of each key with f (KGroupedStream.reduce). The first value of a key is its first result.
+// Reduce combines the values of each key with f (KGroupedStream.reduce). A key's first value becomes its initial
+// result.
 func (g *GroupedStream[K, V]) Reduce(f func(agg, v V) V, results KVStore[K, V], opts ...Option) *Table[K, V] {
 	if results.values == nil {
 		results.values = g.s.values

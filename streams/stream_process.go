@@ -32,7 +32,7 @@ type ProcessorContext[K, V any] struct {
 
 // Process sends the stream through a [Processor] (KStream.process). supplier is called once for each task. Because the
 // processor may change keys, a later operator that groups or joins by key repartitions the stream. Use [ProcessValues]
-// if the keys stay the same. Connect stores with the option [WithStores].
+// if the keys stay the same. Connect stores with the [WithStores] option.
 func Process[K, V, K2, V2 any](s *Stream[K, V], supplier func() Processor[K, V, K2, V2], opts ...Option) *Stream[K2, V2] {
 	o := optionsOf(opts)
 	name := s.b.nodeName(o.name, "KSTREAM-PROCESSOR-")
@@ -41,8 +41,8 @@ func Process[K, V, K2, V2 any](s *Stream[K, V], supplier func() Processor[K, V, 
 }
 
 // ProcessValues is like [Process] for a processor that does not change keys (KStream.processValues, KIP-820). Records
-// that the processor forwards get the key of the record that it is processing; their own Key is ignored. The processor
-// cannot forward records from a punctuation, because there is no such key then.
+// that the processor forwards take the key of the current input record; their own Key is ignored. The processor cannot
+// forward records from a punctuation, because a punctuation has no input record.
 func ProcessValues[K, V, V2 any](s *Stream[K, V], supplier func() Processor[K, V, K, V2], opts ...Option) *Stream[K, V2] {
 	o := optionsOf(opts)
 	name := s.b.nodeName(o.name, "KSTREAM-PROCESSVALUES-")
@@ -153,13 +153,13 @@ type RecordMetadata struct {
 }
 
 // RecordMetadata returns the position of the record that the task is processing. ok is false in a punctuation, and when
-// a cached store forwards its changes at a commit.
+// a cached store forwards its changes during a commit.
 func (c *ProcessorContext[K, V]) RecordMetadata() (m RecordMetadata, ok bool) {
 	in := c.at.task.input
 	return RecordMetadata{in.Topic, in.Partition, in.Offset}, c.at.task.hasInput
 }
 
-// A StoreContext gives access to stores. It is the [ProcessorContext] of a processor, or the driver of a test.
+// A StoreContext gives access to stores. It is either a [ProcessorContext] or a test driver.
 type StoreContext interface {
 	state(name string) (s any, t *streamTask, err error)
 }

@@ -11,7 +11,7 @@ func (s *Stream[K, V]) To(topic Topic[K, V], opts ...Option) {
 }
 
 // ToFunc writes each record to the topic whose name f returns (KStream.to with a TopicNameExtractor). The topics must
-// exist. topic provides the serdes and the partitioner; its name is not used.
+// exist. The topic argument provides the serdes and the partitioner; its name is not used.
 func (s *Stream[K, V]) ToFunc(topic Topic[K, V], f func(Record[K, V]) string, opts ...Option) {
 	s.to(topic, "extractor class: func", f, opts)
 }
@@ -53,7 +53,7 @@ func (t Topic[K, V]) partitions(task *streamTask, r *rec[K, V], topic string) []
 }
 
 // repartitionSpec describes a repartition topic, which brings all records with the same key to the same task. The topic
-// has two nodes: a sink that writes it, and a source that reads it.
+// has two nodes: a sink that writes to it and a source that reads from it.
 type repartitionSpec[K, V any] struct {
 	topic      string // without the application ID
 	keys       serde.Serde[K]
@@ -98,8 +98,8 @@ func (p repartitionSpec[K, V]) through(b *Builder, parent *node, prefix string) 
 	})
 }
 
-// addInternalTopic adds the sink and the source of an internal topic, and returns the source. The function write encodes
-// a record for the topic.
+// addInternalTopic adds the sink and the source of an internal topic, and returns the source. The write function
+// encodes a record for the topic.
 func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string, topic Topic[K, V], partitions int,
 	write func(*rec[K, V]) (key, value []byte, partition int32)) *node {
 	n := &node{name: sink, kind: sinkNode, parents: parents, target: "topic: " + topic.name, internal: true}

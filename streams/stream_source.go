@@ -36,7 +36,7 @@ func StreamFromTopics[K, V any](b *Builder, topics []Topic[K, V], opts ...Option
 			b.fail("topic %s is already read with different types at %s", names[0], n.position)
 		}
 		if n.reset != topics[0].reset {
-			b.fail("topic %s is already read with a different offset reset at %s", names[0], n.position)
+			b.fail("topic %s is already read with a different offset reset policy at %s", names[0], n.position)
 		}
 		if n.eventTime != (topics[0].eventTime != nil) || n.wallClock != topics[0].wallClock {
 			b.fail("topic %s is already read with different timestamps at %s", names[0], n.position)
@@ -50,7 +50,7 @@ func StreamFromTopics[K, V any](b *Builder, topics []Topic[K, V], opts ...Option
 }
 
 // StreamFromPattern reads all topics whose names match a pattern, including topics that are created later
-// (StreamsBuilder.stream with a Pattern). topic provides the serdes and settings; its name is not used.
+// (StreamsBuilder.stream with a Pattern). The topic argument provides the serdes and settings; its name is not used.
 func StreamFromPattern[K, V any](b *Builder, pattern *regexp.Regexp, topic Topic[K, V], opts ...Option) *Stream[K, V] {
 	n := addSource(b, b.nodeName(optionsOf(opts).name, "KSTREAM-SOURCE-"), nil, topic)
 	n.pattern = pattern
@@ -108,7 +108,7 @@ func startSource[K, V any](t *streamTask, at *nodeInstance, topics []string, int
 	}
 }
 
-// timestampOf returns the timestamp that the topic's settings give a record.
+// timestampOf returns a record's timestamp according to the topic's settings.
 func timestampOf[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], name string) int64 {
 	at := r.time
 	if topic.wallClock {

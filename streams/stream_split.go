@@ -39,13 +39,13 @@ func (p *BranchedStream[K, V]) route(r *rec[K, V], out *forwarder[K, V], nulls n
 	}
 }
 
-// Branch returns the stream of records for which f returns true and that no earlier branch has taken. The name of its
-// node is the name of the split followed by the option [WithName], or by the number of the branch.
+// Branch returns the stream of records for which f returns true and that match no earlier branch. The node's name is
+// the split's name followed by the name given with [WithName], or by the branch number.
 func (p *BranchedStream[K, V]) Branch(f func(K, V) bool, opts ...Option) *Stream[K, V] {
 	return p.branch(optionsOf(opts).name, fmt.Sprint(len(p.branches)+1), f)
 }
 
-// DefaultBranch returns the stream of records that no other branch has taken. It must be the last branch.
+// DefaultBranch returns the stream of records that match no other branch. It must be the last branch.
 func (p *BranchedStream[K, V]) DefaultBranch(opts ...Option) *Stream[K, V] {
 	return p.branch(optionsOf(opts).name, "0", nil)
 }
@@ -54,7 +54,7 @@ func (p *BranchedStream[K, V]) branch(given, numbered string, f func(K, V) bool)
 	if n := len(p.branches); n > 0 && p.branches[n-1].takes == nil {
 		p.s.b.fail("%s: cannot add a branch after the default branch", p.name)
 	}
-	suffix := p.s.b.nodeName(given, "KSTREAM-BRANCHCHILD-") // uses up an index, as in Java
+	suffix := p.s.b.nodeName(given, "KSTREAM-BRANCHCHILD-") // consumes a name index, as in Java
 	if given == "" {
 		suffix = numbered
 	}

@@ -4,12 +4,12 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// A Table holds the latest value of each key (Java's KTable). A record with a null value deletes the row of its key.
+// A Table holds the latest value of each key (Java's KTable). A record with a null value deletes its key's row.
 //
-// The result of an aggregation is always materialized in a store, and so is the result of an operator that got a
-// [KVStore] with a name. For [JoinTables] and its variants, the KVStore needs no name. A table that is read directly
-// from a topic or stream is otherwise materialized only if a later operator needs its rows. The rows of all other
-// tables are computed from their parent tables on demand.
+// The result of an aggregation is always materialized in a store, and so is the result of an operator that was given a
+// named [KVStore]. For [JoinTables] and its variants, the KVStore needs no name. A table that is read directly from a
+// topic or stream is otherwise materialized only if a later operator needs its rows. The rows of all other tables are
+// computed from their parent tables on demand.
 type Table[K, V any] struct {
 	b      *Builder
 	node   *node
@@ -29,7 +29,7 @@ type tableNode[K, V any] interface {
 	versioned() bool
 }
 
-// getterSupplier opens a getter in a task (Java's KTableValueGetterSupplier). stores are the stores that the getter
+// getterSupplier opens a getter in a task (Java's KTableValueGetterSupplier). It also lists the stores that the getter
 // needs.
 type getterSupplier[K, V any] struct {
 	stores []string
@@ -43,7 +43,7 @@ type getter[K, V any] interface {
 	isVersioned() bool
 }
 
-// getFunc is a getter of a table without a history.
+// getFunc is a getter for an unversioned table.
 type getFunc[K, V any] func(K) timestamped[V]
 
 func (f getFunc[K, V]) get(key K) timestamped[V]           { return f(key) }
@@ -98,7 +98,7 @@ func (s *sessionTable[K, V]) getterSupplier() getterSupplier[Windowed[K], V] {
 // sourceTable is a table whose rows come directly from a topic or stream.
 type sourceTable[K, V any] struct {
 	handle       KVStore[K, V]
-	name         string // of the store, if the table is materialized
+	name         string // store name, if the table is materialized
 	materialized bool
 	old          bool // downstream nodes need old values
 	node         *node
@@ -191,7 +191,7 @@ func storeOption[K, V any](b *Builder, o options) (handle KVStore[K, V], given b
 	return handle, ok
 }
 
-// withDefaultSerdes returns the store with the given serdes in place of those that it lacks.
+// withDefaultSerdes returns a copy of the store that uses the given serdes wherever it has none.
 func (s KVStore[K, V]) withDefaultSerdes(keys serde.Serde[K], values serde.Serde[V]) KVStore[K, V] {
 	if s.keys == nil {
 		s.keys = keys
@@ -202,8 +202,8 @@ func (s KVStore[K, V]) withDefaultSerdes(keys serde.Serde[K], values serde.Serde
 	return s
 }
 
-// TableFrom reads a topic as a table (StreamsBuilder.table). Pass a [KVStore] to query the table or to give it a
-// history.
+// TableFrom reads a topic as a table (StreamsBuilder.table). Pass a [KVStore] to query the table or to make it
+// versioned.
 func TableFrom[K, V any](b *Builder, topic Topic[K, V], opts ...Option) *Table[K, V] {
 	o := optionsOf(opts)
 	handle, _ := storeOption[K, V](b, o)
@@ -250,7 +250,7 @@ func GlobalTableFrom[K, V any](b *Builder, topic Topic[K, V], opts ...Option) *G
 	handle, _ := storeOption[K, V](b, o)
 	handle = handle.withDefaultSerdes(topic.keys, topic.values)
 	if handle.storeOptions.versioned {
-		b.fail("a global table cannot have a history")
+		b.fail("a global table cannot be versioned")
 	}
 	t := &sourceTable[K, V]{handle: handle, name: handle.name, global: true}
 	if t.name == "" {

@@ -78,7 +78,7 @@ type tableStep[K, V, A any] struct {
 
 const tableAggregate, tableReduce = "KTABLE-AGGREGATE-", "KTABLE-REDUCE-"
 
-// Count counts the rows of each group (KGroupedTable.count).
+// Count counts the rows in each group (KGroupedTable.count).
 func (g *GroupedTable[K, V]) Count(counts KVStore[K, int64], opts ...Option) *Table[K, int64] {
 	if counts.values == nil {
 		counts.values = serde.Int64
@@ -88,8 +88,8 @@ func (g *GroupedTable[K, V]) Count(counts KVStore[K, int64], opts ...Option) *Ta
 		func(_ K, _ V, n int64) int64 { return n - 1 }, counts, opts...)
 }
 
-// Reduce combines the values of each group (KGroupedTable.reduce). add adds a value to the result, and subtract removes
-// one.
+// Reduce combines the values of each group (KGroupedTable.reduce). The add function adds a value to the result, and the
+// subtract function removes one.
 func (g *GroupedTable[K, V]) Reduce(add, subtract func(agg, v V) V, results KVStore[K, V], opts ...Option) *Table[K, V] {
 	if results.values == nil {
 		results.values = g.values
@@ -107,7 +107,7 @@ func (g *GroupedTable[K, V]) Reduce(add, subtract func(agg, v V) V, results KVSt
 }
 
 // AggregateTable combines the values of each group into an aggregate, which starts as init() (KGroupedTable.aggregate).
-// add adds a value to the aggregate, and subtract removes one.
+// The add function adds a value to the aggregate, and the subtract function removes one.
 func AggregateTable[K, V, A any](g *GroupedTable[K, V], init func() A, add, subtract func(k K, v V, agg A) A,
 	results KVStore[K, A], opts ...Option) *Table[K, A] {
 	nulls := nullsOf[A]()
@@ -172,8 +172,8 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], s tableStep[K, V, A], re
 	return &Table[K, A]{b, n, results.keys, results.values, table}
 }
 
-// through adds a repartition topic whose records carry the old and the new value, and returns its source. The parameter
-// keys is the serde of the keys if g has none yet.
+// through adds a repartition topic whose records carry the old and the new value, and returns its source. It uses the
+// given key serde if g does not have one yet.
 func (g *GroupedTable[K, V]) through(sink, source, topic string, keys serde.Serde[K]) *node {
 	if g.keys == nil {
 		g.keys = keys

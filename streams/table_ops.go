@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// derivedTable is a table that is computed row by row from its parent. It is materialized only if the operator got a
-// KVStore with a name.
+// derivedTable is a table that is computed row by row from its parent. It is materialized only if the operator was
+// given a named KVStore.
 type derivedTable[K, V, V2 any] struct {
 	parent      *Table[K, V]
 	node        *node
@@ -69,7 +69,7 @@ func deriveTable[K, V, V2 any](t *Table[K, V], o options, prefix string, values 
 	keys := t.keys
 	handle, given := storeOption[K, V2](t.b, o)
 	if given {
-		// If the store has no name, Java does not materialize the table, but still uses up an index for generated names.
+		// If the store has no name, Java does not materialize the table, but still consumes a name index.
 		d.store, d.isVersioned = handle.name, handle.storeOptions.versioned
 		if d.store == "" {
 			t.b.nextStoreName(prefix)
@@ -105,7 +105,7 @@ func deriveTable[K, V, V2 any](t *Table[K, V], o options, prefix string, values 
 	return &Table[K, V2]{t.b, d.node, keys, values, d}
 }
 
-// derivedRows is the node of a derived table in a task.
+// derivedRows maintains a derived table within a task.
 type derivedRows[K, V, V2 any] struct {
 	table     *derivedTable[K, V, V2]
 	compute   func(K, opt[V]) opt[V2]
@@ -126,7 +126,7 @@ func (d derivedRows[K, V, V2]) process(r *update[K, V]) {
 		was = d.compute(r.key.v, c.old)
 	}
 	if d.skipEmpty && d.table.old && !now.ok && !was.ok && !d.table.parent.impl.versioned() {
-		return // only a versioned table needs this update, because it ends the validity of an earlier version
+		return // only a versioned table needs this update, because it supersedes an earlier version
 	}
 	if d.state != nil {
 		var kept bool
@@ -184,8 +184,8 @@ type ValueTransformer[K, V, V2 any] interface {
 }
 
 // TransformTableValues replaces the value of each row with the result of a [ValueTransformer] (KTable.transformValues).
-// Connect stores with the option [WithStores]. If the table is not materialized, each operator that looks up its rows
-// has its own ValueTransformer, which computes a row again for each lookup.
+// Connect stores with the [WithStores] option. If the table is not materialized, each operator that looks up its rows
+// has its own ValueTransformer, which recomputes the row on every lookup.
 func TransformTableValues[K, V, V2 any](t *Table[K, V], supplier func() ValueTransformer[K, V, V2], opts ...Option) *Table[K, V2] {
 	nulls, o := nullsOf[V2](), optionsOf(opts)
 	table := deriveTable(t, o, "KTABLE-TRANSFORMVALUES-", nil, false, func(task *streamTask, at *nodeInstance) func(K, opt[V]) opt[V2] {
@@ -232,8 +232,8 @@ func (t *Table[K, V]) toStream(name string) *Stream[K, V] {
 	return &Stream[K, V]{b: t.b, node: n, keys: t.keys, values: t.values}
 }
 
-// ToStreamWithKey is like [Table.ToStream] with new keys (KTable.toStream with a KeyValueMapper). f does not receive
-// the value, because deletions have none.
+// ToStreamWithKey is like [Table.ToStream], but also replaces the keys (KTable.toStream with a KeyValueMapper). f does
+// not receive the value, because deletions have none.
 func ToStreamWithKey[K, V, K2 any](t *Table[K, V], f func(K) K2, opts ...Option) *Stream[K2, V] {
 	s := t.toStream(t.b.nodeName(optionsOf(opts).name, "KTABLE-TOSTREAM-"))
 	return derive(s, t.b.nextName("KSTREAM-KEY-SELECT-"), nil, s.values, true, func(_ *streamTask, out *forwarder[K2, V]) func(*rec[K, V]) {

@@ -17,7 +17,7 @@ import (
 // KIP-328).
 type Suppression struct {
 	wait   time.Duration
-	closes bool // rows stay until their window closes; the field wait has no effect
+	closes bool // rows are held until their window closes; s.wait is ignored
 	buffer BufferConfig
 }
 
@@ -79,7 +79,7 @@ func (t *Table[K, V]) windowGrace(s Suppression) int64 {
 	return grace
 }
 
-// upstreamGrace returns the longest grace period of the window aggregations before the node.
+// upstreamGrace returns the longest grace period among the window aggregations upstream of the node.
 func (n *node) upstreamGrace() (grace int64, ok bool) {
 	if n.hasGrace {
 		return n.grace, true
@@ -115,8 +115,8 @@ func (s *suppressedTable[K, V]) getterSupplier() getterSupplier[K, V] {
 	}}
 }
 
-// suppressBuffer is the buffer of a suppression in a task. It writes its changelog only at a commit, because most rows
-// do not stay in the buffer for long.
+// suppressBuffer is the buffer of a suppression in a task. It writes its changelog only on commit, because most rows do
+// not stay in the buffer for long.
 type suppressBuffer[K, V any] struct {
 	keys   serde.Serde[K]
 	values serde.Serde[V]
@@ -164,7 +164,7 @@ func (s *suppressBuffer[K, V]) flush() {
 	clear(s.dirty)
 }
 
-// suppressor is the node of a suppression in a task.
+// suppressor runs a suppression within a task.
 type suppressor[K, V any] struct {
 	Suppression
 	wait     int64
@@ -202,7 +202,7 @@ func (p *suppressor[K, V]) full() bool {
 	return b.MaxRecords > 0 && p.state.rows.Len() > b.MaxRecords || b.MaxBytes > 0 && p.state.rows.Bytes() > b.MaxBytes
 }
 
-// emit forwards the first row of the buffer.
+// emit forwards the first row in the buffer.
 func (p *suppressor[K, V]) emit() {
 	w, _ := p.state.rows.First()
 	r := w.Record

@@ -46,8 +46,8 @@ type taskConfig struct {
 	ApplicationID string
 	Partition     int32
 	Now           time.Time              // the wall clock when the task starts
-	Partitions    func(topic string) int // for sinks with a partitioner; nil means one partition for each topic
-	EmitInterval  time.Duration          // see Config.EmitInterval; 0 emits at each record
+	Partitions    func(topic string) int // for sinks with a partitioner; nil means one partition per topic
+	EmitInterval  time.Duration          // see Config.EmitInterval; 0 emits after every record
 	Errors        ErrorHandlers
 	StateDir      string // "" keeps the database in memory
 	cache         *cacheBudget
@@ -91,7 +91,7 @@ type streamTask struct {
 	now        int64 // wall clock
 	streamTime int64 // highest timestamp so far, -1 before the first record
 	input      engine.Message
-	hasInput   bool  // false in a punctuation and at a commit
+	hasInput   bool  // false in a punctuation and during a commit
 	time       int64 // timestamp of the current record, for the changelog
 	commit     bool
 	partition  map[string]int64 // partition time by topic
@@ -101,7 +101,7 @@ type streamTask struct {
 // source is a source node in a task.
 type source struct {
 	receive func(m engine.Message)
-	time    func(m engine.Message) int64 // returns the timestamp of a waiting record; nil: records keep their own
+	time    func(m engine.Message) int64 // extracts a queued record's timestamp; nil means use it as is
 	pattern *regexp.Regexp
 }
 
@@ -112,8 +112,8 @@ type nodeInstance struct {
 	processed int64 // number of records, for the metrics
 }
 
-// newTask starts a task that runs all subtopologies. The caller has to feed the records of repartition topics back to the
-// task.
+// newTask starts a task that runs all subtopologies. The caller must feed records written to repartition topics back to
+// the task.
 func (t *Topology) newTask(config taskConfig, out engine.Output) (*streamTask, error) {
 	task, err := t.openTask(config, out)
 	if err == nil {
@@ -223,8 +223,8 @@ func (t *streamTask) Tick(now time.Time) (err error) {
 	return nil
 }
 
-// Flush implements engine.Task. A cache forwards its changes, which can cause changes in stores that were flushed
-// before. Flush therefore repeats until the changes have passed through all stores.
+// Flush implements engine.Task. A cache forwards its changes, which can modify stores that have already been flushed.
+// Flush therefore repeats until the changes have passed through all stores.
 func (t *streamTask) Flush() (err error) {
 	defer t.recoverError(&err)
 	for range t.flushes {
@@ -235,8 +235,8 @@ func (t *streamTask) Flush() (err error) {
 	return nil
 }
 
-// commitMetadata returns the metadata to commit with an offset of a topic: the partition time, and the time up to
-// which results of closed windows have been emitted. It has Java's encoding (KIP-568).
+// commitMetadata returns the metadata to commit with a topic's offset: the partition time, and the time up to which
+// results of closed windows have been emitted. It uses Java's encoding (KIP-568).
 func (t *streamTask) commitMetadata(topic string) string {
 	time, ok := t.partition[topic]
 	if !ok {
@@ -245,8 +245,8 @@ func (t *streamTask) commitMetadata(topic string) string {
 	return layout.OffsetMetadata{Time: time, Emitted: t.emitted}.Encode()
 }
 
-// resumeFrom restores the times in the metadata that was committed with an offset of a topic. It ignores metadata in a
-// different format.
+// resumeFrom restores the times from the metadata that was committed with a topic's offset. It ignores metadata in an
+// unrecognized format.
 func (t *streamTask) resumeFrom(topic, progress string) {
 	p, ok := layout.ParseOffsetMetadata(progress)
 	if !ok {
@@ -313,7 +313,7 @@ func (t *streamTask) topic(name string, internal bool) string {
 	return name
 }
 
-// forwarder passes the records of a node to its children.
+// forwarder passes a node's output records to its children.
 type forwarder[K, V any] struct{ children []childNode[K, V] }
 
 type childNode[K, V any] struct {
@@ -341,7 +341,7 @@ func (o *forwarder[K, V]) forward(r *rec[K, V]) {
 	}
 }
 
-// run passes a record to a child. It also handles the errors of the child, so that the record still reaches the other
+// run passes a record to a child. It also handles the child's errors, so that the record still reaches the other
 // children (KIP-1033).
 func (k *childNode[K, V]) run(r *rec[K, V]) {
 	defer k.at.recoverNode()
@@ -353,7 +353,7 @@ func (k *childNode[K, V]) run(r *rec[K, V]) {
 	k.process(r)
 }
 
-// forwardTo passes a record to the child with the given name only.
+// forwardTo passes a record only to the child with the given name.
 func (o *forwarder[K, V]) forwardTo(name string, r *rec[K, V]) error {
 	for i := range o.children {
 		if o.children[i].at.node.name == name {
@@ -364,8 +364,8 @@ func (o *forwarder[K, V]) forwardTo(name string, r *rec[K, V]) error {
 	return fmt.Errorf("streams: no child node %q", name)
 }
 
-// addNode adds a processor node. The function make is called once for each task, and returns the function that processes
-// a record.
+// addNode adds a processor node. The make function is called once for each task, and returns the function that
+// processes a record.
 func addNode[K, V, K2, V2 any](b *Builder, name string, parents []*node, stores []string,
 	make func(t *streamTask, out *forwarder[K2, V2]) func(*rec[K, V])) *node {
 	n := &node{name: name, kind: processorNode, parents: parents}

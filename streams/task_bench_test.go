@@ -16,7 +16,7 @@ type nowhere struct{}
 func (nowhere) Send(engine.Message) {}
 func (nowhere) Log(engine.Message)  {}
 
-// BenchmarkTask measures the cost of the engine for each record: decoding, operators, stores and encoding.
+// BenchmarkTask measures the engine's per-record cost: decoding, operators, stores and encoding.
 func BenchmarkTask(b *testing.B) {
 	for name, build := range map[string]func(b *streams.Builder){
 		"MapValues": func(b *streams.Builder) { streams.MapValues(stream(b, "in"), same).To(topicOf("out")) },

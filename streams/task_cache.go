@@ -2,7 +2,7 @@ package streams
 
 import "sync/atomic"
 
-// cacheBudget limits the total size of the record caches of an app.
+// cacheBudget limits the total size of an app's record caches.
 type cacheBudget struct {
 	max  int64
 	used atomic.Int64
@@ -20,7 +20,7 @@ type recordCache[K, A any] struct {
 	log   *changelog
 	rows  map[string]*cachedRow[K, A]
 	order []*cachedRow[K, A]       // ordered by first change
-	last  *cachedRow[K, A]         // the latest change, until deferred has set its headers
+	last  *cachedRow[K, A]         // the latest change, until c.deferred sets its headers
 	out   *forwarder[K, change[A]] // nil if changes only go to the changelog
 	old   *bool                    // whether downstream nodes need old values
 }
@@ -38,7 +38,7 @@ type cachedRow[K, A any] struct {
 	evicted   bool     // the store has already deleted the row from the changelog
 }
 
-// cachedRowOverhead is the approximate size of a cached row in addition to its key and value, as in Java.
+// cachedRowOverhead is the approximate size of a cached row, not counting its key and value, as in Java.
 const cachedRowOverhead = 150
 
 // newRecordCache returns a cache for a store, or nil if the store is not cached or the cache size is 0.
@@ -61,15 +61,15 @@ func (c *recordCache[K, A]) setForwarder(out *forwarder[K, change[A]], old *bool
 // has reports whether the cache has a change to the row.
 func (c *recordCache[K, A]) has(key []byte) bool { return c.rows[string(key)] != nil }
 
-// evicted is called when the store has deleted a row to make space, and written the deletion to the changelog. A pending
-// change to the row is still forwarded, but must not get into the changelog after the deletion.
+// evicted is called when the store has evicted a row and written the deletion to the changelog. A pending change to the
+// row is still forwarded, but must not be written to the changelog after the deletion.
 func (c *recordCache[K, A]) evicted(key []byte) {
 	if c != nil && c.has(key) {
 		c.rows[string(key)].evicted = true
 	}
 }
 
-// put adds a change. was is the value before the change. put uses it only for the first change to a row.
+// put adds a change. The previous value, was, is used only for the first change to a row.
 func (c *recordCache[K, A]) put(row cachedRow[K, A], was opt[A]) {
 	entry := c.rows[string(row.bytes)]
 	if entry == nil {
@@ -81,13 +81,13 @@ func (c *recordCache[K, A]) put(row cachedRow[K, A], was opt[A]) {
 	c.task.cache.grow(int64(len(row.value) - len(entry.value)))
 	row.old = entry.old
 	*entry = row
-	if c.last = entry; c.out == nil { // otherwise, deferred calls limit after it has set the headers
+	if c.last = entry; c.out == nil { // otherwise, c.deferred calls c.limit after setting the headers
 		c.limit()
 	}
 }
 
 // deferred reports whether the last change to the store is in the cache. If so, the operator must not forward the
-// change, because the cache does that later. headers are those of the record that caused the change.
+// change, because the cache does that later. The headers are those of the record that caused the change.
 func (c *recordCache[K, A]) deferred(headers []Header) bool {
 	if c == nil {
 		return false

@@ -9,10 +9,10 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
-// ErrorAction is the decision of an error handler about a record.
+// ErrorAction is what an error handler decides to do with a record.
 type ErrorAction int
 
-// The decisions of error handlers (Java's FAIL and CONTINUE, and CONTINUE with a dead letter).
+// These are the actions that an error handler can return (Java's FAIL and CONTINUE, and CONTINUE with a dead letter).
 const (
 	Fail       ErrorAction = iota // stop the task, and with it the app
 	Skip                          // drop the record
@@ -23,9 +23,8 @@ const (
 type ErrorHandlers struct {
 	// OnDecode is called if the key or value of a record cannot be decoded (Java's DeserializationExceptionHandler).
 	OnDecode func(*RecordError) ErrorAction
-	// OnProcess is called if a function of the application returns an error or panics (Java's
-	// ProcessingExceptionHandler, KIP-1033). [Skip] drops only the result of the node that failed; other branches still
-	// process the record.
+	// OnProcess is called if an application function returns an error or panics (Java's ProcessingExceptionHandler,
+	// KIP-1033). [Skip] drops only the result of the node that failed; other branches still process the record.
 	OnProcess func(*RecordError) ErrorAction
 	// OnEncode is called if a result cannot be encoded (Java's ProductionExceptionHandler).
 	OnEncode func(*RecordError) ErrorAction
@@ -41,8 +40,8 @@ func AlwaysSkip(*RecordError) ErrorAction { return Skip }
 func AlwaysDeadLetter(*RecordError) ErrorAction { return DeadLetter }
 
 // A RecordError describes a record that could not be processed. Key and Value are the bytes of the input record. If the
-// error occurred in a punctuation or at a commit, they are nil, and Topic, Partition, Offset and Timestamp are those of
-// the last input record.
+// error occurred in a punctuation or during a commit, they are nil, and Topic, Partition, Offset and Timestamp are
+// those of the last input record.
 type RecordError struct {
 	Node      string
 	Topic     string
@@ -54,7 +53,7 @@ type RecordError struct {
 	Err       error
 	Stack     string // stack trace, if Err was a panic
 
-	noInput bool // the error occurred in a punctuation or at a commit
+	noInput bool // the error occurred in a punctuation or during a commit
 }
 
 type failureKind int
@@ -68,7 +67,7 @@ const (
 // Error implements error.
 func (e *RecordError) Error() string {
 	if e.noInput {
-		return fmt.Sprintf("streams: node %s failed in a punctuation or at a commit: %v", e.Node, e.Err)
+		return fmt.Sprintf("streams: node %s failed in a punctuation or during a commit: %v", e.Node, e.Err)
 	}
 	return fmt.Sprintf("streams: node %s failed at %s-%d offset %d: %v", e.Node, e.Topic, e.Partition, e.Offset, e.Err)
 }
@@ -77,9 +76,9 @@ func (e *RecordError) Error() string {
 func (e *RecordError) Unwrap() error { return e.Err }
 
 // The functions that pass records between nodes do not return errors, so that forwarding a record needs no error
-// checks. Errors are panics instead. A nodeError panic ends at the node that caused it, where an error handler decides
-// what to do. If the task has to stop, a taskError panic continues from there to the called method of the task, which
-// returns it as an error (see recoverError).
+// checks. They panic instead. A nodeError panic is recovered at the node that caused it, where an error handler decides
+// what to do. If the task has to stop, a taskError panic propagates from there up to the task method that was called,
+// which returns it as an error (see recoverError).
 type (
 	nodeError struct {
 		err  error
@@ -95,7 +94,7 @@ func must(err error) {
 	}
 }
 
-// recoverNode is deferred around each node. It turns a panic of the node into a RecordError and calls the error
+// recoverNode is deferred around each node. It turns a panic in the node into a RecordError and calls the error
 // handler.
 func (p *nodeInstance) recoverNode() {
 	switch cause := recover().(type) {
@@ -136,7 +135,7 @@ func (p *nodeInstance) failed(err error, kind failureKind, stack string) {
 	t.drop()
 }
 
-// letter returns the record for the dead letter topic: the input record with the headers of KIP-1034.
+// letter returns the record for the dead letter topic: the input record with the headers defined by KIP-1034.
 func (e *RecordError) letter(topic string) engine.Message {
 	header := func(name, value string) Header { return Header{Key: "__streams.errors." + name, Value: []byte(value)} }
 	return engine.Message{Topic: topic, Partition: -1, Key: e.Key, Value: e.Value, Timestamp: e.Timestamp, Headers: []Header{
@@ -150,7 +149,7 @@ func (e *RecordError) letter(topic string) engine.Message {
 }
 
 // recoverError is deferred in the methods of a task. It sets err to the error that stopped the task. This includes the
-// errors with which stores panic if they cannot read or write their rows.
+// errors that stores panic with when they cannot read or write their rows.
 func (t *streamTask) recoverError(err *error) {
 	switch cause := recover().(type) {
 	case nil:

@@ -16,7 +16,7 @@ type brokenStore struct{ BytesStore }
 func (brokenStore) Get([]byte) []byte { panic(errDisk) }
 func (brokenStore) Put(_, _ []byte)   { panic(errDisk) }
 
-// If a store fails during a restore or a query, the caller gets an error. A panic would end the process.
+// If a store fails during a restore or a query, the caller gets an error. A panic would crash the process.
 func TestStoreFailureIsReturned(t *testing.T) {
 	b := NewBuilder()
 	rows := NewKVStore("latest", serde.String, serde.String).WithSupplier(func(TaskID, string) (BytesStore, error) { return brokenStore{}, nil })

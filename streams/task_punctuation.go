@@ -9,7 +9,7 @@ import (
 // PunctuationType is the clock that a punctuation uses (Java's PunctuationType).
 type PunctuationType int
 
-// The clocks of punctuations.
+// These are the clocks that a punctuation can use.
 const (
 	// StreamTime advances with the timestamps of records. The first record triggers a punctuation. After that, one is
 	// due after each interval, but at most one per record.
@@ -19,7 +19,7 @@ const (
 	WallClockTime
 )
 
-// schedule contains the punctuations of one clock. punctuate sorts them by the time at which they are due.
+// schedule contains the punctuations that use one clock. The punctuate method sorts them by due time.
 type schedule []*punctuation
 
 type punctuation struct {

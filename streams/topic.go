@@ -8,7 +8,7 @@ import (
 )
 
 // A Topic describes a topic: its name, the serdes of its keys and values, and how sources and sinks use it. The same
-// Topic serves sources, sinks and tests. The With methods return changed copies.
+// Topic serves sources, sinks and tests. The With methods return modified copies.
 type Topic[K, V any] struct {
 	name        string
 	keys        serde.Serde[K]
@@ -59,7 +59,7 @@ func (t Topic[K, V]) WithPartitioner(f func(r Record[K, V], partitions int) []in
 // AutoOffsetReset).
 type OffsetReset int
 
-// The positions at which a source can start.
+// These are the positions at which a source can start.
 const (
 	Earliest OffsetReset = iota
 	Latest
@@ -86,7 +86,7 @@ func PartitionTimeOnInvalidTimestamp[K, V any](r Record[K, V], partitionTime tim
 		return r.Timestamp, nil
 	}
 	if partitionTime.IsZero() {
-		return time.Time{}, errors.New("the record has no valid timestamp, and neither has any earlier record of its partition")
+		return time.Time{}, errors.New("the record has no valid timestamp, nor does any earlier record in its partition")
 	}
 	return partitionTime, nil
 }

@@ -29,8 +29,8 @@ func newTopology(b *Builder) *Topology {
 	return &Topology{nodes: b.nodes, stores: b.stores, repartitions: b.repartitions, subtopologies: subtopologiesOf(b), wrapper: b.wrapper, copartitions: b.copartitions}
 }
 
-// markNullKeyUsers sets wantsNullKeys on all nodes before a left or outer join (KIP-962). It relies on the order of
-// nodes: each one comes after its parents, and the source of a repartition topic after its sink.
+// markNullKeyUsers sets wantsNullKeys on all nodes upstream of a left or outer join (KIP-962). It relies on the order
+// of nodes: each one comes after its parents, and the source of a repartition topic after its sink.
 func markNullKeyUsers(nodes []*node) {
 	for _, n := range slices.Backward(nodes) {
 		if !n.wantsNullKeys {

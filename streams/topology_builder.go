@@ -69,7 +69,7 @@ func NewBuilder(opts ...BuilderOption) *Builder {
 	return b
 }
 
-// node is a node of the topology. It is not generic: the function start, which adds the node to a task, knows the types
+// node is a node of the topology. It is not generic: its start function, which adds the node to a task, knows the types
 // of the records.
 type node struct {
 	id         int
@@ -80,7 +80,7 @@ type node struct {
 	stores     []string
 	topics     []string       // the topics that a source reads
 	pattern    *regexp.Regexp // matches the topics that a source reads, or nil
-	target     string         // of a sink: how Describe prints its topic
+	target     string         // how Describe prints a sink's topic
 	internal   bool           // source or sink of a repartition topic
 	global     bool
 	position   string
@@ -88,9 +88,9 @@ type node struct {
 	reset      OffsetReset
 	eventTime  bool         // a source that has a timestamp extractor
 	wallClock  bool         // a source that uses the wall clock as the timestamp
-	shared     bool         // a source that several streams of the same topics use
-	recordType reflect.Type // type of the records of a source
-	grace      int64        // of a window aggregation, for suppressions
+	shared     bool         // a source shared by streams that read the same topics
+	recordType reflect.Type // a source's record type
+	grace      int64        // a window aggregation's grace period, used by suppressions
 	hasGrace   bool
 	writer     *node // the sink that feeds the source of a repartition topic
 	// wantsNullKeys reports that this node or a later one processes records without a key, as left and outer joins do.
@@ -105,17 +105,17 @@ const (
 	sinkNode
 )
 
-// storeNode is a store of the topology. It is not generic: the function open, which opens the store for a task, knows
+// storeNode is a store of the topology. It is not generic: its open function, which opens the store for a task, knows
 // the types of the keys and values.
 type storeNode struct {
 	name       string
 	logged     bool
 	backend    StoreBackend // nil: in memory
 	changelog  string       // the source topic of a table, if that serves as its changelog
-	windowed   bool         // changelog records are compacted, and also deleted after a time
-	uniqueKeys bool         // each key is written once, so changelog records are deleted after a time but not compacted
+	windowed   bool         // changelog records are compacted, and also deleted by retention
+	uniqueKeys bool         // each key is written once, so changelog records are deleted by retention but not compacted
 	versioned  bool         // the changelog is compacted only after a delay
-	retention  int64        // of windows or versions, in milliseconds
+	retention  int64        // how long windows or versions are kept, in milliseconds
 	global     bool
 	position   string
 	open       func(t *streamTask) any
@@ -133,8 +133,8 @@ func (b *Builder) nextStoreName(prefix string) string { return b.nextName(prefix
 // nodeName returns name, or a generated name with the prefix if name is empty.
 func (b *Builder) nodeName(name, prefix string) string { return b.nodeNameWithSuffix(name, "", prefix) }
 
-// nodeNameWithSuffix returns name with a suffix, or a generated name with the prefix if name is empty. It uses up an
-// index in either case, as Java does: naming one operator must not rename the operators after it.
+// nodeNameWithSuffix returns name with a suffix, or a generated name with the prefix if name is empty. It consumes a
+// name index in either case, as Java does: naming one operator must not rename the operators after it.
 func (b *Builder) nodeNameWithSuffix(name, suffix, prefix string) string {
 	generated := b.nextName(prefix)
 	if name != "" {
@@ -207,7 +207,7 @@ func serdeOrDefault[T any](given serde.Serde[T]) serde.Serde[T] {
 	return given
 }
 
-// requireSerde is like serdeOrDefault, and records an error if the type has no default serde.
+// requireSerde is like serdeOrDefault, but records an error if the type has no default serde.
 func requireSerde[T any](b *Builder, given serde.Serde[T], what string) serde.Serde[T] {
 	s := serdeOrDefault(given)
 	if s == nil {
@@ -216,8 +216,8 @@ func requireSerde[T any](b *Builder, given serde.Serde[T], what string) serde.Se
 	return s
 }
 
-// Build checks the topology and returns it. The error joins all errors of the calls that built the topology, each with
-// its file and line. The Builder must not be used afterwards.
+// Build checks the topology and returns it. The returned error joins the errors from all the calls that built the
+// topology, each with its file and line. The Builder must not be used afterwards.
 func (b *Builder) Build() (*Topology, error) {
 	if len(b.nodes) == 0 {
 		b.fail("empty topology")

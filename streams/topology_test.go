@@ -34,7 +34,7 @@ var rounds = func() int {
 	return n
 }()
 
-// raw returns the engine's driver that a test driver uses. Its records are bytes.
+// raw returns the engine driver underlying a test driver. It works with raw bytes.
 func raw(d *streamstest.Driver) *engine.Driver { return engine.Unwrap(d) }
 
 // run starts a topology with a configuration.
@@ -88,8 +88,8 @@ func TestBuildReportsAllErrorsWithPosition(t *testing.T) {
 	}
 }
 
-// Functions are not called for nulls that their parameters cannot represent. Operators on values pass such records on.
-// Operators that compute a key or an aggregate from the value drop them.
+// Functions are not called for nulls that their parameters cannot represent. Operators that transform only the value
+// forward such records. Operators that compute a key or an aggregate from the value drop them.
 func TestFunctionsAreNotCalledForNullsTheyCannotRepresent(t *testing.T) {
 	d := run(t, streams.Config{}, func(b *streams.Builder) {
 		s := streams.StreamFrom(b, words)
@@ -162,7 +162,7 @@ func TestFailedRecordsStopTaskOrBecomeDeadLetters(t *testing.T) {
 
 var numbers2 = streams.NewTopic("numbers2", serde.String, serde.Int64)
 
-// A task that has restored its stores from the changelogs has the same results as the one that wrote them.
+// A task that has restored its stores from the changelogs produces the same results as the task that wrote them.
 func TestRestoreFromChangelog(t *testing.T) {
 	for _, name := range []string{"agg/aggregate", "table/groupBy-aggregate", "window/hopping20a5-g10", "window/session10-g10", "suppress/timelimit15",
 		"ss-outer/b10a10g15", "tt-outer-materialized", "st-left-versioned1000", "st-left-versioned1000-grace12", "fk-left"} {
@@ -288,8 +288,8 @@ func TestProcessValuesKeepsKeys(t *testing.T) {
 	streamstest.NewOutput(d, answers).Want("k=v!")
 }
 
-// A cache forwards its changes at a commit, when the task has no input record. ProcessValues must accept them, and keep
-// their keys.
+// A cache forwards its changes during a commit, when the task has no input record. ProcessValues must accept them, and
+// keep their keys.
 func TestProcessValuesForwardsChangesOfCachedStore(t *testing.T) {
 	d := run(t, streams.Config{CacheMaxBytes: 1000}, func(b *streams.Builder) {
 		latest := streams.StreamFrom(b, words).GroupByKey().Reduce(func(_, v string) string { return v }, streams.NewKVStore("latest", serde.String, serde.String).WithCaching())
@@ -355,7 +355,7 @@ func TestPartitionTimeReplacesInvalidTimestamps(t *testing.T) {
 	}
 }
 
-func TestStoresWithoutSerdesUseThoseOfTheirTopic(t *testing.T) {
+func TestStoresWithoutSerdesInheritTopicSerdes(t *testing.T) {
 	type point struct{ X, Y int } // has no default serde
 	store := streams.NewKVStore[string, point]("points", nil, nil)
 	topic := streams.NewTopic("in", serde.String, serde.JSON[point]())
@@ -373,7 +373,7 @@ func TestStoresWithoutSerdesUseThoseOfTheirTopic(t *testing.T) {
 	}
 }
 
-func TestLRUStoreDeletesLeastRecentlyUsedRow(t *testing.T) {
+func TestLRUStoreEvictsLeastRecentlyUsedRow(t *testing.T) {
 	d := run(t, streams.Config{}, func(b *streams.Builder) {
 		streams.StreamFrom(b, words).GroupByKey().Count(streams.NewKVStore("few", serde.String, serde.Int64).WithLRU(2))
 	})
@@ -390,11 +390,11 @@ func TestLRUStoreDeletesLeastRecentlyUsedRow(t *testing.T) {
 	}
 	gone := slices.ContainsFunc(raw(d).Logged(), func(m engine.Message) bool { return string(m.Key) == "b" && m.Value == nil })
 	if !gone {
-		t.Error("the changelog has no deletion of b")
+		t.Error("the changelog has no tombstone for b")
 	}
 }
 
-// lookupProcessor uses the value of each record as a key, and forwards the value that a store has for this key.
+// lookupProcessor uses the value of each record as a key, and forwards the value stored under that key.
 type lookupProcessor struct {
 	store streams.KVStore[string, string]
 	rows  *streams.KVState[string, string]
@@ -494,7 +494,7 @@ func TestPartitionerChoosesPartitions(t *testing.T) {
 	}
 }
 
-// days are calendar days in a time zone, which are 23 to 25 hours long.
+// days defines windows of calendar days in a time zone, which are 23 to 25 hours long.
 type days struct{ zone *time.Location }
 
 func (d days) Size() time.Duration        { return 25 * time.Hour }

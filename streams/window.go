@@ -25,7 +25,7 @@ type TimeWindows struct{ size, advance, grace time.Duration }
 // Tumbling returns windows that follow each other without gaps or overlaps (TimeWindows.ofSizeWithNoGrace).
 func Tumbling(size time.Duration) TimeWindows { return TimeWindows{size: size, advance: size} }
 
-// Hopping returns windows that overlap: a new one starts after each advance interval (TimeWindows.advanceBy).
+// Hopping returns overlapping windows: a new one starts every advance interval (TimeWindows.advanceBy).
 func Hopping(size, advance time.Duration) TimeWindows {
 	return TimeWindows{size: size, advance: advance}
 }
@@ -54,7 +54,7 @@ func (w TimeWindows) WindowsFor(t time.Time) iter.Seq2[time.Time, time.Time] {
 	}
 }
 
-// Unlimited returns a single window without an end, which contains all records since start (Java's UnlimitedWindows).
+// Unlimited returns a single window that never ends, which contains all records since start (Java's UnlimitedWindows).
 func Unlimited(start time.Time) Windows { return unlimited{start} }
 
 type unlimited struct{ start time.Time }
@@ -83,11 +83,11 @@ func (w SlidingWindows) WithGrace(d time.Duration) SlidingWindows {
 	return w
 }
 
-// SessionWindows group the records of a key into sessions. A session ends when no record arrives for longer than the
+// SessionWindows group each key's records into sessions. A session ends when no record arrives for longer than the
 // inactivity gap (Java's SessionWindows).
 type SessionWindows struct{ gap, grace time.Duration }
 
-// Sessions returns sessions with an inactivity gap (SessionWindows.ofInactivityGapWithNoGrace).
+// Sessions returns session windows with the given inactivity gap (SessionWindows.ofInactivityGapWithNoGrace).
 func Sessions(gap time.Duration) SessionWindows { return SessionWindows{gap: gap} }
 
 // WithGrace sets how long after the inactivity gap, in stream time, a session accepts late records. The default is 0.
@@ -122,7 +122,7 @@ func (w windowSpec) check(b *Builder) {
 	}
 }
 
-// maxRetention is practically forever, but small enough that sums do not overflow.
+// maxRetention is effectively infinite, but small enough that sums do not overflow.
 const maxRetention = math.MaxInt64 / 8
 
 func (w windowSpec) size() int64 {
@@ -179,7 +179,7 @@ func (w windowSpec) windowEnd(start int64) int64 {
 	return start + w.size()
 }
 
-// closed reports whether a window with this end has closed. The parameter close is stream time minus the grace period.
+// closed reports whether a window with this end has closed. The close argument is stream time minus the grace period.
 func (w windowSpec) closed(end, close int64) bool {
 	if w.sliding != nil {
 		return end < close
@@ -187,21 +187,21 @@ func (w windowSpec) closed(end, close int64) bool {
 	return end <= close
 }
 
-// WindowedBy groups the stream by time window in addition to its keys (KGroupedStream.windowedBy).
+// WindowedBy groups the stream by time window as well as by key (KGroupedStream.windowedBy).
 func (g *GroupedStream[K, V]) WindowedBy(w Windows) *WindowedStream[K, V] {
 	spec := windowSpec{windows: w}
 	spec.check(g.s.b)
 	return &WindowedStream[K, V]{g: g, w: spec}
 }
 
-// WindowedBySliding groups the stream by sliding window in addition to its keys (KGroupedStream.windowedBy).
+// WindowedBySliding groups the stream by sliding window as well as by key (KGroupedStream.windowedBy).
 func (g *GroupedStream[K, V]) WindowedBySliding(w SlidingWindows) *WindowedStream[K, V] {
 	spec := windowSpec{sliding: &w}
 	spec.check(g.s.b)
 	return &WindowedStream[K, V]{g: g, w: spec}
 }
 
-// WindowedBySession groups the stream by session in addition to its keys (KGroupedStream.windowedBy).
+// WindowedBySession groups the stream by session as well as by key (KGroupedStream.windowedBy).
 func (g *GroupedStream[K, V]) WindowedBySession(w SessionWindows) *SessionWindowedStream[K, V] {
 	w.check(g.s.b)
 	return &SessionWindowedStream[K, V]{g: g, w: w}
@@ -244,7 +244,7 @@ type closeEmitter struct {
 	task     *streamTask
 	store    string
 	slack    int64
-	next     int64 // wall clock time in ms from which results are due again
+	next     int64 // wall clock time, in ms, at which results are next due
 	observed int64 // stream time of this operator
 }
 
@@ -263,7 +263,7 @@ func (c *closeEmitter) emittedUntil() int64 {
 
 // due reports whether it is time to emit the results of the windows that have closed since results were last emitted.
 // It returns true at most once per Config.EmitInterval, unless stream time has advanced so far that windows could
-// expire before their results are emitted. The parameter close is stream time minus the grace period.
+// expire before their results are emitted. The close argument is stream time minus the grace period.
 func (c *closeEmitter) due(close int64) bool {
 	if !c.enabled || close <= c.emittedUntil() {
 		return false

@@ -6,11 +6,11 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// CountByWindow counts the records of each key and window (TimeWindowedKStream.count). Unlike [GroupedStream.Count], it
-// also counts records with a null value, except in sliding windows.
+// CountByWindow counts records by key and window (TimeWindowedKStream.count). Unlike [GroupedStream.Count], it also
+// counts records with a null value, except in sliding windows.
 func CountByWindow[K, V any](g *WindowedStream[K, V], counts WindowStore[K, int64], opts ...Option) *Table[Windowed[K], int64] {
 	if counts.name == "" && counts.isSet() && g.w.sliding == nil {
-		g.g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java also skips a number in generated names here
+		g.g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java consumes a name index here
 	}
 	if counts.values == nil {
 		counts.values = serde.Int64
@@ -79,7 +79,7 @@ func cogroupWindows[K, A any](c *CogroupedStream[K, A], w windowSpec, init func(
 	return &Table[Windowed[K], A]{c.b, n, windowedKeys(results.keys, w), results.values, table}
 }
 
-// windowAggregate is the node of a window aggregation in a task.
+// windowAggregate runs a window aggregation within a task.
 type windowAggregate[K, V, A any] struct {
 	closeEmitter
 	step  step[K, V, A]
@@ -109,7 +109,7 @@ func (a *windowAggregate[K, V, A]) process(r *rec[K, V]) {
 	}
 	a.observed = max(a.observed, r.time)
 	closeTime := a.observed - a.w.grace()
-	if !a.w.segmentedExpiry && a.due(closeTime) { // before this record makes windows expire
+	if !a.w.segmentedExpiry && a.due(closeTime) { // emit before this record expires any windows
 		a.sendClosed(r, closeTime)
 	}
 	a.add(r, closeTime)
@@ -134,7 +134,7 @@ func (a *windowAggregate[K, V, A]) add(r *rec[K, V], closeTime int64) {
 	}
 }
 
-// update adds the record to a window. The parameter before is the window's content so far.
+// update adds the record to a window. The before argument is the window's current aggregate.
 func (a *windowAggregate[K, V, A]) update(r *rec[K, V], start, end int64, before timestamped[A], closeTime int64) {
 	if a.w.sliding != nil && end < closeTime {
 		a.task.drop()

@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// TimeWindowedSerde returns a serde of windowed keys in the format of Java's TimeWindowedSerde: the key, then the start
-// of the window. The end is not written, so a reader needs to know the size of the windows.
+// TimeWindowedSerde returns a serde for windowed keys in the format of Java's TimeWindowedSerde: the key, then the
+// start of the window. The end is not written, so a reader needs to know the window size.
 func TimeWindowedSerde[K any](keys serde.Serde[K], size time.Duration) serde.Serde[Windowed[K]] {
 	return timeWindowedKeys(keys, size.Milliseconds())
 }
@@ -31,8 +31,8 @@ func timeWindowedKeys[K any](keys serde.Serde[K], size int64) serde.Serde[Window
 		})
 }
 
-// SessionWindowedSerde returns a serde of session keys in the format of Java's SessionWindowedSerde: the key, the end
-// and the start of the session.
+// SessionWindowedSerde returns a serde for session keys in the format of Java's SessionWindowedSerde: the key, then the
+// session's end, then its start.
 func SessionWindowedSerde[K any](keys serde.Serde[K]) serde.Serde[Windowed[K]] {
 	return serde.New(
 		func(dst []byte, w Windowed[K]) ([]byte, error) {
@@ -52,7 +52,7 @@ func SessionWindowedSerde[K any](keys serde.Serde[K]) serde.Serde[Windowed[K]] {
 
 func windowedKeys[K any](keys serde.Serde[K], w windowSpec) serde.Serde[Windowed[K]] {
 	if keys = serdeOrDefault(keys); keys == nil {
-		return nil // the store has reported the missing serde
+		return nil // the store has already reported the missing serde
 	}
 	return timeWindowedKeys(keys, w.size())
 }

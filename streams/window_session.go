@@ -4,11 +4,11 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// CountBySession counts the records of each key and session (SessionWindowedKStream.count). Unlike
-// [GroupedStream.Count], it also counts records with a null value.
+// CountBySession counts records by key and session (SessionWindowedKStream.count). Unlike [GroupedStream.Count], it
+// also counts records with a null value.
 func CountBySession[K, V any](g *SessionWindowedStream[K, V], counts SessionStore[K, int64], opts ...Option) *Table[Windowed[K], int64] {
 	if counts.name == "" && counts.isSet() {
-		g.g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java also skips a number in generated names here
+		g.g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java consumes a name index here
 	}
 	if counts.values == nil {
 		counts.values = serde.Int64
@@ -26,10 +26,10 @@ func ReduceBySession[K, V any](g *SessionWindowedStream[K, V], f func(agg, v V) 
 }
 
 // AggregateBySession combines the values of each key and session into an aggregate, which starts as init()
-// (SessionWindowedKStream.aggregate). A record that closes the gap between two sessions merges them: merge combines
-// their aggregates, and the rows of the two sessions are deleted. The timestamp of a result is the end of its session.
-// Records with a null key are dropped, and so are records that arrive after the grace period of their session. Records
-// with a null value are dropped only if V cannot represent null.
+// (SessionWindowedKStream.aggregate). A record that bridges the gap between two sessions merges them: the merge
+// function combines their aggregates, and the rows of the two sessions are deleted. The timestamp of a result is the
+// end of its session. Records with a null key are dropped, and so are records that arrive after the grace period of
+// their session. Records with a null value are dropped only if V cannot represent null.
 func AggregateBySession[K, V, A any](g *SessionWindowedStream[K, V], init func() A, add func(k K, v V, agg A) A, merge func(k K, a, b A) A,
 	results SessionStore[K, A], opts ...Option) *Table[Windowed[K], A] {
 	return aggregateSessions(g, init, aggregateStep(init, add), merge, results, "KSTREAM-AGGREGATE-", opts)
@@ -79,7 +79,7 @@ func AggregateCogroupBySession[K, A any](c *CogroupedStream[K, A], w SessionWind
 	return &Table[Windowed[K], A]{c.b, n, sessionKeys(results.keys), results.values, table}
 }
 
-// sessionAggregate is the node of a session aggregation in a task.
+// sessionAggregate runs a session aggregation within a task.
 type sessionAggregate[K, V, A any] struct {
 	closeEmitter
 	segmentedExpiry bool     // set by WithRocksDBExpiry: closed sessions may expire before their results are emitted
@@ -113,7 +113,7 @@ func (a *sessionAggregate[K, V, A]) process(r *rec[K, V]) {
 	}
 	a.observed = max(a.observed, r.time)
 	closeTime := a.observed - a.w.grace.Milliseconds() - a.w.gap.Milliseconds()
-	if !a.segmentedExpiry && a.due(closeTime) { // before this record makes sessions expire
+	if !a.segmentedExpiry && a.due(closeTime) { // emit before this record expires any sessions
 		a.sendClosed(r, closeTime)
 	}
 	a.add(r, closeTime)

@@ -9,7 +9,7 @@ import "slices"
 //
 //   - updates every window that includes t,
 //   - creates its left window, which ends at t. This window starts with the aggregate of the last window that ends
-//     before t, unless all records of that window are before the left window,
+//     before t, unless all of that window's records precede the left window,
 //   - creates its right window, which starts at t+1, if that window contains later records,
 //   - creates the right window of the previous record, if it includes t and was empty until now.
 func (a *windowAggregate[K, V, A]) slide(r *rec[K, V], closeTime int64) {
@@ -28,7 +28,7 @@ func (a *windowAggregate[K, V, A]) slide(r *rec[K, V], closeTime int64) {
 type neighbors[A any] struct {
 	starts   map[int64]bool // the starts of the stored windows around the record
 	left     timestamped[A] // the last window that ends before the record
-	right    timestamped[A] // of the windows that include the record, the one with the latest start
+	right    timestamped[A] // the latest-starting window that includes the record
 	previous int64          // timestamp of the previous record
 	hasPrev  bool
 }
@@ -116,7 +116,7 @@ func (a *windowAggregate[K, V, A]) slideEarly(r *rec[K, V], closeTime int64) {
 		}
 	}
 	if !n.right.ok && first.ok && first.time > r.time {
-		n.right = first // no window starts between 0 and this record, so all records of the first window are later
+		n.right = first // no window starts between 0 and this record, so all records in the first window are later
 	}
 	if !rightThere {
 		a.slideRight(r, &n)

@@ -18,15 +18,15 @@ import (
 //
 // The changelog topics are the source of truth, so the database has no write-ahead log, and a commit does not wait for
 // the disk. The database only has to know which part of the changelogs its rows reflect. Each Commit therefore writes
-// the rows of all stores and the changelog offsets in a single batch: after a crash, the database is in the state of
-// some commit, and the rest is read from the changelogs.
+// the rows of all stores and the changelog offsets in a single batch: after a crash, the database reflects some earlier
+// commit, and the remaining changes are replayed from the changelogs.
 //
 // Rows that have not been committed yet are kept in memory, and so are those of the last commit, to speed up reads. If
-// there are too many uncommitted rows, they are written before their commit. After a crash, some rows can then be newer
-// than the offsets. Without transactions, this does no harm: the changelog is read again from the offsets, and each of
-// its records replaces a complete row. With transactions, the newer rows may belong to an aborted transaction, whose
-// records the task skips when it reads the changelog. The method Uncommitted therefore reports whether there are such
-// rows. If there are, the app discards the database when the task restarts.
+// there are too many uncommitted rows, they are written early, ahead of the commit. After a crash, some rows can then
+// be newer than the offsets. Without transactions, this does no harm: the changelog is replayed from the offsets, and
+// each record replaces a whole row. With transactions, the newer rows may belong to an aborted transaction, whose
+// records the task skips when it reads the changelog. Uncommitted therefore reports whether such rows exist. If they
+// do, the app discards the database when the task restarts.
 type database struct {
 	db      *pebble.DB
 	tables  map[string]*table
@@ -35,32 +35,32 @@ type database struct {
 	names   map[string]uint16 // id of each store, which prefixes its rows
 	dirty   int               // size of the rows that are not in the database yet
 	empty   bool              // the database has no rows
-	early   bool              // the database has rows that were written before their commit
-	flushed time.Time         // when Commit last started to write the memtable to the disk
+	early   bool              // the database contains uncommitted rows
+	flushed time.Time         // when Commit last started a memtable flush
 
 	restoring *pebble.Batch // receives rows directly while changelogs are restored
 }
 
-// number is a number that a store keeps with its rows, such as the highest timestamp that the store has seen.
+// number is an integer that is persisted with a store's rows, such as the highest timestamp that the store has seen.
 type number struct{ value, saved int64 }
 
 const (
-	maxDirtyBytes     = 16 << 20 // uncommitted rows in memory
+	maxDirtyBytes     = 16 << 20 // limit on uncommitted rows held in memory
 	flushInterval     = time.Hour
-	restoreBatchBytes = 1 << 20 // size of a batch while restoring
+	restoreBatchBytes = 1 << 20 // batch size during a restore
 	memTableBytes     = 16 << 20
-	blockCacheBytes   = 64 << 20 // shared by all tasks of the process
+	blockCacheBytes   = 64 << 20 // shared by all tasks in the process
 	blockSize         = 16 << 10
 	bloomBits         = 10
 )
 
-// The keys in the database start with two bytes: the id of a store, or 0 for the metadata below.
+// Every key in the database has a two-byte prefix: a store id, or 0 for the metadata below.
 const (
-	metaName   = "\x00\x00s" // + name of a store -> its id
+	metaName   = "\x00\x00s" // + store name -> store id
 	metaNumber = "\x00\x00n" // + name -> a number that a store keeps with its rows
 	metaOffset = "\x00\x00o" // + changelog topic -> offset of its first record that the rows do not reflect
 	metaFormat = "\x00\x00f" // -> version of this format
-	metaEarly  = "\x00\x00e" // -> 1 if there are rows that were written before their commit, otherwise 0
+	metaEarly  = "\x00\x00e" // -> 1 if the database contains uncommitted rows, otherwise 0
 )
 
 const diskFormat = 1
@@ -153,7 +153,8 @@ func (d *database) Offset(changelog string) (offset int64, ok bool) {
 	return offset, ok
 }
 
-// number returns a pointer to a number that is committed with the rows. A new number has the value initial.
+// number returns a pointer to a number that is committed with the rows. If the number does not exist yet, it starts at
+// the given initial value.
 func (d *database) number(name string, initial int64) *int64 {
 	n, ok := d.numbers[name]
 	if !ok {
@@ -226,15 +227,15 @@ func (d *database) Commit(offsets map[string]int64) error {
 	if err := d.write(true); err != nil || time.Since(d.flushed) < flushInterval {
 		return err
 	}
-	// With few changes, it can take days until the memtable is full and Pebble writes it to the disk. After a crash,
-	// the task would have to restore the changes of all these days.
+	// At a low write rate, it can take days for the memtable to fill up and be flushed. After a crash, the task would
+	// have to restore several days of changes.
 	d.flushed = time.Now()
 	_, err := d.db.AsyncFlush()
 	return err
 }
 
-// write writes uncommitted rows to the database, and the changelog offsets if commit is set. The rows stay in memory
-// for reads until the next call.
+// write writes uncommitted rows to the database, along with the changelog offsets if commit is true. The rows stay in
+// memory for reads until the next call.
 func (d *database) write(commit bool) error {
 	b := d.db.NewBatch()
 	for _, s := range d.tables {
@@ -259,7 +260,7 @@ func (d *database) write(commit bool) error {
 	return b.Close()
 }
 
-// writeMeta writes the metadata. Offsets may only be written together with all changes up to these offsets.
+// writeMeta writes the metadata. An offset may only be written together with all the changes that precede it.
 func (d *database) writeMeta(b *pebble.Batch, offsets bool) (err error) {
 	set := func(prefix, name string, value int64) {
 		err = errors.Join(err, b.Set([]byte(prefix+name), numberBytes(value), nil))
@@ -288,7 +289,7 @@ func (d *database) Uncommitted() bool { return d.early }
 // Size implements store.Database.
 func (d *database) Size() int64 { return int64(d.db.Metrics().DiskSpaceUsage()) }
 
-// commitRestored writes the batch of restored rows if it has more than limit bytes.
+// commitRestored writes the batch of restored rows if it is larger than limit bytes.
 func (d *database) commitRestored(limit int) error {
 	if d.restoring.Len() <= limit {
 		return nil
@@ -301,7 +302,7 @@ func (d *database) commitRestored(limit int) error {
 	return nil
 }
 
-// addDirty counts uncommitted bytes, and writes the rows if there are too many.
+// addDirty adds to the count of uncommitted bytes, and writes the rows early if it exceeds maxDirtyBytes.
 func (d *database) addDirty(bytes int) {
 	if d.dirty += bytes; d.dirty > maxDirtyBytes {
 		check(d.write(false))

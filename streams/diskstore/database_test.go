@@ -72,8 +72,8 @@ func rangeOf(s store.KeyValue, from, to []byte, backwards bool) (all []string) {
 	return all
 }
 
-// The rows must be the same as those of a store in memory, whether they are committed or not, and also after the
-// database is reopened.
+// The rows must match those of an in-memory store, whether or not they are committed, and even after the database is
+// reopened.
 func TestKeyValueMatchesMemory(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(2 * rounds) {
@@ -128,7 +128,7 @@ func TestReopenReturnsToLastCommit(t *testing.T) {
 	o.reopen()
 	at, ok := o.db.Offset("log")
 	if v := o.db.KeyValue("s").Get([]byte("a")); string(v) != "1" || at != 5 || !ok || *o.db.Number("s", "seq", 0) != 7 {
-		t.Errorf("a is %q, the offset %d %v, the number %d", v, at, ok, *o.db.Number("s", "seq", 0))
+		t.Errorf("a = %q, offset = %d (%v), number = %d", v, at, ok, *o.db.Number("s", "seq", 0))
 	}
 }
 
@@ -153,7 +153,7 @@ func TestInterruptedRestoreStartsOver(t *testing.T) {
 	}
 	o.reopen()
 	if _, ok := o.db.Offset("log"); ok {
-		t.Error("there is an offset, but nothing was committed")
+		t.Error("found an offset although nothing was committed")
 	}
 	s = o.db.KeyValue("s")
 	if err := o.db.BeginRestore(); err != nil {
@@ -169,7 +169,7 @@ func TestInterruptedRestoreStartsOver(t *testing.T) {
 	}
 }
 
-// Even if there are few changes, only those of the last hour have to be restored after a crash.
+// Even at a low write rate, only the last hour of changes has to be restored after a crash.
 func TestCommittedRowsAreFlushedHourly(t *testing.T) {
 	t.Parallel()
 	o := newTestDatabase(t)
@@ -187,7 +187,7 @@ func TestCommittedRowsAreFlushedHourly(t *testing.T) {
 	}
 }
 
-// If there are too many uncommitted rows, they are written before their commit.
+// If there are too many uncommitted rows, they are written early, ahead of the commit.
 func TestUncommittedRowsAreWrittenEarly(t *testing.T) {
 	t.Parallel()
 	o := newTestDatabase(t)
@@ -203,14 +203,14 @@ func TestUncommittedRowsAreWrittenEarly(t *testing.T) {
 		t.Error("nothing was written")
 	}
 	if o.reopen(); !o.db.Uncommitted() {
-		t.Error("the database does not report rows that were written before their commit")
+		t.Error("the database does not report the uncommitted rows that it wrote")
 	}
 	if o.commit(1); o.db.Uncommitted() {
 		t.Error("the database reports uncommitted rows after a commit")
 	}
 }
 
-// Windows and sessions must be the same as those of stores in memory, with the same expiry.
+// Windows and sessions must match those of the in-memory stores, and must expire at the same time.
 func TestWindowsMatchMemory(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(2 * rounds) {
@@ -260,7 +260,7 @@ func same[T any](t *testing.T, seed uint64, step int, got, want T) {
 	}
 }
 
-// Versions must be the same as those of a store in memory.
+// Versions must match those of an in-memory store.
 func TestVersionsMatchMemory(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(2 * rounds) {

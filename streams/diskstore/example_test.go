@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// This app counts the records of each key, and keeps the counts on disk.
+// This app counts records by key and keeps the counts on disk.
 func Example() {
 	events := streams.NewTopic("events", serde.String, serde.Bytes)
 	counts := streams.NewKVStore("counts", serde.String, serde.Int64).WithBackend(diskstore.Pebble)

@@ -14,12 +14,12 @@ type table struct {
 	disk          *database
 	prefix        []byte
 	dirty         btree.Map[string, []byte] // uncommitted rows; nil is a deletion
-	recent        btree.Map[string, []byte] // rows of the last write to the database, kept to speed up reads
+	recent        btree.Map[string, []byte] // most recently written rows, kept to speed up reads
 	deletedRanges [][2][]byte               // ranges to delete before the dirty rows are written
 	key           []byte                    // buffer for fullKey
 }
 
-// fullKey returns the key in the database. It is valid until the next call.
+// fullKey returns key with the store's prefix prepended. The result is valid until the next call.
 func (s *table) fullKey(key []byte) []byte {
 	s.key = append(append(s.key[:0], s.prefix...), key...)
 	return s.key
@@ -115,7 +115,7 @@ func (s *table) Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte]
 	}
 }
 
-// scan is like Range without copying keys and values. visit must not change the store or keep its arguments.
+// scan is like Range but does not copy keys or values. visit must not modify the store or retain its arguments.
 func (s *table) scan(from, to []byte, backwards bool, visit func(key, value []byte) bool) {
 	w := s.iterate(&s.dirty, from, to, backwards)
 	defer w.close()
@@ -196,7 +196,7 @@ func (w *iterator) seekLast() bool {
 	return w.dirty.Key() == string(w.to) || w.dirty.Prev()
 }
 
-// settle sets the current row to the first of the two rows that db and dirty point to. It skips deleted rows.
+// settle sets the current row to that of w.db or w.dirty, whichever comes first. It skips deleted rows.
 func (w *iterator) settle() {
 	for {
 		dirty := w.inDirty && (w.to == nil || w.dirty.Key() <= string(w.to)) && w.dirty.Key() >= string(w.from)

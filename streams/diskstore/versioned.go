@@ -69,8 +69,8 @@ func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
 // trim deletes the versions of a key that are no longer valid at any time in the history. It also deletes a tombstone
 // that is older than the history and has no later version.
 func (v *versioned) trim(key []byte) {
-	// before contains the versions that were set at or before the start of the history, or only the first version if
-	// there are none. The last of them stays, because it is still valid in the history.
+	// Collect the versions that were written at or before the start of the history, or just the first version if there
+	// are none. The last one collected is kept, because it is still valid within the history.
 	var before []store.Version
 	more := false
 	v.walk(key, math.MinInt64, math.MaxInt64, false, func(version store.Version) bool {

@@ -21,7 +21,7 @@ func (d *database) Session(name string, e store.Expiry, timeIndex bool) store.Se
 	return store.SessionOver(newSpans(d, name, e, timeIndex))
 }
 
-// spans implements store.SpanStore. Rows are ordered by segment and then by the fields Key, Time and Rest of
+// spans implements store.SpanStore. Rows are ordered by segment and then by the Key, Time and Rest fields of
 // [store.Span], so that a single range deletion removes all expired segments. If the store has a time index, each row
 // is stored a second time, ordered by Time, Rest and Key.
 type spans struct {
@@ -51,7 +51,7 @@ func newSpans(d *database, name string, e store.Expiry, timeIndex bool) *spans {
 	}
 }
 
-// appendOrdered appends a number so that its bytes sort like the number.
+// appendOrdered appends n in an encoding whose byte order matches numeric order.
 func appendOrdered(b []byte, n int64) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(n)^1<<63)
 }
@@ -122,7 +122,7 @@ func (s *spans) Fetch(key []byte, from, to int64) (rows []store.Span) {
 		}
 		low, high := s.rowKey(id, key, from, math.MinInt64), s.rowKey(id, key, to, math.MaxInt64)
 		s.rows.scan(low, high, false, func(k, v []byte) bool {
-			// longer keys that start with this one may be in between
+			// The range may also contain longer keys that start with this one.
 			if len(k) == len(low) && bytes.Equal(k[8:8+len(key)], key) {
 				rows = append(rows, spanOf(k, v))
 			}

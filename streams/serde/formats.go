@@ -27,8 +27,8 @@ func JSON[T any]() Serde[T] {
 		})
 }
 
-// Proto returns a serde of Protobuf messages. T is a pointer type such as *pb.Order. The encoding is deterministic, so
-// that equal keys have equal bytes. It has no schema registry header.
+// Proto returns a serde for Protobuf messages. T is a pointer type such as *pb.Order. The encoding is deterministic, so
+// that equal keys encode to equal bytes. No schema registry header is written.
 func Proto[T proto.Message]() Serde[T] {
 	var zero T
 	return New(
@@ -41,7 +41,7 @@ func Proto[T proto.Message]() Serde[T] {
 		})
 }
 
-// Binary returns a serde of a type T that implements encoding.BinaryMarshaler, with *T implementing
+// Binary returns a serde for a type T that implements encoding.BinaryMarshaler, where *T implements
 // encoding.BinaryUnmarshaler.
 func Binary[T encoding.BinaryMarshaler, P interface {
 	*T
@@ -58,9 +58,9 @@ func Binary[T encoding.BinaryMarshaler, P interface {
 		})
 }
 
-// Default returns the default serde of T, which topologies use if none is set. These types have one: string, []byte,
-// int32, int64, float32, float64, struct{}, pointers to a string or to one of these numbers (see [Nullable]), and
-// Protobuf messages.
+// Default returns the default serde for T, which topologies use if none is set. The following types have a default:
+// string, []byte, int32, int64, float32, float64, struct{}, pointers to a string or to one of these numbers (see
+// [Nullable]), and Protobuf messages.
 func Default[T any]() (Serde[T], bool) {
 	for _, s := range []any{String, Bytes, Int32, Int64, Float32, Float64, Void,
 		Nullable(String), Nullable(Int32), Nullable(Int64), Nullable(Float32), Nullable(Float64)} {

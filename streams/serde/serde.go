@@ -88,7 +88,8 @@ func (f fixed[T]) Decode(b []byte) (v T, err error) {
 	return v, nil
 }
 
-// Nullable returns a serde of pointers, where nil is null. Functions of a topology then also receive null values.
+// Nullable returns a serde for pointers that maps nil to null. With it, the functions you pass to operators also
+// receive null values.
 func Nullable[T any](s Serde[T]) Serde[*T] { return nullable[T]{s} }
 
 type nullable[T any] struct{ of Serde[T] }

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// The expected bytes are those of Java's serdes.
+// The expected bytes come from Java's serdes.
 func TestEncodingMatchesJava(t *testing.T) {
 	check(t, String, "grün", "6772c3bc6e")
 	check(t, Int32, -2, "fffffffe")

@@ -2,7 +2,7 @@
 //
 //	prometheus.MustRegister(streamsprom.NewCollector(app))
 //
-// The metrics have the names of Kafka Streams, adapted to the naming conventions of Prometheus.
+// The metrics use the Kafka Streams names, adapted to Prometheus naming conventions.
 package streamsprom
 
 import (
@@ -18,7 +18,7 @@ type MetricsSource interface{ Metrics() streams.Metrics }
 
 type collector struct{ source MetricsSource }
 
-// NewCollector returns a collector of an app's metrics. To register several instances of one application in the same
+// NewCollector returns a collector for an app's metrics. To register several instances of one application in the same
 // registry, give each a label with [prometheus.WrapRegistererWith].
 func NewCollector(app MetricsSource) prometheus.Collector { return collector{app} }
 
@@ -29,25 +29,25 @@ var (
 	polled        = newDesc("poll_records_total", "Records fetched from source topics.")
 	processTime   = newDesc("process_seconds_total", "Time spent processing records.")
 	commits       = newDesc("commit_seconds", "Number and duration of offset commits.")
-	aborts        = newDesc("transaction_aborts_total", "Number of aborted transactions. After each of them, all tasks restart from the last commit.")
+	aborts        = newDesc("transaction_aborts_total", "Number of aborted transactions. After each abort, all tasks restart from the last commit.")
 	rebalances    = newDesc("rebalances_total", "Number of times that partitions were assigned or revoked.")
 	cacheBytes    = newDesc("cache_size_bytes", "Size of the record caches.")
 	cacheMax      = newDesc("cache_max_bytes", "Maximum size of the record caches.")
-	tasks         = newDesc("tasks", "Tasks of this instance by state.", "state")
+	tasks         = newDesc("tasks", "Number of tasks on this instance, by state.", "state")
 	processed     = newDesc("task_process_total", "Input records that the task has processed.", "task")
 	dropped       = newDesc("task_dropped_records_total", "Records that the task has dropped: late, without a required key or value, or skipped by an error handler.", "task")
 	punctuated    = newDesc("task_punctuate_total", "Punctuations that the task has run.", "task")
 	logged        = newDesc("task_changelog_records_total", "Records that the task has written to changelogs.", "task")
-	buffered      = newDesc("task_active_buffer_count", "Records of the task that are waiting to be processed.", "task")
-	streamTime    = newDesc("task_stream_time_seconds", "Highest timestamp that the task has seen, in seconds since 1970.", "task")
+	buffered      = newDesc("task_active_buffer_count", "Records that are waiting for the task to process them.", "task")
+	streamTime    = newDesc("task_stream_time_seconds", "Highest timestamp that the task has seen, in seconds since the Unix epoch.", "task")
 	restored      = newDesc("task_restore_total", "Records that the task has restored from changelogs.", "task")
 	remaining     = newDesc("task_restore_remaining_records", "Changelog offsets that the task still has to read before it starts.", "task")
 	updated       = newDesc("task_update_total", "Records that this instance has read from changelogs for its copy of the task's stores.", "task")
 	restoreTook   = newDesc("task_restore_seconds", "How long the task took to restore its state.", "task")
-	diskBytes     = newDesc("task_state_disk_bytes", "Disk space of the task's stores.", "task")
+	diskBytes     = newDesc("task_state_disk_bytes", "Disk space used by the task's stores.", "task")
 	offset        = newDesc("input_offset", "Offset of the next input record to process.", "task", "topic", "partition")
-	committed     = newDesc("input_committed_offset", "Committed offset of the input.", "task", "topic", "partition")
-	lag           = newDesc("input_lag_records", "Records of the input that have not been processed yet.", "task", "topic", "partition")
+	committed     = newDesc("input_committed_offset", "Committed offset of the partition.", "task", "topic", "partition")
+	lag           = newDesc("input_lag_records", "Records in the input partition that have not been processed yet.", "task", "topic", "partition")
 	nodeProcessed = newDesc("node_process_total", "Records that the processor node has received.", "task", "node")
 )
 

@@ -4,7 +4,7 @@
 //	streamstest.NewInput(d, lines).Send("", "to be or not to be", time.Now())
 //	streamstest.NewOutput(d, counts).Want("to=1", "be=1", "or=1", "not=1", "to=2", "be=2")
 //
-// Everything happens in the goroutine of the test. Each record passes through the whole topology, including repartition
+// Everything happens on the test's goroutine. Each record passes through the whole topology, including repartition
 // topics, before the call that sent it returns. The wall clock moves only with [Driver.Advance]. Each topic has one
 // partition.
 //
@@ -61,14 +61,14 @@ type options struct {
 }
 
 // WithConfig runs the topology with a configuration. The driver uses ApplicationID ("test" if empty), Errors,
-// EmitInterval (0 emits at each record), CacheMaxBytes (0 disables caches) and StateDir (if empty, disk stores are in
-// memory). It ignores the other fields.
+// EmitInterval (0 emits after every record), CacheMaxBytes (0 disables caches) and StateDir (if empty, disk stores are
+// in memory). It ignores the other fields.
 func WithConfig(c streams.Config) Option { return func(o *options) { o.config = c } }
 
 // WithWallClock sets the time at which the wall clock starts. The default is 1970-01-01T00:00:00Z.
 func WithWallClock(now time.Time) Option { return func(o *options) { o.now = now } }
 
-// NewDriver starts a topology. It is closed when the test ends.
+// NewDriver starts a topology. The driver is closed when the test ends.
 func NewDriver(t T, topology *streams.Topology, opts ...Option) *Driver {
 	t.Helper()
 	o := options{now: time.UnixMilli(0)}
@@ -126,7 +126,7 @@ func (in *Input[K, V]) Send(key K, value V, at time.Time) {
 	in.SendRecord(streams.Record[K, V]{Key: key, Value: value, Timestamp: at})
 }
 
-// SendNull writes a record with a null value. In a table, it deletes the row of the key.
+// SendNull writes a record with a null value. In a table, this deletes the key's row.
 func (in *Input[K, V]) SendNull(key K, at time.Time) {
 	in.d.t.Helper()
 	in.SendRecord(streams.Record[K, V]{Key: key, Timestamp: at, NullValue: true})
@@ -190,7 +190,8 @@ func (out *Output[K, V]) Read() []streams.Record[K, V] {
 }
 
 // Want reads the records that were written since the last call, and fails the test unless they match want, in that
-// order. Each is written "key=value", as fmt prints keys and values; a null is "null".
+// order. Each element of want has the form "key=value", with the key and value formatted by package fmt and null
+// written as "null".
 func (out *Output[K, V]) Want(want ...string) {
 	out.d.t.Helper()
 	var got []string

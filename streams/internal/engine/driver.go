@@ -11,7 +11,7 @@ type Driver struct {
 	Task
 	now     time.Time
 	queues  map[string][]Message
-	order   []string // topics of the queues, in the order in which they first had records
+	order   []string // keys of queues, in the order in which they received their first record
 	offsets map[string]int64
 	outputs map[string][]Message
 	logs    []Message

@@ -3,7 +3,7 @@
 //
 // Both packages set a function variable here when they are initialized.
 //
-// A task is a pure state machine: records and ticks of a clock go in, records and changes to stores come out. Package
+// A task is a pure state machine: records and clock ticks go in, and records and store updates come out. Package
 // streams implements it and runs it on a cluster; [Driver] runs it in tests, without a cluster.
 package engine
 
@@ -30,30 +30,30 @@ type Message struct {
 
 // Output receives the records that a task sends, in the order in which the task sends them.
 type Output interface {
-	// Send receives a record for the topic of a sink, a repartition topic or the dead letter topic.
+	// Send receives a record for a sink topic, a repartition topic or the dead letter topic.
 	Send(Message)
-	// Log receives a change to a store, as a record for the changelog of the store. The record goes to the partition
-	// with the task's number.
+	// Log receives a store update as a changelog record. The record goes to the task's own partition.
 	Log(Message)
 }
 
-// Task runs a topology, or one of its subtopologies, on one partition of each source topic. It starts no goroutine and
-// reads no clock, so the same input always gives the same output. Only one goroutine may use it at a time. After an
+// Task runs a topology, or one of its subtopologies, on one partition of each source topic. It never starts a goroutine
+// or reads the clock, so the same input always gives the same output. Only one goroutine may use it at a time. After an
 // error it must not be used again.
 type Task interface {
 	// Process processes one record of a source topic.
 	Process(Message) error
-	// Tick moves the wall clock and runs the punctuations that are due.
+	// Tick advances the wall clock and runs the punctuations that are due.
 	Tick(now time.Time) error
-	// Flush sends the records that were held back until the commit: changes in caches, and the changelogs of buffers.
+	// Flush sends the records that were held back until the commit: cached updates and the changelog records of
+	// buffers.
 	Flush() error
-	// Save commits the stores on disk, with the changelog offsets that they correspond to.
+	// Save commits the on-disk stores, together with the corresponding changelog offsets.
 	Save(offsets map[string]int64) error
-	// Restore puts a record of a changelog back into its store.
+	// Restore applies a changelog record to its store.
 	Restore(Message) error
 	// Reads reports whether the task reads a topic.
 	Reads(topic string) bool
-	// Sources returns the topics that the topology names as sources. It leaves out those that match a pattern.
+	// Sources returns the topics that the topology names as sources. It omits topics that are subscribed to by pattern.
 	Sources() []string
 	// Dropped returns the number of dropped records: late ones, those without a required key or value, and those that
 	// an error handler skipped.
@@ -65,12 +65,13 @@ type Task interface {
 // Options are the settings of a task that are not part of the topology or its configuration.
 type Options struct {
 	Now        time.Time              // the wall clock when the task starts
-	Partitions func(topic string) int // for sinks with a partitioner; nil means one partition for each topic
+	Partitions func(topic string) int // for sinks with a partitioner; nil means one partition per topic
 }
 
 // NewTask starts a task that runs all subtopologies of a *streams.Topology with a streams.Config. Package streams sets
 // it.
 var NewTask func(topology, config any, o Options, out Output) (Task, error)
 
-// Unwrap returns the driver of a *streamstest.Driver. Package streamstest sets it; the tests of package streams use it.
+// Unwrap returns the Driver underlying a *streamstest.Driver. Package streamstest sets it; the tests of package streams
+// use it.
 var Unwrap func(driver any) *Driver

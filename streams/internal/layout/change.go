@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The last byte of a change shows which values it contains.
+// The last byte of a change indicates which values it contains.
 const (
 	oldOnly = 0
 	newOnly = 1
@@ -57,7 +57,7 @@ func ParseChange(b []byte) (new, old []byte, err error) {
 	return nil, nil, fmt.Errorf("layout: unknown flag %d at the end of a change", b[n])
 }
 
-// Buffered is a record in a buffer: a suppressed update to a table, or a record of a stream-table join with a grace
+// Buffered is a record in a buffer: a suppressed update to a table, or a record in a stream-table join with a grace
 // period. Absent values are nil.
 type Buffered struct {
 	Time      int64 // timestamp of the record
@@ -66,7 +66,7 @@ type Buffered struct {
 	Topic     string
 	Headers   []Header
 	Prior     []byte // the last value of the key that downstream nodes have received
-	Old, New  []byte // a record of a stream has only New
+	Old, New  []byte // a stream record has only New
 }
 
 // Header is a record header.
@@ -78,8 +78,8 @@ const (
 	sameAsPrior = -2
 )
 
-// Append encodes a buffered record in version 3 of Java's format. In the changelog of a suppression, each record has
-// this version in its header "v". The buffer time is the time by which a suppression orders its records.
+// Append encodes a buffered record in version 3 of Java's format. In a suppression changelog, each record carries this
+// version in its "v" header. bufferTime is the time by which the suppression buffer orders its records.
 //
 //	time, 8 | offset, 8 | length, 4 | topic ... | partition, 4 |
 //	headers, 4 | (length, 4 | key ... | length, 4 | value ...) each |
@@ -128,7 +128,7 @@ func ParseBuffered(b []byte) (v Buffered, bufferTime int64, err error) {
 	return v, bufferTime, r.err
 }
 
-// Size returns the size that Java assigns to the record when it limits the size of a buffer.
+// Size returns the record's size as Java calculates it when enforcing a buffer's size limit.
 func (v *Buffered) Size(key []byte) int64 {
 	n := 8 + len(key) + len(v.Prior) + len(v.New) + 8 + 8 + len(v.Topic) + 4
 	if string(v.Old) != string(v.Prior) {

@@ -10,7 +10,7 @@ import (
 //
 //	length of the headers, a varint | count | (length | key ... | length, -1 for null | value ...) each | row ...
 //
-// Without headers, the length is 0 and the count is missing.
+// Without headers, the length is 0 and the count is omitted.
 func WithHeaders(headers []Header, row []byte) []byte {
 	var b []byte
 	if len(headers) > 0 {
@@ -28,7 +28,7 @@ func WithHeaders(headers []Header, row []byte) []byte {
 	return append(append(binary.AppendVarint(out, int64(len(b))), b...), row...)
 }
 
-// ParseWithHeaders decodes a row that was encoded with [WithHeaders]. row is a part of b.
+// ParseWithHeaders decodes a row that was encoded with [WithHeaders]. The returned row is a subslice of b.
 func ParseWithHeaders(b []byte) (headers []Header, row []byte, err error) {
 	size, b, err := readLength(b, 0)
 	if err != nil {

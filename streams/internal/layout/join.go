@@ -2,8 +2,8 @@ package layout
 
 import "fmt"
 
-// UnmatchedKey is the key of a record without a match. The two sides of a left or outer stream-stream join share the
-// store of these records.
+// UnmatchedKey is the key of a record without a match. The two sides of a left or outer stream-stream join share one
+// store for such records.
 //
 //	time, 8 | side, 1 (left is 1, right is 0) | key ...
 func UnmatchedKey(time int64, left bool, key []byte) []byte {
@@ -24,8 +24,8 @@ func ParseUnmatchedKey(b []byte) (time int64, left bool, key []byte, err error) 
 	return int64(be.Uint64(b)), b[8] == 1, b[9:], nil
 }
 
-// AppendUnmatched returns a copy of row with one more value. row contains the values of an [UnmatchedKey], or is nil if
-// there are none yet.
+// AppendUnmatched returns a copy of row with value appended. The row holds the values stored under an [UnmatchedKey],
+// or is nil if there are none yet.
 //
 //	format, 1 (always 1) | count, 4 | (length, 4 | side, 1 | value ...) each
 func AppendUnmatched(row []byte, left bool, value []byte) []byte {
@@ -63,7 +63,7 @@ func ParseUnmatched(row []byte) (values [][]byte, err error) {
 // Instruction tells the right side of a foreign-key join how to handle a subscription.
 type Instruction byte
 
-// The instructions of Java's SubscriptionWrapper.
+// These are the instructions defined by Java's SubscriptionWrapper.
 const (
 	DeleteNoPropagate  Instruction = 0 // unsubscribe
 	DeleteAndPropagate Instruction = 1 // unsubscribe and respond with null
@@ -135,7 +135,8 @@ func (r *Response) Append(b []byte) []byte {
 	return append(b, r.Value...)
 }
 
-// ParseResponse decodes a response. An empty value becomes nil, because the format does not distinguish them.
+// ParseResponse decodes a response. An empty value becomes nil, because the format does not distinguish between the
+// two.
 func ParseResponse(b []byte) (r Response, err error) {
 	if len(b) < 1 {
 		return r, errShort
@@ -179,7 +180,7 @@ func parseHash(first byte, b []byte) (rest []byte, h Hash, err error) {
 	return b[16:], Hash{Sum: [2]uint64{be.Uint64(b), be.Uint64(b[8:])}, Valid: true}, nil
 }
 
-// CombinedKey is the key of a subscription in its store. The subscriptions to one right row have a common prefix.
+// CombinedKey is the key of a subscription in its store. All subscriptions to the same right row share a prefix.
 //
 //	length of foreign key, 4 | foreign key ... | primary key ...
 func CombinedKey(foreign, primary []byte) []byte {

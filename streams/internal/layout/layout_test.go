@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Decoding and encoding again must give the same bytes, and no input may cause a panic.
+// Decoding and then re-encoding must give the same bytes, and no input may cause a panic.
 func FuzzFormats(f *testing.F) {
 	change, err := Change([]byte("new"), []byte("old"))
 	if err != nil {

@@ -18,7 +18,7 @@ type OffsetMetadata struct {
 //
 //	version, 1 (always 2) | partition time, 8 | count, 4 | (length, 4 | store ... | time, 8) each
 //
-// Without stores, the count is missing.
+// If there are no stores, the count is omitted.
 func (p OffsetMetadata) Encode() string {
 	b := be.AppendUint64([]byte{2}, uint64(p.Time))
 	if len(p.Emitted) > 0 {
@@ -31,7 +31,7 @@ func (p OffsetMetadata) Encode() string {
 	return base64.StdEncoding.EncodeToString(b)
 }
 
-// ParseOffsetMetadata decodes the metadata. ok is false if it has a different format.
+// ParseOffsetMetadata decodes the metadata. ok is false if the format is not recognized.
 func ParseOffsetMetadata(metadata string) (p OffsetMetadata, ok bool) {
 	b, err := base64.StdEncoding.DecodeString(metadata)
 	if err != nil || len(b) < 9 || b[0] != 1 && b[0] != 2 {

@@ -1,8 +1,8 @@
-// Package layout encodes and decodes what Kafka Streams stores in its internal topics: keys of windows and sessions,
-// changes to tables, messages of foreign-key joins, buffered records and offset metadata.
+// Package layout encodes and decodes what Kafka Streams stores in its internal topics: window and session keys, table
+// updates, foreign-key join messages, buffered records and offset metadata.
 //
-// The bytes are the same as those of Apache Kafka's Java library, so that an application can move from Java to Go and
-// back with its state. Callers pass keys and values that are already encoded.
+// The encodings match those of Apache Kafka's Java library, so that an application can move from Java to Go and back
+// with its state. Callers pass keys and values that are already encoded.
 //
 // The comments show each format as a list of fields. The number after a field is its size in bytes, and "..." stands
 // for any size.
@@ -21,7 +21,7 @@ var be = binary.BigEndian
 //
 //	key ... | start of the window, 8 | sequence number, 4
 //
-// The sequence number is 0 unless the store keeps several rows for a key and start.
+// The sequence number is 0 unless the store keeps several rows for the same key and start time.
 func WindowKey(key []byte, start int64, seq int32) []byte {
 	b := make([]byte, 0, len(key)+12)
 	b = append(b, key...)
@@ -74,7 +74,7 @@ func ParseSessionKey(b []byte) (key []byte, start, end int64, err error) {
 	return b[:n], int64(be.Uint64(b[n+8:])), int64(be.Uint64(b[n:])), nil
 }
 
-// TimeFirstKey is the key of a buffered record of a stream-table join with a grace period (KIP-923).
+// TimeFirstKey is the key of a record buffered by a stream-table join with a grace period (KIP-923).
 //
 //	zero, 1 | time, 8 | key ... | sequence number, 4
 func TimeFirstKey(time int64, key []byte, seq int32) []byte {

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/streams/internal/layout"
 )
 
-// Buffer holds at most one record for each key, ordered by time. A key keeps its place when its record is replaced.
+// Buffer holds at most one record per key, ordered by time. A key keeps its position when its record is replaced.
 type Buffer struct {
 	places map[string]int64
 	queue  *btree.BTreeG[BufferedRecord]
@@ -18,7 +18,7 @@ type Buffer struct {
 
 // BufferedRecord is a record in a [Buffer].
 type BufferedRecord struct {
-	Time   int64 // place in the buffer
+	Time   int64 // determines the position in the buffer
 	Key    string
 	Record *layout.Buffered
 }
@@ -30,7 +30,7 @@ func NewBuffer() *Buffer {
 	})}
 }
 
-// Get returns the record of a key and its place, or nil.
+// Get returns the buffer time and record for a key. The record is nil if the key is not buffered.
 func (b *Buffer) Get(key []byte) (time int64, record *layout.Buffered) {
 	time, ok := b.places[string(key)]
 	if !ok {
@@ -40,8 +40,8 @@ func (b *Buffer) Get(key []byte) (time int64, record *layout.Buffered) {
 	return time, w.Record
 }
 
-// Put adds or replaces the record of a key. It sets record.Prior to the last value that downstream processors have
-// received: the Prior of the replaced record, or record.Old if the buffer has no record of the key.
+// Put adds or replaces the record for a key. It sets record.Prior to the last value that downstream processors have
+// received: the Prior of the replaced record, or record.Old if the buffer has no record for the key.
 func (b *Buffer) Put(time int64, key []byte, record *layout.Buffered) {
 	if place, old := b.Get(key); old != nil {
 		time, record.Prior = place, old.Prior
@@ -65,10 +65,10 @@ func (b *Buffer) Restore(time int64, key []byte, record *layout.Buffered) {
 	b.queue.Set(BufferedRecord{time, string(key), record})
 }
 
-// First returns the record with the lowest time.
+// First returns the record with the earliest time.
 func (b *Buffer) First() (BufferedRecord, bool) { return b.queue.Min() }
 
-// FirstTime returns the time of the first record, or the highest possible time if the buffer is empty.
+// FirstTime returns the time of the first record, or math.MaxInt64 if the buffer is empty.
 func (b *Buffer) FirstTime() int64 {
 	if w, ok := b.queue.Min(); ok {
 		return w.Time
@@ -76,7 +76,7 @@ func (b *Buffer) FirstTime() int64 {
 	return math.MaxInt64
 }
 
-// Remove removes the record of a key.
+// Remove removes the record for a key.
 func (b *Buffer) Remove(key []byte) {
 	place, old := b.Get(key)
 	if old == nil {
@@ -90,5 +90,5 @@ func (b *Buffer) Remove(key []byte) {
 // Len returns the number of records.
 func (b *Buffer) Len() int { return b.queue.Len() }
 
-// Bytes returns the size of the records; see [layout.Buffered.Size].
+// Bytes returns the total size of the records; see [layout.Buffered.Size].
 func (b *Buffer) Bytes() int64 { return b.bytes }

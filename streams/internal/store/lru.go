@@ -5,7 +5,7 @@ import (
 	"iter"
 )
 
-// NewLRU returns a store in memory with at most max rows. It calls evicted for each row that it deletes to make space.
+// NewLRU returns an in-memory store that holds at most max rows. It calls evicted for each row that it evicts.
 func NewLRU(max int, evicted func(key []byte)) KeyValue {
 	return &lru{max: max, evicted: evicted, order: list.New(), places: map[string]*list.Element{}}
 }

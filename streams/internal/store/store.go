@@ -4,7 +4,8 @@
 // Rows are ordered and expire as in Kafka Streams. The results of a read stay valid when the store changes. A store
 // must not be used concurrently. Package streams adds serdes, changelogs and caches.
 //
-// The stores here are in memory. Package diskstore provides the same stores on disk, behind the same interfaces.
+// This package implements the in-memory stores. Package diskstore provides the same stores on disk, behind the same
+// interfaces.
 package store
 
 import (
@@ -20,13 +21,13 @@ type KeyValue interface {
 	// Put sets the value of a key. A nil value deletes the key.
 	Put(key, value []byte)
 	// Range returns the rows with from <= key <= to, in ascending or descending order. A nil bound means no bound.
-	// The iteration does not show changes that are made while it runs.
+	// Changes made during the iteration are not visible to it.
 	Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte]
 	// Len returns the number of rows.
 	Len() int
 }
 
-// NewKeyValue returns a store in memory.
+// NewKeyValue returns an in-memory store.
 func NewKeyValue() KeyValue { return &memory{} }
 
 type memory struct{ rows btree.Map[string, []byte] }

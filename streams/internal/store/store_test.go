@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// A versioned store must have the same results as a list of all updates, for all times in its history.
+// A versioned store must return the same results as a plain list of all updates, at every point in its history.
 func TestVersionedMatchesModel(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 2))
@@ -51,7 +51,7 @@ func TestVersionedMatchesModel(t *testing.T) {
 	}
 }
 
-// A window store must have the same results as a list of all rows that have not expired.
+// A window store must return the same results as a plain list of all unexpired rows.
 func TestWindowMatchesModel(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 3))
@@ -94,7 +94,7 @@ func compare(t *testing.T, got, want []WindowRow, less func(a, b WindowRow) bool
 	}
 }
 
-// An iteration shows the store as it was when the iteration started.
+// An iterator sees the store as it was when the iteration started.
 func TestRangeIsSnapshot(t *testing.T) {
 	for _, backwards := range []bool{false, true} {
 		s := NewKeyValue()

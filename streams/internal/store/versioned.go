@@ -14,17 +14,17 @@ type Version struct {
 
 // Versioned keeps the history of each key (KIP-889).
 type Versioned interface {
-	// Put sets the value that a key has from the given time on. kept is false if time is older than the history. latest
-	// is true if the key has no later version.
+	// Put sets a key's value as of the given time. kept is false if time is older than the history. latest is true if
+	// the key has no later version.
 	Put(key, value []byte, time int64) (kept, latest bool)
 	// Get returns the latest version of a key. ok is false if the key does not exist or was deleted.
 	Get(key []byte) (Version, bool)
-	// GetAsOf returns the version that was valid at a time. If the time is older than the history, only a version that
-	// is still the latest is found.
+	// GetAsOf returns the version that was valid at the given time. If that time is older than the history, GetAsOf
+	// finds the version only if it is still the latest.
 	GetAsOf(key []byte, time int64) (Version, bool)
 }
 
-// NewVersioned returns a store in memory that keeps versions for history milliseconds.
+// NewVersioned returns an in-memory store that keeps versions for history milliseconds.
 func NewVersioned(history int64) Versioned {
 	return &versioned{history: history, observed: -1, keys: map[string][]Version{}}
 }

@@ -53,15 +53,15 @@ type SpanStore interface {
 	Fetch(key []byte, from, to int64) []Span
 	// FetchAll returns the rows of all keys with from <= time <= to, in the order of [CompareSpans].
 	FetchAll(from, to int64) []Span
-	// Oldest returns the lowest time at which a row has not expired.
+	// Oldest returns the earliest time that has not expired.
 	Oldest() int64
-	// OldestStored returns the lowest time at which a row is still stored; see [Expiry].
+	// OldestStored returns the earliest time for which rows are still stored; see [Expiry].
 	OldestStored() int64
 }
 
-// spans implements SpanStore in memory. Rows are in segments, which expire as a whole, and are ordered by key within a
-// segment. The time index speeds up queries for all keys in a time range. Aggregations that emit on close use such
-// queries.
+// spans implements SpanStore in memory. Rows are grouped into segments, which expire as a whole, and are ordered by key
+// within a segment. The time index speeds up queries for all keys in a time range. Aggregations that emit on close use
+// such queries.
 type spans struct {
 	expiry   Expiry
 	observed int64
@@ -80,8 +80,8 @@ func newSpans(e Expiry, timeIndex bool) *spans {
 func (s *spans) Oldest() int64       { return s.expiry.Oldest(s.observed) }
 func (s *spans) OldestStored() int64 { return s.expiry.OldestStored(s.observed) }
 
-// Oldest returns the lowest time at which a row has not expired. observed is the highest time that the store has seen,
-// or -1 before the first row.
+// Oldest returns the earliest time that has not expired. observed is the highest time that the store has seen, or -1
+// before the first row.
 func (e Expiry) Oldest(observed int64) int64 {
 	if observed < 0 {
 		return math.MinInt64
@@ -89,7 +89,7 @@ func (e Expiry) Oldest(observed int64) int64 {
 	return observed - e.Retention + 1
 }
 
-// OldestStored returns the lowest time at which a row is still stored.
+// OldestStored returns the earliest time for which rows are still stored.
 func (e Expiry) OldestStored(observed int64) int64 {
 	if observed < 0 || e.Exactly {
 		return e.Oldest(observed)
@@ -97,7 +97,7 @@ func (e Expiry) OldestStored(observed int64) int64 {
 	return e.Segment(observed-e.Retention) * e.SegmentSize()
 }
 
-// Segment returns the number of the segment that contains a time. It rounds down, even for negative times.
+// Segment returns the number of the segment that contains the given time. It rounds down, even for negative times.
 func (e Expiry) Segment(time int64) int64 {
 	size := e.SegmentSize()
 	if time < 0 {
@@ -210,8 +210,8 @@ type WindowRow struct {
 	Value []byte
 }
 
-// Window is a window store. Its rows are identified by key, start of the window and sequence number. The sequence
-// number is 0 unless a key and start can have several rows.
+// Window is a window store. Its rows are identified by key, window start and sequence number. The sequence number is 0
+// unless the store allows several rows with the same key and start.
 type Window interface {
 	// Put sets a row. A nil value deletes it. Put returns false if the row is too old to be stored.
 	Put(key []byte, start int64, seq int32, value []byte) bool
@@ -223,12 +223,12 @@ type Window interface {
 	FetchAll(from, to int64) []WindowRow
 }
 
-// NewWindow returns a store in memory. A time index makes FetchAll fast.
+// NewWindow returns an in-memory store. A time index makes FetchAll fast.
 func NewWindow(e Expiry, timeIndex bool) Window { return &window{newSpans(e, timeIndex)} }
 
 type window struct{ rows SpanStore }
 
-// WindowOver returns a window store whose rows are in s.
+// WindowOver returns a window store backed by s.
 func WindowOver(s SpanStore) Window { return &window{s} }
 
 func (w *window) Put(key []byte, start int64, seq int32, value []byte) bool {
@@ -260,7 +260,8 @@ type SessionRow struct {
 	Value      []byte
 }
 
-// Session is a session store. Its rows are identified by key, end and start of the session, and expire by their end.
+// Session is a session store. Its rows are identified by key, session end and session start, and expire based on their
+// end time.
 type Session interface {
 	// Put sets the value of a session. A nil value deletes it.
 	Put(key []byte, start, end int64, value []byte)
@@ -273,12 +274,12 @@ type Session interface {
 	FindAll(from, to int64) []SessionRow
 }
 
-// NewSession returns a store in memory. A time index makes FindAll fast.
+// NewSession returns an in-memory store. A time index makes FindAll fast.
 func NewSession(e Expiry, timeIndex bool) Session { return &session{newSpans(e, timeIndex)} }
 
 type session struct{ rows SpanStore }
 
-// SessionOver returns a session store whose rows are in s.
+// SessionOver returns a session store backed by s.
 func SessionOver(s SpanStore) Session { return &session{s} }
 
 func (s *session) Put(key []byte, start, end int64, value []byte) {
