@@ -57,7 +57,7 @@ func (c *checker) checkWrites() {
 	for _, s := range c.Sends {
 		positions := c.positions[s.Value]
 		if s.Outcome == acked && len(positions) == 0 {
-			c.report("lost-write", "%v was acknowledged at offset %d after %v, but is not in the log", s.Value, s.Offset, s.End)
+			c.report("lost-write", "%v was acknowledged with offset %d at %v, but is not in the log", s.Value, s.Offset, s.End)
 		}
 		if len(positions) > 1 {
 			c.report("duplicate", "%v is in the log at %v", s.Value, positions)
@@ -69,7 +69,7 @@ func (c *checker) checkWrites() {
 			acknowledged := c.sent[r.Value] != nil && c.sent[r.Value].Outcome == acked // if so, the loop above has reported it
 			if len(c.positions[r.Value]) == 0 && !reported[r.Value] && !acknowledged {
 				reported[r.Value] = true
-				c.report("lost-write", "%s read %v at offset %d after %v, but it is not in the log", consumer.Name, r.Value, r.Offset, r.At)
+				c.report("lost-write", "%s read %v from offset %d at %v, but it is not in the log", consumer.Name, r.Value, r.Offset, r.At)
 			}
 		}
 	}
@@ -82,7 +82,7 @@ func (c *checker) checkWrites() {
 	}
 }
 
-// checkOrder checks that the records of a producer are in the order in which it sent them.
+// checkOrder checks that each producer's records appear in the order it sent them.
 func (c *checker) checkOrder() {
 	for _, partition := range sortedKeys(c.Log) {
 		last := map[int32]entry{} // by producer
@@ -109,7 +109,7 @@ func (c *checker) checkOffsets() {
 		if !seen {
 			first[at] = observation{v, source}
 		} else if previous.value != v {
-			c.report("inconsistent-offsets", "offset %d of partition %d has %v for %s, and %v for %s",
+			c.report("inconsistent-offsets", "offset %d of partition %d is %v according to %s, but %v according to %s",
 				at.offset, at.partition, previous.value, previous.source, v, source)
 		}
 	}
@@ -130,7 +130,7 @@ func (c *checker) checkOffsets() {
 	}
 }
 
-// hasRecordBetween reports whether the final log has a record between two offsets, both exclusive.
+// hasRecordBetween reports whether the final log has a record strictly between two offsets.
 func (c *checker) hasRecordBetween(partition int32, after, before int64) bool {
 	entries := c.Log[partition]
 	i := sort.Search(len(entries), func(i int) bool { return entries[i].Offset > after })
@@ -148,13 +148,13 @@ func (c *checker) checkPolls() {
 			previous := last[r.Partition]
 			last[r.Partition] = r.Offset
 			if r.First {
-				continue // checkStart checks where a member starts to read
+				continue // checkStart checks where a member starts reading
 			}
 			if r.Offset <= previous {
-				c.report("nonmonotonic-poll", "%s read offset %d of partition %d after offset %d, %v after the start",
+				c.report("nonmonotonic-poll", "%s read offset %d of partition %d after offset %d, %v into the test",
 					consumer.Name, r.Offset, r.Partition, previous, r.At)
 			} else if c.hasRecordBetween(r.Partition, previous, r.Offset) {
-				c.report("poll-skip", "%s read offset %d of partition %d directly after offset %d, %v after the start",
+				c.report("poll-skip", "%s read offset %d of partition %d directly after offset %d, %v into the test",
 					consumer.Name, r.Offset, r.Partition, previous, r.At)
 			}
 		}

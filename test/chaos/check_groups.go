@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// delayedCommit is the minimum duration of a commit that may have been delayed by a retry. The client may have sent the
-// request on a connection that it later gave up, and the request may arrive after newer commits. Kafka's protocol does
-// not prevent that, so it is not a violation.
+// delayedCommit is the latency at or above which a commit may have been retried. The client may have sent the original
+// request on a connection that it later abandoned, and the request may arrive after newer commits. Kafka's protocol
+// does not prevent that, so it is not a violation.
 const delayedCommit = time.Second
 
 type groupPartition struct {
@@ -56,7 +56,7 @@ func mayBeDelayed(commits []*commit, offset int64) bool {
 	})
 }
 
-// checkStart checks that a member starts to read a new partition at the committed offset.
+// checkStart checks that a member starts reading a newly assigned partition at the committed offset.
 func (c *checker) checkStart(consumer *consumer, r read, commits []*commit) {
 	var least, most int64
 	for _, one := range commits {
@@ -68,16 +68,18 @@ func (c *checker) checkStart(consumer *consumer, r read, commits []*commit) {
 		}
 	}
 	if r.Offset < least && !mayBeDelayed(commits, r.Offset) {
-		c.report("lost-commit", "%s got partition %d after %v and started at offset %d, but offset %d was committed",
+		c.report("lost-commit",
+			"%s was assigned partition %d at %v and started at offset %d, but offset %d was committed",
 			consumer.Name, r.Partition, r.Assigned, r.Offset, least)
 	}
 	if r.Offset > most && c.hasRecordBetween(r.Partition, most-1, r.Offset) {
-		c.report("poll-skip", "%s got partition %d after %v and started at offset %d, but no offset above %d was committed",
+		c.report("poll-skip",
+			"%s was assigned partition %d at %v and started at offset %d, but no offset above %d was committed",
 			consumer.Name, r.Partition, r.Assigned, r.Offset, most)
 	}
 }
 
-// checkOwners checks that the coordinator rejects the commits of a former owner as soon as another member has the
+// checkOwners checks that the coordinator rejects commits from a former owner as soon as another member owns the
 // partition. The former owner may still read, because it learns of the change later.
 func (c *checker) checkOwners(gp groupPartition, commits []*commit, assignments []*assignment) {
 	for _, one := range commits {
@@ -92,7 +94,7 @@ func (c *checker) checkOwners(gp groupPartition, commits []*commit, assignments 
 			return a.Member != one.Member && (a.To == 0 || a.To > one.End)
 		})
 		if other != nil && other.From > own.From {
-			c.report("two-owners", "%s committed offset %d of partition %d after %v, but %s has owned the partition since %v",
+			c.report("two-owners", "%s committed offset %d of partition %d at %v, but %s has owned the partition since %v",
 				one.Member, one.Offset, gp.partition, one.Start, other.Member, other.From)
 		}
 	}
@@ -110,7 +112,7 @@ func latest(assignments []*assignment, until time.Duration, match func(*assignme
 }
 
 // checkBackwards checks that committed offsets never decrease while a member owns the partition. After a new
-// assignment, the member may start at a lower offset, which checkStart checks.
+// assignment, the member may start at a lower offset, which is covered by checkStart.
 func (c *checker) checkBackwards(gp groupPartition, commits []*commit, assignments []*assignment) {
 	done := slices.DeleteFunc(slices.Clone(commits), func(one *commit) bool { return !one.Acked })
 	slices.SortFunc(done, func(a, b *commit) int { return int(a.End - b.End) })
@@ -122,7 +124,7 @@ func (c *checker) checkBackwards(gp groupPartition, commits []*commit, assignmen
 		earlier := sort.Search(len(done), func(i int) bool { return done[i].End >= one.Start })
 		for i := earlier - 1; i >= 0 && done[i].End >= since; i-- {
 			if done[i].Offset > one.Offset {
-				c.report("commit-backwards", "%s committed offset %d of partition %d after %v, but %s had committed offset %d before",
+				c.report("commit-backwards", "%s committed offset %d of partition %d at %v, but %s had already committed offset %d",
 					one.Member, one.Offset, gp.partition, one.Start, done[i].Member, done[i].Offset)
 				break
 			}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// validHistory returns a history without a violation. It has two producers, two partitions, a consumer, and a group
-// in which the second member takes over all partitions from the first one.
+// validHistory returns a history with no violations. It has two producers, two partitions, a consumer, and a group in
+// which the second member takes over all partitions from the first one.
 func validHistory() *history {
 	h := newHistory()
 	consumer0, first, second := &consumer{Name: "consumer-0"}, &consumer{Name: "member-0", Group: groupName}, &consumer{Name: "member-1", Group: groupName}
@@ -51,7 +51,7 @@ func TestValidHistoryHasNoViolations(t *testing.T) {
 	h.Sends[3].Outcome = unknown
 	h.Sends = append(h.Sends, &send{Value: value{0, 0, 99}, Outcome: unknown, Offset: -1})
 	if found := check(h); len(found) != 0 {
-		t.Fatalf("a record with an unknown outcome may be in the log or not, but check found %v", found)
+		t.Fatalf("a record with an unknown outcome may or may not be in the log, but check found %v", found)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 		{"a duplicate record", "duplicate", func(h *history) { h.Log[0] = append(h.Log[0], entry{10, h.Log[0][3].Value}) }},
 		{"a record that was never sent", "phantom", func(h *history) { h.Log[0] = append(h.Log[0], entry{10, value{7, 0, 7}}) }},
 		{"a record in the wrong partition", "phantom", func(h *history) { h.Log[0] = append(h.Log[0], entry{10, value{0, 1, 0}}) }},
-		{"two records of a producer swapped", "nonmonotonic-send", func(h *history) {
+		{"two of a producer's records are swapped", "nonmonotonic-send", func(h *history) {
 			log := h.Log[0]
 			log[2].Value, log[4].Value = log[4].Value, log[2].Value
 		}},
@@ -100,7 +100,7 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 			h.Log[0] = h.Log[0][:9]
 			h.Sends[9].Offset = 8
 		}},
-		{"a member commits an offset for a partition of another member", "two-owners", func(h *history) {
+		{"a member commits an offset for another member's partition", "two-owners", func(h *history) {
 			h.Assignments[0].To = 9 * time.Second
 			h.Commits = append(h.Commits, &commit{Group: groupName, Member: "member-0", Partition: 0, Offset: 7, Acked: true, Start: 8 * time.Second, End: 8*time.Second + 1})
 		}},
@@ -110,8 +110,8 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 		{"a group reads nothing", "unseen", func(h *history) {
 			h.Consumers = append(h.Consumers, &consumer{Name: "other-0", Group: "other"})
 		}},
-		{"a record of a committed transaction is missing", "lost-write", func(h *history) { h.CommittedRecords[1] = h.CommittedRecords[1][1:] }},
-		{"a record of an aborted transaction is visible", "aborted-read", func(h *history) { h.Transactions[0].Outcome = aborted }},
+		{"a record from a committed transaction is missing", "lost-write", func(h *history) { h.CommittedRecords[1] = h.CommittedRecords[1][1:] }},
+		{"a record from an aborted transaction is visible", "aborted-read", func(h *history) { h.Transactions[0].Outcome = aborted }},
 		{"half of a transaction is visible", "partial-transaction", func(h *history) { h.CommittedRecords[1] = h.CommittedRecords[1][:1] }},
 		{"a transaction is visible twice", "duplicate", func(h *history) { h.CommittedRecords[1][1] = entry{4, value{0, 1, 0}} }},
 		{"a record without a transaction is visible", "phantom", func(h *history) { h.Transactions = h.Transactions[:2] }},
@@ -130,7 +130,7 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 	}
 }
 
-func TestDelayedCommitIsNotViolation(t *testing.T) {
+func TestDelayedCommitIsNotAViolation(t *testing.T) {
 	h := validHistory()
 	h.Committed[groupName][1] = 8
 	h.Commits = append(h.Commits, &commit{Group: groupName, Partition: 1, Offset: 8, Start: time.Second, End: 5 * time.Second})
@@ -151,7 +151,7 @@ func TestMemberMayStartAtDelayedCommit(t *testing.T) {
 	}
 }
 
-func TestRejectedCommitOfFormerOwnerIsNotViolation(t *testing.T) {
+func TestRejectedCommitByFormerOwnerIsNotAViolation(t *testing.T) {
 	h := validHistory()
 	h.Assignments[0].To, h.Assignments[0].Lost = 9*time.Second, true
 	h.Commits = append(h.Commits, &commit{Group: groupName, Member: "member-0", Partition: 0, Offset: 7, Start: 8 * time.Second, End: 8*time.Second + 1})

@@ -7,8 +7,8 @@ const (
 	aborted   outcome = "aborted"
 )
 
-// transaction is a transaction that writes one record to each partition of transactionTopic. N increases with each
-// transaction of a writer, but may skip numbers.
+// transaction is a transaction that writes one record to each partition of transactionTopic. N increases with each of a
+// writer's transactions, but may skip numbers.
 type transaction struct {
 	Writer  int32   `json:"writer"`
 	N       int64   `json:"n"`
@@ -25,8 +25,8 @@ func (h *history) addCommitted(log map[int32][]entry, r *kgo.Record) {
 	log[r.Partition] = append(log[r.Partition], entry{r.Offset, v})
 }
 
-// checkTransactions checks that consumers see all records of a committed transaction and none of an aborted one, and
-// that each committed record was copied exactly once.
+// checkTransactions checks that consumers see every record from a committed transaction and none from an aborted one,
+// and that each committed record was copied exactly once.
 func (c *checker) checkTransactions() {
 	visible := map[value]int{}
 	for _, log := range c.CommittedRecords {
@@ -63,7 +63,7 @@ func (c *checker) checkTransactions() {
 	}
 }
 
-// checkCopy checks that a copy of a log has the same records in the same order and, with sameOffsets, at the same
+// checkCopy checks that a copy of a log has the same records in the same order and, if sameOffsets is set, at the same
 // offsets. It reports only the first difference.
 func (c *checker) checkCopy(kind, name string, partition int32, log, copied []entry, sameOffsets bool) {
 	for i := range max(len(log), len(copied)) {

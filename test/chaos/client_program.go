@@ -18,8 +18,8 @@ import (
 	"time"
 )
 
-// clientBuilders contains a function for each program in clients/, by name. The function builds the program if its
-// source has changed, and returns the command that runs it.
+// clientBuilders maps the name of each program in clients/ to its build function. The function builds the program if
+// its source has changed, and returns the command that runs it.
 var clientBuilders = map[string]func(sources, cache string) ([]string, error){"rdkafka": buildRdkafka, "java": buildJava}
 
 func buildRdkafka(sources, cache string) ([]string, error) {
@@ -70,13 +70,14 @@ func runTool(name string, args ...string) error {
 	return nil
 }
 
-// buildClients builds the clients in a comma-separated list. With "all", it leaves out those that cannot be built.
+// buildClients builds the clients in a comma-separated list. If the list is "all", it skips the clients that cannot be
+// built.
 func buildClients(list, sources, cache string, out io.Writer) (map[string][]string, error) {
 	if list == "none" {
 		return nil, nil
 	}
 	if runtime.GOOS != "linux" {
-		return nil, errors.New("client programs need Linux, because they share its monotonic clock; use -clients none")
+		return nil, errors.New("client programs need Linux's system-wide monotonic clock; use -clients none")
 	}
 	names := strings.Split(list, ",")
 	if list == "all" {
@@ -100,9 +101,9 @@ func buildClients(list, sources, cache string, out io.Writer) (map[string][]stri
 		case err == nil:
 			commands[name] = command
 		case list != "all":
-			return nil, fmt.Errorf("build the client %s: %w", name, err)
+			return nil, fmt.Errorf("build client %s: %w", name, err)
 		default:
-			fmt.Fprintf(out, "clients        without %s (test/chaos/README.md lists what it needs): %v\n", name, err)
+			fmt.Fprintf(out, "clients        skipping %s (test/chaos/README.md lists what it needs): %v\n", name, err)
 		}
 	}
 	return commands, nil
@@ -117,13 +118,13 @@ type clientProgram struct {
 	onRead  func() // called for each record that the program has read
 	input   io.WriteCloser
 	command *exec.Cmd
-	flushed chan struct{} // closed when the producer has a response for each record, or the program has ended
-	exited  chan struct{} // closed when the whole output is in the history
+	flushed chan struct{} // closed when all records have been answered or the program has exited
+	exited  chan struct{} // closed when all output has been added to the history
 
 	consumers map[string]*consumer
 	assigned  map[string]map[int32]time.Duration // by consumer; see addRead
-	sends     map[value]*send                    // pending ones
-	commits   map[string]*commit                 // pending ones
+	sends     map[value]*send                    // still pending
+	commits   map[string]*commit                 // still pending
 }
 
 func newClientProgram(name string, h *history, errors *errorCounts, onRead func()) *clientProgram {
@@ -141,7 +142,7 @@ func newClientProgram(name string, h *history, errors *errorCounts, onRead func(
 	}
 }
 
-// startProgram starts a client program. The parameter log is the path of the file for the program's error output.
+// startProgram starts a client program. The program's standard error goes to the file at the path log.
 func (w *workload) startProgram(env environment, name string, command []string, producer int32, perSecond float64, seed uint64, log string) error {
 	p := newClientProgram(name, w.history, &w.errors, func() { w.reads.Add(1) })
 	args := append(slices.Clone(command[1:]),
@@ -163,7 +164,7 @@ func (w *workload) startProgram(env environment, name string, command []string, 
 	}
 	p.input, p.command.Stderr = input, errorOutput
 	if err := env.startClient(p.command); err != nil {
-		return fmt.Errorf("start the client %s: %w", name, err)
+		return fmt.Errorf("start client %s: %w", name, err)
 	}
 	w.programs = append(w.programs, p)
 	go func() {
@@ -196,7 +197,7 @@ func (p *clientProgram) readOutput(output io.Reader) {
 				err = p.handle(e)
 			}
 			if err != nil {
-				p.history.Unexpected = append(p.history.Unexpected, fmt.Sprintf("invalid output of %s: %q: %v", p.name, lines.Text(), err))
+				p.history.Unexpected = append(p.history.Unexpected, fmt.Sprintf("invalid output from %s: %q: %v", p.name, lines.Text(), err))
 			}
 		})
 	}
@@ -248,7 +249,7 @@ func (p *clientProgram) handle(e event) error {
 	case "unexpected":
 		p.history.Unexpected = append(p.history.Unexpected, e.Client+": "+data.Text)
 	default:
-		return errors.New("unknown kind of event")
+		return errors.New("unknown event kind")
 	}
 	return nil
 }
@@ -264,7 +265,7 @@ func (p *clientProgram) handleSend(data json.RawMessage) error {
 		p.sends[s.Value] = &s
 		p.history.Sends = append(p.history.Sends, &s)
 	case started == nil || s.Outcome == pending:
-		return errors.New("a send must be pending once, and then have one outcome")
+		return errors.New("a send must be reported once as pending, then once with its outcome")
 	default:
 		*started = s
 		delete(p.sends, s.Value)
@@ -284,7 +285,7 @@ func (p *clientProgram) handleCommit(data json.RawMessage) error {
 		return nil
 	}
 	if p.commits[key] == nil {
-		return errors.New("a commit ended that had not started")
+		return errors.New("got the result of a commit that never started")
 	}
 	*p.commits[key] = c
 	delete(p.commits, key)
@@ -305,7 +306,8 @@ func (p *clientProgram) handleRead(client string, data json.RawMessage) error {
 	return nil
 }
 
-// flushPrograms stops the producers of all client programs and waits until they have a response for each record.
+// flushPrograms stops the producers of all client programs and waits until they have received a response for every
+// record.
 func (w *workload) flushPrograms(ctx context.Context) error {
 	for _, p := range w.programs {
 		p.send("flush")
@@ -314,13 +316,13 @@ func (w *workload) flushPrograms(ctx context.Context) error {
 		select {
 		case <-p.flushed:
 		case <-ctx.Done():
-			return fmt.Errorf("flush the producer of %s: %w", p.name, ctx.Err())
+			return fmt.Errorf("flush the %s producer: %w", p.name, ctx.Err())
 		}
 	}
 	return nil
 }
 
-// stopPrograms stops all client programs, and kills those that take longer than 20 s.
+// stopPrograms stops all client programs, and kills those that take longer than 20 s to exit.
 func (w *workload) stopPrograms() {
 	for _, p := range w.programs {
 		p.send("stop")

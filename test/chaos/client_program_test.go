@@ -10,7 +10,7 @@ func newTestProgram() *clientProgram {
 	return newClientProgram("test", h, &errorCounts{now: h.now}, func() {})
 }
 
-func TestEventsOfClientProgramBecomeHistory(t *testing.T) {
+func TestClientProgramEventsAreAddedToHistory(t *testing.T) {
 	p := newTestProgram()
 	for _, e := range []event{
 		{"send", "producer-9", []byte(`{"value":{"producer":9,"partition":1,"n":0},"outcome":"pending","offset":-1,"start":5}`)},
@@ -33,16 +33,16 @@ func TestEventsOfClientProgramBecomeHistory(t *testing.T) {
 		t.Fatal(found)
 	}
 	if len(h.Sends) != 2 || h.Sends[0].Outcome != acked || h.Sends[1].Outcome != pending {
-		t.Errorf("got the sends %v", h.Sends)
+		t.Errorf("got sends %v", h.Sends)
 	}
 	if r := h.Consumers[0].Reads[0]; !r.First || r.Assigned != 10 {
-		t.Errorf("got the first read %v", r)
+		t.Errorf("got first read %v", r)
 	}
 	if !h.Commits[0].Acked || len(h.Commits) != 1 {
-		t.Errorf("got the commits %v", h.Commits)
+		t.Errorf("got commits %v", h.Commits)
 	}
 	if a := h.Assignments[0]; a.From != 10 || a.To != 14 || !a.Lost {
-		t.Errorf("got the assignment %v", a)
+		t.Errorf("got assignment %v", a)
 	}
 }
 

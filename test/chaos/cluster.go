@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// cluster starts and stops the processes of the nodes. Only one goroutine may call its methods, except violation.
+// cluster starts and stops the node processes. Except for the violation method, it is not safe for concurrent use.
 type cluster struct {
 	env    environment
 	disks  disks // nil if the nodes use plain directories
@@ -36,7 +36,7 @@ type node struct {
 	id      int
 	dataDir string
 	command *exec.Cmd
-	exited  chan struct{} // closed when the process has ended
+	exited  chan struct{} // closed when the process has exited
 	paused  bool
 	// expected reports whether the process may exit. The cluster's lock guards the value.
 	expected *bool
@@ -88,7 +88,7 @@ func (c *cluster) create(ctx context.Context, partitions int) error {
 	minISR := "2"
 	for name, partitions := range map[string]int{topic: partitions, transactionTopic: transactionPartitions, copyTopic: transactionPartitions} {
 		if _, err := c.admin.CreateTopic(ctx, int32(partitions), 3, map[string]*string{"min.insync.replicas": &minISR}, name); err != nil {
-			return fmt.Errorf("create the topic %s: %w", name, err)
+			return fmt.Errorf("create topic %s: %w", name, err)
 		}
 	}
 	return c.waitInSync(ctx)
@@ -161,7 +161,7 @@ func tail(path string) string {
 	return string(text[max(0, len(text)-500):])
 }
 
-// expectExit allows the current process of a node to end.
+// expectExit allows a node's current process to exit without causing a violation.
 func (c *cluster) expectExit(n *node) {
 	c.mu.Lock()
 	*n.expected = true
@@ -266,7 +266,7 @@ func (c *cluster) checkInSync(ctx context.Context) error {
 	return nil
 }
 
-// checkMetadata checks the metadata of one node.
+// checkMetadata checks the metadata that one node returns.
 func (c *cluster) checkMetadata(ctx context.Context, n *node) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()

@@ -14,7 +14,8 @@ const sectorSize = 4096
 var errIO = errors.New("input/output error")
 
 // device is a block device with a volatile write cache. A power cut may lose each sector that was written but not
-// flushed, independently of the others. So it can tear a large write, or keep a later write and lose an earlier one.
+// flushed, independently of the others. It can therefore tear a large write, or keep a later write and lose an earlier
+// one.
 type device struct {
 	store interface {
 		io.ReaderAt
@@ -28,7 +29,7 @@ type device struct {
 	deviceFaults
 }
 
-// deviceFaults are the faults that a device has until they are changed.
+// deviceFaults are a device's active faults. They stay in effect until they are replaced.
 type deviceFaults struct {
 	failReads, failWrites, failFlushes bool
 	flushDelay                         time.Duration
@@ -110,7 +111,7 @@ func (d *device) flush() error {
 	return nil
 }
 
-// powerOff cuts the power. The process that uses the device must have been killed before.
+// powerOff cuts the power. The process that uses the device must already have been killed.
 func (d *device) powerOff() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -135,7 +136,7 @@ func (d *device) powerOn(random *rand.Rand, loss float64) error {
 	return nil
 }
 
-// flipBit changes one bit of the byte at an offset.
+// flipBit flips one bit in the byte at the given offset.
 func (d *device) flipBit(at int64, bit uint) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

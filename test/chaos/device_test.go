@@ -65,7 +65,7 @@ func TestPowerCutTearsWrite(t *testing.T) {
 		case bytes.Equal(sector, sectors('a', 1)):
 			kept++
 		case !bytes.Equal(sector, sectors(0, 1)):
-			t.Fatalf("sector %d was written in part", n)
+			t.Fatalf("sector %d was partially written", n)
 		}
 	}
 	if kept == 0 || kept == size {

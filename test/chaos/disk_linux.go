@@ -20,7 +20,7 @@ import (
 const inNamespaceVariable = "GREGOR_CHAOS_MOUNTS"
 
 // enterMountNamespace restarts the program in a new mount namespace, unless it is already in one. The kernel
-// removes all mounts of the namespace when its last process ends, even after a crash.
+// removes all mounts in the namespace when its last process exits, even after a crash.
 func enterMountNamespace() error {
 	if os.Getenv(inNamespaceVariable) != "" {
 		return unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
@@ -37,9 +37,10 @@ func enterMountNamespace() error {
 	return unix.Exec(program, os.Args, append(os.Environ(), inNamespaceVariable+"=1"))
 }
 
-// newDisks creates a disk for each node, below dir. The kind "device" is an ext4 file system on a device with
-// faults, "tmpfs" is a file system in memory whose only fault is a full disk, and "dir" returns nil. "auto" uses the
-// first one that works. If that is not a device, it also returns the reason as an error.
+// newDisks creates a disk for each node under dir. If kind is "device", each disk is an ext4 file system on a
+// fault-injecting device. If it is "tmpfs", each is an in-memory file system whose only fault is running out of space.
+// If it is "dir", newDisks returns nil. "auto" uses the first kind that works, and also returns an error that explains
+// why if that kind is not "device".
 func newDisks(kind, dir string, nodes int) (disks, error) {
 	switch kind {
 	case "device":
@@ -59,10 +60,10 @@ func newDisks(kind, dir string, nodes int) (disks, error) {
 		}
 		return d, err
 	}
-	return nil, fmt.Errorf("unknown kind of disk %q: use auto, device, tmpfs or dir", kind)
+	return nil, fmt.Errorf("unknown disk kind %q: use auto, device, tmpfs or dir", kind)
 }
 
-// tmpfsDisks are disks in memory, without a device.
+// tmpfsDisks are in-memory disks with no underlying device.
 type tmpfsDisks struct{ dirs []string }
 
 func newTmpfsDisks(dir string, nodes int) (disks, error) {
@@ -86,7 +87,7 @@ func (d *tmpfsDisks) dir(node int) string                      { return d.dirs[n
 func (d *tmpfsDisks) device(int) *device                       { return nil }
 func (d *tmpfsDisks) cutPower(int, *rand.Rand, float64) error  { return errors.ErrUnsupported }
 func (d *tmpfsDisks) flipBits(int, *rand.Rand, []string) error { return errors.ErrUnsupported }
-func (d *tmpfsDisks) String() string                           { return "a tmpfs of 2 GiB for each node" }
+func (d *tmpfsDisks) String() string                           { return "a 2 GiB tmpfs per node" }
 func (d *tmpfsDisks) filler(node int) string                   { return filepath.Join(d.dirs[node], "filler") }
 func (d *tmpfsDisks) free(node int) error                      { return os.Remove(d.filler(node)) }
 
@@ -134,8 +135,9 @@ func unmount(dir string) error {
 	return nil
 }
 
-// ext4Disks are ext4 file systems on devices with faults. Each one is on a loop device, whose file is in a FUSE file
-// system that this process serves. So each read, write and flush of an ext4 file system calls a method of device.
+// ext4Disks are ext4 file systems on fault-injecting devices. Each one is on a loop device whose backing file lives in
+// a FUSE file system served by this process. Every read, write and flush by ext4 therefore ends up calling a method on
+// the device type.
 type ext4Disks struct {
 	tmpfsDisks // for the methods that need no device
 	all        []*ext4Disk
@@ -194,7 +196,7 @@ func (d *ext4Disks) add(dir string, node int) error {
 func (d *ext4Disk) mount(at string) error {
 	file, err := unix.Open(filepath.Join(d.fuseDir, deviceFileName), unix.O_RDWR|unix.O_CLOEXEC|unix.O_DIRECT, 0)
 	if err != nil {
-		return fmt.Errorf("open the file of the device: %w", err)
+		return fmt.Errorf("open the device's backing file: %w", err)
 	}
 	defer unix.Close(file)
 	control, err := unix.Open("/dev/loop-control", unix.O_RDWR|unix.O_CLOEXEC, 0)
@@ -213,7 +215,7 @@ func (d *ext4Disk) mount(at string) error {
 		}
 		// Another program has taken the loop device.
 	}
-	return errors.New("find a free loop device: other programs took 20 of them first")
+	return errors.New("find a free loop device: lost the race to other programs 20 times")
 }
 
 func mountLoop(file int, path, at string) error {
@@ -239,22 +241,22 @@ func mountLoop(file int, path, at string) error {
 func (d *ext4Disks) device(node int) *device { return d.all[node].device }
 
 func (d *ext4Disks) String() string {
-	return "an ext4 file system of 2 GiB for each node, on a device with faults"
+	return "a 2 GiB ext4 file system per node, on a fault-injecting device"
 }
 
 func (d *ext4Disks) cutPower(node int, random *rand.Rand, loss float64) error {
 	disk := d.all[node]
-	disk.powerOff() // so that nothing that unmount writes reaches the disk
+	disk.powerOff() // so that writes made during the unmount do not reach the disk
 	if err := unmount(d.dirs[node]); err != nil {
 		return err
 	}
 	if err := disk.powerOn(random, loss); err != nil {
-		return fmt.Errorf("restore the power of a disk: %w", err)
+		return fmt.Errorf("restore power to a disk: %w", err)
 	}
 	return disk.mount(d.dirs[node])
 }
 
-// flipBits unmounts the disk first, so that no page of the files stays in the page cache.
+// flipBits unmounts the disk first, so that the files are dropped from the page cache.
 func (d *ext4Disks) flipBits(node int, random *rand.Rand, files []string) error {
 	disk := d.all[node]
 	var offsets []int64
@@ -286,8 +288,8 @@ func (d *ext4Disks) close() error {
 	return err
 }
 
-// test checks that a power cut keeps synced data and loses other data. If the kernel had another cache between the
-// file system and the device, the results of power cuts would mean nothing.
+// test checks that a power cut keeps synced data and loses unsynced data. If the kernel had another cache between the
+// file system and the device, simulated power cuts would be meaningless.
 func (d *ext4Disks) test(node int, random *rand.Rand) error {
 	synced, unsynced := filepath.Join(d.dir(node), "synced"), filepath.Join(d.dir(node), "unsynced")
 	text := []byte("test")
@@ -319,7 +321,7 @@ const (
 	fiemapSync    = 1
 )
 
-// fiemap is struct fiemap of linux/fiemap.h with one extent.
+// fiemap is struct fiemap from linux/fiemap.h, with one extent.
 type fiemap struct {
 	start, length                   uint64
 	flags, mapped, count, reserved  uint32

@@ -11,12 +11,12 @@ type environment interface {
 	address(node int) string
 	startNode(node int, command *exec.Cmd) error
 	startClient(command *exec.Cmd) error
-	// dial connects a client of this process.
+	// dial opens a connection for a client that runs in this process.
 	dial(ctx context.Context, network, address string) (net.Conn, error)
 	close()
 }
 
-// loopback runs nodes on free ports of 127.0.0.1. Its network has no faults.
+// loopback runs nodes on free ports on 127.0.0.1. It cannot inject network faults.
 type loopback struct{ addresses []string }
 
 func newLoopback(nodes int) (*loopback, error) {

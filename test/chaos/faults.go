@@ -10,17 +10,17 @@ import (
 	"time"
 )
 
-// links is a network with faults. It has one endpoint for each node, by id, and one for all clients.
+// links is a fault-injecting network. It has one endpoint per node, indexed by node id, and one for all clients.
 type links interface {
-	// set sets the faults of the packets from one endpoint to another.
+	// set sets the faults that apply to packets from one endpoint to another.
 	set(from, to int, l link)
 	// heal removes all faults.
 	heal()
-	// clients returns the endpoint of the clients.
+	// clients returns the clients' endpoint.
 	clients() int
 }
 
-// link describes the faults of one direction between two endpoints.
+// link describes the faults in one direction between two endpoints.
 type link struct {
 	cut             bool
 	delay, jitter   time.Duration
@@ -33,8 +33,8 @@ type fault struct {
 	start, end time.Duration
 }
 
-// injector injects one fault after the other. The seed decides their order and parameters. Their effect also depends
-// on the timing of the machine, so a seed does not repeat a run exactly.
+// injector injects faults one after another. The seed determines their order and parameters. Their effect also depends
+// on timing, so a seed does not reproduce a run exactly.
 type injector struct {
 	cluster *cluster
 	links   links // nil without network faults
@@ -70,13 +70,13 @@ func faultKinds(list string, network bool, d disks) ([]string, error) {
 	kinds := strings.Split(list, ",")
 	for _, kind := range kinds {
 		if !slices.Contains(supported, kind) {
-			return nil, fmt.Errorf("fault %q is unknown, or needs another network or other disks (see -loopback and -disks); use %s", kind, strings.Join(supported, ", "))
+			return nil, fmt.Errorf("fault %q is unknown or not supported by this network or these disks (see -loopback and -disks); use %s", kind, strings.Join(supported, ", "))
 		}
 	}
 	return kinds, nil
 }
 
-// run injects faults until ctx ends. Then it removes all network faults and starts all nodes.
+// run injects faults until ctx is done. Then it removes all network faults and starts all nodes.
 func (i *injector) run(ctx context.Context) error {
 	for i.wait(ctx, time.Second, 5*time.Second) {
 		if err := i.inject(ctx, i.nextKind()); err != nil {
@@ -89,8 +89,8 @@ func (i *injector) run(ctx context.Context) error {
 	return i.cluster.startAll()
 }
 
-// nextKind returns a random kind of fault. It uses each kind once before it repeats any, so that short runs have all of
-// them.
+// nextKind returns a random kind of fault. It uses each kind once before it repeats any, so that even short runs cover
+// all of them.
 func (i *injector) nextKind() string {
 	if len(i.left) == 0 {
 		i.left = slices.Clone(i.kinds)
@@ -101,7 +101,7 @@ func (i *injector) nextKind() string {
 	return kind
 }
 
-// wait waits for a random time. It returns false if ctx ended first.
+// wait waits for a random time. It returns false if ctx is done first.
 func (i *injector) wait(ctx context.Context, least, most time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -159,7 +159,7 @@ func (i *injector) injectKind(ctx context.Context, kind string) error {
 	}
 }
 
-// rollingRestart restarts one node after the other, like an upgrade. After each restart, it waits until all replicas
+// rollingRestart restarts the nodes one at a time, as in an upgrade. After each restart, it waits until all replicas
 // are in sync. It gives up if that takes too long because of another fault.
 func (i *injector) rollingRestart(ctx context.Context) error {
 	for _, n := range i.cluster.nodes {
@@ -188,7 +188,7 @@ func (i *injector) waitInSync(ctx context.Context, timeout time.Duration) error 
 func (i *injector) replace(ctx context.Context) error {
 	n := i.randomNode()
 	if err := i.waitInSync(ctx, 30*time.Second); err != nil {
-		i.logf("node %d is not replaced: %v", n.id, err)
+		i.logf("not replacing node %d: %v", n.id, err)
 		return nil
 	}
 	return i.startWithEmptyDisk(ctx, n)
@@ -261,7 +261,7 @@ func (i *injector) cutOneWay() {
 	}
 }
 
-// slowNetwork delays, loses and duplicates packets between all endpoints.
+// slowNetwork delays, drops and duplicates packets between all endpoints.
 func (i *injector) slowNetwork() {
 	l := link{
 		delay:     time.Duration(1+i.rand.IntN(100)) * time.Millisecond,
@@ -269,7 +269,7 @@ func (i *injector) slowNetwork() {
 		duplicate: 0.01,
 	}
 	l.jitter = l.delay / 2
-	i.logf("slow network: delay %v to %v, %.1f %% lost, 1 %% duplicated", l.delay, l.delay+l.jitter, l.loss*100)
+	i.logf("slow network: delay %v to %v, %.1f%% lost, 1%% duplicated", l.delay, l.delay+l.jitter, l.loss*100)
 	for from := range i.links.clients() + 1 {
 		for to := range i.links.clients() + 1 {
 			i.links.set(from, to, l)
@@ -277,8 +277,8 @@ func (i *injector) slowNetwork() {
 	}
 }
 
-// addProcessFault injects a random process fault while another fault lasts. It never replaces a node, because that
-// needs all replicas in sync.
+// addProcessFault injects a random process fault while another fault is active. It never replaces a node, because that
+// requires all replicas to be in sync.
 func (i *injector) addProcessFault(ctx context.Context) error {
 	var kinds []string
 	for _, kind := range processFaults {

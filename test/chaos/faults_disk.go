@@ -20,10 +20,10 @@ func (i *injector) injectDiskFault(ctx context.Context, kind string) error {
 	case "full":
 		return i.fillDisk(ctx, n)
 	case "power":
-		i.logf("cut the power of node %d", n.id)
+		i.logf("cut power to node %d", n.id)
 		return i.cutPower(ctx, []*node{n}, 5*time.Second)
 	case "power-all":
-		i.logf("cut the power of all nodes")
+		i.logf("cut power to all nodes")
 		return i.cutPower(ctx, i.cluster.nodes, 2*time.Second)
 	case "eio":
 		return i.failDisk(ctx, n)
@@ -36,7 +36,7 @@ func (i *injector) injectDiskFault(ctx context.Context, kind string) error {
 
 // fillDisk leaves no free space on a disk for a while. The node must reject writes and keep serving reads.
 func (i *injector) fillDisk(ctx context.Context, n *node) error {
-	i.logf("fill the disk of node %d", n.id)
+	i.logf("fill node %d's disk", n.id)
 	if err := i.cluster.disks.fill(n.id); err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (i *injector) fillDisk(ctx context.Context, n *node) error {
 // slowDisk delays each flush of a disk. One time in three, it adds a process fault.
 func (i *injector) slowDisk(ctx context.Context, n *node) error {
 	delay := time.Duration(10+i.rand.IntN(1990)) * time.Millisecond
-	i.logf("delay each flush of the disk of node %d by %v", n.id, delay)
+	i.logf("delay each disk flush on node %d by %v", n.id, delay)
 	device := i.cluster.disks.device(n.id)
 	device.set(deviceFaults{flushDelay: delay})
 	defer device.set(deviceFaults{})
@@ -74,7 +74,7 @@ func (i *injector) cutPower(ctx context.Context, nodes []*node, longest time.Dur
 }
 
 // failDisk makes a disk return errors. The node should exit, because it cannot know which of its writes are on disk.
-// Then it restarts with everything that the disk had flushed before.
+// It then restarts with whatever the disk had flushed before the errors began.
 func (i *injector) failDisk(ctx context.Context, n *node) error {
 	all := []deviceFaults{
 		{failFlushes: true},
@@ -99,16 +99,16 @@ func (i *injector) failDisk(ctx context.Context, n *node) error {
 	return i.cutPower(ctx, []*node{n}, 3*time.Second)
 }
 
-// flipBits flips bits in the files of a node when all replicas are in sync. The node may serve the intact part of its
-// data, or refuse to start, but it must not return wrong records. Finally, it gets an empty disk.
+// flipBits flips bits in a node's files once all replicas are in sync. The node may serve the intact part of its data,
+// or refuse to start, but it must not return wrong records. Afterwards, the node is restarted with an empty disk.
 func (i *injector) flipBits(ctx context.Context, n *node) error {
 	if err := i.waitInSync(ctx, 30*time.Second); err != nil {
-		i.logf("not flipping bits of node %d: %v", n.id, err)
+		i.logf("not flipping bits on node %d: %v", n.id, err)
 		return nil
 	}
 	i.cluster.kill(n)
 	files := i.pickFiles(n.dataDir)
-	i.logf("flip bits of node %d in %s", n.id, strings.ReplaceAll(strings.Join(files, ", "), n.dataDir+"/", ""))
+	i.logf("flip bits on node %d in %s", n.id, strings.ReplaceAll(strings.Join(files, ", "), n.dataDir+"/", ""))
 	if err := i.cluster.disks.flipBits(n.id, i.rand, files); err != nil {
 		return err
 	}
@@ -120,8 +120,8 @@ func (i *injector) flipBits(ctx context.Context, n *node) error {
 	return i.startWithEmptyDisk(ctx, n)
 }
 
-// pickFiles returns some random files that are not empty. Each type of file is equally likely, no matter how many files
-// it has.
+// pickFiles returns a few random non-empty files. Each file type is equally likely to be picked, no matter how many
+// files of that type there are.
 func (i *injector) pickFiles(dir string) (picked []string) {
 	byType := map[string][]string{}
 	_ = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -159,7 +159,7 @@ func (i *injector) startWithEmptyDisk(ctx context.Context, n *node) error {
 		return err
 	}
 	if err := i.waitInSync(ctx, time.Minute); err != nil && ctx.Err() == nil {
-		i.cluster.violation("not-replaced", "node %d, a minute after its start with an empty disk: %v", n.id, err)
+		i.cluster.violation("not-replaced", "node %d, a minute after starting with an empty disk: %v", n.id, err)
 	}
 	return nil
 }

@@ -12,18 +12,19 @@ import (
 
 const (
 	packetSize = 1500
-	// maxDelayed limits the delayed packets. The forwarder drops further ones, like a switch whose queue is full.
+	// maxDelayed limits how many packets can be delayed at once. Beyond that, the forwarder drops them, like a switch
+	// whose queue is full.
 	maxDelayed = 20_000
 )
 
-// forwarder forwards IPv4 packets between the TUN devices of the endpoints. It delays, drops and duplicates them
-// according to the faults of the link from the sender to the receiver.
+// forwarder forwards IPv4 packets between the endpoints' TUN devices. It delays, drops and duplicates them according to
+// the faults on the link from the sender to the receiver.
 type forwarder struct {
 	devices  []io.ReadWriter
 	endpoint map[netip.Addr]int // index in devices, by address
 
 	mu    sync.Mutex
-	links [][]link // the faults of each direction, by sender and receiver
+	links [][]link // the faults in each direction, by sender and receiver
 	rand  *rand.Rand
 
 	delayed                            atomic.Int64
@@ -54,11 +55,11 @@ func (f *forwarder) heal() {
 	}
 }
 
-// clients returns the endpoint of the clients, which is the last one.
+// clients returns the clients' endpoint, which is the last one.
 func (f *forwarder) clients() int { return len(f.devices) - 1 }
 
 func (f *forwarder) String() string {
-	return fmt.Sprintf("packets        %d forwarded, %d lost, %d duplicated, %d dropped at a cut",
+	return fmt.Sprintf("packets        %d forwarded, %d lost, %d duplicated, %d dropped on cut links",
 		f.forwarded.Load(), f.lost.Load(), f.duplicated.Load(), f.atCut.Load())
 }
 
@@ -80,7 +81,7 @@ func (f *forwarder) start() {
 	}
 }
 
-// forward forwards a packet. It does not keep the slice.
+// forward forwards a packet. It does not retain the slice.
 func (f *forwarder) forward(from int, packet []byte) {
 	if len(packet) < 20 || packet[0]>>4 != 4 {
 		return // not an IPv4 packet, for example IPv6 neighbor discovery

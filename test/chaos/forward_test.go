@@ -24,17 +24,17 @@ func (d *fakeDevice) Write(packet []byte) (int, error) {
 	return len(packet), nil
 }
 
-func TestForwarderAppliesFaultsOfLink(t *testing.T) {
+func TestForwarderAppliesLinkFaults(t *testing.T) {
 	for _, test := range []struct {
 		name        string
 		link        link
 		after       time.Duration
-		least, most int // of 1000 packets
+		least, most int // packets delivered, out of 1000 sent
 	}{
 		{"without faults", link{}, 0, 1000, 1000},
 		{"cut", link{cut: true}, time.Hour, 0, 0},
-		{"10 % loss", link{loss: 0.1}, 0, 850, 950},
-		{"10 % duplicates", link{duplicate: 0.1}, 0, 1050, 1150},
+		{"10% loss", link{loss: 0.1}, 0, 850, 950},
+		{"10% duplicates", link{duplicate: 0.1}, 0, 1050, 1150},
 		{"before the delay", link{delay: time.Second, jitter: time.Second}, 999 * time.Millisecond, 0, 0},
 		{"during the jitter", link{delay: time.Second, jitter: time.Second}, 1500 * time.Millisecond, 400, 600},
 		{"after the delay", link{delay: time.Second, jitter: time.Second}, 2 * time.Second, 1000, 1000},
@@ -61,7 +61,7 @@ func TestForwarderAppliesFaultsOfLink(t *testing.T) {
 				}
 				copy(packet[16:], addresses[0].AsSlice())
 				if f.forward(1, packet); len(from.packets) != 1 {
-					t.Error("the other direction has a fault, too")
+					t.Error("the fault also affects the reverse direction")
 				}
 				time.Sleep(time.Hour)
 			})

@@ -20,7 +20,7 @@ const (
 	statBlockSize  = 512
 )
 
-// serveDevice mounts a deviceFS on a directory. The device is then the file "disk" in this directory.
+// serveDevice mounts a deviceFS on a directory. The device then appears as the file "disk" in that directory.
 func serveDevice(d *device, size int64, dir string) (*fuse.Server, error) {
 	server, err := fuse.NewServer(&deviceFS{fuse.NewDefaultRawFileSystem(), d, size}, dir,
 		&fuse.MountOptions{DirectMountStrict: true, FsName: "gregor-chaos", Name: "chaos", MaxWrite: 1 << 20, DisableXAttrs: true, MaxBackground: 64})
@@ -83,7 +83,7 @@ func (fs *deviceFS) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uin
 	return uint32(len(data)), fuse.OK
 }
 
-// Fsync flushes the device. A loop device calls it for each flush of its file system.
+// Fsync flushes the device. A loop device calls it whenever its file system issues a flush.
 func (fs *deviceFS) Fsync(<-chan struct{}, *fuse.FsyncIn) fuse.Status {
 	if err := fs.device.flush(); err != nil {
 		return fuse.EIO

@@ -45,7 +45,7 @@ func TestDeviceFSHasOneFile(t *testing.T) {
 		t.Fatal(status)
 	}
 	if entry.NodeId != deviceInode || entry.Attr.Size != 8*sectorSize || entry.Attr.Blocks != 8*sectorSize/statBlockSize || entry.Attr.Mode&fuse.S_IFREG == 0 {
-		t.Errorf("got the file %+v", entry)
+		t.Errorf("got file %+v", entry)
 	}
 	for name, parent := range map[string]uint64{"another": fuse.FUSE_ROOT_ID, deviceFileName: deviceInode} {
 		if status := k.fs.Lookup(nil, &fuse.InHeader{NodeId: parent}, name, &entry); status != fuse.ENOENT {
@@ -54,12 +54,12 @@ func TestDeviceFSHasOneFile(t *testing.T) {
 	}
 	var dir fuse.AttrOut
 	if status := k.fs.GetAttr(nil, &fuse.GetAttrIn{InHeader: fuse.InHeader{NodeId: fuse.FUSE_ROOT_ID}}, &dir); !status.Ok() || dir.Mode&fuse.S_IFDIR == 0 {
-		t.Errorf("got the directory %+v, %v", dir.Attr, status)
+		t.Errorf("got directory %+v, %v", dir.Attr, status)
 	}
 	// Without direct I/O, the kernel would cache the file, and the cache would survive a power cut.
 	var open fuse.OpenOut
 	if status := k.fs.Open(nil, &fuse.OpenIn{}, &open); !status.Ok() || open.OpenFlags&fuse.FOPEN_DIRECT_IO == 0 {
-		t.Errorf("open: got the flags %#x, %v", open.OpenFlags, status)
+		t.Errorf("open: got flags %#x, %v", open.OpenFlags, status)
 	}
 }
 

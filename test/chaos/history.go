@@ -24,7 +24,7 @@ func (v value) String() string { return fmt.Sprintf("%d|%d|%d", v.Producer, v.Pa
 // padding gives the records a realistic size.
 var padding = strings.Repeat("x", 120)
 
-// bytes returns the content of the Kafka record: v and the padding.
+// bytes returns the Kafka record's value: v followed by the padding.
 func (v value) bytes() []byte { return []byte(v.String() + "|" + padding) }
 
 func parseValue(b []byte) (v value, err error) {
@@ -92,11 +92,11 @@ type entry struct {
 
 type consumer struct {
 	Name  string
-	Group string // "" for a consumer of all partitions without a group
+	Group string // "" for a standalone consumer that reads all partitions
 	Reads []read // in order
 }
 
-// history contains all requests of the clients and their results.
+// history contains all client requests and their results.
 type history struct {
 	start      time.Time
 	startNanos int64 // the same time on the monotonic clock
@@ -134,7 +134,7 @@ func (h *history) locked(f func()) {
 	f()
 }
 
-// assign records that a member got a partition. The caller holds the lock.
+// assign records that a member was assigned a partition. The caller holds the lock.
 func (h *history) assign(group, member string, partition int32, at time.Duration) {
 	h.Assignments = append(h.Assignments, &assignment{Group: group, Member: member, Partition: partition, From: at})
 }
@@ -149,8 +149,8 @@ func (h *history) revoke(member string, partition int32, at time.Duration, lost 
 	}
 }
 
-// addRead records a read. assigned contains the partitions that the consumer has not read since they were assigned to
-// it, with the times of their assignment. addRead removes r's partition from it. The caller holds the history's lock.
+// addRead records a read. The assigned map holds the assignment time of each partition that the consumer has not yet
+// read since it was assigned. addRead removes r's partition from the map. The caller holds the history's lock.
 func (c *consumer) addRead(r read, assigned map[int32]time.Duration) {
 	r.Assigned, r.First = assigned[r.Partition]
 	delete(assigned, r.Partition)

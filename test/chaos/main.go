@@ -2,8 +2,8 @@
 // against them, injects faults into the nodes, their disks and their network, and then checks the results of all client
 // requests.
 //
-// It exits with 0 if it finds no violation, with 1 if it finds one, and with 2 if it cannot run. It leaves no
-// process, namespace, mount or device behind.
+// It exits with status 0 if it finds no violations, 1 if it finds any, and 2 if it cannot run. It leaves no processes,
+// namespaces, mounts or devices behind.
 package main
 
 import (
@@ -42,19 +42,22 @@ type options struct {
 
 func main() {
 	var o options
-	flag.DurationVar(&o.duration, "duration", 20*time.Minute, "inject faults for this `time`")
+	flag.DurationVar(&o.duration, "duration", 20*time.Minute, "inject faults for this `duration`")
 	flag.Uint64Var(&o.seed, "seed", 0, "use this `number` as the random seed; 0 picks one at random")
-	flag.BoolVar(&o.loopback, "loopback", false, "run the nodes on 127.0.0.1, without network faults; needs no root and, with -clients none, no Linux")
+	flag.BoolVar(&o.loopback, "loopback", false, "run the nodes on 127.0.0.1, without network faults; does not need\n"+
+		"root and, with -clients none, also works on systems other than Linux")
 	flag.StringVar(&o.binary, "bin", "bin/gregor", "run the nodes with this `program`")
 	flag.IntVar(&o.nodes, "nodes", 3, "start this `number` of nodes")
 	flag.IntVar(&o.partitions, "partitions", 6, "create the topic with this `number` of partitions")
 	flag.Float64Var(&o.rate, "rate", 600, "produce this `number` of records per second")
 	flag.StringVar(&o.faults, "faults", "", "inject only the faults in this comma-separated `list`")
-	flag.StringVar(&o.clients, "clients", "all", "also run these clients: a comma-separated `list` of rdkafka and java, or all (those that can be built), or none")
-	flag.StringVar(&o.sources, "sources", "test/chaos/clients", "find the sources of the C and Java clients in this `directory`")
+	flag.StringVar(&o.clients, "clients", "all", "also run this comma-separated `list` of clients (rdkafka, java);\n"+
+		"use all for every client that can be built, or none")
+	flag.StringVar(&o.sources, "sources", "test/chaos/clients", "find the C and Java client sources in this `directory`")
 	flag.StringVar(&o.cache, "cache", "test/chaos/.cache", "build the C and Java clients in this `directory`")
-	flag.StringVar(&o.disks, "disks", "auto", "store the data on this `kind` of disk: device (all disk faults), tmpfs (full disks only), dir (no faults), or auto (the first one that works)")
-	flag.BoolVar(&o.keep, "keep", false, "keep the data, logs and history even without a violation")
+	flag.StringVar(&o.disks, "disks", "auto", "store the data on this `kind` of disk: device (all disk faults),\n"+
+		"tmpfs (full disks only), dir (no faults), or auto (the first that\nworks)")
+	flag.BoolVar(&o.keep, "keep", false, "keep the data, logs and history even if there are no violations")
 	flag.Parse()
 	if flag.NArg() > 0 || o.nodes < 3 || o.nodes > 9 || o.partitions < 1 || o.rate <= 0 || o.rate > 100_000 || o.duration <= 0 {
 		fmt.Fprintln(os.Stderr, "chaos: invalid arguments: use only flags, with 3 to 9 nodes, at least 1 partition, a positive rate of at most 100000, and a positive duration")
@@ -137,7 +140,7 @@ func run(ctx context.Context, o options) (count int, err error) {
 	defer client.Close()
 	c.client, c.admin = client, kadm.NewClient(client)
 	if err := c.create(ctx, o.partitions); err != nil {
-		return 0, fmt.Errorf("%w; end of the log of node 0: %s", err, tail(c.logFile(c.nodes[0])))
+		return 0, fmt.Errorf("%w; end of node 0's log: %s", err, tail(c.logFile(c.nodes[0])))
 	}
 
 	i := &injector{
@@ -166,7 +169,7 @@ func run(ctx context.Context, o options) (count int, err error) {
 	return len(violations), nil
 }
 
-// openDisks opens the disks of the nodes and prints what they are. It returns nil if the nodes use plain directories.
+// openDisks opens the nodes' disks and prints a description of them. It returns nil if the nodes use plain directories.
 func openDisks(kind, dir string, nodes int) (disks, error) {
 	d, err := newDisks(kind, dir, nodes)
 	switch {
@@ -250,6 +253,6 @@ func (i *injector) expectWithin(ctx context.Context, limit time.Duration, kind s
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if err := f(limited); err != nil {
-		i.cluster.violation(kind, "check failed, with a time limit of %v: %v", limit, err)
+		i.cluster.violation(kind, "check failed (time limit %v): %v", limit, err)
 	}
 }

@@ -30,7 +30,7 @@ func newEnvironment(o options) (environment, links, error) {
 
 // namespaces runs each node in its own network namespace, and all clients in another one. The only way out of a
 // namespace is a TUN device, whose packets the forwarder reads. The kernel removes the namespaces and devices when the
-// processes in them have ended, even after a crash.
+// processes in them have exited, even after a crash.
 type namespaces struct {
 	original  *os.File   // the namespace of this process
 	all       []*os.File // the last one is for the clients
@@ -65,8 +65,8 @@ func newNamespaces(nodes int, random *rand.Rand) (*namespaces, error) {
 }
 
 // run runs f on a thread in a namespace, and then moves the thread back to the original namespace. The thread must not
-// end, because the kernel would kill the nodes that it has started; see childAttributes. If the thread cannot move back,
-// it stays locked, so that no other goroutine runs in the wrong namespace.
+// exit, because the kernel would kill the nodes that it has started; see childAttributes. If the thread cannot move
+// back, it stays locked, so that no other goroutine runs in the wrong namespace.
 func (n *namespaces) run(namespace *os.File, f func() error) (err error) {
 	runtime.LockOSThread()
 	if err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
@@ -113,12 +113,13 @@ func openTUN(name string) (*os.File, error) {
 	}
 	if err != nil {
 		_ = unix.Close(fd)
-		return nil, fmt.Errorf("create the device %s: %w", name, err)
+		return nil, fmt.Errorf("create device %s: %w", name, err)
 	}
 	return os.NewFile(uintptr(fd), name), nil
 }
 
-// enable enables a network device in the thread's namespace. If address is valid, the device gets it, in a /24 network.
+// enable brings up a network device in the thread's namespace. If address is valid, it is assigned to the device with a
+// /24 netmask.
 func enable(name string, address netip.Addr) error {
 	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -144,7 +145,7 @@ func enable(name string, address netip.Addr) error {
 	}
 	ioctl(unix.SIOCSIFFLAGS, func(r *unix.Ifreq) error { r.SetUint16(unix.IFF_UP | unix.IFF_RUNNING); return nil })
 	if err != nil {
-		return fmt.Errorf("enable the device %s: %w", name, err)
+		return fmt.Errorf("enable device %s: %w", name, err)
 	}
 	return nil
 }
@@ -161,8 +162,8 @@ func (n *namespaces) startClient(command *exec.Cmd) error {
 	return n.run(n.all[len(n.all)-1], command.Start)
 }
 
-// dial creates a socket in the clients' namespace, where it stays. This works only for IP addresses, because a DNS
-// lookup would use other goroutines and threads.
+// dial creates a socket in the clients' namespace, and the socket remains in that namespace. This works only for IP
+// addresses, because a DNS lookup would use other goroutines and threads.
 func (n *namespaces) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	err = n.run(n.all[len(n.all)-1], func() (err error) {
 		conn, err = (&net.Dialer{}).DialContext(ctx, network, address)

@@ -7,12 +7,12 @@ import (
 )
 
 // childAttributes returns the attributes of all child processes. They get their own process group, so that Ctrl-C
-// reaches only this process, and the kernel kills them when this process ends.
+// reaches only this process, and the kernel kills them when this process exits.
 func childAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// monotonicNanos returns the time of the monotonic clock, which all processes share.
+// monotonicNanos reads the monotonic clock, which all processes share.
 func monotonicNanos() int64 {
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// pause is a period in which no record of a partition was acknowledged.
+// pause is a period in which no record was acknowledged for a partition.
 type pause struct {
 	partition  int32
 	start, end time.Duration
@@ -20,8 +20,8 @@ const (
 	reportedPauses = 10
 )
 
-// findPauses returns all pauses that are longer than shortestPause. It ignores everything after the time until, at
-// which the producers stopped.
+// findPauses returns all pauses that are longer than shortestPause. The until argument is the time at which the
+// producers stopped; anything later is ignored.
 func findPauses(h *history, until time.Duration) []pause {
 	acks := map[int32][]time.Duration{}
 	for _, s := range h.Sends {
@@ -57,10 +57,10 @@ func cause(faults []fault, p pause) int {
 // unavailability describes the pauses that one kind of fault caused. Both lists are sorted.
 type unavailability struct {
 	partitions []time.Duration // for each fault, the longest pause of each partition that paused
-	faults     []time.Duration // for each fault, the longest pause of all partitions, or 0
+	faults     []time.Duration // for each fault, the longest pause across all partitions, or 0
 }
 
-// pausesByKind groups the pauses by the kinds of the faults that caused them.
+// pausesByKind groups the pauses by the kind of fault that caused them.
 func pausesByKind(faults []fault, pauses []pause) map[string]*unavailability {
 	longest := make([]map[int32]time.Duration, len(faults))
 	for _, p := range pauses {
@@ -99,7 +99,7 @@ func percentile(sorted []time.Duration, percent int) time.Duration {
 	return sorted[(len(sorted)*percent+99)/100-1]
 }
 
-// report prints the results. until is the time at which the producers stopped.
+// report prints the results. The until argument is the time at which the producers stopped.
 func report(out io.Writer, w *workload, faults []fault, violations []violation, until time.Duration) {
 	h := w.history
 	outcomes := map[outcome]int{}
@@ -162,9 +162,9 @@ func reportPauses(out io.Writer, faults []fault, pauses []pause) {
 		if i := cause(faults, p); i >= 0 {
 			reason = fmt.Sprintf("%s at %.1f s", faults[i].kind, faults[i].start.Seconds())
 		}
-		fmt.Fprintf(out, "pause          %6.2f s in partition %d after %.1f s: %s\n", p.length().Seconds(), p.partition, p.start.Seconds(), reason)
+		fmt.Fprintf(out, "pause          %6.2f s in partition %d at %.1f s: %s\n", p.length().Seconds(), p.partition, p.start.Seconds(), reason)
 	}
-	fmt.Fprintf(out, "faults         %d; for each kind, statistics of the longest pause that each fault caused\n", len(faults))
+	fmt.Fprintf(out, "faults         %d; for each kind, statistics on the longest pause that each fault caused\n", len(faults))
 	kinds := pausesByKind(faults, pauses)
 	for _, kind := range sortedKeys(kinds) {
 		u := kinds[kind]

@@ -19,7 +19,7 @@ import (
 const (
 	topic     = "chaos"
 	groupName = "chaos-group"
-	// maxInFlight limits the records without a response in each partition, so that a slow partition does not stop the
+	// maxInFlight limits the number of in-flight records per partition, so that a slow partition does not block the
 	// others.
 	maxInFlight = 64
 	// goProducers is the number of producers in this process. See newProducer.
@@ -106,8 +106,8 @@ func (w *workload) newProducer(id int32) (*kgo.Client, error) {
 	return w.newClient(name, options...)
 }
 
-// produce starts a producer that sends records to all partitions in turn until ctx ends. The producer then waits for
-// the outstanding responses, but gives up when flushing is canceled.
+// produce starts a producer that sends records to all partitions in turn until ctx is done. The producer then waits for
+// the outstanding responses, but gives up when the flushing context is canceled.
 func (w *workload) produce(ctx, flushing context.Context, id int32, perSecond float64) error {
 	client, err := w.newProducer(id)
 	if err != nil {
@@ -166,7 +166,7 @@ func fromStart(topic string, partitions int32) kgo.Opt {
 	return kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: starts})
 }
 
-// consume starts a consumer that reads all partitions until ctx ends.
+// consume starts a consumer that reads all partitions until ctx is done.
 func (w *workload) consume(ctx context.Context, name string) error {
 	client, err := w.newClient(name, fromStart(topic, w.partitions), kgo.FetchMaxWait(500*time.Millisecond))
 	if err != nil {
@@ -185,8 +185,8 @@ func (w *workload) consume(ctx context.Context, name string) error {
 	return nil
 }
 
-// recordReads adds the result of a poll to the history, and returns the last record of each partition. The comment of
-// addRead describes the parameter assigned.
+// recordReads adds the result of a poll to the history, and returns the last record of each partition. See addRead for
+// the meaning of the assigned map.
 func (w *workload) recordReads(c *consumer, fetches kgo.Fetches, assigned map[int32]time.Duration) []*kgo.Record {
 	fetches.EachError(func(_ string, _ int32, err error) {
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, kgo.ErrClientClosed) {
@@ -215,7 +215,7 @@ func (w *workload) recordReads(c *consumer, fetches kgo.Fetches, assigned map[in
 	return last
 }
 
-// runMembers starts one group member after the other until ctx ends. Each one leaves the group after 20 to 60 s.
+// runMembers runs group members one after another until ctx is done. Each one leaves the group after 20 to 60 s.
 func (w *workload) runMembers(ctx context.Context, n int, random *rand.Rand) {
 	w.consuming.Add(1)
 	go func() {
@@ -231,7 +231,7 @@ func (w *workload) runMembers(ctx context.Context, n int, random *rand.Rand) {
 }
 
 func (w *workload) runMember(ctx context.Context, name string) error {
-	assigned := map[int32]time.Duration{} // under the history's lock
+	assigned := map[int32]time.Duration{} // guarded by the history's lock
 	c := &consumer{Name: name, Group: groupName}
 	revoked := func(lost bool) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {

@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// Writers write to transactionTopic. Each of their transactions has one record for each partition.
+	// Writers write to transactionTopic. Each of their transactions writes one record to each partition.
 	transactionTopic = "chaos-transactions"
-	// Copiers copy the committed records to copyTopic, and commit their offsets in the same transactions. So each
-	// partition of copyTopic must have the same records, in the same order, as the same partition of transactionTopic.
+	// Copiers copy the committed records to copyTopic, and commit their offsets in the same transactions. Each
+	// partition of copyTopic must therefore have the same records, in the same order, as the same partition of
+	// transactionTopic.
 	copyTopic             = "chaos-copies"
 	copierGroup           = "chaos-copiers"
 	transactionPartitions = 3
@@ -24,8 +25,8 @@ const (
 	transactionTimeout = 10 * time.Second
 )
 
-// runTransactions starts the writers, the copiers, and a consumer of the committed records. The writers run until
-// producing ends, and the others until consuming ends.
+// runTransactions starts the writers, the copiers, and a consumer of the committed records. The writers run until the
+// producing context is done, and the copiers and the consumer until the consuming context is done.
 func (w *workload) runTransactions(producing, consuming context.Context, seed uint64) {
 	for n := range 2 {
 		random := func(stream int) *rand.Rand { return rand.New(rand.NewPCG(seed, uint64(stream+n))) }
@@ -60,9 +61,9 @@ func (w *workload) transactionOptions(id string) []kgo.Opt {
 	}
 }
 
-// writeTransactions runs transactions with one client, until ctx ends or one of them has an unknown result. The next
-// client uses the same transactional id, so the coordinator first completes that transaction. n is the number of the
-// first transaction.
+// writeTransactions runs transactions with one client, until ctx is done or a transaction's outcome is unknown. The
+// next client uses the same transactional id, so the coordinator first completes that transaction. n is the number of
+// the first transaction.
 func (w *workload) writeTransactions(ctx context.Context, writer int32, n int64, random *rand.Rand) error {
 	client, err := w.newClient(fmt.Sprint("writer-", writer), w.transactionOptions(fmt.Sprint("writer-", writer))...)
 	if err != nil {
@@ -101,7 +102,7 @@ func (w *workload) writeTransactions(ctx context.Context, writer int32, n int64,
 	return nil
 }
 
-// copyTransactions copies records as a member of a group, until ctx ends or an error occurs.
+// copyTransactions copies records as a member of a group, until ctx is done or an error occurs.
 func (w *workload) copyTransactions(ctx context.Context, copier int, random *rand.Rand) error {
 	name := fmt.Sprint("copier-", copier)
 	session, err := kgo.NewGroupTransactSession(append(w.transactionOptions(name),
@@ -137,7 +138,7 @@ func (w *workload) copyTransactions(ctx context.Context, copier int, random *ran
 	return nil
 }
 
-// readTransactions reads the committed records while they are written.
+// readTransactions reads the committed records as they are written.
 func (w *workload) readTransactions(ctx context.Context) error {
 	client, err := w.newClient("committed-reader", fromStart(transactionTopic, transactionPartitions), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(500*time.Millisecond))
 	if err != nil {
@@ -180,8 +181,8 @@ func (w *workload) readCommittedRecords(ctx context.Context) error {
 	return errors.New("a transaction has not ended, or the copiers or the reader have not processed all committed records")
 }
 
-// readTopic returns the committed records of each partition, up to the last stable offsets. ended reports whether these
-// are the ends of the logs, so that no transaction is open.
+// readTopic returns the committed records of each partition, up to the last stable offsets. The ended result reports
+// whether those offsets are also the log end offsets, meaning that no transaction is open.
 func (w *workload) readTopic(ctx context.Context, topic string) (records map[int32][]entry, ended bool, err error) {
 	client, err := w.newClient("committed-log-reader", fromStart(topic, transactionPartitions), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	if err != nil {

@@ -1,16 +1,16 @@
-# Starts the brokers of a case: Gregor or Apache Kafka. Sourced by test/compat/run.
+# Starts the brokers for a case: Gregor or Apache Kafka. Sourced by test/compat/run.
 #
 # broker_start NAME SETTINGS COUNT starts COUNT nodes. SETTINGS contains additional settings, one key=value per line.
 # The function exports:
 #   BOOTSTRAP, PORT    the address (host:port) and port of the first node
-#   BOOTSTRAPS, PORTS  those of all nodes, separated by commas
+#   BOOTSTRAPS, PORTS  the same for all nodes, separated by commas
 #   LOG_DIR            the log directory of the first node
-#   NODES_DIR          the directory with the control files of scripts/keep-running
+#   NODES_DIR          the directory that holds the control files for scripts/keep-running
 
 BROKER=
 BROKER_LOG=/dev/null
 
-# Settings of all brokers.
+# Settings shared by all brokers.
 settings=group.initial.rebalance.delay.ms=0
 
 free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
@@ -159,7 +159,7 @@ kill_nodes() {
 	done
 }
 
-# until_true SECONDS COMMAND… repeats a command until it succeeds. After SECONDS, the case fails.
+# until_true SECONDS COMMAND… retries a command until it succeeds. It fails the case after SECONDS.
 until_true() {
 	local end=$((SECONDS + $1))
 	while ! "${@:2}"; do

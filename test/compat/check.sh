@@ -14,7 +14,7 @@ skip() {
 	exit 77
 }
 
-# is GOT WANT [WHAT] compares two texts.
+# is GOT WANT [WHAT] compares two strings.
 is() { [ "$1" = "$2" ] || die "${3:-output}: got '$1', want '$2'"; }
 
 # has TEXT PATTERN checks that a line of the text matches an extended regular expression. hasnt checks that none does.
@@ -29,8 +29,8 @@ same() { cmp "$1" "$2" || die "$1 and $2 differ"; }
 # quick A B prints A with QUICK=1, and B otherwise.
 quick() { [ -n "$QUICK" ] && echo "$1" || echo "$2"; }
 
-# text FILE BYTES creates a file of at least that size, from the source code of Go. It has no empty lines, because
-# most tools produce no record for an empty line.
+# text FILE BYTES creates a file of at least that size, from Go's source code. It has no empty lines, because most tools
+# produce no record for an empty line.
 text() {
 	local all=$CACHE/text/all
 	if [ ! -s "$all" ]; then

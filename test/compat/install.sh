@@ -25,7 +25,7 @@ once() {
 	touch "$dir/.done"
 }
 
-# install_java installs the jars of Apache Kafka's tools, clients and broker.
+# install_java installs the jars for Apache Kafka's tools, clients and broker.
 install_java() {
 	apt_need javac default-jdk-headless
 	apt_need mvn maven
@@ -36,7 +36,7 @@ install_java_old() {
 	install_java
 	once "java/$KAFKA_OLD_VERSION" java_jars "$COMPAT/java/pom-old.xml"
 }
-# java_jars copies the jars of a POM into a directory, whose name ends with the version of Kafka.
+# java_jars copies a POM's dependencies into a directory whose name ends with the Kafka version.
 java_jars() { # POM DIR
 	mvn -q -B -f "$1" org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies -DoutputDirectory="$2" \
 		-Dkafka="${2##*[/-]}"
@@ -46,7 +46,7 @@ java_jars() { # POM DIR
 venv() {
 	local name=$1
 	shift
-	python3 -c 'import ensurepip, venv' 2>/dev/null || apt_need ensurepip python3-venv # a module, so there is no such command
+	python3 -c 'import ensurepip, venv' 2>/dev/null || apt_need ensurepip python3-venv # a module, so never found as a command
 	once "python/$name" venv_make "$@"
 }
 venv_make() { # REQUIREMENT… DIR
@@ -61,7 +61,7 @@ go_program() {
 	(cd "$COMPAT/$1" && CGO_ENABLED=${2:-0} go build -mod=readonly -o "$CACHE/go/$1" .)
 }
 
-# go_module MODULE@VERSION DIR copies the source code of a module, so that its tests can run.
+# go_module MODULE@VERSION DIR copies a module's source code, so that its tests can run.
 go_module() {
 	local from
 	from=$(cd / && go mod download -json "$1" | python3 -c 'import json, sys; print(json.load(sys.stdin)["Dir"])')

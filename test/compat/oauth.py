@@ -1,6 +1,6 @@
 """A small OAuth provider for test/compat/secure.sh. Usage: oauth.py PORT KEY-FILE
 
-The client alice gets tokens for the audience kafka, and the client stranger for another one. The secret of both is
+Client "alice" gets tokens for the "kafka" audience, and client "stranger" for a different one. Both use the secret
 "secret".
 """
 import base64

@@ -1,11 +1,12 @@
 # Tests clients with TLS, logins and ACLs. Sourced by test/compat/run.
 
 # secure LOGIN TLS TOPIC COMMAND… starts a secure broker and tests a client with it. The first three arguments are
-# regular expressions for the errors that the client reports after a failed login, if it does not trust the certificate
-# of the server, and if it may not use a topic.
+# regular expressions for the errors that the client reports when its login fails, when it does not trust the server's
+# certificate, and when it is not authorized to use a topic.
 #
 # COMMAND gets the name of a topic as its last argument. It produces the numbers 1 to 5 to the topic, and prints the
-# five records that it reads from it. It connects as these variables say, which "gregor user create" also writes:
+# five records that it reads from it. It takes its connection settings from these variables, which "gregor user create"
+# also writes:
 #   KAFKA_BOOTSTRAP_SERVERS, KAFKA_SECURITY_PROTOCOL, KAFKA_SSL_CA_LOCATION
 #   KAFKA_SASL_MECHANISM, KAFKA_SASL_USERNAME, KAFKA_SASL_PASSWORD   if the protocol is SASL_SSL
 #   KAFKA_SSL_CERTIFICATE_LOCATION, KAFKA_SSL_KEY_LOCATION           if it is SSL; both are the same file
@@ -24,13 +25,13 @@ secure() {
 	is "$(certificate "$@" by-certificate)" "$(seq 5)"
 	step "a server with an untrusted certificate"
 	has "$(KAFKA_SSL_CA_LOCATION=$WORK/other.pem password SCRAM-SHA-512 alice secret "$@" by-certificate 2>&1 || true)" "$tls"
-	step "a topic without permission"
+	step "an unauthorized topic"
 	has "$(password SCRAM-SHA-512 alice secret "$@" private 2>&1 || true)" "$topic"
 	has "$(certificate "$@" private 2>&1 || true)" "$topic"
 }
 
-# oauth LOGIN TOKEN COMMAND… does the same with tokens of an OAuth provider. The first two arguments are regular expressions
-# for the errors that the client reports if the broker refuses its token, and if it gets no token.
+# oauth LOGIN TOKEN COMMAND… does the same with tokens from an OAuth provider. The first two arguments are regular
+# expressions for the errors that the client reports when the broker rejects its token and when it cannot get a token.
 #   KAFKA_SASL_OAUTHBEARER_TOKEN_ENDPOINT_URL, KAFKA_SASL_OAUTHBEARER_CLIENT_ID, KAFKA_SASL_OAUTHBEARER_CLIENT_SECRET
 oauth() {
 	local login=$1 token=$2
@@ -72,9 +73,9 @@ librdkafka_settings() {
 	}'
 }
 
-# secure_start starts a broker that replaces the one of the case. Clients at $BOOTSTRAP need no login and may do
-# everything. The user alice may use the topics by-* and the group readers, but not the topic private. If ISSUER is set, the
-# broker accepts tokens of this OAuth provider, and clients have to log in again every three seconds.
+# secure_start starts a broker to use in place of the case's own. Clients that connect to $BOOTSTRAP need no login and
+# have full access. User alice may use the by-* topics and the "readers" group, but not the "private" topic. If ISSUER
+# is set, the broker accepts tokens from that OAuth provider, and clients must reauthenticate every three seconds.
 secure_start() {
 	local name key="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 	for name in ca other; do openssl req -x509 $key -days 2 -subj "/CN=$name" -keyout $name.key -out $name.pem; done

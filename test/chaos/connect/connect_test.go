@@ -1,10 +1,10 @@
 //go:build integration
 
-// Package connect copies tables of PostgreSQL through Gregor while everything is killed at random.
+// Package connect replicates PostgreSQL tables through Gregor while nodes and the database are killed at random.
 //
-// A source connector captures the changes of the tables, and a sink connector writes them to copies. Meanwhile, random
-// transactions change the tables, nodes are killed or paused, and the database crashes. In the end, the copies must
-// equal the tables. "make connect-kills" runs the test.
+// A source connector captures changes to the tables, and a sink connector applies them to copies. Meanwhile, random
+// transactions change the tables, nodes are killed or paused, and the database crashes. At the end, the copies must
+// match the tables. "make connect-kills" runs the test.
 package connect
 
 import (
@@ -27,15 +27,15 @@ import (
 )
 
 var (
-	gregor   = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
+	gregor   = flag.String("gregor", "../../../bin/gregor", "path to the gregor binary")
 	duration = flag.Duration("duration", 20*time.Second, "how long to inject faults")
-	seed     = flag.Uint64("seed", 0, "seed of the changes and faults; 0 means a random one")
+	seed     = flag.Uint64("seed", 0, "random seed for changes and faults; 0 picks one")
 )
 
-// node is a process of a cluster.
+// node is one process in a cluster.
 type node struct {
 	args    []string
-	host    string // the address of the HTTP port
+	host    string // the HTTP address
 	command *exec.Cmd
 }
 
@@ -68,14 +68,14 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// cluster starts three nodes, which also run connectors. The function restart starts a node again after kill.
+// cluster starts three nodes, which also run connectors. The returned function restarts a node that was killed.
 func cluster(t *testing.T) (nodes []*node, restart func(*node)) {
 	t.Helper()
 	dir := t.TempDir()
 	log := filepath.Join(dir, "log")
 	t.Cleanup(func() {
 		if text, err := os.ReadFile(log); err == nil && t.Failed() {
-			t.Logf("the end of the log of all nodes:\n%s", text[max(0, len(text)-20_000):])
+			t.Logf("end of the combined node log:\n%s", text[max(0, len(text)-20_000):])
 		}
 	})
 	restart = func(n *node) { n.start(t, log) }
@@ -93,12 +93,12 @@ func cluster(t *testing.T) (nodes []*node, restart func(*node)) {
 		restart(n)
 		t.Cleanup(n.kill)
 		nodes = append(nodes, n)
-		connecttest.Eventually(t, func() bool { return call(http, "GET", "/connect/connectors", nil) == nil }, "a node does not start")
+		connecttest.Eventually(t, func() bool { return call(http, "GET", "/connect/connectors", nil) == nil }, "a node did not start")
 	}
 	return nodes, restart
 }
 
-// call sends a request to the REST API of a node.
+// call sends a request to a node's REST API.
 func call(host, method, path string, body any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -138,7 +138,8 @@ func change(random *rand.Rand, number int) string {
 		}
 	}
 	if random.IntN(500) == 0 {
-		// The new column has no default value, because PostgreSQL does not report the rows that get one.
+		// The new column has no default value, because PostgreSQL emits no change events for rows that are filled in
+		// with a default.
 		table, column := tables[random.IntN(len(tables))], fmt.Sprint("extra", random.IntN(5))
 		statements = append(statements, fmt.Sprintf("ALTER TABLE %s ADD COLUMN IF NOT EXISTS %s int; UPDATE %s SET %[2]s = %[4]d WHERE id %% 50 = 1", table, column, table, number))
 	}

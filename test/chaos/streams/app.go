@@ -17,18 +17,18 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// At the end, the results in each output topic must reflect all inputs. The topic totals is only used with
+// At the end, the results in each output topic must reflect all inputs. The totals topic is used only with
 // -exactly-once.
 var (
 	lines  = streams.NewTopic("lines", serde.String, serde.String)  // the inputs: 0, 1, 2, …
 	names  = streams.NewTopic("names", serde.String, serde.String)  // a table with a name for each key
 	copies = streams.NewTopic("copies", serde.String, serde.String) // the input itself
-	joined = streams.NewTopic("joined", serde.String, serde.String) // the input and the name that the table has for its key
-	totals = streams.NewTopic("totals", serde.String, serde.String) // for each key, how many inputs it had, and their sum
+	joined = streams.NewTopic("joined", serde.String, serde.String) // the input, joined with its key's name
+	totals = streams.NewTopic("totals", serde.String, serde.String) // the count and sum of each key's inputs
 	sets   = streams.NewTopic("sets", serde.String, serde.Bytes)    // for each group of inputs, a bit set of those that were processed
 )
 
-// groups is the number of groups. Input n belongs to group n%groups, and a store on disk has a set for each group.
+// groups is the number of groups. Input n belongs to group n%groups, and an on-disk store holds one set per group.
 // There are so few groups that every set changes all the time, so the test notices lost updates.
 const groups = 2000
 
@@ -60,13 +60,13 @@ func atoi(n string) int {
 	return i
 }
 
-// nextTotal adds an input to the total of its key.
+// nextTotal adds an input to its key's total.
 func nextTotal(total string, n int) string {
 	count, sum, _ := strings.Cut(total, " ")
 	return fmt.Sprint(atoi(count)+1, " ", atoi(sum)+n)
 }
 
-// withBit returns a copy of a bit set with one more bit.
+// withBit returns a copy of a bit set with the given bit set.
 func withBit(set []byte, bit int) []byte {
 	bits := slices.Clone(set)
 	for len(bits) <= bit/8 {

@@ -16,9 +16,9 @@ import (
 type checker struct {
 	mu      sync.Mutex
 	sent    []time.Time            // when each input was sent
-	seen    map[string]map[int]int // how often each input is in a topic, by topic and input
+	seen    map[string]map[int]int // occurrence counts, by topic and input
 	sets    map[string][]byte
-	totals  map[string]string // the latest one of each key
+	totals  map[string]string // latest total for each key
 	delays  []time.Duration   // time from each input to its first copy
 	failure error
 }
@@ -78,7 +78,7 @@ func (c *checker) take(r *kgo.Record) {
 	}
 }
 
-// takeTotal compares a total with the expected one. The inputs of a key are the key itself, key+keys, key+2*keys, …
+// takeTotal compares a total with the expected one. A key's inputs are the key itself, key+keys, key+2*keys, …
 func (c *checker) takeTotal(key, total string) {
 	before := cmp.Or(c.totals[key], "0 0")
 	count, _, _ := strings.Cut(before, " ")
@@ -105,7 +105,7 @@ func (c *checker) missing() (count int, example string, err error) {
 		}
 		if total, _, _ := strings.Cut(c.totals[fmt.Sprint(i%keys)], " "); *once && atoi(cmp.Or(total, "0")) <= i/keys {
 			count++
-			example = fmt.Sprintf("input %d is not in the total of its key", i)
+			example = fmt.Sprintf("input %d is missing from its key's total", i)
 		}
 	}
 	return count, example, c.failure

@@ -11,11 +11,11 @@ import (
 type fault struct {
 	name        string
 	inject      func(d *testRun, i int) error
-	maxDowntime time.Duration // upper limit of the time until the instance restarts
+	maxDowntime time.Duration // the longest that the instance stays down
 }
 
-// An instance that restarts within a few seconds finds its old membership still in the group. One that is away for
-// longer than the session timeout finds its tasks on other instances.
+// An instance that restarts within a few seconds finds its old membership still in the group. One that is down for
+// longer than the session timeout finds that its tasks have moved to other instances.
 var faults = []fault{
 	{"killed", (*testRun).kill, 2 * time.Second},
 	{"killed for longer", (*testRun).kill, 20 * time.Second},

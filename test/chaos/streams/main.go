@@ -5,8 +5,8 @@
 //
 // With -exactly-once, each input must also take effect only once, and the results must be the same as without faults.
 //
-// It exits with status 0 only if the results are right. The seed determines the faults, but not exactly when they happen.
-// "make streams-kills" runs it.
+// It exits with status 0 only if the results are correct. The seed determines the faults, but not exactly when they
+// happen. "make streams-kills" runs it.
 package main
 
 import (
@@ -29,9 +29,9 @@ import (
 )
 
 var (
-	gregor   = flag.String("gregor", "bin/gregor", "path of the gregor binary")
+	gregor   = flag.String("gregor", "bin/gregor", "path to the gregor binary")
 	duration = flag.Duration("duration", 10*time.Minute, "how long to inject faults")
-	seed     = flag.Uint64("seed", 0, "seed of the faults; 0 means a random one")
+	seed     = flag.Uint64("seed", 0, "random seed for faults; 0 picks one")
 	rate     = flag.Int("rate", 500, "inputs per second")
 	once     = flag.Bool("exactly-once", false, "process each input exactly once, with transactions")
 )
@@ -137,7 +137,7 @@ func (d *testRun) startNode() (stop func(), err error) {
 
 func nameOf(key string) string { return "name of " + key }
 
-// keys is the number of rows of the table that inputs are joined with.
+// keys is the number of rows in the table that inputs are joined with.
 const keys = 97
 
 // prepare creates the topics and fills the table.
@@ -197,10 +197,10 @@ func (d *testRun) kill(i int) error {
 	}
 	d.instances[i] = nil
 	if err := c.Process.Kill(); err != nil {
-		return fmt.Errorf("instance %d exited by itself: %w", i, c.Wait())
+		return fmt.Errorf("instance %d exited unexpectedly: %w", i, c.Wait())
 	}
 	if err := c.Wait(); c.ProcessState.ExitCode() >= 0 {
-		return fmt.Errorf("instance %d exited by itself: %w", i, err)
+		return fmt.Errorf("instance %d exited unexpectedly: %w", i, err)
 	}
 	return nil
 }

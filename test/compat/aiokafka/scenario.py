@@ -1,4 +1,4 @@
-"""Test program for aiokafka. It compares each record that it reads with the one that it sent."""
+"""Test program for aiokafka. It checks that every record it reads matches the one it sent."""
 import asyncio
 import sys
 import time
@@ -28,7 +28,7 @@ async def topics(admin):
     equal(again.topic_errors[0][1], 36, "error")
     await admin.create_partitions({"topics": NewPartitions(5)})
     equal(await admin.list_topics(), ["topics"])
-    # Kafka responds before all nodes know the change.
+    # Kafka responds before the change has reached all nodes.
     for _ in range(100):
         partitions = (await admin.describe_topics(["topics"]))[0]["partitions"]
         if len(partitions) == 5:
@@ -89,7 +89,7 @@ async def idempotent(admin):
 
 
 async def by_time(admin):
-    step("offsets by timestamp, deletion of records")
+    step("offsets by timestamp, record deletion")
     await create(admin, "times", 1)
     tp = TopicPartition("times", 0)
     base = int(time.time() * 1000) - 1_000_000

@@ -1,4 +1,4 @@
-// A Flink job that copies records with an exactly-once sink, and continues from its last checkpoint.
+// A Flink job that copies records with an exactly-once sink, and resumes from its last checkpoint.
 //
 //   FlinkExactlyOnce BOOTSTRAP SOURCE TARGET DIRECTORY   copies records until it is killed
 
@@ -50,7 +50,7 @@ class FlinkExactlyOnce {
         }
     }
 
-    /** Reads a record as a string with its partition and its value. */
+    /** Reads a record as a string that contains its partition and value. */
     static class Read implements KafkaRecordDeserializationSchema<String> {
         public void deserialize(ConsumerRecord<byte[], byte[]> r, Collector<String> out) {
             out.collect(r.partition() + " " + new String(r.value(), StandardCharsets.UTF_8));

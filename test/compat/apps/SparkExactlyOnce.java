@@ -1,4 +1,4 @@
-// A Spark query that writes the committed records of a topic to files, and continues from its checkpoint.
+// A Spark query that writes the committed records of a topic to files, and resumes from its checkpoint.
 //
 //   SparkExactlyOnce BOOTSTRAP TOPIC DIRECTORY   runs until it is killed
 //

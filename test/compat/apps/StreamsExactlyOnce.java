@@ -1,12 +1,12 @@
-// Tests exactly_once_v2 of Kafka Streams.
+// Tests Kafka Streams with exactly_once_v2.
 //
 //   StreamsExactlyOnce run BOOTSTRAP RECORDS    produces records, processes them with two instances of an application that
 //                                               are killed at random, and compares all results
 //   StreamsExactlyOnce app BOOTSTRAP DIRECTORY  one of these instances
 //
-// The application repartitions the records. For each key, it counts them and adds up their values. So a record that is
-// lost, processed twice or processed out of order changes the results. The environment variable SEED selects the random
-// numbers.
+// The application repartitions the records. For each key, it counts them and adds up their values. Any record that is
+// lost, processed twice or processed out of order therefore changes the results. The SEED environment variable sets the
+// random seed.
 
 import java.nio.file.Path;
 import java.time.Duration;
@@ -75,7 +75,7 @@ class StreamsExactlyOnce {
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
             admin.createTopics(List.of(new NewTopic("numbers", PARTITIONS, (short) -1), new NewTopic("sums", PARTITIONS, (short) -1))).all().get();
         }
-        // All records of a key are in one partition, so that their order is known.
+        // All records with the same key are in one partition, so that their order is known.
         Map<String, List<String>> want = new TreeMap<>();
         Map<String, Long> sums = new HashMap<>();
         try (KafkaProducer<String, String> producer = new KafkaProducer<>(Map.of("bootstrap.servers", bootstrap), new StringSerializer(), new StringSerializer())) {
@@ -97,7 +97,7 @@ class StreamsExactlyOnce {
             for (int p = 0; p < PARTITIONS; p++) all.add(new TopicPartition("sums", p));
             consumer.assign(all);
             consumer.seekToBeginning(all);
-            long quiet = Long.MAX_VALUE; // After the last expected result, wait for superfluous ones.
+            long quiet = Long.MAX_VALUE; // After the last expected result, wait for any extra ones.
             while (System.nanoTime() < quiet) {
                 for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofMillis(100))) {
                     got.computeIfAbsent(r.key(), k -> new ArrayList<>()).add(r.value());

@@ -80,7 +80,7 @@ grown() { [ "$(end_offset "$1")" -gt "$2" ]; }
 end_offset() { { tool GetOffsetShell --bootstrap-server "$BOOTSTRAP" --topic "$1" 2>/dev/null || true; } | awk -F: '{ n += $3 } END { print n + 0 }'; }
 
 # copied TOPIC FILE waits until a topic with one partition has as many committed records as a file has lines. It stops
-# the process $last, and compares the records with the lines.
+# process $last, and compares the records with the lines.
 copied() {
 	until_true 90 enough "$1" "$(wc -l <"$2")"
 	kill "$last"
@@ -88,7 +88,7 @@ copied() {
 }
 # enough TOPIC N writes the committed records of a topic to the file "back". It succeeds if there are at least N.
 enough() {
-	# The consumer stops if there are no records for five seconds, so it also reads superfluous ones.
+	# The consumer stops if there are no records for five seconds, so it also picks up any extra records.
 	tool ConsoleConsumer --bootstrap-server "$BOOTSTRAP" --topic "$1" --partition 0 --offset earliest \
 		--isolation-level read_committed --timeout-ms 5000 >back 2>/dev/null || true
 	[ "$(wc -l <back)" -ge "$2" ]
@@ -119,8 +119,8 @@ connect_exactly_once() {
 		plugin.discovery=only_scan
 	END
 	text lines 2000000
-	# The connector stores its position in characters, and skips as many bytes when it starts again. With other text, it
-	# would read some lines twice.
+	# The connector stores its position in characters, but skips that many bytes when it restarts. With non-ASCII text,
+	# it would read some lines twice.
 	LC_ALL=C sed -i '/[^ -~\t]/d' lines
 	: >input
 	create_topic lines
@@ -182,7 +182,8 @@ flink_exec() {
 		-cp "$CACHE/java-program-flink:$CACHE/java/flink-$FLINK_VERSION/*" FlinkExactlyOnce "$@"
 }
 
-# spark_exactly_once reads a topic with committed and aborted records. The committed ones are the numbers from 0.
+# spark_exactly_once reads a topic with committed and aborted records. The committed ones are consecutive numbers
+# starting at 0.
 spark_exactly_once() {
 	java_new
 	local i last records=20000

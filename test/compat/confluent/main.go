@@ -1,4 +1,4 @@
-// Test program for confluent-kafka-go. It compares each record that it reads with the one that it sent.
+// Test program for confluent-kafka-go. It checks that every record it reads matches the one it sent.
 package main
 
 import (
@@ -159,7 +159,7 @@ func compressed(codec string) {
 }
 
 func byTime() {
-	step("offsets by timestamp, deletion of records")
+	step("offsets by timestamp, record deletion")
 	topic := "times"
 	is(create(topic, 1, nil), kafka.ErrNoError, "result of creating the topic")
 	base := time.Now().UnixMilli() - 1_000_000

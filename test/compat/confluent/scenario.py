@@ -1,4 +1,4 @@
-"""Test program for confluent-kafka for Python. It compares each record that it reads with the one that it sent."""
+"""Test program for confluent-kafka for Python. It checks that every record it reads matches the one it sent."""
 import sys
 import threading
 import time
@@ -57,7 +57,7 @@ def topics():
     equal(len(meta.topics["topics"].partitions), 3)
     equal(meta.topics["topics"].partitions[0].leader, 0)
     wait(admin.create_partitions([NewPartitions("topics", 5)]))
-    # Kafka responds before all nodes know the change.
+    # Kafka responds before the change has reached all nodes.
     until("the topic has five partitions", lambda: len(admin.list_topics("topics").topics["topics"].partitions) == 5)
     resource = ConfigResource(ResourceType.TOPIC, "topics", incremental_configs=[
         ConfigEntry("max.message.bytes", "5000", incremental_operation=AlterConfigOpType.SET),
@@ -143,7 +143,7 @@ def idempotent():
 
 
 def by_time():
-    step("offsets by timestamp, deletion of records")
+    step("offsets by timestamp, record deletion")
     create("times", 1)
     base = int(time.time() * 1000) - 1_000_000
     produce("times", [dict(value=str(i), timestamp=base + 10 * i) for i in range(RECORDS)], **{"compression.type": "lz4"})
@@ -160,7 +160,7 @@ def by_time():
 
 
 def protocol(strategy):
-    """Returns the settings of a member. Only the strategy uniform uses the consumer protocol (KIP-848)."""
+    """Returns a member's settings. Only the "uniform" strategy uses the consumer protocol (KIP-848)."""
     if strategy == "uniform":
         return {"group.protocol": "consumer", "group.remote.assignor": strategy}
     return {"partition.assignment.strategy": strategy, "heartbeat.interval.ms": 300}

@@ -1,4 +1,4 @@
-"""Writes a person to each topic with the serializers of confluent-kafka, or prints the people that all clients have written.
+"""Writes a person to each topic with confluent-kafka's serializers, or prints the people written by all clients.
 
 Usage: schemas.py write|read BOOTSTRAP REGISTRY
 """

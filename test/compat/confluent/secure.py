@@ -19,7 +19,7 @@ conf["error_cb"] = fail
 producer = Producer(conf)
 for n in range(5):
     producer.produce(topic, str(n + 1), on_delivery=delivered)
-while producer.flush(1):  # raises the exceptions of the callbacks when it returns
+while producer.flush(1):  # re-raises any exception from the callbacks
     pass
 consumer = Consumer(conf | {"group.id": "readers", "auto.offset.reset": "earliest"})
 consumer.subscribe([topic])

@@ -1,10 +1,10 @@
 # franz-go: its own tests and our test program.
 
-FRANZ_GO=v1.22.4  # of our test program; see go.mod
-FRANZ_KGO=v1.22.2 # of its own tests
+FRANZ_GO=v1.22.4  # used by our test program; see go.mod
+FRANZ_KGO=v1.22.2 # used for its own tests
 FRANZ_KADM=v1.19.0
 
-# The tests of share groups and of SCRAM skip themselves. See test/compat/SKIPPED.md.
+# The share group and SCRAM tests skip themselves. See test/compat/SKIPPED.md.
 
 case_add franz-go franz-go $FRANZ_GO quick install_franz_go franz_go_program
 case_add franz-go-secure franz-go $FRANZ_GO quick install_franz_go franz_go_secure
@@ -35,7 +35,7 @@ franz_kgo_cluster() {
 	franz_kgo_tests 3 200000
 }
 
-# franz_kgo_tests REPLICAS RECORDS runs the tests with this replication factor, and this many records for each topic.
+# franz_kgo_tests REPLICAS RECORDS runs the tests with the given replication factor and number of records per topic.
 franz_kgo_tests() {
 	cd "$CACHE/franz-go-tests/kgo-$FRANZ_KGO/pkg/kgo"
 	local status=0

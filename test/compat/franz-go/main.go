@@ -1,7 +1,8 @@
-// Test program for franz-go. It compares each record that it reads with the one that it sent. Its first argument is the
+// Test program for franz-go. It checks that every record it reads matches the one it sent. Its first argument is the
 // address of a broker. With the name of a topic as its second argument, it only creates a hanging transaction in that
-// topic. With "write" or "read" and the address of a schema registry, it only writes or reads records that have schemas.
-// If KAFKA_BOOTSTRAP_SERVERS is set, its only argument is a topic, and it tests a secure connection: see secure.go.
+// topic. With "write" or "read" and the address of a schema registry, it only writes or reads records that have
+// schemas. If KAFKA_BOOTSTRAP_SERVERS is set, its only argument is a topic, and it tests a secure connection: see
+// secure.go.
 package main
 
 import (
@@ -103,7 +104,7 @@ func topics(adm *kadm.Client) {
 	altered, err := adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "max.message.bytes", Value: &large}, {Op: kadm.DeleteConfig, Name: "retention.ms"}}, "topics")
 	must(err)
 	must(altered[0].Err)
-	// Kafka responds before all nodes know the change.
+	// Kafka responds before the change has reached all nodes.
 	until("the new configuration is visible", func() bool {
 		described, err := adm.DescribeTopicConfigs(ctx, "topics")
 		must(err)
@@ -172,7 +173,7 @@ func compressed(adm *kadm.Client, name string, codec kgo.CompressionCodec) {
 }
 
 func byTime(adm *kadm.Client) {
-	step("offsets by timestamp, deletion of records")
+	step("offsets by timestamp, record deletion")
 	create(adm, "times", 1)
 	c := client(kgo.DefaultProduceTopic("times"))
 	defer c.Close()

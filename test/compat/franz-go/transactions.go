@@ -66,8 +66,8 @@ func transactions(adm *kadm.Client) {
 	}
 }
 
-// hang writes a record of a transaction that the coordinator does not know, so the transaction never ends. The broker
-// allows this only with transaction.partition.verification.enable=false.
+// hang writes a record in a transaction that the coordinator does not know about, so the transaction never ends. The
+// broker allows this only with transaction.partition.verification.enable=false.
 func hang(topic string) {
 	// In newer versions of Produce, the broker itself adds the partition to the transaction.
 	c := client(kgo.TransactionalID("hanging"), kgo.MaxVersions(kversion.V3_5_0()))

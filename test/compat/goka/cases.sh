@@ -1,4 +1,4 @@
-# The system tests of goka, a library that is based on sarama.
+# System tests from goka, a library built on sarama.
 
 GOKA=v1.1.15
 
@@ -10,7 +10,7 @@ GOKA_SKIP='^TestTopicManager_v11$/^ensure-new-stream$|^TestProcessorVisit$/^visi
 case_add goka goka $GOKA quick install_goka goka_alone 400
 case_add goka-cluster goka $GOKA full install_goka goka_cluster 300
 case_nodes goka-cluster 3
-# The tests start two members at the same time and expect both in the first generation of the group.
+# The tests start two members at the same time and expect both in the group's first generation.
 case_settings goka group.initial.rebalance.delay.ms=3000
 case_settings goka-cluster group.initial.rebalance.delay.ms=3000
 

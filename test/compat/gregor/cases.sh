@@ -35,7 +35,7 @@ gregor_commands() {
 	gregor group delete readers
 	hasnt "$(gregor group list)" readers
 
-	step "records as arguments, topic patterns, offset ranges and deletion of records"
+	step "records as arguments, topic patterns, offset ranges and record deletion"
 	gregor topic create --bootstrap-server "$BOOTSTRAP" --topic args --partitions 1 --replication-factor 1
 	gregor produce args one 'two words' three
 	is "$(gregor consume --topic args --from-beginning --max-messages 1)" one
@@ -50,7 +50,7 @@ gregor_commands() {
 	gregor partition elect args
 	is "$(gregor partition moves -o json)" '[]'
 
-	step "settings, cluster description and deletion of a topic"
+	step "settings, cluster description and topic deletion"
 	gregor config set --topic people retention.ms=3600000
 	has "$(gregor config get --topic people retention.ms)" '3600000 +topic'
 	gregor topic alter people -p 5

@@ -16,7 +16,8 @@ on() {
 	(cd "$WORK/$machine" && exec env -u XDG_DATA_HOME HOME="$WORK/$machine" PATH="$WORK/bin:$PATH" nsenter -n -t "${machines[$machine]}" "$@")
 }
 
-# start_machines starts node1 to node3 with the addresses 10.0.0.1 to 10.0.0.3. The first one also connects the others.
+# start_machines starts node1 to node3 with the addresses 10.0.0.1 to 10.0.0.3. node1 also hosts the bridge that
+# connects them.
 start_machines() {
 	local n
 	for n in 1 2 3; do
@@ -79,6 +80,6 @@ session_clients() {
 	set +f
 	step "Python"
 	is "$(grep -v '^#' node1/shop/librdkafka.conf | on node1 "$python" "$COMPAT/confluent/secure.py" orders | sort)" "$(seq 5)"
-	step "a topic without permission"
+	step "an unauthorized topic"
 	has "$(grep -v '^#' node1/shop/librdkafka.conf | on node1 "$python" "$COMPAT/confluent/secure.py" payments 2>&1 || true)" TOPIC_AUTHORIZATION_FAILED
 }

@@ -46,7 +46,7 @@ class ConsumerProtocolScenario extends Scenario {
         for (Map.Entry<String, Integer> e : seen.entrySet()) is(e.getValue(), 1, "reads of record " + e.getKey());
     }
 
-    // shared waits until each partition is assigned to one member, and all members have equally many.
+    // shared waits until each partition is assigned to one member, and the partitions are evenly distributed.
     static void shared(String what, int partitions, Member... members) throws Exception {
         until(what, () -> {
             Set<TopicPartition> all = new HashSet<>();
@@ -124,9 +124,9 @@ class ConsumerProtocolScenario extends Scenario {
             Map<String, Integer> ignored = new ConcurrentHashMap<>();
             Member m = new Member(broker ? c -> c.subscribe(new SubscriptionPattern("pattern-[0-9]")) : c -> c.subscribe(Pattern.compile("pattern-[0-9]")),
                 ignored, config(group, "metadata.max.age.ms", "1000"));
-            int topics = broker ? 1 : 2; // the client also accepts topics that only contain a match
+            int topics = broker ? 1 : 2; // pattern-2 is left over from the first iteration
             shared("the member has the partitions of matching topics", 2 * topics, m);
-            // The broker looks for new topics that match the expression at most once in ten seconds.
+            // The broker looks for new topics that match the expression at most once every ten seconds.
             create("pattern-" + (1 + topics), 2);
             shared("the member has the partitions of the new topic", 2 * topics + 2, m);
             m.shutDown();
@@ -134,7 +134,7 @@ class ConsumerProtocolScenario extends Scenario {
     }
 
     static void migration() throws Exception {
-        step("members change to the consumer protocol one after the other");
+        step("members switch to the consumer protocol one at a time");
         create("migration", 4);
         String[] classic = {"group.id", "g-migration", "heartbeat.interval.ms", "300", "session.timeout.ms", "10000",
             "partition.assignment.strategy", "org.apache.kafka.clients.consumer.CooperativeStickyAssignor"};
@@ -145,11 +145,11 @@ class ConsumerProtocolScenario extends Scenario {
         until("the third member has a partition", () -> three.assigned.size() == 1);
         is(describe("g-migration").type(), GroupType.CONSUMER, "type");
         two.shutDown();
-        shared("a classic member and one with the consumer protocol share the partitions", 4, one, three);
+        shared("a classic member and a consumer-protocol member share the partitions", 4, one, three);
         readOnce("migration", 4);
         three.shutDown();
         shared("the classic member has all partitions", 4, one);
-        until("the group is a classic one again", () -> describe("g-migration").type() == GroupType.CLASSIC);
+        until("the group is classic again", () -> describe("g-migration").type() == GroupType.CLASSIC);
         readOnce("migration", 4);
         one.shutDown();
     }

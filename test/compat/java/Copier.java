@@ -4,8 +4,8 @@
 //                                                random, and compares the copies with the records
 //   Copier copy BOOTSTRAP PROTOCOL NAME ID       one of these processes
 //
-// PROTOCOL is the group protocol: classic or consumer. The names of the topics and the group contain NAME. The
-// environment variable SEED selects the random numbers.
+// PROTOCOL is the group protocol: classic or consumer. The names of the topics and the group contain NAME. The SEED
+// environment variable sets the random seed.
 
 import java.time.Duration;
 import java.util.*;
@@ -60,7 +60,7 @@ class Copier {
                 while (true)
                     copyBatch(producer, consumer);
             } catch (ProducerFencedException | InvalidProducerEpochException | CommitFailedException | TimeoutException | TransactionAbortableException e) {
-                System.out.println(id + " starts again: " + e);
+                System.out.println(id + " is restarting: " + e);
             }
         }
     }
@@ -155,7 +155,7 @@ class Copier {
             "-cp", System.getProperty("java.class.path"), "Copier", "copy", bootstrap, protocol, name, "copier-" + name + "-" + i).inheritIO().start();
     }
 
-    // left returns how many offsets the copiers are behind the last committed records, for all partitions together.
+    // left returns how many offsets the copiers lag behind the last committed records, summed over all partitions.
     static long left(Admin admin) throws Exception {
         Map<TopicPartition, OffsetSpec> ends = new HashMap<>();
         for (int p = 0; p < PARTITIONS; p++)
@@ -190,7 +190,7 @@ class Copier {
             long limit = System.nanoTime() + TimeUnit.SECONDS.toNanos(30);
             while (consumer.position(tp) < end) {
                 if (System.nanoTime() > limit)
-                    throw new AssertionError("reading " + tp + " stops at " + consumer.position(tp) + " of " + end);
+                    throw new AssertionError("reading " + tp + " stalled at " + consumer.position(tp) + " of " + end);
                 consumer.poll(Duration.ofMillis(100)).forEach(records::add);
             }
         }

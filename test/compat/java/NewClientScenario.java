@@ -1,4 +1,4 @@
-// Tests of features that kafka-clients 4 has and 2.8 does not have.
+// Tests features that exist in kafka-clients 4 but not in 2.8.
 
 import java.util.*;
 import org.apache.kafka.clients.admin.*;
@@ -25,13 +25,13 @@ class NewClientScenario implements Scenario.Action {
         Scenario.isTrue(dir.totalBytes().getAsLong() > 0, "the volume has no size");
         QuorumInfo quorum = admin.describeMetadataQuorum().quorumInfo().get();
         Scenario.is(quorum.leaderId(), 0, "quorum leader");
-        Scenario.isTrue(admin.describeFeatures().featureMetadata().get().supportedFeatures().containsKey("metadata.version"), "the feature metadata.version is missing");
+        Scenario.isTrue(admin.describeFeatures().featureMetadata().get().supportedFeatures().containsKey("metadata.version"), "the metadata.version feature is missing");
         Scenario.isTrue(admin.listGroups().all().get().stream().anyMatch(g -> g.groupId().equals("g-static")), "group g-static is not listed");
         Scenario.isTrue(admin.describeClassicGroups(List.of("g-static")).all().get().get("g-static").members().isEmpty(), "group g-static has members");
         Scenario.is(admin.listPartitionReassignments().reassignments().get().size(), 0, "reassignments");
         admin.listConfigResources(Set.of(ConfigResource.Type.TOPIC), new ListConfigResourcesOptions()).all().get();
         Scenario.isTrue(admin.electLeaders(ElectionType.PREFERRED, Set.of(tp)).partitions().get().get(tp).isPresent(), "an unnecessary election succeeded");
         admin.deleteTopics(TopicCollection.ofTopicIds(List.of(id))).all().get();
-        Scenario.isTrue(!admin.listTopics().names().get().contains("times"), "the topic exists after its deletion by id");
+        Scenario.isTrue(!admin.listTopics().names().get().contains("times"), "the topic still exists after being deleted by id");
     }
 }

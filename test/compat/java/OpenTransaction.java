@@ -1,4 +1,4 @@
-// Leaves a transaction open until the file go-on exists, and then tries to commit it.
+// Leaves a transaction open until a file named "go-on" exists, and then tries to commit it.
 //
 //   OpenTransaction BOOTSTRAP ID TOPIC
 

@@ -1,4 +1,4 @@
-// Test program for kafka-clients 2.8 and newer. It compares each record that it reads with the one that it sent.
+// Test program for kafka-clients 2.8 and newer. It checks that every record it reads matches the one it sent.
 
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -93,13 +93,13 @@ public class Scenario {
         System.out.println("passed");
     }
 
-    /** Runs the tests of new features. Their class cannot be compiled with old clients. */
+    /** Runs the tests for new features by reflection, because they do not compile against old clients. */
     static void newFeatures(Admin admin) throws Exception {
         if (org.apache.kafka.common.utils.AppInfoParser.getVersion().startsWith("4."))
             ((Action) Class.forName("NewClientScenario").getDeclaredConstructor(Admin.class).newInstance(admin)).run();
     }
 
-    /** Describes a topic. Version 2.8 has only the method values(), and version 4 only topicNameValues(). */
+    /** Describes a topic. Version 2.8 has only values(), and version 4 only topicNameValues(). */
     @SuppressWarnings("unchecked")
     static TopicDescription describe(Admin admin, String topic) throws Exception {
         DescribeTopicsResult result = admin.describeTopics(List.of(topic));
@@ -285,7 +285,7 @@ public class Scenario {
         until("each member has half of the partitions", () -> one.assigned.size() == 2 && two.assigned.size() == 2);
         Set<TopicPartition> both = new HashSet<>(one.assigned);
         both.addAll(two.assigned);
-        is(both.size(), 4, "partitions of both");
+        is(both.size(), 4, "partitions assigned to either member");
         try (KafkaProducer<String, String> producer = producer()) {
             for (int i = 0; i < RECORDS; i++) producer.send(new ProducerRecord<>(topic, i % 4, null, "" + i));
         }

@@ -84,7 +84,7 @@ java_users() {
 	has "$out" 'ResourceNotFound'
 
 	if [ "$AGAINST" = gregor ]; then
-		step "kafka-configs: quotas are refused"
+		step "kafka-configs: quotas are rejected"
 		out=$(tool ConfigCommand $b --alter --entity-name alice --add-config producer_byte_rate=1000 2>&1 || true)
 		has "$out" 'UnsupportedVersion'
 	fi
@@ -136,7 +136,7 @@ java_tokens() {
 java_oauth() {
 	java_new
 	oauth SaslAuthenticationException 'KafkaException.*|LoginException|IOException' java_client
-	step "log in again while producing"
+	step "reauthenticate while producing"
 	bearer alice secret java_client by-PLAIN >/dev/null # writes client.properties
 	local out
 	out=$(tool ProducerPerformance --topic by-PLAIN --num-records 900 --record-size 10 --throughput 100 --print-metrics \
@@ -158,7 +158,7 @@ java_client() { # TOPIC
 		ssl.truststore.location=$KAFKA_SSL_CA_LOCATION
 	END
 	if [ "$KAFKA_SECURITY_PROTOCOL" = SSL ] && [ "$java_version" = "$KAFKA_OLD_VERSION" ]; then
-		# This version cannot read a PEM file with a key that has no password.
+		# This version cannot read a PEM file that contains an unencrypted key.
 		openssl pkcs12 -export -in "$KAFKA_SSL_CERTIFICATE_LOCATION" -passout pass:secret -out client.p12
 		printf '%s\n' ssl.keystore.type=PKCS12 ssl.keystore.location=client.p12 ssl.keystore.password=secret
 	elif [ "$KAFKA_SECURITY_PROTOCOL" = SSL ]; then
@@ -267,7 +267,7 @@ java_tools() {
 	out=$(tool ConsumerGroupCommand $b --reset-offsets --group readers --topic lines --to-datetime 2020-01-01T00:00:00.000 --dry-run)
 	has "$out" 'readers +lines +0 +0'
 	is "$(tool ConsoleConsumer $b --topic lines --group readers --max-messages 1 --timeout-ms 20000 2>/dev/null)" "$(sed -n 8p text)"
-	# Start a consumer that keeps running, to test the output about members.
+	# Start a consumer that keeps running, to test how its membership is reported.
 	tool_exec ConsoleConsumer $b --topic lines --group stays >/dev/null 2>&1 &
 	local consumer=$!
 	for _ in $(seq 20); do
@@ -300,7 +300,7 @@ java_tools() {
 	has "$out" 'baseOffset: 0 '
 	is "$(grep -c '| offset: ' <<<"$out")" $((n * codecs)) "records in the dump"
 	hasnt "$out" 'isvalid: false'
-	# The indexes of the active segment are not complete on disk, so check those of a closed one.
+	# The active segment's indexes are incomplete on disk, so check a closed segment instead.
 	tool TopicCommand $b --create --topic rolled --partitions 1 --replication-factor 1 --config segment.bytes=1048576
 	tool ConsoleProducer $b --topic rolled <text >/dev/null
 	tool ConsoleProducer $b --topic rolled <text >/dev/null
@@ -312,7 +312,7 @@ java_tools() {
 		out=$(tool DumpLogSegments --files "$LOG_DIR/rolled-0/00000000000000000000.$file" --verify-index-only 2>&1)
 		hasnt "$out" '[Mm]ismatches|not found|Exception'
 	done
-	# The tools of Kafka 2.8 cannot read the internal topic of Kafka 4.
+	# Kafka 2.8's tools cannot read Kafka 4's offsets topic.
 	if [ "$AGAINST$newest" != kafka ]; then
 		out=$(tool DumpLogSegments --files "$(ls "$LOG_DIR"/__consumer_offsets-*/*.log | paste -sd,)" --offsets-decoder 2>&1)
 		hasnt "$out" 'Exception'

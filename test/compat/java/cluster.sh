@@ -13,16 +13,16 @@ java_cluster_tools() {
 	java_new
 	until_true 60 serving 3
 	local b="--bootstrap-server $BOOTSTRAPS" out each
-	step "kafka-topics and gregor topic print the same, through any node"
+	step "kafka-topics and gregor topic agree, whichever node they ask"
 	tool TopicCommand $b --create --topic orders --partitions 6 --replication-factor 3 --config min.insync.replicas=2
 	until_true 30 in_sync orders
 	for each in ${BOOTSTRAPS//,/ }; do
-		is "$(described_by_java "$each" orders)" "$(described_by_gregor "$each" orders)" "description by $each"
+		is "$(described_by_java "$each" orders)" "$(described_by_gregor "$each" orders)" "description from $each"
 	done
 	is "$(described_by_gregor "$BOOTSTRAP" orders | wc -l)" 6 "the number of partitions"
 	is "$(described_by_gregor "$BOOTSTRAP" orders | awk '{ print $2 }' | sort | uniq -c | tr -s ' ' | paste -sd,)" " 2 0, 2 1, 2 2" "leaders per node"
 
-	step "kafka-cluster, kafka-metadata-quorum and gregor cluster print the same"
+	step "kafka-cluster, kafka-metadata-quorum and gregor cluster agree"
 	is "$(tool ClusterTool list-endpoints $b | awk 'NR > 1 { print $1, $2 ":" $3 }' | sort)" \
 		"$(gregor cluster describe -o json | python3 -c 'import json, sys; [print(b["id"], "%s:%d" % (b["host"], b["port"])) for b in json.load(sys.stdin)["brokers"]]')" "the endpoints"
 	out=$(tool MetadataQuorumCommand $b describe --status)
@@ -33,7 +33,7 @@ java_cluster_tools() {
 	is "$(grep -c Leader$ <<<"$(sed 's/[[:space:]]*$//' <<<"$out")")" 1 "the number of leaders in: $out"
 	is "$(grep -c 'Follower' <<<"$out")" 2 "the number of followers in: $out"
 
-	step "kafka-configs: settings of one broker and of all brokers, through any node"
+	step "kafka-configs: per-broker and cluster-wide settings, through any node"
 	tool ConfigCommand $b --alter --entity-type brokers --entity-name 2 --add-config log.retention.ms=7200000
 	tool ConfigCommand $b --alter --entity-type brokers --entity-default --add-config log.retention.ms=3600000
 	has "$(tool ConfigCommand --bootstrap-server "$(address 0)" --describe --entity-type brokers --entity-name 2)" \
@@ -49,7 +49,7 @@ java_cluster_tools() {
 	until_true 60 leads_nothing 1 orders
 	node_up 1
 	until_true 60 in_sync orders
-	leads_nothing 1 orders || die "node 1 leads again before the election"
+	leads_nothing 1 orders || die "node 1 regained leadership before the election"
 	tool LeaderElectionCommand $b --election-type preferred --all-topic-partitions
 	until_true 30 leads_first_of orders
 	out=$(tool LeaderElectionCommand $b --election-type preferred --topic orders --partition 0 2>&1)
@@ -157,7 +157,7 @@ java_cluster_clients() {
 	until_true 30 in_sync verified
 	tool_exec VerifiableConsumer $b --topic verified --group-id verifiers --reset-policy earliest >consumed 2>consumed.log &
 	consumer=$!
-	echo "retries=2147483647" >retries.properties # the default of clients, but not of this tool
+	echo "retries=2147483647" >retries.properties # the client default, which this tool overrides
 	tool_exec VerifiableProducer $b --topic verified --throughput 2500 --acks -1 --command-config retries.properties >produced 2>produced.log &
 	producer=$!
 	until_true 60 succeeded 3000
@@ -175,7 +175,7 @@ java_cluster_clients() {
 	kill -TERM $producer # it waits for the responses
 	wait $producer || true
 	# The tool may call send once more after close.
-	is "$(grep '"name":"producer_send_error"' produced | grep -vc 'producer has been closed' || true)" 0 "errors of the producer"
+	is "$(grep '"name":"producer_send_error"' produced | grep -vc 'producer has been closed' || true)" 0 "producer errors"
 	records=$(grep -c '"name":"producer_send_success"' produced)
 	[ "$records" -gt 10000 ] || die "only $records records were acknowledged while nodes were restarted"
 	is "$(tool GetOffsetShell $b --topic verified | awk -F: '{ n += $3 } END { print n }')" $records "records in the log"

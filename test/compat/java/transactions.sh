@@ -4,7 +4,7 @@ case_add java-copier java-clients $KAFKA_VERSION quick install_java_program java
 case_add java-copier-cluster java-clients $KAFKA_VERSION full install_java_copier_cluster java_copier_cluster 300
 case_add java-consumer-protocol java-clients $KAFKA_VERSION quick install_java_program java_consumer_protocol 120
 case_add java-transactions kafka-tools $KAFKA_VERSION full install_java_transactions java_transactions 240
-# Without verification, a client can write records of a transaction that the coordinator does not know.
+# Without verification, a client can write records in a transaction that the coordinator does not know about.
 case_settings java-transactions transaction.partition.verification.enable=false
 # Heartbeats every 0.3 seconds make rebalances short.
 case_settings java-consumer-protocol group.consumer.min.heartbeat.interval.ms=300 group.consumer.heartbeat.interval.ms=300
@@ -78,8 +78,8 @@ java_transactions() {
 	has "$(tool TransactionsCommand $b describe-producers --topic open --partition 0)" '^[0-9]+\s+0\s+(-1\s+)?0\s.*\s0\s*$'
 
 	step "kafka-transactions find-hanging, abort"
-	# The topics "open" and "hanging" each contain an open transaction. The coordinator does not know the one in
-	# "hanging". The records of both are an hour old, because find-hanging ignores recent transactions.
+	# The topics "open" and "hanging" each contain an open transaction. The coordinator does not know about the one in
+	# "hanging". The records in both are an hour old, because find-hanging ignores recent transactions.
 	tool ConsoleProducer $b --topic hanging <<<"before" >/dev/null
 	"$CACHE/go/franz-go" "$BOOTSTRAP" hanging
 	tool ConsoleProducer $b --topic hanging <<<"after" >/dev/null
@@ -133,10 +133,10 @@ after" "committed records"
 
 lines() { [ "$(wc -l <"$1")" -ge "$2" ]; }
 
-# lag GROUP prints the lag of a group in the topic grouped.
+# lag GROUP prints a group's lag on the "grouped" topic.
 lag() { tool ConsumerGroupCommand --bootstrap-server "$BOOTSTRAP" --describe --group "$1" 2>/dev/null | awk '$2 == "grouped" { n += $(NF-3) } END { print n + 0 }'; }
 
-# committed_lines TOPIC prints the committed records of the first partition of a topic.
+# committed_lines TOPIC prints the committed records in a topic's first partition.
 committed_lines() {
 	tool ConsoleConsumer --bootstrap-server "$BOOTSTRAP" --topic "$1" --partition 0 --offset earliest --isolation-level read_committed --timeout-ms 5000 2>/dev/null || true
 }

@@ -16,10 +16,10 @@ kafka_go() { "$CACHE/go/kafka-go" "$BOOTSTRAP"; }
 
 install_kafka_go_tests() { once kafka-go-tests/$KAFKA_GO go_module "github.com/segmentio/kafka-go@$KAFKA_GO"; }
 
-# The tests need a broker with the id 1 at localhost:9092. The broker and the tests run in their own network namespace,
-# in which this port is always free.
+# The tests need a broker with id 1 at localhost:9092. The broker and the tests run in their own network namespace, in
+# which this port is always free.
 kafka_go_tests() {
-	[ "$AGAINST" = gregor ] || skip "it needs a node of Gregor in a network namespace"
+	[ "$AGAINST" = gregor ] || skip "it needs a Gregor node in a network namespace"
 	{ unshare -n true && command -v ip; } >/dev/null 2>&1 || skip "it needs permission to create network namespaces"
 	# kafka-go's go.mod lacks indirect dependencies. -mod=mod adds them to our copy of it.
 	(cd "$CACHE/kafka-go-tests/$KAFKA_GO" && go test -mod=mod -c -o "$WORK/test" .)

@@ -1,4 +1,4 @@
-// Test program for kafka-go. It compares each record that it reads with the one that it sent.
+// Test program for kafka-go. It checks that every record it reads matches the one it sent.
 package main
 
 import (
@@ -106,7 +106,7 @@ func write(topic string, codec kafka.Compression, messages []kafka.Message) {
 		Addr: kafka.TCP(bootstrap), Topic: topic, Compression: codec, RequiredAcks: kafka.RequireAll, BatchTimeout: 5 * time.Millisecond,
 		Balancer: kafka.BalancerFunc(func(m kafka.Message, partitions ...int) int { return m.WriterData.(int) % len(partitions) }),
 	}
-	// kafka-go may have cached that the topic does not exist.
+	// kafka-go may have cached the fact that the topic does not exist.
 	until("the writer finds the topic", func() bool {
 		err := w.WriteMessages(ctx, messages...)
 		if errors.Is(err, kafka.UnknownTopicOrPartition) {

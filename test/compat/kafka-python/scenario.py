@@ -1,4 +1,4 @@
-"""Test program for kafka-python 2.0.2 and newer. It compares each record that it reads with the one that it sent."""
+"""Test program for kafka-python 2.0.2 and newer. It checks that every record it reads matches the one it sent."""
 import sys
 import threading
 import time
@@ -56,7 +56,7 @@ def topics():
     c.close()
     resource = ConfigResource(ConfigResourceType.TOPIC, "topics", {"max.message.bytes": "5000"})
     admin.alter_configs([resource])
-    # Kafka responds before all nodes know the change.
+    # Kafka responds before the change has reached all nodes.
     until("max.message.bytes is changed", lambda: "5000" in str(admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, "topics")])))
     admin.delete_topics(["topics"])
     expect_error(UnknownTopicOrPartitionError, admin.delete_topics, ["topics"])
@@ -132,7 +132,7 @@ class Member(threading.Thread):
         super().__init__(daemon=True)
         self.seen, self.has, self.stop = seen, set(), False
         self.consumer = consumer(group_id=group, enable_auto_commit=False, heartbeat_interval_ms=300, session_timeout_ms=10000)
-        # If kafka-python 3 joins before it has the topic's metadata, it assigns no partitions, and never corrects that.
+        # If kafka-python 3 joins before it has the topic's metadata, it assigns no partitions, and never recovers.
         self.consumer.partitions_for_topic(topic)
         self.consumer.subscribe([topic])
         self.start()

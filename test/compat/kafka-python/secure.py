@@ -9,7 +9,7 @@ logging.basicConfig(level=logging.ERROR)
 topic = sys.argv[1]
 conf = {
     "bootstrap_servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"],
-    "bootstrap_timeout_ms": 10000,  # after a failed login, kafka-python tries again until then
+    "bootstrap_timeout_ms": 10000,  # after a failed login, kafka-python retries for this long
     "security_protocol": os.environ["KAFKA_SECURITY_PROTOCOL"],
     "ssl_cafile": os.environ["KAFKA_SSL_CA_LOCATION"],
     "ssl_certfile": os.environ.get("KAFKA_SSL_CERTIFICATE_LOCATION"),

@@ -1,4 +1,4 @@
-// Test program for kafkajs. It compares each record that it reads with the one that it sent.
+// Test program for kafkajs. It checks that every record it reads matches the one it sent.
 const assert = require('assert')
 const zstd = require('@bokuweb/zstd-wasm')
 const { Kafka, CompressionTypes, CompressionCodecs, ConfigResourceTypes, logLevel } = require('kafkajs')
@@ -45,7 +45,7 @@ async function topics() {
   assert.deepEqual(await admin.listTopics(), [])
 }
 
-// read reads n records of a topic with a new group.
+// read reads n records from a topic, using a new group.
 async function read(topic, n) {
   const consumer = kafka.consumer({ groupId: 'read-' + topic })
   const records = []
@@ -87,7 +87,7 @@ async function idempotent() {
 }
 
 async function byTime() {
-  step('offsets by timestamp, deletion of records')
+  step('offsets by timestamp, record deletion')
   await create('times', 1)
   const base = Date.now() - 1000000
   const producer = kafka.producer()

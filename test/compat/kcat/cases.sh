@@ -1,4 +1,4 @@
-# kcat, a command-line client based on librdkafka, in Debian's version.
+# kcat, a command-line client based on librdkafka, as packaged by Debian.
 
 install_kcat() { apt_need kcat kcat; }
 kcat_version() { dpkg-query -W -f '${Version}' kcat | sed 's/[-+].*//' >"$WORK/version"; }
@@ -70,7 +70,7 @@ kcat_text() {
 
 # kcat_cluster kills three nodes in turn, each while it leads the partition that kcat produces to. A consumer that runs
 # during the kill, and one that starts after it, must get each line once and in order. kcat may exit once it has lost its
-# connection to each node, even if this happened at different times. So each consumer runs during one kill only.
+# connection to every node, even if not all at the same time. Each consumer therefore runs through only one kill.
 kcat_cluster() {
 	kcat_version
 	local id partition lines reader
@@ -110,7 +110,7 @@ kcat_secure_cluster() {
 	[ "$AGAINST" = gregor ] || skip "it starts a secure cluster with gregor"
 	kcat_version
 	local program=${BIN:-$ROOT/bin/gregor} how=--secure node
-	# on_node ID COMMAND… runs a command as the admin on the machine of a node.
+	# on_node ID COMMAND… runs a command as the admin on a node's machine.
 	on_node() { HOME=$WORK GREGOR_DATA_DIR=$WORK/secure-$1 "$program" "${@:2}"; }
 	for node in 0 1 2; do
 		step "start node $node"

@@ -28,7 +28,7 @@ install_sarama_functional() {
 
 # The tests use docker compose to start five brokers behind a proxy that breaks connections, to stop and start
 # brokers, and to run Kafka's tools in the containers. Here, this function starts five nodes and the proxy, and the
-# script sarama/docker replaces docker. Network and mount namespaces provide the names, ports and paths of the
+# sarama/docker script stands in for docker. Network and mount namespaces provide the names, ports and paths of the
 # containers.
 sarama_functional() {
 	{ unshare -n -m true && command -v ip; } >/dev/null 2>&1 || skip "it needs permission to create network namespaces"
@@ -41,7 +41,7 @@ sarama_functional() {
 	BROKER_LOG=$WORK/nodes.log BOOTSTRAP=127.0.0.1:19091 BOOTSTRAPS=127.0.0.1:19091
 	export BROKER_LOG
 	sarama_places
-	# The same settings as in the docker-compose.yml of the tests and in the server.properties of Kafka.
+	# The same settings as in the tests' docker-compose.yml and Kafka's server.properties.
 	cluster "$NODES_DIR" "$PORTS" "$settings"'
 auto.create.topics.enable=false
 default.replication.factor=2
@@ -57,7 +57,7 @@ replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector'
 	until_true 60 serving 5
 	cd "$CACHE/sarama-tests/$SARAMA"
 	sarama_tests -test.skip "$SARAMA_SKIP|$SARAMA_HASTE" ${SARAMA_RUN:+-test.run "$SARAMA_RUN"} || status=$?
-	# With this setting, the latest offset does not wait for disks. Kafka behaves like this, too.
+	# With this setting, the latest offset advances without waiting for the disks. Kafka behaves like this, too.
 	[ "$AGAINST" = kafka ] || gregor config set --broker-defaults log.ack.durability=memory
 	[ -n "${SARAMA_RUN:-}" ] || sarama_tests -test.run "$SARAMA_HASTE" || status=$?
 	kill $proxy "$BROKER" 2>/dev/null

@@ -1,4 +1,4 @@
-// Test program for sarama. It compares each record that it reads with the one that it sent.
+// Test program for sarama. It checks that every record it reads matches the one it sent.
 package main
 
 import (
@@ -108,7 +108,7 @@ func topics(admin sarama.ClusterAdmin, prefix string) {
 	listed, err = admin.ListTopics()
 	must(err)
 	_, there := listed[topic]
-	is(there, false, "the topic exists after its deletion")
+	is(there, false, "the topic still exists after being deleted")
 }
 
 func read(c sarama.Config, topic string, partitions, n int) []*sarama.ConsumerMessage {
@@ -197,7 +197,7 @@ func idempotent(admin sarama.ClusterAdmin, c sarama.Config, prefix string) {
 }
 
 func byTime(admin sarama.ClusterAdmin, c sarama.Config, prefix string) {
-	step("offsets by timestamp, deletion of records")
+	step("offsets by timestamp, record deletion")
 	topic := prefix + "times"
 	create(admin, topic, 1)
 	base := time.Now().UnixMilli() - 1_000_000

@@ -24,8 +24,8 @@ func (l *login) Begin(user, password, authorization string) error {
 	return err
 }
 
-// secure is the client for test/compat/secure.sh, which sets the variables for the login. It writes the numbers 1 to 5
-// to the topic, reads them back and prints them.
+// secure is the client for test/compat/secure.sh, which passes the credentials in environment variables. It writes the
+// numbers 1 to 5 to the topic, reads them back and prints them.
 func secure(topic string) {
 	authority, err := os.ReadFile(os.Getenv("KAFKA_SSL_CA_LOCATION"))
 	must(err)

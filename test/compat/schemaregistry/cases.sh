@@ -1,4 +1,4 @@
-# Clients of the schema registry, with their serializers for Avro, JSON Schema and Protobuf.
+# Schema registry clients, with their serializers for Avro, JSON Schema and Protobuf.
 
 REGISTRY_JAVASCRIPT=1.10.1
 
@@ -35,7 +35,7 @@ schemas_client() {
 schemas() {
 	[ "$AGAINST" = gregor ] || skip "Apache Kafka has no schema registry"
 	local port client
-	# The node of the case serves no HTTP.
+	# The case's own node does not serve HTTP, so start another one.
 	BOOTSTRAP=127.0.0.1:$(free_port) port=$(free_port)
 	mkdir files
 	"${BIN:-$ROOT/bin/gregor}" start --data-dir "$WORK/node" --listen "$BOOTSTRAP" --http "127.0.0.1:$port" --set connector.files.dir="$WORK/files" 2>node.log &

@@ -1,5 +1,5 @@
-// Writes a person to each topic with the serializers of @confluentinc/schemaregistry, or prints the people that all clients
-// have written.
+// Writes a person to each topic with the serializers from @confluentinc/schemaregistry, or prints the people that all
+// clients have written.
 //
 // Usage: schemas.js write|read BOOTSTRAP REGISTRY
 const { create, createFileRegistry, createMutableRegistry, fromJson } = require('@bufbuild/protobuf')

@@ -59,7 +59,7 @@ func (b *broker) send(ctx context.Context, app string, records []*kgo.Record) er
 	return b.client.ProduceSync(ctx, copies...).FirstErr()
 }
 
-// topics returns all topics of an application with their number of partitions, including internal ones. It does not use
+// topics returns the partition count of each of an application's topics, including internal ones. It does not use
 // admin.ListTopics, which may return cached metadata.
 func (b *broker) topics(ctx context.Context, app string) (map[string]int, error) {
 	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, b.client)
@@ -116,8 +116,8 @@ func isInternalPipe(topic string) bool {
 }
 
 // waitUntilDone waits until an application has processed all of its input. The end of an internal topic is final only
-// when all tasks that write to it are done, so the check has to succeed several times in a row. If the application stops
-// earlier, waitUntilDone returns the error of alive.
+// when all tasks that write to it are done, so the check has to succeed several times in a row. If the application
+// stops early, waitUntilDone returns the error from the alive callback.
 func (b *broker) waitUntilDone(ctx context.Context, app string, spec Spec, alive func() error) error {
 	missing, times := "", 0
 	for times <= len(spec.Nodes)/2 {
@@ -213,7 +213,7 @@ func (b *broker) read(ctx context.Context, app string) (*contents, error) {
 	return c, b.describe(ctx, app, topics, c)
 }
 
-// describe adds the settings of the topics to c, and the committed offsets with their metadata.
+// describe adds the topic settings and the committed offsets, with their metadata, to c.
 func (b *broker) describe(ctx context.Context, app string, topics []string, c *contents) error {
 	configs, err := b.admin.DescribeTopicConfigs(ctx, topics...)
 	if err != nil {

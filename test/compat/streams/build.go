@@ -19,7 +19,7 @@ type (
 	grouped = streams.GroupedStream[str, str]
 )
 
-// builtNode is the result of an operator. Only the field for its type is set, and none for the operator "to".
+// builtNode is the result of an operator. Only the field for its type is set, and none is set for the "to" operator.
 type builtNode struct {
 	s        *stream
 	t        *table
@@ -31,12 +31,13 @@ type builtNode struct {
 // topologyBuilder builds a topology from a Spec.
 type topologyBuilder struct {
 	b      *streams.Builder
-	prefix string // prefix of the topic names
+	prefix string // topic name prefix
 	base   int64  // times in results are relative to it, so that they do not depend on when the test runs
 	nodes  []builtNode
 }
 
-// build builds a topology. Topics are prefixed with prefix. Times in results are relative to base, in milliseconds.
+// build builds a topology. Topic names start with the given prefix. Times in results are relative to base, in
+// milliseconds.
 func build(spec Spec, prefix string, base int64) (*streams.Topology, error) {
 	opts := []streams.BuilderOption{streams.WithRocksDBExpiry()}
 	if spec.OnDisk {
@@ -67,7 +68,7 @@ func ms(arg string) time.Duration {
 	return time.Duration(n) * time.Millisecond
 }
 
-// storeName returns the name of a store, which is empty for "-".
+// storeName returns a store's name, or the empty string for "-".
 func storeName(arg string) string {
 	if arg == "-" {
 		return ""
@@ -252,7 +253,7 @@ func (x *topologyBuilder) tgroup(n Node) builtNode {
 	}
 }
 
-// seen numbers the records of each key with a processor and a store.
+// seen numbers each key's records, using a processor and a store.
 func (x *topologyBuilder) seen(n Node) builtNode {
 	store := streams.NewKVStore(n.Args[0], strs, serde.Int64)
 	keyed := x.in(n, 0).s.Filter(predicates["keyed"])

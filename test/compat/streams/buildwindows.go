@@ -9,7 +9,7 @@ func windowStore(arg string) streams.WindowStore[str, str] {
 	return streams.NewWindowStore(storeName(arg), strs, strs)
 }
 
-// timeWindows returns windows from the arguments kind, size, advance and grace.
+// timeWindows returns the windows described by args: kind, size, advance and grace.
 func timeWindows(args []string) streams.Windows {
 	if args[0] == "hopping" {
 		return streams.Hopping(ms(args[1]), ms(args[2])).WithGrace(ms(args[3]))
@@ -25,7 +25,7 @@ func sessionWindows(args []string) streams.SessionWindows {
 	return streams.Sessions(ms(args[1])).WithGrace(ms(args[3]))
 }
 
-// window adds a window aggregation with the arguments by, kind, size, advance, grace, emit, how and store.
+// window adds a window aggregation whose arguments are [by, kind, size, advance, grace, emit, how, store].
 func (x *topologyBuilder) window(n Node) builtNode {
 	g, args := x.grouped(n), n.Args[1:]
 	onClose, how, store := n.Args[5] == "close", n.Args[6], n.Args[7]
@@ -72,7 +72,7 @@ func sessions(g *grouped, args []string, onClose bool, how, store string) *wtabl
 	return streams.AggregateBySession(group, a.init, a.add, mergeSessions, streams.NewSessionStore(storeName(store), strs, strs))
 }
 
-// cowindow adds a windowed cogroup with the arguments kind, size, advance and grace.
+// cowindow adds a windowed cogroup whose arguments are [kind, size, advance, grace].
 func (x *topologyBuilder) cowindow(n Node) builtNode {
 	c, init := x.cogrouped(n), aggregations["list"].init
 	switch n.Args[0] {

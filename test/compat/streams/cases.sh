@@ -1,8 +1,8 @@
-# Compares package streams with Java's Kafka Streams. Both run the same random topologies, and each also continues
+# Compares package streams with Java's Kafka Streams. Both run the same random topologies, and each also resumes
 # applications that the other one has started.
-#   SEED=n       seed of the topologies and inputs (default: random)
+#   SEED=n       seed for the topologies and inputs (default: random)
 #   ONLY=n,…     run only the topologies with these numbers
-#   REPORT=FILE  write the table of results to this file, too
+#   REPORT=FILE  also write the table of results to this file
 
 STREAMS_VERSION=$(sed -n 's:.*<kafka.version>\(.*\)</kafka.version>.*:\1:p' "$ROOT/test/recorder/pom.xml")
 

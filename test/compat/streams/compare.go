@@ -21,8 +21,8 @@ func (c *comparison) differ(format string, args ...any) {
 	c.differences = append(c.differences, fmt.Sprintf(format, args...))
 }
 
-// compare compares the output of two applications. Some records contain the name of a topic and its length. So compare
-// replaces gotApp with wantApp in them, and both IDs must have the same length.
+// compare compares the output of two applications. Some records contain a length-prefixed topic name, in which compare
+// replaces gotApp with wantApp, so the two IDs must have the same length.
 func compare(spec Spec, gotApp, wantApp string, got, want *contents) *comparison {
 	c := &comparison{}
 	rename := func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(gotApp), []byte(wantApp)) }
@@ -62,17 +62,17 @@ func (c *comparison) strings(what string, got, want map[string]string, name func
 	}
 }
 
-// dependsOnCommits reports whether the records of a topic depend on the time of commits. At each commit, a suppression
-// buffer writes its changes since the last one to its changelog, in any order.
+// dependsOnCommits reports whether a topic's records depend on when commits happen. On each commit, a suppression
+// buffer writes the changes since the previous commit to its changelog, in arbitrary order.
 func dependsOnCommits(topic string) bool {
 	return strings.Contains(topic, "KTABLE-SUPPRESS-STATE-STORE")
 }
 
-// isUnpredictable reports whether not even the final values of a topic are deterministic. How often the right side of a
+// isUnpredictable reports whether even a topic's final values are nondeterministic. How often the right side of a
 // foreign-key join responds depends on which side is faster.
 func isUnpredictable(topic string) bool { return strings.Contains(topic, "SUBSCRIPTION-RESPONSE") }
 
-// hasSequenceNumbers reports whether the keys of a topic end with the 4-byte sequence number of a joined record. Java
+// hasSequenceNumbers reports whether a topic's keys end with the 4-byte sequence number of a joined record. Java
 // restarts the numbering after a restart, so it can overwrite a record with the same key and timestamp. Go continues
 // the numbering. The numbers are not compared.
 func hasSequenceNumbers(topic string) bool {

@@ -7,8 +7,8 @@ import (
 	"unicode/utf16"
 )
 
-// These are the functions of the topologies, with their names in a Spec. Functions.java defines the same functions.
-// Values are pointers, so that functions receive nulls, as in Java.
+// These are the functions that topologies use, keyed by their names in a Spec. Functions.java defines the same
+// functions. Values are pointers, so that functions receive nulls, as in Java.
 
 type str = *string
 

@@ -84,7 +84,7 @@ func (g *generator) topic() string {
 	return "in" + strconv.Itoa(g.spec.Inputs-1)
 }
 
-// input returns a node of the given kind: usually one of the latest, and otherwise a new one.
+// input returns a node of the given kind: usually a recently added one, and otherwise a new one.
 func (g *generator) input(kind byte) int {
 	for i := len(g.graph.nodes) - 1; i >= 0; i-- {
 		if g.graph.nodes[i].kind == kind && g.IntN(3) > 0 {
@@ -198,8 +198,8 @@ func (g *generator) aggregation(op string) (ok bool) {
 	return ok
 }
 
-// size returns the kind, size and advance of a window. All sizes divide an hour, so that a window starts at the full
-// hour at which the input starts.
+// size returns the kind, size and advance of a window. All sizes divide an hour evenly, so that a window starts exactly
+// when the input does, on the hour.
 func (g *generator) size(kind string) []string {
 	switch kind {
 	case "tumbling":
@@ -250,7 +250,7 @@ func (g *generator) join(op, kind string) (ok bool) {
 	return ok
 }
 
-// joinTable joins a stream with a table. The kind "grace" adds a grace period, which needs a table with a history.
+// joinTable joins a stream with a table. The kind "grace" adds a grace period, which needs a versioned table.
 func (g *generator) joinTable(kind string) (ok bool) {
 	left := g.input(isStream)
 	if kind != "grace" {

@@ -42,8 +42,8 @@ func TestGeneratedTopologiesAreValidAndReproducible(t *testing.T) {
 	}
 }
 
-// The graph must reject only the last node of each topology. Its results would depend on which task is faster, or its
-// input has the wrong kind.
+// The graph must reject only the last node of each topology. Either that node's results would depend on which task is
+// faster, or its input is of the wrong kind.
 func TestGraphRejectsNondeterministicAndInvalidNodes(t *testing.T) {
 	for name, nodes := range map[string][]Node{
 		"two repartition topics with the same timestamps": {

@@ -23,15 +23,15 @@ const (
 	isSink   = '-'
 )
 
-// nodeInfo contains the properties of a node.
+// nodeInfo describes a node.
 type nodeInfo struct {
 	kind    byte
 	sources uint64 // bit set of the topics that its records, and therefore their timestamps, come from
 	group   int    // index of the task group that runs it
 	rekeyed bool   // keys may have changed, so records may be in the wrong partition
 	nulls   bool   // keys can be null
-	loose   bool   // several tasks have written its input, so only the final result of each key is deterministic
-	raw     bool   // a table directly from a topic
+	loose   bool   // several tasks have written its input, so only each key's final result is deterministic
+	raw     bool   // a table read directly from a topic
 	updates bool   // intermediate results of windows, which can be suppressed
 	history bool   // a table whose store keeps old versions
 }
@@ -78,7 +78,7 @@ func (g *graph) unite(a, b int) int {
 	return a
 }
 
-// through returns the node n after its records went through a repartition topic.
+// through returns node n after its records have passed through a repartition topic.
 func (g *graph) through(n nodeInfo) nodeInfo {
 	n.group = g.newGroup(queue{n.sources, n.group, false})
 	n.rekeyed, n.nulls, n.raw = false, false, false
@@ -86,7 +86,7 @@ func (g *graph) through(n nodeInfo) nodeInfo {
 	return n
 }
 
-// byKey returns the node n with its records in the right partitions for their keys. It adds a repartition topic if
+// byKey returns node n with its records in the right partitions for their keys. It adds a repartition topic if
 // necessary.
 func (g *graph) byKey(n nodeInfo) nodeInfo {
 	if n.rekeyed {
@@ -97,9 +97,9 @@ func (g *graph) byKey(n nodeInfo) nodeInfo {
 
 // isDeterministic reports whether the tasks process their records in the same order in each run. A task processes the
 // records of several topics in the order of their timestamps. Different input topics never contain the same timestamp,
-// but a repartition topic has the timestamps of its sources. So a task must not read it together with another topic
-// that has the same source. If another task still writes to one of the topics, the reading task has to wait for the
-// writing one. The writing task must therefore read only one topic, so that it never has to wait itself.
+// but a repartition topic has the timestamps of its sources, so a task must not read it together with another topic
+// that has the same source. If another task is still writing to one of the topics, the reader has to wait for the
+// writer. The writer must therefore read only one topic, so that it never has to wait itself.
 func (g *graph) isDeterministic() bool {
 	for i, c := range g.groups {
 		if c.joined != i || len(c.queues) < 2 {
@@ -139,8 +139,8 @@ func (g *graph) add(n Node) bool {
 	return g.isDeterministic()
 }
 
-// idle returns how long tasks should wait for records of an empty input, so that they process records in the order of
-// their timestamps. They have to wait longer if another task still writes to the input.
+// idle returns how long tasks should wait for records on an empty input, so that they process records in the order of
+// their timestamps. They have to wait longer if another task is still writing to the input.
 func (g *graph) idle() time.Duration {
 	wait := time.Second
 	for i, c := range g.groups {
@@ -153,7 +153,7 @@ func (g *graph) idle() time.Duration {
 	return wait
 }
 
-// takes contains the kinds of the inputs of each operator, one letter per input.
+// takes lists each operator's input kinds, one letter per input.
 var takes = map[string]string{
 	"filter": "s", "filterNot": "s", "mapValues": "s", "flatMapValues": "s", "selectKey": "s", "map": "s", "flatMap": "s", "peek": "s",
 	"merge": "ss", "repartition": "s", "split": "s", "branch": "p", "seen": "s", "to": "s",
@@ -163,7 +163,7 @@ var takes = map[string]string{
 	"sjoin": "ss", "stjoin": "st", "sgjoin": "sg", "tjoin": "tt", "fkjoin": "tt",
 }
 
-// commutes reports whether the result of an aggregation does not depend on the order of the values.
+// commutes reports whether the result of an aggregation is independent of the order of the values.
 func commutes(how string) bool { return how == "count" || how == "sum" }
 
 func (g *graph) result(n Node, in []nodeInfo) (out nodeInfo, ok bool) {
@@ -219,16 +219,15 @@ func (g *graph) result(n Node, in []nodeInfo) (out nodeInfo, ok bool) {
 	return g.stateful(n, in, out)
 }
 
-// combine returns the node out with the inputs a and b, and makes both run in the same tasks. It returns false if the
-// order of an input's records is not deterministic.
+// combine makes a and b the inputs of the output node, which it returns, and arranges for both to run in the same
+// tasks. It returns false if the order of an input's records is not deterministic.
 func (g *graph) combine(out, a, b nodeInfo) (nodeInfo, bool) {
 	out.group = g.unite(a.group, b.group)
 	out.sources = a.sources | b.sources
 	return out, !a.loose && !b.loose
 }
 
-// grouped returns the node n with its records grouped by a new key. If the parameter by is "-", they keep their own
-// key.
+// grouped returns node n with its records grouped by a new key, or by their existing key if by is "-".
 func (g *graph) grouped(n nodeInfo, by string) nodeInfo {
 	if by != "-" {
 		n.rekeyed = true

@@ -9,16 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// parts is the number of parts into which the input of an application is divided. For each part, the application is
-// started again, by package streams or by Kafka Streams. It continues with the state that it had at the end of the
+// parts is the number of parts into which the input of an application is divided. The application is restarted for each
+// part, under either package streams or Kafka Streams, and resumes with the state that it had at the end of the
 // previous part.
 const parts = 3
 
-// inputs generates the input of each part. The records usually have one of four keys. Some have no key, some have a
-// null value or headers, some are late, and sometimes time jumps ahead. Records of different topics never have the same
+// inputs generates the input for each part. The records usually have one of four keys. Some have no key, some have a
+// null value or headers, some are late, and sometimes time jumps ahead. Records in different topics never have the same
 // timestamp.
 //
-// In a join by foreign key, only one side gets records in each of the later parts, so that the results do not depend on
+// In a foreign-key join, only one side gets records in each of the later parts, so that the results do not depend on
 // which side is processed first.
 func inputs(seed uint64, number int, spec Spec, base int64, records int) [parts][]*kgo.Record {
 	random := rand.New(rand.NewPCG(seed^0x5eed, uint64(number)))

@@ -22,12 +22,13 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
 
 /**
- * A client program for chaos tests that uses Kafka's Java client. It runs an idempotent producer, a consumer of all partitions, and two group
- * members, which leave from time to time and are replaced. test/chaos/README.md describes what the program prints.
+ * A chaos test client built on Kafka's Java client. It runs an idempotent producer, a consumer that reads all
+ * partitions, and two group members, which periodically leave and are replaced. test/chaos/README.md describes what the
+ * program prints.
  *
  * <pre>Client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED</pre>
  *
- * The comment in rdkafka/client.c describes the arguments and the commands on the standard input.
+ * The comment in rdkafka/client.c describes the arguments and the commands read from standard input.
  */
 public class Client {
     static final int MAX_IN_FLIGHT = 64;
@@ -73,7 +74,7 @@ public class Client {
         return System.nanoTime() - start;
     }
 
-    /** Prints an event of the history. */
+    /** Prints a history event. */
     static void print(String kind, String client, String fields) {
         OUT.println("{\"kind\":\"" + kind + "\",\"client\":\"" + client + "\",\"data\":{" + fields + "}}");
     }
@@ -190,7 +191,7 @@ public class Client {
         }
     }
 
-    /** Runs one group member after the other. Each one leaves after 20 to 60 s. */
+    /** Runs group members one after another. Each one leaves after 20 to 60 s. */
     void runMembers(int n, Random random) {
         for (int i = 0; !stopping; i++) {
             String client = "java-member-" + n + "." + i;
@@ -246,7 +247,7 @@ public class Client {
             + ",\"offset\":" + offset.offset() + ",\"acked\":" + acked + ",\"start\":" + at + ",\"end\":" + end));
     }
 
-    /** Prints the changes of an assignment. It does not commit offsets, because the member does that after each poll. */
+    /** Prints assignment changes. It does not commit offsets, because the member does that after each poll. */
     class Listener implements ConsumerRebalanceListener {
         final String client;
 

@@ -1,12 +1,13 @@
-// A client program for chaos tests that uses librdkafka. It runs an idempotent producer, a consumer of all partitions, and two group members,
-// which leave from time to time and are replaced. test/chaos/README.md describes what the program prints.
+// A chaos test client built on librdkafka. It runs an idempotent producer, a consumer that reads all partitions, and
+// two group members, which periodically leave and are replaced. test/chaos/README.md describes what the program prints.
 //
 //   client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED
 //
-// START is the start of the test, in nanoseconds of the monotonic clock. PRODUCER is a number that identifies the producer in its records, and
-// RATE is how many records it sends per second. SEED determines how long group members stay. The program reads commands from its standard input.
-// After "flush", the producer sends no more records, and the program prints "flushed" when it has a response for each record. "stop" or the end
-// of the input stops everything.
+// START is the start of the test, in nanoseconds on the monotonic clock. PRODUCER is a number that identifies the
+// producer in its records, and RATE is how many records it sends per second. SEED determines how long members stay in
+// the group. The program reads commands from its standard input. After "flush", the producer sends no more records, and
+// the program prints "flushed" once it has received a response for every record. On "stop" or end of input, it shuts
+// down.
 #include <librdkafka/rdkafka.h>
 #include <pthread.h>
 #include <stdarg.h>
@@ -38,7 +39,7 @@ static void sleep_ms(long ms) {
 	nanosleep(&t, NULL);
 }
 
-// print prints an event of the history. fields is the format of its JSON fields.
+// print prints a history event. The fields argument is a printf format for its JSON fields.
 static void print(const char *kind, const char *name, const char *fields, ...) {
 	va_list arguments;
 	va_start(arguments, fields);
@@ -317,7 +318,7 @@ struct member_thread {
 	unsigned seed;
 };
 
-// run_members runs one group member after the other. Each one leaves after 20 to 60 s.
+// run_members runs group members one after another. Each one leaves after 20 to 60 s.
 static void *run_members(void *p) {
 	struct member_thread *t = p;
 	struct member *m = malloc(sizeof *m);

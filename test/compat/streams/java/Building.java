@@ -99,7 +99,7 @@ final class Building {
     return (KTable<Windowed<String>, String>) made.get(n.in().get(i));
   }
 
-  /** Returns a store with a name, or with a generated name for "-". */
+  /** Returns a store with the given name, or with a generated name for "-". */
   static Materialized<String, String, KeyValueStore<Bytes, byte[]>> kept(String store) {
     return store.equals("-") ? Materialized.with(S, S)
         : Materialized.<String, String, KeyValueStore<Bytes, byte[]>>as(store).withKeySerde(S).withValueSerde(S);
