@@ -160,7 +160,15 @@ func (c *consumerChange) updateTarget() {
 
 // canAssign reports whether the previous target assignment is old enough to be replaced.
 func (g *consumerGroup) canAssign() bool {
-	return g.assignedAt == 0 || g.machine.nowMs()-g.assignedAt >= g.settings().AssignmentInterval.Milliseconds()
+	return g.assignedAt == 0 || !g.machine.isRecent(g.assignedAt, g.settings().AssignmentInterval.Milliseconds())
+}
+
+// isRecent reports whether a timestamp from the log is less than limitMs old. A timestamp in the future is not recent:
+// the clock was set back, or the previous coordinator's clock was fast. Waiting for that time could stall a group for
+// hours.
+func (m *Machine) isRecent(timestampMs, limitMs int64) bool {
+	age := m.nowMs() - timestampMs
+	return age >= 0 && age < limitMs
 }
 
 // assignorOf returns the assignor that most members prefer. A tie goes to the assignor that is listed first in the

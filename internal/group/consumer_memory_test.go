@@ -141,3 +141,27 @@ func TestMatchManyRegexesInSeveralDecisions(t *testing.T) {
 		}
 	}
 }
+
+// skewedWorld is a runtime whose wall clock can be set.
+type skewedWorld struct {
+	*sim.World
+	skew time.Duration
+}
+
+func (w *skewedWorld) Now() time.Time { return w.World.Now().Add(w.skew) }
+
+func TestPartitionsAreAssignedAfterClockIsSetBack(t *testing.T) {
+	world := &skewedWorld{World: sim.New(1), skew: time.Hour}
+	topics := &scenario{topics: map[string]int32{"t": 1, "u": 1, kafka.GroupMetadataTopic: 1}, topicVersions: map[string]byte{}, topicsVersion: 1}
+	s := NewService(world, DefaultConfig(), topics, slog.New(slog.DiscardHandler))
+	s.Elect(0, 1, &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(0, f) }})
+	world.Run(time.Second)
+	beat(t, s, firstHeartbeat("g", "before", "t"), kafka.None)
+	world.Run(time.Second)
+	world.skew = 0
+	beat(t, s, firstHeartbeat("g", "after", "u"), kafka.None)
+	world.Run(time.Second)
+	if m := s.Led()[0].Machine().groups["g"].(*consumerGroup).members["after"]; len(m.assigned) != 1 {
+		t.Errorf("the new member has %d partitions, want 1", len(m.assigned))
+	}
+}

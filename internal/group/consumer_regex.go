@@ -107,7 +107,7 @@ func (m *Machine) refreshRegexes(d *decision, id string, mayDescribe func(topic 
 
 // regexesOutdated reports whether it is time to resolve the group's regular expressions.
 func (g *consumerGroup) regexesOutdated() bool {
-	now, latest, outdated := g.machine.nowMs(), int64(0), false
+	latest, outdated := int64(0), false
 	for _, s := range g.subscriptions {
 		resolved := g.regexes[s.regex]
 		if resolved == nil {
@@ -116,9 +116,9 @@ func (g *consumerGroup) regexesOutdated() bool {
 		}
 		latest = max(latest, resolved.at)
 		outdated = outdated || resolved.version < g.machine.topics.Version() ||
-			now-resolved.at > g.machine.config.Consumer.RegexRefreshInterval.Milliseconds()
+			!g.machine.isRecent(resolved.at, g.machine.config.Consumer.RegexRefreshInterval.Milliseconds())
 	}
-	return outdated && now-latest > minRegexInterval
+	return outdated && !g.machine.isRecent(latest, minRegexInterval)
 }
 
 // regexResolution determines the topics for all regular expressions of a group. It works in short rounds, each of which
