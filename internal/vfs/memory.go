@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"path"
+	"slices"
 	"sort"
 	"strings"
 	"sync"
@@ -82,6 +83,9 @@ func (c fileChange) apply(data []byte) []byte {
 			return data[:c.offset:c.offset]
 		}
 		return append(data, make([]byte, c.offset-int64(len(data)))...)
+	}
+	if end := int(c.offset) + len(c.data); end > cap(data) {
+		data = slices.Grow(data, 2*end-len(data)) // append alone would grow a large file by only a quarter
 	}
 	if gap := c.offset - int64(len(data)); gap > 0 {
 		data = append(data, make([]byte, gap)...)

@@ -1,7 +1,7 @@
 // Command simulate runs simulated clusters under faults and reports violations of their guarantees. See package
 // simulation.
 //
-// It runs each seed twice, to check that both runs are the same. For a failed seed, it prints the command that repeats
+// It runs the first 100 seeds twice, to check that both runs are the same. For a failed seed, it prints the command that repeats
 // the run with as few faults as possible.
 package main
 
@@ -53,6 +53,10 @@ func runSeed(seed uint64, o simulation.Options) simulation.Result {
 	return simulation.Run(seed, o)
 }
 
+// repeatedSeeds is how many seeds run a second time. Nondeterminism shows up in almost any seed, so the time for more
+// repeats is better spent on new seeds.
+const repeatedSeeds = 100
+
 // run runs n seeds and returns the exit code.
 func run(from uint64, n int, o simulation.Options) int {
 	start := time.Now()
@@ -69,13 +73,15 @@ func run(from uint64, n int, o simulation.Options) int {
 		first := runSeed(seed, o)
 		silent := o
 		silent.Log = nil
-		second := runSeed(seed, silent)
-		events += first.Events + second.Events
-		simulated += first.Simulated + second.Simulated
+		events, simulated = events+first.Events, simulated+first.Simulated
 		add(faults, first.Faults)
 		add(counts, first.Counts)
-		if first.Failure == "" && first.Trace != second.Trace {
-			first.Failure = fmt.Sprintf("the second run differs: %d events instead of %d", second.Events, first.Events)
+		if first.Failure == "" && seed-from < repeatedSeeds {
+			second := runSeed(seed, silent)
+			events, simulated = events+second.Events, simulated+second.Simulated
+			if first.Trace != second.Trace {
+				first.Failure = fmt.Sprintf("the second run differs: %d events instead of %d", second.Events, first.Events)
+			}
 		}
 		if first.Failure != "" {
 			failures++
@@ -83,8 +89,8 @@ func run(from uint64, n int, o simulation.Options) int {
 		}
 	}
 	wall := time.Since(start).Seconds()
-	fmt.Printf("%d seeds, each twice: %d failed; %d events in %.1f simulated hours; %.0f events/s, %.0f times faster than real time\n",
-		n, failures, events, simulated.Hours(), float64(events)/wall, simulated.Seconds()/wall)
+	fmt.Printf("%d seeds, %d of them twice: %d failed; %d events in %.1f simulated hours; %.0f events/s, %.0f times faster than real time\n",
+		n, min(n, repeatedSeeds), failures, events, simulated.Hours(), float64(events)/wall, simulated.Seconds()/wall)
 	fmt.Println("faults:", format(faults))
 	fmt.Println("clients:", format(counts))
 	if failures > 0 {
