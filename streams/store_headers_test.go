@@ -268,3 +268,11 @@ func TestPrefixReturnsMatchingKeys(t *testing.T) {
 		})
 	}
 }
+
+func TestVersionedStoreCannotBeLRU(t *testing.T) {
+	b := streams.NewBuilder()
+	streams.TableFrom(b, topicOf("t"), streams.NewKVStore("both", plain, plain).WithHistory(time.Hour).WithLRU(10))
+	if _, err := b.Build(); err == nil || !strings.Contains(err.Error(), "cannot combine WithHistory with WithLRU") {
+		t.Error(err)
+	}
+}

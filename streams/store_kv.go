@@ -223,6 +223,9 @@ func (s KVStore[K, V]) addTo(b *Builder, name, where string) {
 	if s.headers && s.versioned {
 		b.fail("store %s cannot have both headers and a history", name)
 	}
+	if s.versioned && (s.maxRows > 0 || s.supplier != nil) {
+		b.fail("store %s cannot combine WithHistory with WithLRU or WithSupplier", name)
+	}
 	n := &storeNode{name: name, logged: !s.unlogged, position: where, stateType: reflect.TypeFor[*typedKV[K, V]](), backend: s.backendOr(b)}
 	if s.maxRows > 0 || s.supplier != nil {
 		n.backend = nil

@@ -13,6 +13,7 @@ package streamstest
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -143,17 +144,26 @@ func (in *Input[K, V]) SendRecord(r streams.Record[K, V]) {
 // TrySend is like [Input.SendRecord], but returns the error that stopped the task instead of failing the test.
 func (in *Input[K, V]) TrySend(r streams.Record[K, V]) (err error) {
 	m := engine.Message{Topic: in.topic.Name(), Timestamp: r.Timestamp.UnixMilli(), Headers: r.Headers}
-	if !r.NullKey {
+	if !r.NullKey && !isNil(r.Key) {
 		if m.Key, err = in.topic.KeySerde().Encode([]byte{}, r.Key); err != nil {
 			return err
 		}
 	}
-	if !r.NullValue {
+	if !r.NullValue && !isNil(r.Value) {
 		if m.Value, err = in.topic.ValueSerde().Encode([]byte{}, r.Value); err != nil {
 			return err
 		}
 	}
 	return in.d.raw.Feed(m)
+}
+
+// isNil reports whether v is nil, which package streams writes as Kafka's null.
+func isNil[T any](v T) bool {
+	switch value := reflect.ValueOf(&v).Elem(); value.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface:
+		return value.IsNil()
+	}
+	return false
 }
 
 // An Output is a topic that the test reads (Java's TestOutputTopic).
