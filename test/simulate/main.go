@@ -1,8 +1,8 @@
 // Command simulate runs simulated clusters under faults and reports violations of their guarantees. See package
 // simulation.
 //
-// It runs the first 100 seeds twice, to check that both runs are the same. For a failed seed, it prints the command that repeats
-// the run with as few faults as possible.
+// It runs the first 100 seeds twice, to check that both runs are the same. For a failed seed, it prints the command
+// that repeats the run with as few faults as possible.
 package main
 
 import (

@@ -98,7 +98,7 @@ var Mutants = []Mutant{
 		NodeRequest: commitAlways,
 	},
 	{
-		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 1, Seeds: 100, Nodes: 1,
+		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 19, Seeds: 100, Nodes: 1,
 		ClientRequest: removeOwnedPartitions,
 	},
 }

@@ -6,13 +6,13 @@ import (
 	"strconv"
 )
 
-var simulationLine = regexp.MustCompile(`([0-9]+) seeds, each twice: ([0-9]+) failed; .*; ([0-9]+) events/s, ([0-9]+) times faster than real time`)
+var simulationLine = regexp.MustCompile(`([0-9]+) seeds, [0-9]+ of them twice: ([0-9]+) failed; .*; ([0-9]+) events/s, ([0-9]+) times faster than real time`)
 
 // simulationSpeed measures how fast test/simulate runs. Kafka has nothing comparable.
 func (b builder) simulationSpeed() clusterWorkload {
 	n := b.scaled(60)
 	return clusterWorkload{name: "cluster-simulation", columns: []string{"events_per_s", "times_real_time", "seeds", "failed"},
-		what: fmt.Sprintf("test/simulate runs each of %d seeds twice: simulated clusters of 1 to 8 nodes with faults, in one goroutine.", n),
+		what: fmt.Sprintf("test/simulate runs %d seeds: simulated clusters of 1 to 8 nodes with faults, in one goroutine.", n),
 		skip: func(system string) bool { return system != "gregor" },
 		alone: func() (figures, error) {
 			out, err := b.processes.output(b.tool("simulate"), "-n", strconv.Itoa(n))
