@@ -17,7 +17,7 @@ func TestDecimal(t *testing.T) {
 			continue
 		}
 		if again, err := connect.ParseDecimal(d.String()); err != nil || again.Scale != d.Scale || again.Unscaled.Cmp(d.Unscaled) != 0 {
-			t.Errorf("%s: String returns %s, which is another number", text, d)
+			t.Errorf("%s: String returns %s, which is a different number", text, d)
 		}
 	}
 	for _, text := range []string{"", ".", "-", "1.2.3", "1e", "e5", "--1", "1_000", "0x10", "1e99999999999", "NaN", " 1"} {

@@ -14,8 +14,8 @@ type Plugin struct {
 	Version string
 	Options []Option // an option replaces the worker's option with the same name, such as value.converter
 
-	// Source starts a task that reads from another system. The function positions returns the last SourceRecord.Position
-	// that the worker has stored for a SourceRecord.Source, or nil if there is none.
+	// Source starts a task that reads from another system. The positions function returns the last
+	// SourceRecord.Position that the worker has stored for a SourceRecord.Source, or nil if there is none.
 	Source func(ctx context.Context, config Config, positions func(source map[string]any) map[string]any) (Source, error)
 	// Sink starts a task that writes to another system.
 	Sink func(ctx context.Context, config Config) (Sink, error)
@@ -23,29 +23,30 @@ type Plugin struct {
 	// Tasks divides the work among at most max tasks, and returns the configuration of each. If it is nil, a source has one
 	// task, and a sink has max tasks that share the partitions of its topics.
 	Tasks func(ctx context.Context, config Config, max int) ([]Config, error)
-	// Check returns errors by option. The worker calls it only if each option of the connector is valid on its own. It is nil if
-	// there is nothing more to check.
+	// Check returns error messages by option name. The worker calls it only if each of the connector's options is valid
+	// on its own. It is nil if there is nothing more to check.
 	Check func(ctx context.Context, config Config) (map[string]string, error)
 }
 
 // Source is a task that reads from another system. The worker calls its methods one at a time.
 type Source interface {
 	// Poll waits for records, and returns them. The worker writes them to Kafka, together with their positions, before it
-	// calls Poll again. If no records arrive for a while, Poll can return none. It returns when the context ends. After a
-	// *RetryError, the worker starts the task again. After any other error, the task has failed.
+	// calls Poll again. If no records arrive for a while, Poll can return none. It returns when the context is done.
+	// After a *RetryError, the worker restarts the task. Any other error fails the task.
 	Poll(ctx context.Context) ([]SourceRecord, error)
 	Close() error
 }
 
-// Committer is a Source that has to know when its records are safe, for example to remove them from a queue. The worker calls
-// Commit after it has written all records of a Poll. If the source runs in the worker's process, each record that Poll has
-// returned then has the Offset at which the worker has written it. Records that the worker did not write, for example because
-// a transformation dropped them, have no Offset.
+// Committer is a Source that needs to know when its records are safely stored, for example to remove them from a queue.
+// The worker calls Commit after it has written all records from a Poll. If the source runs in the worker's process,
+// the worker first sets each record's Offset to the offset at which it was written. Records that the worker
+// did not write, for example because a transformation dropped them, have no Offset.
 type Committer interface {
 	Commit(ctx context.Context) error
 }
 
-// SourceRecord is a record with its place in the other system. If it has no topic, the worker only stores the position.
+// SourceRecord is a record with its position in the external system. If it has no topic, the worker only stores the
+// position.
 type SourceRecord struct {
 	Record
 	Source   map[string]any // the source partition in Kafka Connect's terms, for example {"filename": "/var/log/x"}
@@ -55,29 +56,30 @@ type SourceRecord struct {
 // Sink is a task that writes to another system. The worker calls its methods one at a time.
 type Sink interface {
 	// Put writes records. If it returns a *RetryError, the worker calls it again with the same records. If it returns
-	// Rejected, the option errors.tolerance decides whether the task continues without the rejected records. After any other
-	// error, the task has failed.
+	// Rejected, the errors.tolerance option decides whether the task continues without the rejected records. Any other
+	// error fails the task.
 	Put(ctx context.Context, records []*Record) error
 	Close() error
 }
 
 // Flusher is a Sink whose Put can return before all records are written. The worker calls Flush before it commits the
-// offsets of records that Put has received. After an error, the task ends. When it starts again, it gets these records again.
-// The worker starts it automatically after a *RetryError, but not after other errors.
+// offsets of records that Put has received. An error stops the task, and those records are redelivered when it
+// restarts. The worker restarts the task automatically after a *RetryError, but not after other errors.
 type Flusher interface {
 	Flush(ctx context.Context) error
 }
 
-// Keeper is a Sink that keeps records until it has enough of them, for example for a large file. The worker does not commit
-// the offsets of these records. If the task ends before it has written them, the next task gets them again.
+// Keeper is a Sink that buffers records until it has enough of them, for example for a large file. The worker does not
+// commit the offsets of these records. If the task ends before it has written them, they are redelivered to the next
+// task.
 type Keeper interface {
-	// Kept returns the offset of the first record that the sink keeps, for each partition in which it keeps some. The worker
-	// calls it regularly while there are such records, and then commits the offsets before them. The sink can use the call to
-	// write records that are due. Errors are handled like those of Flush.
+	// Kept returns the offset of the first buffered record for each partition that has any. The worker calls it
+	// periodically while records are buffered, and then commits up to those offsets. The sink can use the call to write
+	// records that are due. Errors are handled like those of Flush.
 	Kept(ctx context.Context) (map[Partition]int64, error)
-	// Full reports whether the sink keeps too much, so that the worker has to call Kept immediately.
+	// Full reports whether the sink has buffered too much, so that the worker has to call Kept immediately.
 	Full() bool
-	// Forget drops the records of partitions that another task may have now.
+	// Forget drops the buffered records for partitions that may now be assigned to another task.
 	Forget(partitions []Partition)
 }
 
@@ -87,14 +89,14 @@ type Partition struct {
 	Number int32
 }
 
-// RetryError is an error that may go away by itself, for example because a server is not available.
+// RetryError is a transient error, such as a server being unavailable.
 type RetryError struct{ Err error }
 
 func (e *RetryError) Error() string { return e.Err.Error() }
 func (e *RetryError) Unwrap() error { return e.Err }
 
-// Rejected contains an error for each record that the other system did not accept, by the position of the record in the
-// batch. All other records of the batch have been written.
+// Rejected contains an error for each record that the external system did not accept, keyed by the record's index in
+// the batch. All other records in the batch have been written.
 type Rejected map[int]error
 
 func (r Rejected) Error() string {
@@ -134,14 +136,15 @@ type Option struct {
 	Allowed     []string           // if not empty, no other value is valid
 	Check       func(string) error // checks a value that has the right type; can be nil
 	// File returns the name of the file that a value refers to, or "" for none. The worker only accepts files in the
-	// directory of the node's setting connector.files.dir. File is nil if values never refer to files on the worker's machine.
+	// directory named by the node's connector.files.dir setting. File is nil if values never refer to files on the
+	// worker's machine.
 	File func(value string) string
 }
 
-// FileName is Option.File for options that contain the name of a file.
+// FileName is Option.File for options whose value is a file name.
 func FileName(value string) string { return value }
 
-// Config is the configuration of a connector or a task. The worker has checked it, and added the defaults.
+// Config is the configuration of a connector or a task. The worker has validated it and filled in the defaults.
 type Config map[string]string
 
 // Int returns the value of a numeric option, or 0 if the option is not set.
@@ -164,7 +167,7 @@ func (c Config) List(name string) []string {
 	return list
 }
 
-// Milliseconds returns the duration in an option whose unit is milliseconds.
+// Milliseconds returns the value of a millisecond option as a duration.
 func (c Config) Milliseconds(name string) time.Duration {
 	return time.Duration(c.Int(name)) * time.Millisecond
 }

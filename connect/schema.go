@@ -1,10 +1,10 @@
-// Package connect defines the interfaces of connectors, and the records that they exchange with Kafka. As in Kafka
+// Package connect defines the connector interfaces and the records that connectors exchange with Kafka. As in Kafka
 // Connect, records have keys and values with schemas.
 package connect
 
 import "strconv"
 
-// Type is the type of a value. The comment of each constant shows the Go type of its values.
+// Type is the type of a value. The comment on each constant shows the Go type of its values.
 type Type int8
 
 const (
@@ -22,7 +22,7 @@ const (
 	TypeStruct                  // *Struct
 )
 
-// Names of the schemas of logical types, with their Type and the Go type of their values.
+// Schema names of the logical types, with their Type and the Go type of their values.
 const (
 	DecimalName   = "org.apache.kafka.connect.data.Decimal"   // TypeBytes, Decimal
 	DateName      = "org.apache.kafka.connect.data.Date"      // TypeInt32, time.Time at midnight UTC
@@ -30,7 +30,7 @@ const (
 	TimestampName = "org.apache.kafka.connect.data.Timestamp" // TypeInt64, time.Time
 )
 
-// ScaleParameter is the name of the schema parameter with the scale of a Decimal.
+// ScaleParameter is the name of the schema parameter that holds a Decimal's scale.
 const ScaleParameter = "scale"
 
 // Schema describes a value. A schema must not change after its first use, because converters and transformations cache
@@ -55,7 +55,7 @@ type Field struct {
 	Schema *Schema
 }
 
-// Field returns the position of the field with the given name, or -1 if there is none.
+// Field returns the index of the field with the given name, or -1 if there is none.
 func (s *Schema) Field(name string) int {
 	for i := range s.Fields {
 		if s.Fields[i].Name == name {
@@ -73,10 +73,10 @@ func DecimalSchema(scale int) *Schema {
 // DateSchema returns the schema for dates.
 func DateSchema() *Schema { return &Schema{Type: TypeInt32, Name: DateName, Version: 1} }
 
-// TimeSchema returns the schema for times of the day.
+// TimeSchema returns the schema for times of day.
 func TimeSchema() *Schema { return &Schema{Type: TypeInt32, Name: TimeName, Version: 1} }
 
-// TimestampSchema returns the schema for points in time, with a precision of milliseconds.
+// TimestampSchema returns the schema for points in time, with millisecond precision.
 func TimestampSchema() *Schema { return &Schema{Type: TypeInt64, Name: TimestampName, Version: 1} }
 
 // Struct is a value with fields.
@@ -88,8 +88,8 @@ type Struct struct {
 // NewStruct returns a struct whose fields are nil.
 func NewStruct(s *Schema) *Struct { return &Struct{s, make([]any, len(s.Fields))} }
 
-// Get returns the value of a field. If that is nil, Get returns the default of the field's schema. It returns nil if there
-// is no such field.
+// Get returns the value of a field. If the value is nil, Get returns the default from the field's schema. It returns
+// nil if there is no such field.
 func (s *Struct) Get(name string) any {
 	i := s.Schema.Field(name)
 	if i < 0 {

@@ -1,12 +1,12 @@
 // Package bento turns the inputs and outputs of Bento (https://warpstreamlabs.github.io/bento) into connectors. A program
-// chooses them by importing packages below github.com/warpstreamlabs/bento/public/components.
+// chooses them by importing packages under github.com/warpstreamlabs/bento/public/components.
 //
 // Each input and output has a connector of its own, such as io.bento.NatsSource, so that user interfaces can list it with its
-// options. The connector "bento" works with all of them. It also accepts a configuration in YAML.
+// options. The "bento" connector works with all of them. It also accepts a YAML configuration.
 //
-// Bento normally connects an input to an output, and repeats a batch until all of it is written. Here, Kafka is always one of the
-// two sides. So this package only creates an input or an output, and calls it directly. Then it learns which records have failed,
-// and it can acknowledge messages after Kafka has stored them.
+// Bento normally connects an input to an output, and retries a batch until all of it is written. Here, Kafka is always
+// one of the two sides. So this package only creates an input or an output, and calls it directly. That way it learns
+// which records have failed, and can acknowledge messages after Kafka has stored them.
 package bento
 
 import (
@@ -32,7 +32,7 @@ const (
 	output side = "output"
 )
 
-// prefix begins the names of options that belong to a component.
+// prefix returns the name prefix of the options that belong to a component.
 func (s side) prefix() string { return "bento." + string(s) + "." }
 
 // lookup returns the description of a component.
@@ -65,14 +65,15 @@ func (s side) components() map[string]*component {
 	return all
 }
 
-// Connectors returns the connectors for all components that the program has imported. Those that mostly combine others have
-// none, but the connector "bento" supports them.
+// Connectors returns the connectors for all components that the program has imported. Components that mainly combine
+// other components have no connector of their own, but the "bento" connector supports them.
 func Connectors() []*connect.Plugin {
 	var all []*connect.Plugin
 	for _, s := range []side{input, output} {
 		all = append(all, connector(s, "", []connect.Option{{
 			Name: configOption, Importance: "HIGH", DisplayName: "Configuration",
-			Doc: "The configuration in YAML: an " + string(s) + ", and resources that it uses. Without it, set options that begin with " + s.prefix() + "TYPE.",
+			Doc: "The configuration in YAML: an " + string(s) + " and the resources that it uses. " +
+				"Alternatively, set options that begin with " + s.prefix() + "TYPE.",
 		}}))
 		components := s.components()
 		for _, name := range slices.Sorted(maps.Keys(components)) {
@@ -87,10 +88,10 @@ func Connectors() []*connect.Plugin {
 // connector returns the connector for a component, or for all of them if the name is empty.
 func connector(s side, name string, options []connect.Option) *connect.Plugin {
 	p := &connect.Plugin{Class: className(s, name), Version: version()}
-	// Bento has its own ways to decode messages, so the worker passes on the bytes.
+	// Bento decodes messages itself, so the worker passes the raw bytes through.
 	for _, converter := range []string{"key.converter", "value.converter", "header.converter"} {
 		p.Options = append(p.Options, connect.Option{Name: converter, Type: connect.ClassOption, Default: "org.apache.kafka.connect.converters.ByteArrayConverter",
-			Importance: "LOW", Doc: "The converter for this part of the records."})
+			Importance: "LOW", Doc: "The converter for this part of each record."})
 	}
 	if s == input {
 		p.Options = append(p.Options, sourceOptions...)
@@ -110,7 +111,7 @@ func connector(s side, name string, options []connect.Option) *connect.Plugin {
 	return p
 }
 
-// className returns the class of the connector for a component: io.bento.AwsS3Sink for the output aws_s3.
+// className returns the class of the connector for a component: io.bento.AwsS3Sink for the aws_s3 output.
 func className(s side, name string) string {
 	if name == "" {
 		return anyClass

@@ -27,7 +27,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// find returns a connector.
+// find returns the source or sink connector with the given class.
 func find(t *testing.T, class string, sink bool) *connect.Plugin {
 	t.Helper()
 	for _, p := range Connectors() {
@@ -63,7 +63,7 @@ func TestEachComponentHasConnector(t *testing.T) {
 	find(t, "bento", true)
 	for _, p := range Connectors() {
 		if p.Class == "io.bento.BrokerSink" {
-			t.Error("the output broker, which only combines others, has a connector")
+			t.Error("the broker output, which only combines other outputs, has a connector")
 		}
 	}
 }
@@ -89,8 +89,8 @@ func TestOptionsBecomeTree(t *testing.T) {
 	}
 }
 
-// TestTextsNeedNoQuotes sends headers whose values look like numbers and dates.
-func TestTextsNeedNoQuotes(t *testing.T) {
+// TestStringsNeedNoQuotes sends headers whose values look like numbers and dates.
+func TestStringsNeedNoQuotes(t *testing.T) {
 	headers := make(chan http.Header, 1)
 	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { headers <- r.Header }))
 	defer s.Close()
@@ -115,16 +115,16 @@ func TestCheckFindsMistakes(t *testing.T) {
 		option, contains string
 		config           connect.Config
 	}{
-		{sinks, "bento.output", "the type of the output is missing", nil},
+		{sinks, "bento.output", "the output type is missing", nil},
 		{sinks, "bento.output", `no output "htp"; use one of`, connect.Config{"bento.output.htp.url": "x"}},
-		{sinks, "bento.output", "only one output, not drop and http_client", connect.Config{"bento.output.http_client.url": "x", "bento.output.drop": "{}"}},
+		{sinks, "bento.output", "only one output, got drop and http_client", connect.Config{"bento.output.http_client.url": "x", "bento.output.drop": "{}"}},
 		{sinks, "bento.output.http_client.ulr", "there is no such option", connect.Config{"bento.output.http_client.ulr": "x"}},
 		{sinks, "bento.output.http_client.max_in_flight", "not valid YAML", connect.Config{"bento.output.http_client.max_in_flight": "[", "bento.output.http_client.url": "x"}},
 		{sinks, "bento.output.http_client", "url", connect.Config{"bento.output.http_client.verb": "PUT"}},
 		{sinks, "bento.config", `must contain the object "output"`, connect.Config{"bento.config": "input: {}"}},
 		{sinks, "bento.config", `remove "pipeline"`, connect.Config{"bento.config": "output: {drop: {}}\npipeline: {}"}},
-		{sources, "exactly.once.support", "repeat messages", connect.Config{"topic": "a", "exactly.once.support": "required", "bento.input.generate.mapping": "root = 1"}},
-		{find(t, "io.bento.FileSink", true), "bento.output", "has the output file, not drop", connect.Config{"bento.output.drop": "{}"}},
+		{sources, "exactly.once.support", "redeliver messages", connect.Config{"topic": "a", "exactly.once.support": "required", "bento.input.generate.mapping": "root = 1"}},
+		{find(t, "io.bento.FileSink", true), "bento.output", "uses the file output, not drop", connect.Config{"bento.output.drop": "{}"}},
 	} {
 		found, err := c.plugin.Check(t.Context(), c.config)
 		if err != nil || len(found) != 1 || !strings.Contains(found[c.option], c.contains) {
@@ -140,22 +140,23 @@ func TestCheckFindsMistakes(t *testing.T) {
 func TestStartFindsMistakes(t *testing.T) {
 	_, err := find(t, "bento", true).Sink(t.Context(), connect.Config{"bento.output.http_client.url": "http://localhost", "bento.output.http_client.rate_limit": "slow"})
 	if err == nil || err.Error() != "bento.output.http_client: failed to init output: rate limit resource 'slow' was not found" {
-		t.Errorf("a rate limit is missing: got %v", err)
+		t.Errorf("missing rate limit: got %v", err)
 	}
 	_, err = find(t, "bento", false).Source(t.Context(), connect.Config{"topic": "a", "bento.input.http_server.path": "/a"}, nil)
 	if err == nil || !strings.Contains(err.Error(), "set an address") {
-		t.Errorf("an address is missing: got %v", err)
+		t.Errorf("missing address: got %v", err)
 	}
 }
 
-// server keeps the bodies of requests. It refuses some of them.
+// server records request bodies. It rejects some requests.
 type server struct {
 	*httptest.Server
 	mu       sync.Mutex
 	received []string
 }
 
-// startServer starts a server. The function status can return another status than 200 for the parts of a body.
+// startServer starts a server. The status function chooses the status code from the parts of the request body; 0 means
+// 200.
 func startServer(t *testing.T, status func(parts []string) int) *server {
 	s := &server{}
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -210,7 +211,7 @@ func startSink(t *testing.T, config connect.Config) connect.Sink {
 	return s
 }
 
-// put writes records, and returns the positions of those that are rejected.
+// put writes records, and returns the indexes of the rejected ones.
 func put(t *testing.T, s connect.Sink, records []*connect.Record) []int {
 	t.Helper()
 	for {
@@ -257,22 +258,22 @@ func TestSinkRejectsOnlyRefusedRecords(t *testing.T) {
 		last[n%7] = text
 	}
 	if len(s.received) != 90 {
-		t.Errorf("the server has got %d records", len(s.received))
+		t.Errorf("the server received %d records", len(s.received))
 	}
 }
 
-func TestSinkFindsRefusedRecordsOfBatch(t *testing.T) {
+func TestSinkFindsRefusedRecordsInBatch(t *testing.T) {
 	s := startServer(t, refuseTenth)
 	sink := startSink(t, connect.Config{"bento.output.http_client.url": s.URL, "bento.output.http_client.batch_as_multipart": "true"})
 	if got := put(t, sink, records(100)); !slices.Equal(got, tenth) {
 		t.Errorf("rejected %v", got)
 	}
 	if len(s.received) != 90 || !slices.IsSorted(s.received) {
-		t.Errorf("the server has got %v", s.received)
+		t.Errorf("the server received %v", s.received)
 	}
 }
 
-// table is an output that says which messages of a batch it has refused. It is not available at first.
+// table is an output that reports which messages in a batch it has rejected. It is unavailable at first.
 type table struct {
 	rows     []string
 	failures int
@@ -318,7 +319,7 @@ func register(t *testing.T, name string, o service.BatchOutput) {
 	}
 }
 
-func TestSinkUsesErrorsOfMessages(t *testing.T) {
+func TestSinkUsesPerMessageErrors(t *testing.T) {
 	o := &table{failures: 130}
 	register(t, "table", o)
 	if got := put(t, startSink(t, connect.Config{"bento.output.table": "{}"}), records(100)); !slices.Equal(got, tenth) {
@@ -337,11 +338,12 @@ func TestSinkRejectsRecordsThatProcessorsCannotHandle(t *testing.T) {
 		t.Errorf("rejected %v", got)
 	}
 	if !slices.Contains(s.received, "019@orders${HOME}") {
-		t.Errorf("the server has got %v", s.received)
+		t.Errorf("the server received %v", s.received)
 	}
 }
 
-// TestSinkWritesRestOfBatchIfProcessorFails checks that the records of a batch are written although a processor fails for others.
+// TestSinkWritesRestOfBatchIfProcessorFails checks that when a processor fails on some records in a batch, the
+// remaining records are still written.
 func TestSinkWritesRestOfBatchIfProcessorFails(t *testing.T) {
 	o := &table{}
 	register(t, "processed_table", o)
@@ -353,7 +355,7 @@ func TestSinkWritesRestOfBatchIfProcessorFails(t *testing.T) {
 	}
 }
 
-func TestSinkRepeatsRecordsIfSystemIsUnavailable(t *testing.T) {
+func TestSinkRetriesRecordsIfSystemIsUnavailable(t *testing.T) {
 	for text, want := range map[string]bool{
 		"failed to receive acknowledgement":          true,
 		"nats: timeout":                              true,
@@ -374,8 +376,9 @@ func TestSinkRepeatsRecordsIfSystemIsUnavailable(t *testing.T) {
 	}
 }
 
-// TestSinkRejectsRecordsAlthoughProcessorsCatchErrors uses the method catch, after which Bento would write all messages.
-func TestSinkRejectsRecordsAlthoughProcessorsCatchErrors(t *testing.T) {
+// TestSinkRejectsRecordsEvenIfProcessorsCatchErrors uses the catch method, which would normally make Bento write all
+// messages.
+func TestSinkRejectsRecordsEvenIfProcessorsCatchErrors(t *testing.T) {
 	o := &table{}
 	register(t, "catching_table", o)
 	s := startServer(t, func([]string) int { return 0 })
@@ -386,7 +389,7 @@ func TestSinkRejectsRecordsAlthoughProcessorsCatchErrors(t *testing.T) {
 		}
 	}
 	if len(o.rows) != 16 || len(s.received) != 18 {
-		t.Errorf("the table has %v; the server has got %v", o.rows, s.received)
+		t.Errorf("the table has %v; the server received %v", o.rows, s.received)
 	}
 }
 
@@ -420,7 +423,7 @@ func TestSinkDoesNotWaitForLargerBatches(t *testing.T) {
 	}
 }
 
-// TestSinkContinuesAfterTimeout writes to a server that answers only when the sink has already asked for a retry.
+// TestSinkContinuesAfterTimeout writes to a server that responds only after the sink has asked for a retry.
 func TestSinkContinuesAfterTimeout(t *testing.T) {
 	answer := make(chan bool)
 	s := startServer(t, func([]string) int { <-answer; return 0 })
@@ -431,7 +434,7 @@ func TestSinkContinuesAfterTimeout(t *testing.T) {
 	}
 	close(answer)
 	if got := put(t, sink, records(1)); len(got) > 0 || len(s.received) != 1 {
-		t.Errorf("rejected %v; the server has got %v", got, s.received)
+		t.Errorf("rejected %v; the server received %v", got, s.received)
 	}
 }
 
@@ -444,7 +447,8 @@ func startSource(t *testing.T, config connect.Config) connect.Source {
 	return s
 }
 
-// TestSourceAcknowledgesAfterCommit checks that an HTTP client gets its response only when the worker has written the record.
+// TestSourceAcknowledgesAfterCommit checks that an HTTP client receives its response only after the worker has written
+// the record.
 func TestSourceAcknowledgesAfterCommit(t *testing.T) {
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -479,13 +483,13 @@ func TestSourceAcknowledgesAfterCommit(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 	if len(status) > 0 {
-		t.Error("the client has got a response before the commit")
+		t.Error("the client received a response before the commit")
 	}
 	if err := source.(connect.Committer).Commit(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if got := <-status; got != http.StatusOK {
-		t.Errorf("the client has got the status %d", got)
+		t.Errorf("the client received status %d", got)
 	}
 	go post()
 	if _, err := source.Poll(t.Context()); err != nil {
@@ -495,7 +499,7 @@ func TestSourceAcknowledgesAfterCommit(t *testing.T) {
 		t.Error(err)
 	}
 	if got := <-status; got == http.StatusOK {
-		t.Error("the client believes that a record is safe that the worker has not written")
+		t.Error("the client received 200 OK for a record that the worker has not written")
 	}
 }
 
@@ -510,8 +514,8 @@ func TestSourceFailsIfProcessorFails(t *testing.T) {
 	}
 }
 
-// TestSourceRepeatsProcessors uses a server that is not available at first.
-func TestSourceRepeatsProcessors(t *testing.T) {
+// TestSourceRetriesProcessors uses a server that is unavailable at first.
+func TestSourceRetriesProcessors(t *testing.T) {
 	failures := 1
 	s := startServer(t, func([]string) int {
 		if failures--; failures >= 0 {
@@ -532,11 +536,11 @@ func TestSourceRepeatsProcessors(t *testing.T) {
 		}
 	}
 	if err := source.(connect.Committer).Commit(t.Context()); err != nil || !slices.Equal(s.received, []string{"1"}) {
-		t.Errorf("the server has got %v; %v", s.received, err)
+		t.Errorf("the server received %v; %v", s.received, err)
 	}
 }
 
-// TestSourceClosesInputWithProcessors closes an input whose processors already have the next messages.
+// TestSourceClosesInputWithProcessors closes an input whose processors already hold the next messages.
 func TestSourceClosesInputWithProcessors(t *testing.T) {
 	source := startSource(t, connect.Config{"topic": "numbers", "bento.input.generate.mapping": "root = 1", "bento.input.generate.interval": "1us",
 		"bento.input.processors": "- mapping: root = content()"})
@@ -548,7 +552,7 @@ func TestSourceClosesInputWithProcessors(t *testing.T) {
 	}
 }
 
-// images is an input whose batches are larger than the result of a Poll.
+// images is an input whose batches are larger than a single Poll can return.
 type images []byte
 
 func (images) Connect(context.Context) error { return nil }
@@ -560,7 +564,7 @@ func (i images) ReadBatch(context.Context) (batch service.MessageBatch, _ servic
 	return batch, func(context.Context, error) error { return nil }, nil
 }
 
-func TestSourceKeepsOneLargeBatch(t *testing.T) {
+func TestSourceBuffersOnlyOneLargeBatch(t *testing.T) {
 	err := service.RegisterBatchInput("images", service.NewConfigSpec(), func(*service.ParsedConfig, *service.Resources) (service.BatchInput, error) {
 		return make(images, 1<<20), nil
 	})
@@ -578,11 +582,11 @@ func TestSourceKeepsOneLargeBatch(t *testing.T) {
 		}
 	}
 	if kept := len(s.(*source).records); kept >= 10 {
-		t.Errorf("the source keeps %d records", kept)
+		t.Errorf("the source buffers %d records", kept)
 	}
 }
 
-func TestSourceDividesLargeBatches(t *testing.T) {
+func TestSourceSplitsLargeBatches(t *testing.T) {
 	source := startSource(t, connect.Config{"topic": "numbers", "bento.input.generate.mapping": "root = counter()", "bento.input.generate.count": "5000",
 		"bento.input.generate.interval": "", "bento.input.generate.batch_size": "5000"})
 	defer source.Close()

@@ -19,7 +19,7 @@ type component struct {
 // field describes a part of a component's configuration.
 type field struct {
 	Name        string          `json:"name"`
-	Type        string          `json:"type"` // string, int, float, bool, object, or the kind of a component
+	Type        string          `json:"type"` // string, int, float, bool, object, or a component type
 	Kind        string          `json:"kind"` // scalar, array, 2darray or map; empty for some objects
 	Description string          `json:"description"`
 	Advanced    bool            `json:"is_advanced"`
@@ -40,7 +40,7 @@ func describe(view *service.ConfigView) (*component, error) {
 	return c, json.Unmarshal(text, c)
 }
 
-// child returns the field with a name, or nil.
+// child returns the child field with the given name, or nil.
 func (f *field) child(name string) *field {
 	for i := range f.Children {
 		if f.Children[i].Name == name {
@@ -53,7 +53,7 @@ func (f *field) child(name string) *field {
 // isObject reports whether the fields below this one have options of their own.
 func (f *field) isObject() bool { return (f.Kind == "scalar" || f.Kind == "") && len(f.Children) > 0 }
 
-// options returns the options of the connector for a component. They have no defaults, because Bento adds them itself.
+// options returns the connector options for a component. They have no defaults, because Bento adds them itself.
 func (c *component) options(prefix string) []connect.Option {
 	if !c.Config.isObject() {
 		return []connect.Option{c.Config.option(prefix)}

@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// configOption is the option for a configuration in YAML.
+// configOption is the option that holds a YAML configuration.
 const configOption = "bento.config"
 
 // configuration is the part of a Bento configuration that describes a component.
@@ -22,7 +22,7 @@ type configuration struct {
 	name      string         // of the component
 	component *component     // its description
 	fields    map[string]any // its configuration; nil if it is not an object
-	tree      map[string]any // contains the configuration of the component by its name, and options that all components have
+	tree      map[string]any // the component's configuration under its name, plus options common to all components
 	resources map[string]any // for example caches and rate limits
 }
 
@@ -35,10 +35,11 @@ type optionError struct {
 func (e *optionError) Error() string { return e.option + ": " + e.err.Error() }
 func (e *optionError) Unwrap() error { return e.err }
 
-// invalid returns an error in the configuration of the component.
+// invalid wraps err as an error in the component's configuration.
 func (c *configuration) invalid(err error) error { return &optionError{c.side.prefix() + c.name, err} }
 
-// check returns the result of connect.Plugin.Check. It does not create the component, because an input would already read messages.
+// check returns the result of connect.Plugin.Check. It does not create the component, because an input would start
+// reading messages.
 func check(s side, name string, config connect.Config) map[string]string {
 	c, err := read(s, name, config)
 	if err == nil {
@@ -54,7 +55,7 @@ func check(s side, name string, config connect.Config) map[string]string {
 	return map[string]string{"connector.class": err.Error()}
 }
 
-// unknownComponent returns the error for a name that no component has.
+// unknownComponent returns the error for an unknown component name.
 func unknownComponent(s side, name string) error {
 	var names []string
 	for known := range s.components() {
@@ -64,7 +65,8 @@ func unknownComponent(s side, name string) error {
 	return &optionError{strings.TrimSuffix(s.prefix(), "."), fmt.Errorf("there is no %s %q; use one of %s", s, name, strings.Join(names, ", "))}
 }
 
-// read returns the configuration of the component with a name. If the name is empty, the configuration must have a single component.
+// read returns the configuration of the named component. If name is empty, the configuration must contain exactly one
+// component.
 func read(s side, name string, config connect.Config) (*configuration, error) {
 	c := &configuration{side: s, name: name}
 	var err error
@@ -83,10 +85,10 @@ func read(s side, name string, config connect.Config) (*configuration, error) {
 	return c, nil
 }
 
-// general are the options that Bento allows next to the name of a component.
+// general lists the options that Bento allows alongside a component's name.
 var general = []string{"label", "processors"}
 
-// setName finds out which component the tree configures.
+// setName determines which component the tree configures.
 func (c *configuration) setName(option string) error {
 	s := c.side
 	var names []string
@@ -99,15 +101,15 @@ func (c *configuration) setName(option string) error {
 	case len(names) == 0 && c.name != "":
 		c.tree[c.name] = map[string]any{} // all its options have defaults
 	case len(names) == 0:
-		text := fmt.Sprintf("the type of the %s is missing; set options such as %sTYPE.NAME, or %s", s, s.prefix(), configOption)
+		text := fmt.Sprintf("the %s type is missing; set options such as %sTYPE.NAME, or %s", s, s.prefix(), configOption)
 		if s == input {
 			text += ". If the connector writes to another system, set topics"
 		}
 		return &optionError{option, errors.New(text)}
 	case len(names) > 1:
-		return &optionError{option, fmt.Errorf("a connector has only one %s, not %s", s, strings.Join(names, " and "))}
+		return &optionError{option, fmt.Errorf("expected only one %s, got %s", s, strings.Join(names, " and "))}
 	case c.name != "" && c.name != names[0]:
-		return &optionError{option, fmt.Errorf("this connector has the %s %s, not %s", s, c.name, names[0])}
+		return &optionError{option, fmt.Errorf("this connector uses the %s %s, not %s", c.name, s, names[0])}
 	default:
 		c.name = names[0]
 	}
@@ -129,7 +131,7 @@ func (c *configuration) parse(text string) error {
 	delete(c.resources, string(s))
 	for key := range c.resources {
 		if !strings.HasSuffix(key, "_resources") {
-			return &optionError{configOption, fmt.Errorf("remove %q: next to the %s, there can only be resources; put processors into the %[2]s", key, s)}
+			return &optionError{configOption, fmt.Errorf("remove %q: only resources are allowed alongside the %s; put processors inside the %[2]s", key, s)}
 		}
 	}
 	c.tree = tree
@@ -172,13 +174,13 @@ func (c *configuration) build(config connect.Config) error {
 	return c.setName(strings.TrimSuffix(s.prefix(), "."))
 }
 
-// value returns the value of the field with the given name. options contains the options that set it, by the rest of their names: ""
-// stands for the option NAME itself, and "tls.enabled" for NAME.tls.enabled.
+// value returns the value of the field with the given name. options contains the options that set it, keyed by name
+// suffix: "" stands for the option NAME itself, and "tls.enabled" for NAME.tls.enabled.
 func (f *field) value(name string, options map[string]string) (any, error) {
 	text, whole := options[""]
 	switch {
 	case whole && len(options) > 1:
-		return nil, &optionError{name, errors.New("set either this option or those whose names begin with it")}
+		return nil, &optionError{name, errors.New("set either this option or its sub-options, not both")}
 	case whole:
 		return f.parse(name, text)
 	case f.Kind == "map":
@@ -192,7 +194,7 @@ func (f *field) value(name string, options map[string]string) (any, error) {
 		}
 		return values, nil
 	case !f.isObject():
-		return nil, &optionError{name, errors.New("it has no options of its own; write its whole value in YAML")}
+		return nil, &optionError{name, errors.New("it has no sub-options; write its whole value in YAML")}
 	}
 	groups := map[string]map[string]string{}
 	for path, text := range options {
@@ -217,7 +219,7 @@ func (f *field) value(name string, options map[string]string) (any, error) {
 	return values, nil
 }
 
-// parse returns the value of an option. Texts and lists of texts need no quotes. Everything else is YAML.
+// parse returns the value of an option. Strings and lists of strings need no quotes. Everything else is YAML.
 func (f *field) parse(name, text string) (value any, err error) {
 	if f.Type == "string" && f.Kind == "scalar" {
 		return text, nil
@@ -231,10 +233,10 @@ func (f *field) parse(name, text string) (value any, err error) {
 	return value, nil
 }
 
-// decode returns a value in YAML.
+// decode parses a YAML value.
 func decode(text string) (any, error) {
 	var checked any
-	if err := yaml.Unmarshal([]byte(text), &checked); err != nil { // also finds aliases that contain themselves
+	if err := yaml.Unmarshal([]byte(text), &checked); err != nil { // also detects recursive aliases
 		return nil, err
 	}
 	var v exact
@@ -242,8 +244,9 @@ func decode(text string) (any, error) {
 	return v.value, err
 }
 
-// exact is a value in YAML. Users need not quote texts such as the version 1.10, the date 2023-06-01 or the password 0123. Only Bento
-// knows which of them are numbers, so exact keeps their characters.
+// exact is a YAML value that preserves how scalars were written. Users need not quote strings such as the version 1.10,
+// the date 2023-06-01 or the password 0123. Only Bento knows which of them are numbers, so exact keeps the original
+// text.
 type exact struct{ value any }
 
 // UnmarshalYAML implements yaml.Unmarshaler.
@@ -280,7 +283,7 @@ func (e *exact) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
-// get returns nil for null, for which there is no exact.
+// get returns the value. YAML null decodes to a nil *exact, for which get returns nil.
 func (e *exact) get() any {
 	if e == nil {
 		return nil

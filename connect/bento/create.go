@@ -19,10 +19,10 @@ import (
 // holderName is the name of a processor that exists only to create a component.
 const holderName = "gregor"
 
-// create creates an input or output together with the resources that it uses. An input immediately begins to read.
+// create creates an input or output together with the resources that it uses. An input starts reading immediately.
 //
-// Bento only creates components for other components. So create lets Bento create a processor that has the component in its
-// configuration. The stream with this processor never runs.
+// Bento creates components only on behalf of other components. So create has Bento build a processor whose
+// configuration contains the component. The stream with this processor never runs.
 func create[C any](c *configuration, get func(*service.ParsedConfig, ...string) (C, error), log *logger) (created C, err error) {
 	stream, err := c.stream(func(config *service.ParsedConfig) (err error) {
 		created, err = get(config, "component")
@@ -88,7 +88,7 @@ func (c *configuration) stream(construct func(*service.ParsedConfig) error) (*se
 	return stream, nil
 }
 
-// explain removes line numbers from an error, because the user has not written these lines.
+// explain removes line numbers from an error, because they refer to generated YAML, not to what the user wrote.
 func explain(err error) error {
 	var lints service.LintError
 	if !errors.As(err, &lints) {
@@ -112,14 +112,15 @@ func (holder) Close(context.Context) error { return nil }
 // lastName is the name of the last processor of each output.
 const lastName = "gregor_last"
 
-// last records which messages the other processors have passed on. It removes those for which a processor has failed. Bento normally
-// does not write such messages, but it does if the configuration somewhere handles errors, for example with the method catch.
+// last records which messages the other processors have passed on. It drops those for which a processor has failed.
+// Bento normally does not write such messages, but it does if the configuration handles errors anywhere, for example
+// with the catch method.
 type last struct{}
 
-// attempt is an attempt to write a message. It is in the context of the message.
+// attempt is an attempt to write a message. It is stored in the message's context.
 type attempt struct {
 	passed bool  // whether the message has reached the last processor
-	err    error // of a processor
+	err    error // returned by a processor
 }
 
 type attemptKey struct{}
@@ -137,7 +138,8 @@ func (last) Process(_ context.Context, m *service.Message) (service.MessageBatch
 }
 func (last) Close(context.Context) error { return nil }
 
-// endpoints contains the paths for which components want to use an HTTP server of Bento. There is none.
+// endpoints contains the paths that components try to register with Bento's HTTP server, which this package does not
+// run.
 type endpoints map[string]bool
 
 func (e endpoints) HandleFunc(path string, _ func(http.ResponseWriter, *http.Request)) {
@@ -146,8 +148,8 @@ func (e endpoints) HandleFunc(path string, _ func(http.ResponseWriter, *http.Req
 	}
 }
 
-// logger writes the messages of Bento to standard error, from where they get into the log of the node. It keeps the last error,
-// because components do not return errors of their connection.
+// logger writes Bento's log messages to standard error, which the node copies to its own log. It keeps the last error,
+// because components only log connection errors and do not return them.
 type logger struct{ last atomic.Pointer[string] }
 
 func (l *logger) print(level, format string, values []any) string {

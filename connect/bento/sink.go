@@ -20,7 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// closeTimeout limits how long a component may take to close. The node ends the process after 5 seconds.
+// closeTimeout limits how long a component may take to close. The node kills the process after 5 seconds.
 const closeTimeout = 3 * time.Second
 
 // sink writes records to an output.
@@ -28,33 +28,34 @@ type sink struct {
 	output  *service.OwnedOutput
 	log     *logger
 	mode    mode
-	largest int           // the number of records in the largest batch; 0 for no limit
-	timeout time.Duration // for a call of Put
+	largest int           // the maximum number of records in a batch; 0 for no limit
+	timeout time.Duration // for one call to Put
 	values  convert.Plain
-	ctx     context.Context // ends when the sink closes
+	ctx     context.Context // canceled when the sink closes
 	cancel  func()
-	// nested is set if outputs or resources inside the output have processors. If one of them fails for some messages of a batch, the
-	// error looks as if the output had written the others, but it has written nothing.
+	// nested is set if outputs or resources inside the output have processors. If one of them fails for some messages
+	// in a batch, the error suggests that the output wrote the rest, when in fact it wrote nothing.
 	nested bool
 
-	// current is the batch for which the last Put has returned a RetryError. The next Put gets the same records, and continues.
+	// current is the batch for which the last Put returned a RetryError. The next Put receives the same records and
+	// resumes the delivery.
 	current *delivery
 }
 
-// mode is the way in which an output gets records.
+// mode is how records are handed to an output.
 type mode int
 
 const (
 	together mode = iota // in batches
-	byKey                // one by one; those with the same key in order, and others at the same time
+	byKey                // one by one; in order for each key, concurrently across keys
 	inOrder              // one by one, in order
 )
 
-// oneByOne are outputs that write the messages of a batch in separate requests, and stop at the first error. They are faster if
-// they get single messages at the same time, and then each message has its own error.
+// oneByOne lists the outputs that write each message in a batch with a separate request, and stop at the first error.
+// Handing them individual messages concurrently is faster, and yields a separate error for each message.
 var oneByOne = []string{"http_client", "cypher"}
 
-// mode returns how the output gets records.
+// mode returns how records are handed to the output.
 func (c *configuration) mode() mode {
 	if c.fields == nil {
 		return inOrder
@@ -69,9 +70,10 @@ func (c *configuration) mode() mode {
 	return byKey
 }
 
-// takeBatching removes the batch policy from the configuration, and returns the size of the largest batch, or 0 if there is no limit.
-// With a policy, the output would wait for records that only come after it has written these. It would also never answer if a processor
-// of the policy fails. So these processors become processors of the output, which gets complete batches anyway.
+// takeBatching removes the batch policy from the configuration, and returns the maximum batch size, or 0 if there is no
+// limit. With a policy, the output would wait for more records, which arrive only after it has written the current
+// ones. It would also hang if one of the policy's processors failed. So takeBatching moves those processors to the
+// output, which receives complete batches anyway.
 func (c *configuration) takeBatching() (count int) {
 	policy, ok := c.fields["batching"].(map[string]any)
 	if !ok {
@@ -95,7 +97,8 @@ func newSink(name string, config connect.Config) (connect.Sink, error) {
 		nested: hasProcessors(c.tree[c.name]) || hasProcessors(c.resources)}
 	processors, _ := c.tree["processors"].([]any)
 	c.tree["processors"] = append(slices.Clone(processors), map[string]any{lastName: map[string]any{}})
-	// The worker repeats records after errors that may go away. If http_client did that too, it would delay refused records.
+	// The worker retries records after transient errors. If http_client retried too, it would only delay the rejection
+	// of bad records.
 	if c.component.Config.child("retries") != nil && c.fields != nil && c.fields["retries"] == nil {
 		c.fields["retries"] = 0
 	}
@@ -131,7 +134,7 @@ func (s *sink) Close() error {
 	return s.output.Close(limit)
 }
 
-// item is a record that is not written yet.
+// item is a record that has not been written yet.
 type item struct {
 	index   int // the position in the batch
 	message *service.Message
@@ -143,10 +146,10 @@ func (i item) copy(a *attempt) *service.Message {
 	return m.WithContext(context.WithValue(m.Context(), attemptKey{}, a))
 }
 
-// delivery is the work for the records of a Put.
+// delivery tracks the writing of one Put's records.
 type delivery struct {
 	queues   [][]item   // each queue is written in order
-	done     chan error // gets the result of the current attempt; nil if there is none
+	done     chan error // receives the result of the current attempt; nil if there is none
 	mu       sync.Mutex
 	rejected connect.Rejected
 }
@@ -157,8 +160,8 @@ func (d *delivery) reject(i item, err error) {
 	d.rejected[i.index] = err
 }
 
-// Put writes records. If the output does not respond, Put returns a RetryError before the node would end the process, but the
-// output continues in the background.
+// Put writes records. If the output does not respond, Put returns a RetryError before the node would kill the process,
+// but the output continues in the background.
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	if s.current == nil {
 		s.current = s.deliver(records)
@@ -219,7 +222,7 @@ func (s *sink) deliver(records []*connect.Record) *delivery {
 	return d
 }
 
-// message returns a record as a message. The metadata have the same names as those from Bento's own input for Kafka.
+// message converts a record to a message. It uses the same metadata keys as Bento's own Kafka input.
 func (s *sink) message(r *connect.Record) (m *service.Message, key []byte, err error) {
 	var value []byte
 	if r.Value != nil {
@@ -256,9 +259,9 @@ func (s *sink) message(r *connect.Record) (m *service.Message, key []byte, err e
 	return m, key, nil
 }
 
-// write writes what is left of a delivery. After an error that may go away, the records that are not written stay in their queues.
+// write writes what is left of a delivery. After a transient error, the unwritten records stay in their queues.
 func (s *sink) write(d *delivery) error {
-	var group errgroup.Group // the output limits how many of them write at the same time
+	var group errgroup.Group // the output limits how many goroutines write concurrently
 	for i := range d.queues {
 		group.Go(func() error {
 			for s.mode == together && len(d.queues[i]) > 0 {
@@ -292,9 +295,9 @@ func (s *sink) write(d *delivery) error {
 	return group.Wait()
 }
 
-// writeBatch writes items together. It returns those that are left after an error that may go away. Some outputs only say that a
-// batch has failed, but not which messages are the reason. Then writeBatch finds them by writing each half of the batch. This
-// repeats messages if the output had already written some.
+// writeBatch writes items as one batch. After a transient error, it returns the items that are left. Some outputs
+// report only that a batch failed, not which messages caused the failure. In that case writeBatch finds them by
+// bisecting the batch. This duplicates messages if the output had already written some.
 func (s *sink) writeBatch(d *delivery, items []item) (left []item, err error) {
 	batch, attempts := make(service.MessageBatch, len(items)), make([]attempt, len(items))
 	for i := range items {
@@ -311,7 +314,7 @@ func (s *sink) writeBatch(d *delivery, items []item) (left []item, err error) {
 		if a.err != nil {
 			result = a.err
 		} else if err != nil && (!covered || !a.passed || s.nested) {
-			known = false // the output may not have written the message, even if the error names only others
+			known = false // the output may not have written the message, even if the error does not list it
 		}
 		if result != nil {
 			failed[i] = result
@@ -352,14 +355,14 @@ func (s *sink) writeBatch(d *delivery, items []item) (left []item, err error) {
 	return s.writeBatch(d, second)
 }
 
-// byIndex returns the results of single messages by their position: nil for those that are written. It returns none if the error
-// concerns the whole batch. Messages that processors have removed or combined with others are missing.
+// byIndex returns each message's result by index, with nil for messages that were written. The map is empty if the
+// error applies to the whole batch. It omits messages that processors have dropped or merged.
 func byIndex(err error, indexer *service.Indexer) map[int]error {
 	results := map[int]error{}
 	var batch *service.BatchError
 	if errors.As(err, &batch) && batch.IndexedErrors() > 0 {
 		batch.WalkMessagesIndexedBy(indexer, func(i int, _ *service.Message, err error) bool {
-			if results[i] == nil { // a processor can divide a message
+			if results[i] == nil { // a processor can split a message
 				results[i] = err
 			}
 			return true
@@ -368,20 +371,21 @@ func byIndex(err error, indexer *service.Indexer) map[int]error {
 	return results
 }
 
-// Most outputs return errors of their libraries. To distinguish them by type, this package would have to import all these libraries.
+// Most outputs return errors from their client libraries. To distinguish them by type, this package would have to
+// import all these libraries.
 var (
-	// httpStatus matches the errors of http_client.
+	// httpStatus matches http_client errors.
 	httpStatus = regexp.MustCompile(`unexpected response code \((\d+)\)`)
-	// parsing matches errors of outputs that cannot parse a record.
+	// parsing matches errors from outputs that cannot parse a record.
 	parsing = regexp.MustCompile(`(?i)interpolation error|json`)
-	// unavailable matches errors of other outputs after which the same message can be written later.
+	// unavailable matches retriable errors from other outputs.
 	unavailable = regexp.MustCompile(strings.Join([]string{
-		`^failed to receive acknowledgement$`,        // amqp_0_9, also if the connection ends
+		`^failed to receive acknowledgement$`,        // amqp_0_9, also when the connection drops
 		`^connection lost before Publish completed$`, // mqtt
 		`^not connected$`,                            // nsq
 		`^nats: (timeout|no responders available for request|no response from stream|outbound buffer limit exceeded|connection )`,
 		`^(message send timeout|producer send queue is full|producer blocked|client memory buffer is full)$`, // pulsar
-		`exceeded maximum number of attempts, |retry quota exceeded`,                                         // AWS; its library only repeats requests after temporary errors
+		`exceeded maximum number of attempts, |retry quota exceeded`,                                         // AWS; its SDK retries only transient errors
 		`^failed to send \d+ messages$|failed to be delivered within backoff policy$`,                        // aws_sqs and aws_kinesis
 		`(StatusCode: |RESPONSE |googleapi: Error )(408|429|5\d\d)\b`,                                        // AWS, Azure and Google Cloud
 		`rpc error: code = (Unavailable|DeadlineExceeded|Aborted) `,                                          // gRPC
@@ -389,12 +393,12 @@ var (
 	}, "|"))
 )
 
-// temporary reports whether an error says nothing about the record, so that the same record can be written later.
+// temporary reports whether an error is unrelated to the record, so that the write can be retried.
 func temporary(err error) bool {
 	if err == nil {
 		return false
 	}
-	var network net.Error // also the end of a context
+	var network net.Error // also matches context.DeadlineExceeded
 	if errors.As(err, &network) || errors.Is(err, context.Canceled) || errors.Is(err, service.ErrNotConnected) {
 		return true
 	}
@@ -404,8 +408,8 @@ func temporary(err error) bool {
 	return unavailable.MatchString(err.Error())
 }
 
-// temporary also recognizes the end of a connection. Processors return the same error if a record is incomplete, for example if its JSON
-// has no end. Outputs can parse records, too.
+// temporary is like the temporary function, but also treats EOF from a closed connection as transient. It excludes EOF
+// errors from processors and outputs that parse an incomplete record, such as truncated JSON.
 func (a attempt) temporary(err error) bool {
 	ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	return temporary(err) || ended && a.passed && a.err == nil && !parsing.MatchString(err.Error())

@@ -14,19 +14,19 @@ import (
 const (
 	// maxRecords and maxSize limit what a Poll returns. A single message can be larger.
 	maxRecords, maxSize = 2000, 4 << 20
-	// linger is how long Poll waits for each further message, and maxLinger how long it collects messages.
+	// linger is how long Poll waits for each further message, and maxLinger how long it collects messages in total.
 	linger, maxLinger = 5 * time.Millisecond, 100 * time.Millisecond
-	// startTimeout is how long Poll waits for the first message before it reports an error of the input.
+	// startTimeout is how long Poll waits for the first message before it reports an error from the input.
 	startTimeout = 30 * time.Second
-	// retryPause is how long Poll waits after an error that may go away.
+	// retryPause is how long Poll waits after a transient error.
 	retryPause = time.Second
 )
 
 // sourceOptions are the options that say how messages become records.
 var sourceOptions = []connect.Option{
 	{Name: "topic", Required: true, Importance: "HIGH", Doc: `The topic for the records. It can depend on the message, as in events-${! json("type") }.`, Check: checkTemplate},
-	{Name: "key", Doc: `The key of the records, such as ${! json("id") }. By default, records have no key.`, Check: checkTemplate},
-	{Name: "headers", Type: connect.ListOption, Doc: "The names of metadata that become headers of the records."},
+	{Name: "key", Doc: `The record key, such as ${! json("id") }. By default, records have no key.`, Check: checkTemplate},
+	{Name: "headers", Type: connect.ListOption, Doc: "The metadata keys to copy to record headers."},
 }
 
 func checkTemplate(text string) error {
@@ -44,18 +44,18 @@ type source struct {
 	started  bool                   // whether the input has read something
 	records  []connect.SourceRecord // read, but not returned yet
 	returned int                    // the number of records in the last result of Poll
-	unacked  []unacked              // batches of which the worker has not written all records yet
+	unacked  []unacked              // batches that the worker has not fully written yet
 }
 
-// unacked is a batch of messages.
+// unacked is a batch of messages that has not been acknowledged yet.
 type unacked struct {
 	ack  service.AckFunc
-	left int // the number of records that are not written yet
+	left int // the number of records that have not been written yet
 }
 
 func checkSource(name string, config connect.Config) map[string]string {
 	if config["exactly.once.support"] == "required" {
-		return map[string]string{"exactly.once.support": "after a crash, inputs of Bento repeat messages; use \"requested\""}
+		return map[string]string{"exactly.once.support": "Bento inputs redeliver messages after a crash; use \"requested\""}
 	}
 	return check(input, name, config)
 }
@@ -83,7 +83,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if len(s.records) > 0 { // the rest of a large batch
 		return s.next(), nil
 	}
-	var first time.Time // when the first message has arrived
+	var first time.Time // when the first message arrived
 	for size := 0; len(s.records) < maxRecords && size < maxSize && (first.IsZero() || time.Since(first) < maxLinger); {
 		wait := startTimeout
 		if len(s.records) > 0 {
@@ -97,8 +97,8 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			<-ctx.Done() // a task does not end by itself
 			return nil, nil
 		case err != nil && len(s.records) == 0 && ctx.Err() == nil:
-			// A RetryError makes the worker start the task again. After the input has read something, it could lose its position
-			// that way, so Poll ignores such errors.
+			// A RetryError makes the worker restart the task. Once the input has read something, a restart could lose
+			// its position, so Poll ignores such errors.
 			if last := s.log.takeError(); last != "" && !s.started {
 				return nil, &connect.RetryError{Err: errors.New("the input has not read anything yet; its last error was: " + last)}
 			}
@@ -108,7 +108,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		}
 		records, length, err := s.convert(batch)
 		if temporary(err) { // for example, a processor cannot reach its server
-			_ = ack(ctx, errors.New(err.Error())) // the input delivers all messages again; err could name only some of them
+			_ = ack(ctx, errors.New(err.Error())) // redeliver the whole batch; err itself might list only some messages
 			if len(s.records) == 0 {
 				select {
 				case <-ctx.Done():
@@ -140,7 +140,7 @@ func (s *source) next() []connect.SourceRecord {
 	return next
 }
 
-// Commit implements connect.Committer. It acknowledges the messages whose records are all written.
+// Commit implements connect.Committer. It acknowledges the messages whose records have all been written.
 func (s *source) Commit(ctx context.Context) error {
 	for len(s.unacked) > 0 {
 		first := &s.unacked[0]
@@ -157,7 +157,7 @@ func (s *source) Commit(ctx context.Context) error {
 	return nil
 }
 
-// convert returns messages as records, and the size of their content.
+// convert converts messages to records, and also returns their total content size.
 func (s *source) convert(batch service.MessageBatch) (records []connect.SourceRecord, size int, err error) {
 	for i := range batch {
 		r, err := s.record(batch, i)
@@ -169,10 +169,10 @@ func (s *source) convert(batch service.MessageBatch) (records []connect.SourceRe
 	return records, size, nil
 }
 
-// record returns a message as a record.
+// record converts a message to a record.
 func (s *source) record(batch service.MessageBatch, i int) (r connect.SourceRecord, err error) {
 	if err := batch[i].GetError(); err != nil {
-		return r, fmt.Errorf("a processor of the input has failed: %w", err)
+		return r, fmt.Errorf("input processor failed: %w", err)
 	}
 	content, err := batch[i].AsBytes()
 	if err != nil {
@@ -183,12 +183,12 @@ func (s *source) record(batch service.MessageBatch, i int) (r connect.SourceReco
 		r.Value = []byte{}
 	}
 	if r.Topic, err = batch.TryInterpolatedString(i, s.topic); err != nil {
-		return r, fmt.Errorf("find out the topic of a message: %w", err)
+		return r, fmt.Errorf("determine the message's topic: %w", err)
 	}
 	if s.key != nil {
 		key, err := batch.TryInterpolatedBytes(i, s.key)
 		if err != nil {
-			return r, fmt.Errorf("find out the key of a message: %w", err)
+			return r, fmt.Errorf("determine the message's key: %w", err)
 		}
 		r.Key, r.KeySchema = key, bytesSchema
 	}
@@ -202,7 +202,7 @@ func (s *source) record(batch service.MessageBatch, i int) (r connect.SourceReco
 
 var bytesSchema = &connect.Schema{Type: connect.TypeBytes}
 
-// Close implements connect.Source. Messages that are not acknowledged return to the other system.
+// Close implements connect.Source. Unacknowledged messages are returned to the external system.
 func (s *source) Close() error {
 	limit, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -210,7 +210,8 @@ func (s *source) Close() error {
 	for _, u := range s.unacked {
 		_ = u.ack(limit, ended)
 	}
-	// If the input has processors, they may already have the next messages. The input waits for an answer to these, too.
+	// If the input has processors, they may already hold the next messages. The input waits for those to be
+	// acknowledged too.
 	go func() {
 		for {
 			_, ack, err := s.input.ReadBatch(limit)

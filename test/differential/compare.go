@@ -14,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// fields is a response as a client sees it: the value of each field by its path. Elements of arrays are identified by
-// their names, because Kafka does not define their order.
+// fields is a response as a client sees it: the value of each field, keyed by its path. Array elements are identified
+// by name, because Kafka does not define their order.
 type fields map[string]string
 
 // add adds a value to a path. If the path already has a different value, it keeps both. If the values are equal, it
@@ -30,7 +30,7 @@ func (f fields) add(path, value string) {
 	f[path] = value
 }
 
-// identities are the fields that identify an element of an array.
+// identities are the fields that identify an array element.
 var identities = []string{"Topic", "TopicID", "Name", "Group", "GroupID", "Key", "APIKey", "ApiKey", "ResourceType", "ResourceName", "ConfigName", "Feature", "NodeID",
 	"Partition", "MemberID", "ProducerID", "ReplicaID"}
 
@@ -60,7 +60,7 @@ func (s *state) flatten(out fields, path, name string, v reflect.Value) {
 		for i := range v.Len() {
 			id := s.identity(v.Index(i))
 			if slices.ContainsFunc(strings.Fields(id), foreignName.MatchString) {
-				continue // another sequence of test requests created the element
+				continue // the element belongs to another sequence
 			}
 			if name == "Configs" && strings.Contains(path, "[BROKER") && !slices.Contains(brokerConfigs, id) {
 				continue // the test compares only the broker configs that its requests use
@@ -161,10 +161,11 @@ func (s *state) batches(data []byte) string {
 	return out.String()
 }
 
-// difference is a field whose values differ in the responses of the two systems.
+// difference is a field whose value differs between the two systems' responses.
 type difference struct{ path, kafka, gregor, signature string }
 
-// compare returns the differences, without the fields of array elements that only one of the systems returned.
+// compare returns the differences. If only one system returned an array element, compare reports the element but not
+// its fields.
 func compare(api string, kafka, gregor fields) (all []difference) {
 	for p, value := range kafka {
 		if strings.HasSuffix(p, "ErrorCode") && value == "-1" {
@@ -211,7 +212,7 @@ func compare(api string, kafka, gregor fields) (all []difference) {
 	return all
 }
 
-// signature identifies the kind of a difference. It leaves out which element of an array differs, except for configs
+// signature classifies a difference. It omits which array element differs, except for configs
 // and in ApiVersions responses.
 func signature(api, from, kafka, gregor string) string {
 	var path strings.Builder

@@ -13,13 +13,12 @@ import (
 )
 
 // testConsumerGroups sends random sequences of requests to consumer groups (KIP-848) in both systems, and reports the
-// first difference of each sequence. Some members use the classic protocol.
+// first difference in each sequence. Some members use the classic protocol.
 //
-// Kafka assigns partitions in the order of hash maps. So it is random which partitions a member gets, and sometimes
-// which member has to wait until another one has given up a partition. Therefore, the test reports only differences in
-// error codes and in the epochs of the group. If anything else differs, such as the number of a member's partitions or
-// the state of the group, the test ends the sequence without a report, because later responses would differ, too. This
-// happens in about one of 20 sequences.
+// Kafka assigns partitions in hash map order, so chance decides which partitions a member gets, and sometimes which
+// member has to wait for another to revoke a partition. The test therefore reports only differences in error codes and
+// group epochs. If anything else differs, such as a member's partition count or the group state, the test ends the
+// sequence without a report, because later responses would differ, too. This happens in about one in 20 sequences.
 func (r *runner) testConsumerGroups() (found int, err error) {
 	topic := kmsg.NewPtrCreateTopicsRequest()
 	topic.Version, topic.TimeoutMillis = 7, 5000
@@ -31,14 +30,14 @@ func (r *runner) testConsumerGroups() (found int, err error) {
 			return 0, err
 		}
 	}
-	time.Sleep(time.Second) // until the coordinators know the topics
+	time.Sleep(time.Second) // let the coordinators learn about the topics
 	for deadline := time.Now().Add(*duration); time.Now().Before(deadline) && len(r.stop) == 0; *seed++ {
 		if trace := r.playConsumerGroup(rand.New(rand.NewPCG(*seed, 0))); trace != "" {
 			found++
 			fmt.Printf("\n=== seed %d\n%s", *seed, trace)
 		}
 	}
-	fmt.Printf("\n%d requests, %d sequences with a difference, %d ended because Kafka assigned other partitions\n", r.requests, found, r.unstable)
+	fmt.Printf("\n%d requests, %d sequences with a difference, %d ended because Kafka assigned different partitions\n", r.requests, found, r.unstable)
 	return found, nil
 }
 
@@ -97,7 +96,7 @@ func chooseGroupRequest(rng *rand.Rand, classic bool) (name string, request grou
 	case 4:
 		return "leave", func(c *groupClients, m *groupMember) string { return c.beat(m, -1-m.epoch, nil, false) }
 	case 5:
-		return "leave for a short time", func(c *groupClients, m *groupMember) string { return c.beat(m, -2-m.epoch, nil, false) }
+		return "leave temporarily", func(c *groupClients, m *groupMember) string { return c.beat(m, -2-m.epoch, nil, false) }
 	}
 	return fmt.Sprintf("heartbeat owned=%v", owned), func(c *groupClients, m *groupMember) string { return c.beat(m, 0, nil, owned) }
 }
@@ -121,7 +120,7 @@ func newGroupClients(s *system) *groupClients {
 	return &groupClients{system: s, group: fmt.Sprint("g-", *seed)}
 }
 
-// member returns a member. static has a bit for each member, which is 1 if the member has an instance id.
+// member returns member i. static is a bitmask of the members that have an instance id.
 func (c *groupClients) member(i, static int) *groupMember {
 	m := &c.members[i]
 	if static>>i&1 == 1 {
@@ -173,7 +172,7 @@ func (c *groupClients) join(m *groupMember, topics []string, owned bool) string 
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Version, req.Group, req.InstanceID, req.ProtocolType = 9, c.group, m.instance, "consumer"
 	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 45_000, 600_000
-	if len(m.id) > 2 { // the coordinator has assigned it
+	if len(m.id) > 2 { // the id was assigned by the coordinator
 		req.MemberID = m.id
 	}
 	s := kmsg.NewConsumerMemberMetadata()

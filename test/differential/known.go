@@ -21,16 +21,16 @@ var known = []struct {
 	reason  string
 	when    func(kmsg.Request) bool // nil for all requests
 }{
-	{regexp.MustCompile(`^ApiVersions (ApiKeys|SupportedFeatures|FinalizedFeatures) \[.*\]: present -> missing$`), "Gregor does not have all APIs and features yet.", nil},
+	{regexp.MustCompile(`^ApiVersions (ApiKeys|SupportedFeatures|FinalizedFeatures) \[.*\]: present -> missing$`), "Gregor does not support all APIs and features yet.", nil},
 	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[(acls|user\.credentials|delegation\.tokens|invitations|roles)\]: missing -> present$`),
-		"Only Gregor has the features acls, user.credentials, delegation.tokens, invitations and roles. Each means that a node can read certain metadata records.", nil},
+		"Only Gregor has the features acls, user.credentials, delegation.tokens, invitations and roles. Each indicates that a node can read certain metadata records.", nil},
 	{regexp.MustCompile(`^ApiVersions FinalizedFeaturesEpoch`),
-		"The epoch of the finalized features is an offset of the metadata log. It differs because Gregor's log contains different records.", nil},
+		"The epoch of the finalized features is an offset in the metadata log. It differs because Gregor's log contains different records.", nil},
 	{regexp.MustCompile(`^AlterUserSCRAMCredentials Results.ErrorCode: 92 -> `), "If a request changes a user's credentials for both SCRAM mechanisms, Kafka returns DUPLICATE_RESOURCE. Gregor changes both.", nil},
 	{regexp.MustCompile(`^(CreateTopics|DescribeConfigs) \S+ \[ack\.durability\]: missing -> present$`), "Only Gregor has the config ack.durability.", nil},
 	{regexp.MustCompile(`^DescribeConfigs Resources.Configs \[(errors\.deadletterqueue|share|streams|consumer)\..*\]: present -> missing$`),
 		"For a group, Gregor returns only the configs that are set. Kafka also returns the defaults.", nil},
-	{regexp.MustCompile(`^DescribeConfigs Resources.Configs.Value \[log\.retention\.ms\]: null -> "604800000"$`), "If log.retention.ms is not set, Gregor returns the retention time that applies. Kafka returns null.", nil},
+	{regexp.MustCompile(`^DescribeConfigs Resources.Configs.Value \[log\.retention\.ms\]: null -> "604800000"$`), "If log.retention.ms is not set, Gregor returns the effective retention time. Kafka returns null.", nil},
 	{regexp.MustCompile(`^DescribeConfigs Resources.Configs.ConfigSynonyms.(Source|Value) \[node\.id\]`), "In Gregor, node.id has a default.", nil},
 	{regexp.MustCompile(`^DescribeConfigs Resources.(ErrorCode: 42 -> \d+|ErrorMessage: text -> null|Configs \[.*\]: missing -> present)$`),
 		"For a resource of an unknown type, Gregor returns an error for that resource. In Kafka, the whole request fails.",
@@ -42,7 +42,7 @@ var known = []struct {
 	{regexp.MustCompile(` connection: (closed|no response) -> open$`), "Gregor answers some invalid requests with an error where Kafka closes the connection.", nil},
 	{regexp.MustCompile(`ErrorMessage: null( and text)? -> (null and )?text$`), "Gregor explains some errors for which Kafka returns no message.", nil},
 	{regexp.MustCompile(`^(Incremental)?AlterConfigs Resources.ErrorCode: 42 -> 102$`), "In Kafka, a request to change the configs of a broker must go to that broker. In Gregor, it can go to any node.", nil},
-	{regexp.MustCompile(`^(Incremental)?AlterConfigs Resources.(ErrorCode: 42 -> 0|ErrorMessage: text -> null)$`), "Gregor ignores the settings for the number of threads. Kafka limits how much a request may change them.",
+	{regexp.MustCompile(`^(Incremental)?AlterConfigs Resources.(ErrorCode: 42 -> 0|ErrorMessage: text -> null)$`), "Gregor ignores the thread count settings. Kafka limits how much a request may change them.",
 		func(r kmsg.Request) bool {
 			text := show(r)
 			return strings.Contains(text, "BROKER") && strings.Contains(text, `.threads"`)
@@ -52,7 +52,7 @@ var known = []struct {
 	{regexp.MustCompile(`^(DescribeGroups Groups.(ErrorCode: 0 -> 69|State: "Empty" -> "Dead"|AuthorizedOperations: 3400 -> -2147483648)|` +
 		`DeleteGroups Groups.ErrorCode: 0 -> 69|ListGroups Groups: present (Empty)? -> missing|OffsetCommit Topics.Partitions.ErrorCode: 25 -> (22|69)|` +
 		`JoinGroup ErrorCode: 23 -> 25|OffsetDelete (ErrorCode: 0 -> 69|Topics: present -> missing))$`),
-		"Gregor forgets a group without members and offsets. In Kafka, a refused JoinGroup request leaves an empty group.", nil},
+		"Gregor drops a group that has neither members nor offsets. In Kafka, a rejected JoinGroup request leaves an empty group behind.", nil},
 	{regexp.MustCompile(`^(DescribeGroups Groups.(ErrorCode: 69 -> 0|ErrorMessage: text -> null|State: "Dead" -> "Empty"|AuthorizedOperations: -2147483648 -> 3400)|` +
 		`ListGroups Groups: missing -> present (Empty)?)$`),
 		"Kafka shows a new group without members only after the group coordinator has written another record.", nil},
@@ -66,7 +66,7 @@ var known = []struct {
 		"If a client continues a fetch session with an older version of Fetch, Kafka can return UNSUPPORTED_VERSION. Gregor returns the records.",
 		func(r kmsg.Request) bool { return r.GetVersion() < 12 }},
 	{regexp.MustCompile(`^ListOffsets Topics.Partitions.(LeaderEpoch|Offset|Timestamp): .* -> -1$`),
-		"For the highest timestamp of a partition, Kafka can return the offset of a record that DeleteRecords has deleted. Gregor does not.",
+		"When asked for a partition's highest timestamp, Kafka can return the offset of a record that DeleteRecords has deleted. Gregor does not.",
 		func(r kmsg.Request) bool {
 			const highestTimestamp = -3
 			return slices.ContainsFunc(r.(*kmsg.ListOffsetsRequest).Topics, func(t kmsg.ListOffsetsRequestTopic) bool {
@@ -74,19 +74,19 @@ var known = []struct {
 			})
 		}},
 	{regexp.MustCompile(`^JoinGroup MemberID: "" -> "@`),
-		"If a JoinGroup request fails, Gregor returns the member id of the request. Kafka sometimes returns an empty one.", nil},
-	{regexp.MustCompile(`^JoinGroup Protocol: null -> ""$`), "If the name of the protocol is empty, Kafka returns null. Gregor returns the empty name.", nil},
+		"If a JoinGroup request fails, Gregor returns the member id from the request. Kafka sometimes returns an empty one.", nil},
+	{regexp.MustCompile(`^JoinGroup Protocol: null -> ""$`), "If the protocol name is empty, Kafka returns null. Gregor returns the empty name.", nil},
 	{regexp.MustCompile(`^SyncGroup MemberAssignment: "" -> "\\x00\\x00\\x00\\x00\\x00\\x00\\xff\\xff\\xff\\xff"$`),
 		"If the group leader leaves a member out of its assignments, Kafka sends that member zero bytes, which some consumers cannot decode. Gregor sends an assignment without partitions.", nil},
 	{regexp.MustCompile(`^AlterPartitionAssignments AllowReplicationFactorChange: true -> false$`), "Gregor returns the value of AllowReplicationFactorChange from the request, as Kafka's schema specifies.", nil},
 	{regexp.MustCompile(`^Produce Topics.Partitions.(ErrorCode: 2 -> |ErrorMessage: text -> null|(BaseOffset|LogStartOffset): -1 -> )`), "If the format of a batch is unknown, Gregor returns an error for its partition. In Kafka, the whole request fails.", hasUnreadableBatch},
 	{regexp.MustCompile(`^Produce Topics.Partitions.LogStartOffset: \d+ -> -1$`), "After some errors, Kafka returns the log start offset. Gregor does not, because clients use it only after success.", nil},
 	{regexp.MustCompile(`^Produce Topics.Partitions.LogAppendTime: base.* -> -1$`), "For a duplicate batch, Kafka returns the producer's timestamp as the log append time. Gregor returns -1.", nil},
-	{regexp.MustCompile(`^CreatePartitions Topics.(ErrorCode: 44 -> |ErrorMessage: text -> null)`), "If one topic would get too many partitions, Gregor returns an error for that topic. In Kafka, the whole request fails.",
+	{regexp.MustCompile(`^CreatePartitions Topics.(ErrorCode: 44 -> |ErrorMessage: text -> null)`), "If one topic would end up with too many partitions, Gregor returns an error for that topic. In Kafka, the whole request fails.",
 		func(r kmsg.Request) bool {
 			return slices.ContainsFunc(r.(*kmsg.CreatePartitionsRequest).Topics, func(t kmsg.CreatePartitionsRequestTopic) bool { return t.Count > 10_000 })
 		}},
-	{regexp.MustCompile(`^CreateTopics Topics: (missing -> present|present -> missing)$`), "If a request is only validated, Kafka returns random topic ids. Gregor returns none.",
+	{regexp.MustCompile(`^CreateTopics Topics: (missing -> present|present -> missing)$`), "For a validate-only request, Kafka returns random topic ids. Gregor returns none.",
 		func(r kmsg.Request) bool { return r.(*kmsg.CreateTopicsRequest).ValidateOnly }},
 	{regexp.MustCompile(`^OffsetForLeaderEpoch Topics.Partitions.(EndOffset|LeaderEpoch): `),
 		"For a negative leader epoch, Kafka can return an offset. Gregor returns none.",

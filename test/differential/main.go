@@ -1,5 +1,5 @@
-// Command differential sends the same random requests to Gregor and to Apache Kafka and reports every field of a
-// response that differs. See README.md.
+// Command differential sends the same random requests to Gregor and to Apache Kafka and reports every response field
+// that differs. See README.md.
 package main
 
 import (
@@ -25,17 +25,17 @@ var (
 	texts     = flag.Bool("texts", false, "compare the text of error messages")
 	duration  = flag.Duration("duration", 30*time.Minute, "how long to run")
 	seed      = flag.Uint64("seed", 0, "first `seed` (0: from the clock)")
-	only      = flag.String("apis", "", "send only requests of these APIs: `name,…`")
+	only      = flag.String("apis", "", "test only these APIs: `name,…`")
 	gregor    = flag.String("gregor", "bin/gregor", "run this `binary`")
-	jars      = flag.String("jars", "", "directory of Kafka's jars")
+	jars      = flag.String("jars", "", "directory containing Kafka's jars")
 	all       = flag.Bool("all", false, "report the differences in known.go too")
 	verbose   = flag.Bool("v", false, "print every request with both responses")
 	txns      = flag.Bool("transactions", false, "test only the transaction coordinators")
-	consumers = flag.Bool("consumer-groups", false, "test only groups of the consumer protocol")
+	consumers = flag.Bool("consumer-groups", false, "test only groups that use the consumer protocol")
 	noShrink  = flag.Bool("no-shrink", false, "report differences without looking for the shortest sequence")
 )
 
-// operation is one request of a sequence.
+// operation is one request in a sequence.
 type operation struct {
 	request kmsg.Request
 	slot    int // if the response returns a producer id or fetch session, state stores it under this index
@@ -166,7 +166,7 @@ func (r *runner) findAPIs() error {
 	}
 	for i := range r.apis {
 		if r.apis[i].key == int16(kmsg.Produce) {
-			r.apis[i].min = 3 // both systems advertise older versions, but refuse them (KIP-896)
+			r.apis[i].min = 3 // both systems advertise older versions, but reject them (KIP-896)
 		}
 	}
 	r.apis = slices.DeleteFunc(r.apis, func(a api) bool {
@@ -179,14 +179,14 @@ func (r *runner) findAPIs() error {
 	return nil
 }
 
-// weights contains the APIs that occur more often in sequences than others, which have the weight 1.
+// weights makes some APIs occur more often in sequences. Unlisted APIs have weight 1.
 var weights = map[int16]int{
 	int16(kmsg.CreateTopics): 6, int16(kmsg.Produce): 10, int16(kmsg.Fetch): 6, int16(kmsg.ListOffsets): 3, int16(kmsg.JoinGroup): 10, int16(kmsg.SyncGroup): 5,
 	int16(kmsg.OffsetCommit): 4, int16(kmsg.OffsetFetch): 3, int16(kmsg.Metadata): 3, int16(kmsg.IncrementalAlterConfigs): 3, int16(kmsg.InitProducerID): 3,
 	int16(kmsg.DescribeConfigs): 3, int16(kmsg.DescribeGroups): 2,
 }
 
-// generate returns the sequence of a seed. It begins with the creation of topics.
+// generate returns the sequence for a seed. Its first request creates topics.
 func (r *runner) generate(seed uint64) []operation {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), base: r.base}
 	var choices []api
@@ -220,18 +220,18 @@ type result struct {
 	api         string
 	differences []difference
 	request     [2]kmsg.Request  // for Kafka and for Gregor: they contain different ids
-	response    [2]kmsg.Response // of Kafka and of Gregor
+	response    [2]kmsg.Response // from Kafka and from Gregor
 	earlier     []string         // differences in earlier responses of the sequence, including those in known.go
 	changes     []string         // the last requests that changed metadata, with their responses
 }
 
-// exchange describes the request as one system got it (0 for Kafka, 1 for Gregor), and both responses.
+// exchange describes the request as one system received it (0 for Kafka, 1 for Gregor), and both responses.
 func (r *result) exchange(system int) string {
 	return fmt.Sprintf("  %d. %s\n  Kafka:  %s\n  Gregor: %s\n", r.at+1, show(r.request[system]), show(r.response[0]), show(r.response[1]))
 }
 
-// changesMetadata reports whether a request can change metadata. A broker may apply such a change only some time after
-// it responds.
+// changesMetadata reports whether a request can change metadata. A broker may not apply such a change until some time
+// after it responds.
 func changesMetadata(r kmsg.Request) bool {
 	switch kmsg.Key(r.Key()) {
 	case kmsg.CreateTopics, kmsg.DeleteTopics, kmsg.CreatePartitions, kmsg.IncrementalAlterConfigs, kmsg.AlterConfigs, kmsg.Metadata, kmsg.ElectLeaders,
@@ -242,7 +242,7 @@ func changesMetadata(r kmsg.Request) bool {
 }
 
 // play sends the sequence to both systems. After each request that changes metadata, it waits until the system has
-// applied the change, but at least for the time in the parameter settle. It calls visit for each request whose
+// applied the change, and for at least the settle duration. It calls visit for each request whose
 // responses have differences that known.go does not list. It ends the sequence early if visit returns true, or if the
 // states of the two systems may differ from then on.
 func (r *runner) play(sequence []operation, settle time.Duration, visit func(result) bool) error {
@@ -284,7 +284,7 @@ func (r *runner) play(sequence []operation, settle time.Duration, visit func(res
 			if changesMetadata(o.request) {
 				time.Sleep(settle)
 				if stuck[n] = !states[n].refresh(systems[n]); stuck[n] {
-					fmt.Printf("\n=== seed %d: %s does not apply the metadata after %s\n", *seed, systems[n].name, show(o.request))
+					fmt.Printf("\n=== seed %d: %s stopped applying metadata after %s\n", *seed, systems[n].name, show(o.request))
 				}
 			}
 		}
@@ -295,7 +295,7 @@ func (r *runner) play(sequence []operation, settle time.Duration, visit func(res
 		if kmsg.Key(o.request.Key()) == kmsg.JoinGroup {
 			joined = time.Now()
 		}
-		if stuck[0] { // some invalid configurations that Kafka accepts stop its broker from applying any metadata
+		if stuck[0] { // Kafka accepts some invalid configs that then stop its broker from applying any metadata
 			return r.restartKafka()
 		}
 		if r.kafka.hasEnded() {
@@ -313,7 +313,7 @@ func (r *runner) play(sequence []operation, settle time.Duration, visit func(res
 		if changesMetadata(o.request) {
 			changes = append(changes[max(0, len(changes)-5):], res.exchange(1))
 		}
-		failed := seen[0]["connection"] != "" // if only one of the systems has done what was requested, their states differ
+		failed := seen[0]["connection"] != "" // the states diverge if only one system carried out the request
 		for _, d := range compare(res.api, seen[0], seen[1]) {
 			earlier = append(earlier, fmt.Sprintf("request %d: %s", i+1, d.signature))
 			if *all || !isKnown(d.signature, o.request) {
@@ -345,10 +345,10 @@ func usesGroup(r kmsg.Request) bool {
 	return false
 }
 
-// awayFromTimeouts returns how long to delay a request if the last JoinGroup response arrived the given time ago. A
+// awayFromTimeouts returns how long to delay a request, given the time elapsed since the last JoinGroup response. A
 // member that does not send the next request within the rebalance timeout is removed, and the other members then have
-// the same time to join again. If a request arrived at about that moment, only one of the systems might still have the
-// member.
+// just as long to rejoin. If a request arrived at about that moment, one system might have removed the member while the
+// other had not.
 func awayFromTimeouts(elapsed time.Duration) time.Duration {
 	if elapsed < rebalanceTimeout/3 {
 		return 0
@@ -366,8 +366,8 @@ func (r *runner) restartKafka() error {
 	return err
 }
 
-// refresh waits until the broker has applied all metadata that was committed before the call, and until the method
-// settled returns true. It returns false if that takes longer than five seconds.
+// refresh waits until the broker has applied all metadata that was committed before the call, and until s.settled
+// returns true. It returns false if that takes longer than five seconds.
 func (s *state) refresh(from *system) bool {
 	committed := from.committedMetadata()
 	for deadline := time.Now().Add(5 * time.Second); from.appliedMetadata() < committed || !s.settled(from); time.Sleep(10 * time.Millisecond) {
@@ -378,8 +378,8 @@ func (s *state) refresh(from *system) bool {
 	return true
 }
 
-// awaitCreation waits until a system has created the topics that a Metadata request has named. Both systems respond
-// before that. If the topics cannot be created, it gives up after half a second.
+// awaitCreation waits until a system has created the topics named in a Metadata request. Both systems respond before
+// the topics exist. If the topics cannot be created, it gives up after half a second.
 func awaitCreation(in *system, request *kmsg.MetadataRequest, response *kmsg.MetadataResponse) {
 	missing := func(t kmsg.MetadataResponseTopic) bool { return t.ErrorCode == 3 || t.ErrorCode == 5 }
 	for deadline := time.Now().Add(500 * time.Millisecond); slices.ContainsFunc(response.Topics, missing) && time.Now().Before(deadline); {
@@ -462,7 +462,7 @@ func (s *state) settled(from *system) bool {
 	return true
 }
 
-// cleanUp deletes all topics and groups of both systems, closes the sequence's fetch sessions, and resets the brokers'
+// cleanUp deletes all topics and groups in both systems, closes the sequence's fetch sessions, and resets the brokers'
 // configuration.
 func (r *runner) cleanUp(states [2]*state) {
 	for n, s := range []*system{r.kafka, r.gregor} {

@@ -17,8 +17,8 @@ import (
 
 // Requests contain symbols for values that each system chooses: topic ids, member ids, generations, producer ids and
 // fetch sessions. state.resolve replaces them with what the system returned earlier in the sequence. The symbol for a
-// member id is a string such as "@g0m1"; the constants below define the others. Names that begin with "~" get the
-// sequence's prefix, so that sequences do not disturb each other.
+// member id is a string such as "@g0m1"; the constants below define the others. A leading "~" in a name is replaced
+// with the sequence's prefix, so that sequences do not interfere with each other.
 const (
 	symbol    = -10_000 // symbol-k is the k-th generation, producer or session
 	idSymbol  = 0xEE    // the first and last byte of the symbol for a topic id
@@ -35,8 +35,8 @@ const (
 type generator struct {
 	*rand.Rand
 	api          string
-	wrong        float64 // the probability of an unusual value, for each field
-	topic, group int     // numbers of the topic and group that were chosen last
+	wrong        float64 // the per-field probability of an unusual value
+	topic, group int     // indexes of the most recently chosen topic and group
 	resource     kmsg.ConfigResourceType
 	base         int64 // timestamp of the oldest record
 }
@@ -80,7 +80,7 @@ func (g *generator) fill(v reflect.Value) {
 		name, field := v.Type().Field(i).Name, v.Field(i)
 		switch name {
 		case "Version", "UnknownTags":
-		case "TransactionID", "TransactionalID": // with -transactions, the test covers them
+		case "TransactionID", "TransactionalID": // covered by -transactions
 		case "ReplicaDirectoryID", "HighWatermark", "ReplicaState", "LogStartOffset": // only brokers set them
 		case "ReplicaID":
 			field.SetInt(-1)
@@ -402,8 +402,8 @@ func (g *generator) configValue() any {
 		"CreateTime", "LogAppendTime", "", "abc", "0.5", " 5000000 ", "9223372036854775808", "1:1", "*", "-2", nil)
 }
 
-// records returns the records of one partition in a Produce request: usually one batch, sometimes none, two or a
-// damaged one.
+// records returns the records for one partition in a Produce request: usually one batch, sometimes none, two or a
+// corrupt one.
 func (g *generator) records() []byte {
 	options := record.DefaultBatchOptions()
 	options.Codec = pick(g, record.Uncompressed, record.Uncompressed, record.Uncompressed, record.Gzip, record.LZ4, record.Zstd, record.Snappy)
@@ -431,7 +431,7 @@ func (g *generator) records() []byte {
 		case 3:
 			return batch[:len(batch)-1]
 		case 4:
-			batch[16] = pick[byte](g, 0, 1, 3) // the version of the format
+			batch[16] = pick[byte](g, 0, 1, 3) // the format version
 		case 5:
 			batch[len(batch)-1] ^= 1 // a wrong checksum
 		}

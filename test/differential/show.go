@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// show formats a request or response in one line, without fields that have their default value.
+// show formats a request or response on one line, omitting fields that have their default value.
 func show(message any) string {
 	v := reflect.ValueOf(message)
 	if !v.IsValid() || v.IsNil() {

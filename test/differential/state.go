@@ -19,7 +19,7 @@ type state struct {
 	prefix      string
 	base        int64 // the timestamp of the oldest record
 	topicIDs    map[int][16]byte
-	topicNames  map[[16]byte]string // also of deleted topics
+	topicNames  map[[16]byte]string // includes deleted topics
 	members     map[string]string   // member ids by symbol
 	generations map[int]int32       // latest generation of each group
 	producers   map[int]producer
@@ -37,7 +37,7 @@ func newState(prefix string, base int64) *state {
 	return &state{prefix, base, map[int][16]byte{}, map[[16]byte]string{}, map[string]string{}, map[int]int32{}, map[int]producer{}, map[int]session{}}
 }
 
-// resolve returns a copy of the request in which the symbols are replaced.
+// resolve returns a copy of the request with its symbols replaced by actual values.
 func (s *state) resolve(r kmsg.Request) kmsg.Request {
 	resolved := reflect.New(reflect.TypeOf(r).Elem())
 	resolved.Elem().Set(s.value("", reflect.ValueOf(r).Elem()))
@@ -157,7 +157,7 @@ func (s *state) learn(slot int, request kmsg.Request, response kmsg.Response) {
 		case r.SessionID != 0:
 			s.sessions[slot] = session{r.SessionID, 1}
 		}
-	case *kmsg.MetadataResponse: // the request is part of the sequence, or sent by the method settled
+	case *kmsg.MetadataResponse: // the request is part of the sequence, or was sent by s.settled
 		for _, t := range r.Topics {
 			if t.Topic == nil || t.ErrorCode != 0 || t.TopicID == [16]byte{} {
 				continue

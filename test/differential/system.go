@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/test/bench/kafka"
 )
 
-// system is a running node of Gregor or Apache Kafka.
+// system is a running Gregor or Apache Kafka node.
 type system struct {
 	name, address string
 	process       *exec.Cmd
@@ -57,7 +57,7 @@ func startKafka(jars, dir string) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	// With eligible leader replicas, Kafka stores min.insync.replicas for the cluster and refuses it for brokers.
+	// With eligible leader replicas, Kafka stores min.insync.replicas cluster-wide and rejects it as a broker config.
 	format.Args = append(format.Args, "--feature", "eligible.leader.replicas.version=0")
 	if out, err := format.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("format Kafka's data directory: %w: %s", err, out)
@@ -160,7 +160,7 @@ func (s *system) call(request kmsg.Request) (response kmsg.Response, err error) 
 	response = request.ResponseKind()
 	response.SetVersion(request.GetVersion())
 	if request.Key() == int16(kmsg.ApiVersions) && len(frame) > 6 && frame[5] == byte(35) && request.GetVersion() > 0 {
-		response.SetVersion(0) // the answer to an unsupported version
+		response.SetVersion(0) // the response to an unsupported version uses v0
 	}
 	return response, wire.ReadResponse(frame, s.correlation, response)
 }

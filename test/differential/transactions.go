@@ -12,7 +12,7 @@ import (
 )
 
 // testTransactions sends random sequences of requests to the transaction coordinators of both systems, and reports the
-// first difference of each sequence. Each sequence has its own transactional id. After each request, the test also
+// first difference in each sequence. Each sequence has its own transactional id. After each request, the test also
 // compares the state of the transaction. If the coordinator is committing or aborting it, the test first waits until
 // that is complete.
 func (r *runner) testTransactions() (found int, err error) {
@@ -37,7 +37,7 @@ func (r *runner) testTransactions() (found int, err error) {
 	return found, nil
 }
 
-// kafkaTransactions is the coordinator type of transactional ids.
+// kafkaTransactions is the coordinator type for transactional ids.
 const kafkaTransactions = 1
 
 // playTransactions plays one sequence. It returns the requests up to the first difference, or "".
@@ -59,7 +59,7 @@ func (r *runner) playTransactions(rng *rand.Rand) (trace string) {
 	return ""
 }
 
-// txnClient is a client of one system with a transactional id.
+// txnClient is a transactional client of one system.
 type txnClient struct {
 	*system
 	id        string
@@ -100,7 +100,7 @@ func (c *txnClient) choose(rng *rand.Rand) (name string, request func(*txnClient
 	}
 }
 
-// producer returns one of the last producers: the newest if back is 0, the previous one if it is 1, and so on. It adds
+// producer returns a recent producer: the newest if back is 0, the previous one if it is 1, and so on. It adds
 // change to the epoch. If there is no such producer, it returns NoProducer.
 func (c *txnClient) producer(back int, change int16) kafka.Producer {
 	if back >= len(c.producers) {
@@ -177,7 +177,7 @@ func (c *txnClient) result(code int16, id int64, epoch int16) string {
 	return fmt.Sprintf("%s, %s %s started=%v %v", result, t.State, c.received(t.ProducerID, t.ProducerEpoch), t.StartTimestamp > 0, len(t.Topics))
 }
 
-// retry repeats a request while the coordinator is not ready, or while it completes the previous transaction.
+// retry resends a request while the coordinator is not ready or is still completing the previous transaction.
 func retry[R kmsg.Response](s *system, request kmsg.Request, code func(R) int16) (response R) {
 	for range 500 {
 		resp, err := s.call(request)

@@ -1,8 +1,8 @@
 // Command simulate runs simulated clusters under faults and reports violations of their guarantees. See package
 // simulation.
 //
-// It runs each seed twice, to check that both runs are the same. For a failed seed, it prints the command that repeats
-// the run with as few faults as possible.
+// It runs each seed twice, to check that the run is deterministic. For a failed seed, it prints a command that
+// reproduces the failure with as few faults as possible.
 package main
 
 import (
@@ -29,7 +29,7 @@ func main() {
 	nodes := flag.Int("nodes", 0, "run clusters of `number` nodes; 0 picks a random number")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
 	flag.Parse()
-	debug.SetGCPercent(400) // a run allocates much, but keeps little
+	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small
 	debug.SetMemoryLimit(2 << 30)
 	if *mutants {
 		os.Exit(findMutants())
@@ -44,8 +44,7 @@ func main() {
 	os.Exit(run(*from, *n, o))
 }
 
-// runSeed runs the simulation of a seed. It also seeds crypto/rand, because etcd's raft takes random numbers from
-// there.
+// runSeed runs the simulation for a seed. It also seeds crypto/rand, which etcd's raft uses for its random numbers.
 func runSeed(seed uint64, o simulation.Options) simulation.Result {
 	var key [32]byte
 	binary.LittleEndian.PutUint64(key[:], seed)
@@ -101,10 +100,10 @@ func report(r simulation.Result, o simulation.Options) {
 	if faults := fewestFaults(r, o); faults >= 0 {
 		flags += fmt.Sprintf(" -faults %d", faults)
 	}
-	fmt.Printf("seed %d: %s\n  To repeat it: go run ./test/simulate %s -v\n", r.Seed, r.Failure, flags)
+	fmt.Printf("seed %d: %s\n  To reproduce: go run ./test/simulate %s -v\n", r.Seed, r.Failure, flags)
 }
 
-// fewestFaults returns the lowest number of faults with which a seed fails in the same way. It returns -1 if that
+// fewestFaults returns the smallest number of faults with which a seed fails in the same way. It returns -1 if that
 // takes more than 11 faults.
 func fewestFaults(r simulation.Result, o simulation.Options) int {
 	for o.Faults = range 12 {
@@ -115,7 +114,7 @@ func fewestFaults(r simulation.Result, o simulation.Options) int {
 	return -1
 }
 
-// kind returns the message of a failure without names and numbers. Failures of the same check have the same kind.
+// kind returns a failure message stripped of names and numbers. Failures of the same check have the same kind.
 func kind(failure string) string {
 	return strings.Join(strings.FieldsFunc(firstLine(failure), func(c rune) bool { return c < 'a' || c > 'z' }), " ")
 }

@@ -33,7 +33,7 @@ type conn struct {
 func (c *conn) Received(_ *sim.Conn, frame []byte) { c.client.received(c, frame) }
 func (c *conn) Closed(*sim.Conn)                   { c.client.closed(c) }
 
-// dial connects a client to the host's node. It returns nil if the node does not serve clients.
+// dial connects a client to the host's node. It returns nil if the node is not serving clients.
 func (h *host) dial(client *client) *conn {
 	if !h.serves() {
 		return nil

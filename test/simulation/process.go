@@ -53,7 +53,7 @@ func (p *process) join() {
 	})
 }
 
-// open opens the node. It formats the data directory if that is new.
+// open opens the node. It formats the data directory if the directory is new.
 func (p *process) open(admission *node.Admission) {
 	s, h := p.sim, p.host
 	address := h.address()
@@ -88,18 +88,19 @@ func (p *process) open(admission *node.Admission) {
 	})
 }
 
-// startFailed ends a process that could not open its node, and retries later. Only a disk fault is a valid reason.
+// startFailed ends a process that could not open its node, and retries later. Any cause other than a disk fault fails
+// the run.
 func (p *process) startFailed(err error) {
 	if p.Dead() {
-		return // a power cut during the start
+		return // the power was cut during startup
 	}
 	p.sim.expect(p.host.faults.occurred, "process %d: open the data directory: %v", p.number, err)
-	p.sim.logf("process %d does not start: %v", p.number, err)
+	p.sim.logf("process %d failed to start: %v", p.number, err)
 	p.exit()
 	p.host.startAfter(p.sim.between(100*time.Millisecond, time.Second))
 }
 
-// nodeFailed ends the process after the node has given up. Only a disk fault is a valid reason.
+// nodeFailed ends the process after the node has given up. Any cause other than a disk fault fails the run.
 func (p *process) nodeFailed(err error) {
 	if p.Dead() {
 		return
@@ -155,7 +156,7 @@ func (p *process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 	p.Process.Call(to, class, request, answered)
 }
 
-// Now returns the wall clock of the process. Its difference from the simulated time stays constant while the
+// Now returns the process's wall clock time. Its offset from simulated time stays constant while the
 // process runs.
 func (p *process) Now() time.Time { return p.sim.world.Now().Add(p.clockSkew) }
 
@@ -167,8 +168,8 @@ func (p *process) Loop(name string) loop.Loop {
 	return l
 }
 
-// processLoop is an event loop of a process. Each function starts a little after the previous one, as if the previous
-// one had taken time.
+// processLoop is one of a process's event loops. Each function starts a little after the previous one, as if the
+// previous one had taken time.
 type processLoop struct {
 	process   *process
 	name      string
@@ -225,8 +226,8 @@ func (l *processLoop) runNext() {
 	l.schedule()
 }
 
-// waitForDisk delays the current loop by the time that a disk sync takes. All other loops and hosts continue. Only the
-// loops that exist for syncing wait; the others sync rarely.
+// waitForDisk delays the current loop by the time that a disk sync takes. All other loops and hosts continue. Only
+// dedicated sync loops wait; the other loops rarely sync.
 func (p *process) waitForDisk() {
 	s := p.sim
 	if p.Dead() || p.current == nil || !p.current.syncs {
@@ -242,7 +243,7 @@ func (p *process) waitForDisk() {
 	p.current = waiting
 }
 
-// logger returns a logger that copies the node's log into the log of the run.
+// logger returns a logger that copies the node's log into the run's log.
 func (p *process) logger() *slog.Logger {
 	if p.sim.options.Log == nil {
 		return slog.New(slog.DiscardHandler)

@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// producer writes records whose values identify them. An idempotent producer sends a batch again and again until it is
+// producer writes records whose values identify them. An idempotent producer resends a batch until it is
 // acknowledged. Any other producer sends each batch once.
 type producer struct {
 	*client
@@ -23,20 +23,20 @@ type producer struct {
 	queues     []*batchQueue
 }
 
-// batchQueue contains the batches of a producer for one partition.
+// batchQueue holds a producer's batches for one partition.
 type batchQueue struct {
 	kafka.TopicPartition
 	created      int // number of batches so far
 	nextSequence int32
 	unacked      []*batch // in order, at most five
-	failed       bool     // a batch failed: once none is in flight, all unacknowledged ones are sent again
-	resending    bool     // sending them again is scheduled
-	leader       *host    // the host that got the batches in flight; further batches must go there, too
+	failed       bool     // a batch failed: once none is in flight, all unacknowledged batches are resent
+	resending    bool     // a resend is scheduled
+	leader       *host    // where the in-flight batches were sent; further batches must go there too
 	abandoned    bool     // see handleError
 }
 
 type batch struct {
-	number   int // position among the batches of its queue, from 0
+	number   int // zero-based position in its queue
 	queue    *batchQueue
 	values   []string
 	sequence int32
@@ -119,9 +119,9 @@ func (p *producer) produce() {
 	p.sim.after(p.sim.between(time.Millisecond, 150*time.Millisecond), p.produce)
 }
 
-// canCreate reports whether the producer may create another batch. A log remembers the last five batches of a producer,
-// and rejects a resent batch that is older than these. So at most four batches may follow one that is not acknowledged,
-// even if those four are acknowledged.
+// canCreate reports whether the producer may create another batch. A log remembers each producer's last five batches
+// and rejects a resent batch that is older than those. So at most four batches may follow an unacknowledged batch, even
+// if those four are acknowledged.
 func (q *batchQueue) canCreate() bool {
 	return len(q.unacked) == 0 || q.created-q.unacked[0].number < 5
 }
@@ -249,7 +249,7 @@ func (p *producer) handleError(b *batch, code kafka.ErrorCode) {
 	}
 	if permanentTopics[q.Topic].policy != keepAll && from.number > 1 {
 		// Compaction keeps only the last batch of each producer, as in Kafka, and retention may delete all of them.
-		// If the node has read its log again since then, it cannot recognize the older batches. The producer has to
+		// If the node has reloaded its log since then, it cannot recognize the older batches. The producer has to
 		// give up.
 		p.sim.count("producers stopped by deleted batches", 1)
 		q.unacked, q.abandoned = nil, true
@@ -266,7 +266,7 @@ func (p *producer) handleError(b *batch, code kafka.ErrorCode) {
 	p.batchFailed(b)
 }
 
-// remove removes a batch that the producer does not send again.
+// remove removes a batch that the producer will not resend.
 func (p *producer) remove(b *batch) {
 	b.inFlight = false
 	q := b.queue
@@ -279,7 +279,7 @@ func (p *producer) remove(b *batch) {
 // batchFailed handles a batch that may not be in the log.
 func (p *producer) batchFailed(b *batch) {
 	if !p.idempotent {
-		p.sim.count("batches given up", 1)
+		p.sim.count("batches abandoned", 1)
 		p.remove(b)
 		return
 	}
@@ -288,7 +288,7 @@ func (p *producer) batchFailed(b *batch) {
 	p.resend(b.queue)
 }
 
-// resend sends all unacknowledged batches of a failed queue again, in order, as soon as none is in flight.
+// resend resends all of a failed queue's unacknowledged batches, in order, as soon as none is in flight.
 func (p *producer) resend(q *batchQueue) {
 	if !q.failed || q.resending || q.hasBatchInFlight() {
 		return
@@ -296,7 +296,7 @@ func (p *producer) resend(q *batchQueue) {
 	q.resending = true
 	p.sim.after(p.sim.between(time.Millisecond, 100*time.Millisecond), func() {
 		q.failed, q.resending = false, false
-		p.sim.count("batches sent again", len(q.unacked))
+		p.sim.count("batches resent", len(q.unacked))
 		for _, b := range slices.Clone(q.unacked) {
 			if q.failed {
 				return // the previous batch could not be sent, so the next one would arrive first

@@ -51,7 +51,7 @@ func (d *recordDeleter) deleteBefore(p *partition, offset int64) {
 					p, offset, result.LowWatermark)
 				p.deletedTo = max(p.deletedTo, result.LowWatermark)
 				d.sim.logf("%s: host %d deleted the records before offset %d", p, d.from.process.host.number, result.LowWatermark)
-				d.sim.count("deletions of records", 1)
+				d.sim.count("record deletions", 1)
 			case kafka.OffsetOutOfRange: // a new leader does not know the high watermark yet
 			default:
 				d.expectError(result.ErrorCode, "DeleteRecords of %s before offset %d", p, offset)

@@ -11,9 +11,9 @@ import (
 
 // replace does what an operator does after a disk has failed: it starts a node with its old id and an empty disk.
 //
-// The cluster has to keep all acknowledged records, although the replicas on the old disk are lost. That is only
+// The cluster has to keep all acknowledged records, even though the replicas on the old disk are lost. That is only
 // possible if the other disks have all of these records. So replace begins when all replicas are in sync, replaces one
-// host at a time, and waits until the other nodes can do without the host. Other faults still occur in the meantime.
+// host at a time, and waits until the other nodes no longer need the host. Other faults still occur in the meantime.
 func (i *injector) replace() {
 	s, h := i.sim, i.randomHost()
 	if s.replacing != nil || s.healing || !s.serving() || s.outOfSync() != "" || !s.allVotersRegistered() {
@@ -24,7 +24,7 @@ func (i *injector) replace() {
 	s.after(100*time.Millisecond, func() { i.replaceWhenDispensable(h, 60) })
 }
 
-// replaceWhenDispensable replaces the host's disk as soon as the other nodes can do without the host. After the given
+// replaceWhenDispensable replaces the host's disk as soon as the other nodes no longer need the host. After the given
 // number of tries, or when the simulation ends all faults, it starts the host with its old disk instead.
 func (i *injector) replaceWhenDispensable(h *host, tries int) {
 	s := i.sim
@@ -39,7 +39,7 @@ func (i *injector) replaceWhenDispensable(h *host, tries int) {
 	h.start()
 }
 
-// allVotersRegistered reports whether all voters of the metadata quorum are registered brokers. A voter without a
+// allVotersRegistered reports whether all metadata quorum voters are registered brokers. A voter without a
 // registration is left over from a replaced disk.
 func (s *simulation) allVotersRegistered() bool {
 	for _, h := range s.hosts {

@@ -6,8 +6,8 @@ import (
 )
 
 // A real client sends a Metadata or FindCoordinator request when a node returns NOT_LEADER_OR_FOLLOWER or
-// NOT_COORDINATOR. To save these requests, the simulated clients read the metadata image of a random node, which can be
-// as stale as a response.
+// NOT_COORDINATOR. The simulated clients skip these requests and read a random node's metadata image instead, which can
+// be just as stale as a response.
 
 // anyHost returns a random host. It prefers hosts that serve clients.
 func (s *simulation) anyHost() *host {
@@ -31,7 +31,7 @@ func (s *simulation) anyImage() *metadata.Image {
 	return nil
 }
 
-// leader returns the host of a partition's leader according to a random node. Sometimes it returns a wrong host on
+// leader returns the host of a partition's leader according to a random node. Sometimes it returns the wrong host on
 // purpose.
 func (s *simulation) leader(tp kafka.TopicPartition) *host {
 	if len(s.hosts) == 1 || s.rand.IntN(50) == 0 {
@@ -60,8 +60,8 @@ func coordinatorPartition(p *process, group string) kafka.TopicPartition {
 }
 
 // isLeader reports whether a process leads a partition according to the newest committed metadata. A node that is cut
-// off can still believe that it leads. The offsets that it then returns may be stale, so the model must not rely on
-// them.
+// off can still believe that it is the leader. The offsets that it then returns may be stale, so the model must not
+// rely on them.
 func (s *simulation) isLeader(p *process, tp kafka.TopicPartition) bool {
 	if !s.multiNode() {
 		return true
@@ -84,7 +84,8 @@ func (s *simulation) isCoordinator(p *process, group string) bool {
 	return !p.Dead() && s.isLeader(p, coordinatorPartition(p, group))
 }
 
-// observe remembers the newest metadata that any node has applied. It stays committed when that node dies.
+// observe remembers the newest metadata that any node has applied. That metadata remains committed even if the node
+// dies.
 func (s *simulation) observe(image *metadata.Image) {
 	if s.latest == nil || image.Offset() > s.latest.Offset() {
 		s.latest = image
@@ -100,7 +101,7 @@ func (s *simulation) logPartition(tp kafka.TopicPartition) {
 		}
 		p := h.process.node.Replicas.TopicNamed(tp.Topic).Partition(tp.Partition)
 		if p == nil || p.Log() == nil {
-			s.logf("host %d: no log of %s", h.number, tp)
+			s.logf("host %d: no log for %s", h.number, tp)
 			continue
 		}
 		log := p.Log()

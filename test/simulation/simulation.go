@@ -1,11 +1,12 @@
-// Package simulation runs whole clusters under faults, in one goroutine, and checks every response that a client gets.
+// Package simulation runs whole clusters under faults, in one goroutine, and checks every response that a client
+// receives.
 //
-// One seed is one run: one to eight nodes with disks in memory, clients that send them protocol requests, and faults
+// One seed is one run: one to eight nodes with in-memory disks, clients that send them protocol requests, and faults
 // such as crashes, power cuts, disk errors and network splits. A model records what the nodes acknowledged and
-// returned. A response that contradicts the model fails the run. After the last fault, all replicas must get in sync
+// returned. A response that contradicts the model fails the run. After the last fault, all replicas must catch up
 // and hold the same records.
 //
-// A seed always leads to the same run, so that failures are reproducible. For this, callers must also seed
+// A seed always produces the same run, so failures are reproducible. For that to hold, callers must also seed
 // crypto/rand.Reader, from which etcd's raft draws its election timeouts.
 package simulation
 
@@ -31,7 +32,7 @@ type Options struct {
 	Faults int
 	// Mutant is a bug to plant, or nil.
 	Mutant *Mutant
-	// Log receives the log of the run, line by line. It may be nil.
+	// Log receives the run's log, line by line. It may be nil.
 	Log func(line string)
 }
 
@@ -40,7 +41,7 @@ type Result struct {
 	Seed      uint64
 	Failure   string // the first violation, or "" if the run passed
 	Events    uint64
-	Trace     uint64 // a hash of all events: equal runs have equal traces
+	Trace     uint64 // a hash of all events: identical runs have identical traces
 	Simulated time.Duration
 	Faults    map[string]int // number of faults of each kind
 	Counts    map[string]int // number of other events of each kind, such as acknowledged records
@@ -70,7 +71,7 @@ type simulation struct {
 	delayed       map[[2]string]time.Duration // extra latency from one host name to another
 	healing       bool                        // the last fault has ended: no new faults, and no new work for the clients
 	replacing     *host                       // stays down until the injector starts it; nil for none
-	corrupted     *host                       // gets flipped bits; no other fault occurs until its disk is replaced; nil for none
+	corrupted     *host                       // bit flip target or nil; no other faults until its disk is replaced
 	noManualMoves bool                        // only the controller reassigns partitions
 }
 
@@ -94,7 +95,7 @@ func newSimulation(seed uint64, o Options) *simulation {
 	return s
 }
 
-// Run runs the simulation of a seed.
+// Run runs the simulation for a seed.
 func Run(seed uint64, o Options) Result {
 	s := newSimulation(seed, o)
 	return s.run(s.randomScenario)
@@ -118,8 +119,8 @@ func (s *simulation) run(scenario func()) (r Result) {
 	return r
 }
 
-// randomScenario is the scenario of Run. The seed determines the cluster, its configuration, the clients and the
-// faults.
+// randomScenario is the scenario that Run executes. The seed determines the cluster, its configuration, the clients and
+// the faults.
 func (s *simulation) randomScenario() {
 	s.addHosts(s.drawNodes())
 	s.configure(s.drawConfig())
@@ -247,7 +248,7 @@ func (s *simulation) after(d time.Duration, f func()) (stop func()) {
 // runFor runs events for d of virtual time.
 func (s *simulation) runFor(d time.Duration) { s.world.Run(d) }
 
-// runUntil runs events until done returns true, but at most for d of virtual time. It reports whether done returned
+// runUntil runs events until done returns true, but for at most d of virtual time. It reports whether done returned
 // true.
 func (s *simulation) runUntil(d time.Duration, done func() bool) bool {
 	return s.world.RunUntil(d, done)
@@ -282,7 +283,7 @@ func (s *simulation) fault(kind, format string, args ...any) {
 // count adds n to the number of events of a kind. See Result.Counts.
 func (s *simulation) count(what string, n int) { s.counts[what] += n }
 
-// sortedKeys returns the keys of a map in order.
+// sortedKeys returns a map's keys in sorted order.
 func sortedKeys[V any](m map[string]V) []string {
 	keys := make([]string, 0, len(m))
 	for k := range m { // any order

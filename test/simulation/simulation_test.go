@@ -33,16 +33,16 @@ func runSeed(seed uint64, o Options) Result {
 func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 	for seed := uint64(1); seed <= 4*rounds; seed++ {
 		if r := runSeed(seed, Options{Faults: -1}); r.Failure != "" {
-			t.Fatalf("seed %d: %s\nTo repeat it: go run ./test/simulate -seed %d -v", seed, r.Failure, seed)
+			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -seed %d -v", seed, r.Failure, seed)
 		}
 	}
 }
 
-func TestSameSeedLeadsToSameRun(t *testing.T) {
+func TestSameSeedProducesSameRun(t *testing.T) {
 	for seed := uint64(1); seed <= rounds; seed++ {
 		first, second := runSeed(seed, Options{Faults: -1}), runSeed(seed, Options{Faults: -1})
 		if second.Trace != first.Trace || second.Events != first.Events {
-			t.Fatalf("seed %d led to two different runs, with %d and %d events", seed, first.Events, second.Events)
+			t.Fatalf("seed %d produced two different runs, with %d and %d events", seed, first.Events, second.Events)
 		}
 	}
 }

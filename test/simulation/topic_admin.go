@@ -178,9 +178,9 @@ func (a *topicAdmin) delete(mayBeGone bool) {
 			a.checkAllTopics(func() { a.schedule(a.create) })
 			return
 		}
-		// The active controller answers, and it must know each topic that it has created.
+		// The response comes from the active controller, which must know every topic that it has created.
 		a.sim.expect(code != kafka.UnknownTopicOrPartition,
-			"delete topic %s: it was created, but does not exist", a.topic)
+			"delete topic %s: it was created but does not exist", a.topic)
 		a.expectError(code.Code(), "DeleteTopics of %s", a.topic)
 		a.retry(func() { a.delete(mayBeGone || code == kafka.RequestTimedOut) })
 	})

@@ -43,7 +43,7 @@ func (s *setup) start() {
 	})
 }
 
-// findCoordinator looks for a coordinator until there is one. The first request creates __consumer_offsets.
+// findCoordinator retries FindCoordinator until there is a coordinator. The first request creates __consumer_offsets.
 func (s *setup) findCoordinator() {
 	request := kmsg.NewPtrFindCoordinatorRequest()
 	request.CoordinatorKey = "team"
@@ -114,7 +114,8 @@ func (c *client) topicID(name string, partitions int, done func(id kafka.TopicID
 	})
 }
 
-// describeTopics sends a Metadata request for some topics, or for all if names is nil, until it gets a response.
+// describeTopics sends a Metadata request for the named topics, or for all topics if names is nil. It retries until it
+// receives a response.
 func (c *client) describeTopics(names []string, done func([]kmsg.MetadataResponseTopic)) {
 	request := kmsg.NewPtrMetadataRequest()
 	for _, name := range names {
@@ -135,7 +136,7 @@ func (c *client) describeTopics(names []string, done func([]kmsg.MetadataRespons
 	})
 }
 
-// checkAllTopics compares the topics of a random node with the model until they are equal.
+// checkAllTopics compares a random node's topics with the model, and retries until they match.
 func (c *client) checkAllTopics(done func()) {
 	existing := sortedKeys(c.sim.model.topics)
 	c.describeTopics(nil, func(topics []kmsg.MetadataResponseTopic) {

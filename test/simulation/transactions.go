@@ -14,8 +14,7 @@ import (
 )
 
 // transactor is a transactional producer. Each transaction writes to one or more partitions, and some also commit an
-// offset. The transactor commits or aborts them at random. It always aborts a transaction after an error that is not
-// retriable.
+// offset. The transactor commits or aborts them at random. It always aborts a transaction after a non-retriable error.
 type transactor struct {
 	*client
 	writer     *writer
@@ -25,7 +24,7 @@ type transactor struct {
 	producer   kafka.Producer
 	sequences  map[kafka.TopicPartition]int32
 	current    *transaction // nil if none is open
-	number     int          // of transactions so far
+	number     int          // number of transactions so far
 }
 
 // transaction is a transaction in the model.
@@ -33,7 +32,7 @@ type transaction struct {
 	name    string
 	number  int
 	records []string
-	offset  bool // the transaction also commits its number as an offset of the group with the producer's name
+	offset  bool // the transaction also commits its number as an offset, for a group named after the producer
 	missing int  // requests that have not succeeded yet
 	failed  bool
 	outcome outcome
@@ -69,7 +68,7 @@ func (t *transactor) coordinator() *host {
 	return t.sim.leader(kafka.TopicPartition{Topic: kafka.TransactionStateTopic, Partition: h.process.node.Transactions.PartitionFor(t.name)})
 }
 
-// start sends FindCoordinator, which creates the topic __transaction_state, and then calls initialize.
+// start sends FindCoordinator, which creates the __transaction_state topic, and then calls initialize.
 func (t *transactor) start() {
 	if !t.sim.model.topicExists("transactions") || !t.sim.model.hasCoordinator {
 		t.retry(t.start)
@@ -87,7 +86,7 @@ func (t *transactor) start() {
 	})
 }
 
-// initialize gets a new producer epoch. The coordinator then aborts the transaction if it is still open.
+// initialize obtains a new producer epoch. The coordinator then aborts the transaction if it is still open.
 func (t *transactor) initialize() {
 	request := kmsg.NewPtrInitProducerIDRequest()
 	request.TransactionalID, request.TransactionTimeoutMillis = kmsg.StringPtr(t.name), int32(t.timeout/ms)
@@ -109,7 +108,7 @@ func (t *transactor) initialize() {
 	})
 }
 
-// schedule begins the next transaction after a random time.
+// schedule begins the next transaction after a random delay.
 func (t *transactor) schedule() {
 	if !t.sim.healing {
 		t.sim.after(t.sim.between(0, 200*ms), t.begin)
@@ -188,7 +187,7 @@ func (t *transactor) write(tx *transaction, tp kafka.TopicPartition) {
 	t.produce(tx, tp, value, builder.Build())
 }
 
-// produce sends a batch. It repeats the request until it succeeds or fails with an error that is not retriable.
+// produce sends a batch. It retries until the request succeeds or fails with a non-retriable error.
 func (t *transactor) produce(tx *transaction, tp kafka.TopicPartition, value string, batch record.Batch) {
 	request := kmsg.NewPtrProduceRequest()
 	request.TransactionID, request.Acks, request.TimeoutMillis = kmsg.StringPtr(t.name), -1, 5000
@@ -220,7 +219,7 @@ func (t *transactor) produce(tx *transaction, tp kafka.TopicPartition, value str
 	})
 }
 
-// commitOffset commits the number of the transaction as an offset.
+// commitOffset commits the transaction's number as an offset.
 func (t *transactor) commitOffset(tx *transaction) {
 	request := kmsg.NewPtrTxnOffsetCommitRequest()
 	request.TransactionalID, request.Group, request.ProducerID, request.ProducerEpoch = t.name, t.name, t.producer.ID, t.producer.Epoch
@@ -278,7 +277,7 @@ func (t *transactor) lost(tx *transaction, code kafka.ErrorCode, request string)
 	case kafka.InvalidProducerEpoch, kafka.ProducerFenced, kafka.InvalidTxnState, kafka.TransactionAbortable, kafka.InvalidProducerIDMapping:
 		mayTimeOut := t.timeout < time.Minute || t.sim.faults["clock jump"] > 0
 		t.sim.expect(mayTimeOut, "%s: %s in transaction %d: %v, although the transaction cannot have timed out", t.name, request, tx.number, code)
-	case kafka.OutOfOrderSequenceNumber: // an earlier batch was refused
+	case kafka.OutOfOrderSequenceNumber: // an earlier batch was rejected
 	default:
 		t.expectError(code.Code(), "%s", request)
 	}
@@ -304,7 +303,7 @@ func (t *transactor) written(tx *transaction) {
 	t.sim.after(t.sim.between(0, 100*ms), func() { t.finish(tx, commit) })
 }
 
-// finish ends the transaction. It repeats the request until it succeeds or fails with an error that is not retriable.
+// finish ends the transaction. It retries until the request succeeds or fails with a non-retriable error.
 func (t *transactor) finish(tx *transaction, commit bool) {
 	request := kmsg.NewPtrEndTxnRequest()
 	request.TransactionalID, request.ProducerID, request.ProducerEpoch, request.Commit = t.name, t.producer.ID, t.producer.Epoch, commit
@@ -347,7 +346,8 @@ func (t *transactor) end(o outcome) {
 	t.current = nil
 }
 
-// offset returns the offset that the transactions commit, which is the number of the last committed transaction with one.
+// offset returns the model of the group's offset. Its value is the number of the last committed transaction that
+// included an offset.
 func (t *transactor) offset() *committedOffset {
 	g := t.sim.model.group(t.name)
 	g.transactional = true
@@ -373,7 +373,7 @@ func newCommittedReader(s *simulation, partitions []kafka.TopicPartition) *commi
 // idle reports whether the reader has seen the records of all committed transactions.
 func (r *committedReader) idle() bool { return r.unseen() == "" }
 
-// unseen describes a record of a committed transaction that the reader has not seen, or returns "".
+// unseen describes a record from a committed transaction that the reader has not seen, or returns "".
 func (r *committedReader) unseen() string {
 	for _, tx := range r.sim.model.transactions {
 		for _, value := range tx.records {
@@ -416,7 +416,7 @@ func (r *committedReader) fetch(tp kafka.TopicPartition) {
 	})
 }
 
-// read drops the records of aborted transactions like a Kafka consumer, and checks the others.
+// read drops records from aborted transactions, as a Kafka consumer does, and checks the rest.
 func (r *committedReader) read(tp kafka.TopicPartition, result *kmsg.FetchResponseTopicPartition) {
 	pending := slices.Clone(result.AbortedTransactions)
 	slices.SortFunc(pending, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
@@ -445,7 +445,7 @@ func (r *committedReader) read(tp kafka.TopicPartition, result *kmsg.FetchRespon
 	})
 }
 
-// checkRecord checks a record that the reader gets.
+// checkRecord checks a record that the reader receives.
 func (r *committedReader) checkRecord(tp kafka.TopicPartition, offset int64, value string) {
 	tx := r.sim.model.transactionOf[value]
 	r.sim.expect(tx != nil, "%s: %s has a record at offset %d that no transaction wrote: %.40q", r.name, tp, offset, value)

@@ -18,7 +18,7 @@ type workload interface {
 	String() string
 }
 
-// addWorkloads adds the client programs of a random run.
+// addWorkloads adds the client programs for a random run.
 func (s *simulation) addWorkloads() {
 	plain := partitionsOf("plain", 1+s.rand.IntN(3))
 	retention := partitionsOf("retention", 1)

@@ -18,10 +18,10 @@ const (
 	topic     = "load"
 	producers = 3
 	consumers = 2
-	interval  = 2 * time.Millisecond // between two records of a producer
+	interval  = 2 * time.Millisecond // between a producer's records
 )
 
-// load is a set of clients that work while the cluster is upgraded. They use the default settings of franz-go.
+// load is a set of clients that run while the cluster is being upgraded. They use franz-go's default settings.
 type load struct {
 	addresses []string
 	admin     *kadm.Client
@@ -34,7 +34,7 @@ type load struct {
 	consumed  atomic.Int64
 
 	mu     sync.Mutex
-	acked  map[string]int // the last acknowledged number of each producer
+	acked  map[string]int // the last acknowledged record number, by producer
 	errors []error
 }
 
@@ -82,7 +82,7 @@ func (l *load) progress() string {
 	return fmt.Sprintf("%d records acknowledged, %d consumed", l.sent.Load(), l.consumed.Load())
 }
 
-// produce sends numbered records. Each partition must have them in this order.
+// produce sends numbered records. Each partition must store them in the order they were sent.
 func (l *load) produce(ctx context.Context, client *kgo.Client, name string) {
 	defer client.Close()
 	for number := 1; ctx.Err() == nil; number++ {
@@ -182,8 +182,8 @@ func (l *load) finish(ctx context.Context) error {
 	return errors.Join(l.errors...)
 }
 
-// verify reads the topic from the start. The topic must contain every record exactly once. Within a partition, the
-// records of each producer must be in order. verify adds violations to l.errors.
+// verify reads the topic from the start. The topic must contain every record exactly once. Within a partition, each
+// producer's records must be in order. verify adds violations to l.errors.
 func (l *load) verify(ctx context.Context) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(l.addresses...), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
@@ -210,7 +210,7 @@ func (l *load) verify(ctx context.Context) error {
 			case parseErr != nil:
 				l.fail("offset %d of partition %d: %w", r.Offset, r.Partition, parseErr)
 			case number <= last[key]:
-				l.fail("%s: record %d is after record %d in partition %d", producer, number, last[key], r.Partition)
+				l.fail("%s: record %d follows record %d in partition %d", producer, number, last[key], r.Partition)
 			}
 			last[key] = number
 			seen[producer]++
@@ -220,7 +220,7 @@ func (l *load) verify(ctx context.Context) error {
 	defer l.mu.Unlock()
 	for _, producer := range slices.Sorted(maps.Keys(l.acked)) {
 		if seen[producer] != l.acked[producer] {
-			l.errors = append(l.errors, fmt.Errorf("%s: %d records were acknowledged, and the topic has %d", producer, l.acked[producer], seen[producer]))
+			l.errors = append(l.errors, fmt.Errorf("%s: %d records were acknowledged, but the topic has %d", producer, l.acked[producer], seen[producer]))
 		}
 	}
 	return nil

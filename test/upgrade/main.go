@@ -27,8 +27,8 @@ import (
 const nodeCount = 3
 
 func main() {
-	from := flag.String("from", "", "the binary of the old version")
-	to := flag.String("to", "bin/gregor", "the binary of the new version")
+	from := flag.String("from", "", "path to the old binary")
+	to := flag.String("to", "bin/gregor", "path to the new binary")
 	pause := flag.Duration("pause", 5*time.Second, "how long each mix of versions runs")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -71,9 +71,9 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%d nodes of the old version; %s\n", nodeCount, load.progress())
-	// Node 0 is the active controller at first. When it stops for its upgrade, a node of the old version takes over.
-	// Node 0 restarts a second time at the end, when all nodes have the new version.
+	fmt.Printf("%d nodes on the old version; %s\n", nodeCount, load.progress())
+	// Node 0 is the active controller at first. When it stops for its upgrade, a node running the old version takes
+	// over. Node 0 restarts a second time at the end, when all nodes are running the new version.
 	order := append(slices.Clone(c.nodes), c.nodes[0])
 	for _, n := range order {
 		time.Sleep(pause)
@@ -90,13 +90,13 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 		if err := load.awaitInSync(ctx); err != nil {
 			return err
 		}
-		fmt.Printf("node %d has the new version after %.1f s; %s\n", n.id, time.Since(began).Seconds(), load.progress())
+		fmt.Printf("node %d upgraded in %.1f s; %s\n", n.id, time.Since(began).Seconds(), load.progress())
 	}
 	time.Sleep(pause)
 	if err := load.finish(ctx); err != nil {
 		return err
 	}
-	fmt.Printf("upgraded: %s, none lost or duplicated, no client has seen an error\n", load.progress())
+	fmt.Printf("upgraded: %s, none lost or duplicated, no client errors\n", load.progress())
 	return nil
 }
 
@@ -158,7 +158,7 @@ func (c *cluster) start(ctx context.Context, n *node, binary string) error {
 			n.command = nil // otherwise, kill would wait for n.ended again
 			return fmt.Errorf("node %d exited before it served clients: %v", n.id, state)
 		case <-ctx.Done():
-			return fmt.Errorf("node %d does not serve clients: %w", n.id, ctx.Err())
+			return fmt.Errorf("node %d is not serving clients: %w", n.id, ctx.Err())
 		case <-time.After(20 * time.Millisecond):
 		}
 		brokers, err := kadm.NewClient(client).ListBrokers(ctx)
@@ -182,7 +182,7 @@ func (c *cluster) stop(n *node) error {
 		}
 		return nil
 	case <-time.After(30 * time.Second):
-		return fmt.Errorf("node %d still runs 30 s after SIGTERM", n.id)
+		return fmt.Errorf("node %d is still running 30 s after SIGTERM", n.id)
 	}
 }
 

@@ -1,8 +1,8 @@
 // Command streams compares package streams with Java's Kafka Streams on a live cluster. It generates random topologies,
-// each with an input in three parts, and runs each topology four times. In the first run, which is the reference, Java
-// processes all parts. In the second run, Go does. In the third run, Java, Go and Java process one part each, and in
-// the fourth run, Go, Java and Go. In the end, everything on the cluster that does not depend on timing must be the
-// same, byte for byte: results, changelogs, repartition topics, settings of topics, and committed offsets with their
+// splits the input of each into three parts, and runs each topology four times. In the first run, which is the
+// reference, Java processes all parts. In the second run, Go does. In the third run, Java, Go and Java process one part
+// each, and in the fourth run, Go, Java and Go. Afterwards, everything on the cluster that does not depend on timing
+// must match byte for byte: results, changelogs, repartition topics, topic configs, and committed offsets with their
 // metadata.
 //
 // It prints its seed, and exits with status 1 if anything differs. test/compat/run starts it.
@@ -22,14 +22,14 @@ import (
 var (
 	addr       = flag.String("broker", "127.0.0.1:9092", "address of the cluster")
 	classes    = flag.String("java", "", "class path of Kafka Streams and the compiled java/Twin.java")
-	seed       = flag.Uint64("seed", 0, "seed of the topologies and inputs; 0 means a random one")
+	seed       = flag.Uint64("seed", 0, "seed for the topologies and inputs; 0 picks a random seed")
 	topologies = flag.Int("topologies", len(themes), "number of topologies")
 	only       = flag.String("only", "", "run only the topologies with these numbers: 1,2,…")
 	orders     = flag.String("orders", "jjj,ggg,jgj,gjg", "which side (j for Java, g for Go) runs each part of a topology; the first order is the reference")
 	records    = flag.Int("records", 25, "average number of records per input topic and part")
-	together   = flag.Int("together", 6, "number of topologies that run at the same time")
-	report     = flag.String("report", "", "write the table of results to this file, too")
-	within     = flag.Duration("within", 3*time.Minute, "time limit for a part")
+	together   = flag.Int("together", 6, "number of topologies to run concurrently")
+	report     = flag.String("report", "", "also write the results table to this file")
+	within     = flag.Duration("within", 3*time.Minute, "time limit for each part")
 	list       = flag.Bool("list", false, "print the topologies without running them")
 )
 
@@ -85,5 +85,5 @@ func run(ctx context.Context) (equal bool, err error) {
 }
 
 // base returns the time that inputs start from. It is in the past, but recent enough that brokers do not delete the
-// records. It is at a full hour, so that windows have the same position whenever a seed is reused.
+// records. It falls on the hour, so that window boundaries are the same whenever a seed is reused.
 func base(now time.Time) int64 { return now.Add(-time.Hour).Truncate(time.Hour).UnixMilli() }

@@ -24,12 +24,12 @@ type runner struct {
 	base   int64
 }
 
-// result is a topology with the results of all orders.
+// result is the outcome of running one topology in all orders.
 type result struct {
 	number      int
 	spec        Spec
 	err         error
-	comparisons []*comparison // of the second order with the first, the third with the first, …
+	comparisons []*comparison // one for each order after the first, compared with the first
 }
 
 type results struct {
@@ -59,7 +59,7 @@ func (r *runner) all(ctx context.Context) *results {
 	return t
 }
 
-// topology runs one topology in all orders at the same time.
+// topology runs one topology in all orders concurrently.
 func (r *runner) topology(ctx context.Context, number int) result {
 	result := result{number: number, spec: generate(*seed, number)}
 	all := inputs(*seed, number, result.spec, r.base, *records)
@@ -94,7 +94,7 @@ func (r *runner) order(ctx context.Context, of result, number int, all [parts][]
 	}
 	for i, letter := range order {
 		// For one topology out of len(themes), Java remains in the group after the first part, as it does by default.
-		// The Go side then has to wait until the session of the Java member times out.
+		// The Go side then has to wait until the Java member's session times out.
 		a.staysInGroup = i == 0 && strings.HasPrefix(order, "jg") && of.number%len(themes) == 0
 		if err := r.part(ctx, a, letter, all[i]); err != nil {
 			return nil, fmt.Errorf("part %d: %w", i+1, err)
@@ -184,7 +184,7 @@ func (t *results) print(w io.Writer) {
 			last += c.last
 		}
 	}
-	fmt.Fprintf(w, "\n%d of %d topologies are equal (seed %d). In %d comparisons of each, %d records were equal byte for byte, and %d keys had the same final value.\n",
+	fmt.Fprintf(w, "\n%d of %d topologies are equal (seed %d). In %d comparisons per topology, %d records matched byte for byte, and %d keys had the same final value.\n",
 		good, len(t.rows), *seed, len(t.orders)-1, total, last)
 	for _, r := range t.rows {
 		r.details(w, t.orders)

@@ -142,7 +142,7 @@ func (j *javaSide) listen(out io.Reader, c *exec.Cmd) {
 
 func (j *javaSide) close() error { return j.in.Close() }
 
-// call sends a command for an application to the JVM, and waits for the answer.
+// call sends a command for an application to the JVM, and waits for the reply.
 func (j *javaSide) call(id string, words ...string) error {
 	answer := make(chan string, 1)
 	j.mu.Lock()

@@ -7,20 +7,20 @@ import (
 )
 
 // Spec describes a topology that both sides build: build.go with package streams, and Building.java with Kafka Streams.
-// Both must call the operators in the order of the nodes, because the names of internal topics depend on it.
+// Both must call the operators in node order, because the names of internal topics depend on it.
 type Spec struct {
 	Name       string // the operator that the generator started with
 	Partitions int    // of every topic
 	OnDisk     bool   // whether the Go side keeps its stores on disk; Java always does
 	Nodes      []Node
 	Inputs     int           // number of input topics: in0, in1, …
-	Idle       time.Duration // how long tasks wait for records of an empty input
-	Once       bool          // the first part has all of the input
-	Fresh      bool          // each part starts without the state on disk of the previous one
-	Loose      bool          // several tasks write the same topic, so the order of its records is not deterministic
+	Idle       time.Duration // how long a task waits for records on an empty input
+	Once       bool          // the first part contains the entire input
+	Fresh      bool          // each part starts without the previous part's on-disk state
+	Loose      bool          // several tasks write to the same topic, so its record order is not deterministic
 }
 
-// Node is an operator with its inputs and arguments. These are the operators with their arguments:
+// Node is an operator with its inputs and arguments. The operators and their arguments are:
 //
 //	stream topic | table topic store history | global topic
 //	filter p | filterNot p | mapValues f | flatMapValues | selectKey f | map f | flatMap | peek | merge | repartition name
@@ -41,9 +41,9 @@ type Node struct {
 	Args []string
 }
 
-// storeHasTime reports whether the store of a node remembers the highest timestamp that it has seen, and expires rows
-// by it. In Java, a store forgets this timestamp when it is opened from disk, but not when it is restored from its
-// changelog. So how Java treats late records after a restart depends on what is on disk.
+// storeHasTime reports whether the node's store tracks the highest timestamp it has seen and uses it to expire rows. In
+// Java, a store forgets this timestamp when it is opened from disk, but not when it is restored from its changelog. So
+// how Java treats late records after a restart depends on what is on disk.
 func (n Node) storeHasTime() bool {
 	switch n.Op {
 	case "window", "cowindow", "sjoin":
@@ -55,8 +55,8 @@ func (n Node) storeHasTime() bool {
 }
 
 // losesStateOnRestart reports whether Java's results after a restart depend on when it last committed, or on the wall
-// clock. If a row was emitted and buffered again between two commits, a restored suppression buffer puts it in its old
-// place. A restored buffer of a join with a grace period mistakes the time at which a record was logged for stream
+// clock. If a row was emitted and buffered again between two commits, a restored suppression buffer puts it back in its
+// old position. In a join with a grace period, a restored buffer treats the time at which a record was logged as stream
 // time.
 func (n Node) losesStateOnRestart() bool {
 	return n.Op == "suppress" || n.Op == "stjoin" && n.Args[1] != "-"
@@ -64,8 +64,8 @@ func (n Node) losesStateOnRestart() bool {
 
 // foreignKeyTopics returns the topics of the left and right sides of foreign-key joins. If a left row or its right row
 // changes before the response to the left row's previous change arrives, Java's final result depends on which side is
-// faster. It can even be the result of a deleted row. To avoid this, the function inputs writes each left row only once
-// in the first part. The second part changes only right rows. The third part changes each left row at most once.
+// faster. The result can even come from a deleted row. To avoid this, the inputs function writes each left row only
+// once in the first part. The second part changes only right rows. The third part changes each left row at most once.
 func (s Spec) foreignKeyTopics() (lefts, rights map[string]bool) {
 	lefts, rights = map[string]bool{}, map[string]bool{}
 	for _, n := range s.Nodes {
@@ -95,7 +95,7 @@ func (s Spec) Lines() string {
 	return b.String()
 }
 
-// operators lists the operators of the topology for the report.
+// operators lists the topology's operators for the report.
 func (s Spec) operators() string {
 	var names []string
 	for i, n := range s.Nodes {

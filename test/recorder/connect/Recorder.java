@@ -39,7 +39,7 @@ import org.apache.kafka.connect.storage.HeaderConverter;
 import org.apache.kafka.connect.storage.SimpleHeaderConverter;
 import org.apache.kafka.connect.transforms.Transformation;
 
-/** Records what the converters and transformations of Kafka Connect return, as lines of JSON. */
+/** Records what Kafka Connect's converters and transformations return, as JSON Lines. */
 public class Recorder {
     static final ObjectMapper JSON = new ObjectMapper();
     static final JsonConverter SCHEMAS = new JsonConverter();
@@ -60,7 +60,7 @@ public class Recorder {
         out.write('\n');
     }
 
-    // Values are recorded as [type, value], so that no type gets lost.
+    // Values are recorded as [type, value], to preserve their types.
 
     static ArrayNode dump(Object v) {
         if (v == null) return null;
@@ -359,7 +359,7 @@ public class Recorder {
             if (java.lang.reflect.Modifier.isAbstract(type.getModifiers())) continue;
             int i = 0;
             for (ConnectRecord<?> r : records()) {
-                if (part.equals("$Key") && i++ % 12 != 0) continue; // the keys of the other records are equal
+                if (part.equals("$Key") && i++ % 12 != 0) continue; // the other records all have the same key
                 Transformation t = (Transformation) type.getDeclaredConstructor().newInstance();
                 ObjectNode line = line("transform", type.getName(), config);
                 line.set("input", dumpRecord(r));

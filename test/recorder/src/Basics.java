@@ -18,7 +18,7 @@ import org.apache.kafka.streams.processor.api.Record;
 import org.apache.kafka.streams.state.KeyValueStore;
 import org.apache.kafka.streams.state.Stores;
 
-/** Operators on single records, aggregations, tables, and a processor with punctuations. */
+/** Stateless operators, aggregations, tables, and a processor with punctuations. */
 final class Basics {
   static void add() {
     stateless();

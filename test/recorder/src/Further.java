@@ -30,7 +30,7 @@ import org.apache.kafka.streams.kstream.internals.TimeWindow;
 import org.apache.kafka.streams.processor.TimestampExtractor;
 import org.apache.kafka.streams.state.Stores;
 
-/** Operators that the other topologies do not cover: sources, sinks, keys, names, kinds of windows and stores, error handlers. */
+/** Operators not covered elsewhere: sources, sinks, keys, names, window and store types, error handlers. */
 final class Further {
   static void add() {
     singles();

@@ -8,7 +8,7 @@ import java.util.Random;
 final class Input {
   private static final int STEPS = 60;
 
-  /** A record of a topic or, without a topic, an advance of the wall clock by ts milliseconds. */
+  /** A record to send to a topic. If topic is null, the step advances the wall clock by ts milliseconds instead. */
   record Step(String topic, String key, String value, long ts) {}
 
   static List<Step> steps(Topologies.Named t, int seed) {

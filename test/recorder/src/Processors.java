@@ -137,7 +137,7 @@ final class Processors {
       try (var rows = store.fetchAll(Math.max(0, r.timestamp() - 5), r.timestamp() + 5)) {
         rows.forEachRemaining(row -> all.add(row.key.key() + row.key.window().start() + row.value));
       }
-      Collections.sort(all); // RocksDB and in-memory stores have different orders
+      Collections.sort(all); // RocksDB and in-memory stores iterate in different orders
       return String.join(",", all);
     });
     withStore("proc/session-store", Stores.sessionStoreBuilder(Stores.persistentSessionStore("st", ms(100_000)), S, S), (store, r) -> {

@@ -30,11 +30,11 @@ import org.apache.kafka.streams.TopologyTestDriver;
 import org.apache.kafka.streams.test.TestRecord;
 
 /**
- * Records the results of Kafka Streams for each topology of {@link Topologies} and random inputs, which are the same in every
- * run. The file has one JSON object per line; streams/testdata/README.md describes it.
+ * Records the results of Kafka Streams for each topology in {@link Topologies}, using random inputs that are the same
+ * in every run. The file has one JSON object per line; streams/testdata/README.md describes it.
  *
- * <p>Arguments: the kind of stores ("rocksdb" or "inmemory"), the file, and a pattern for the names of topologies. The
- * records of internal topics are written only with RocksDB stores, because they are the same with in-memory stores.
+ * <p>Arguments: the store type ("rocksdb" or "inmemory"), the output file, and a pattern for topology names. Internal
+ * topics are recorded only with RocksDB stores, because in-memory stores produce the same records.
  */
 public final class Recorder {
   private static final int SEEDS = 20;
@@ -86,7 +86,7 @@ public final class Recorder {
     if (inMemory) {
       p.put(StreamsConfig.DSL_STORE_SUPPLIERS_CLASS_CONFIG, "org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$InMemoryDslStoreSuppliers");
     }
-    // Check for results at every record, not once per second of wall clock time.
+    // Check for results after every record, not once per second of wall clock time.
     p.put(StreamsConfig.InternalConfig.EMIT_INTERVAL_MS_KSTREAMS_OUTER_JOIN_SPURIOUS_RESULTS_FIX, 0L);
     p.put(StreamsConfig.InternalConfig.EMIT_INTERVAL_MS_KSTREAMS_WINDOWED_AGGREGATION, 0L);
     p.putAll(t.config());
@@ -95,7 +95,7 @@ public final class Recorder {
 
   private String record(Topologies.Named t, int seed) {
     Properties p = config(t);
-    // The store suppliers take effect only if the builder gets this configuration, too.
+    // The store suppliers take effect only if the builder is also given this configuration.
     StreamsBuilder builder = new StreamsBuilder(new TopologyConfig(new StreamsConfig(p)));
     t.build().accept(builder);
     Topology topology = builder.build(p);
@@ -115,7 +115,7 @@ public final class Recorder {
     return line.append("]}\n").toString();
   }
 
-  /** Processes steps with a driver and records the results of each. */
+  /** Feeds steps to a test driver and records the results of each. */
   private static final class Observer {
     private final TopologyTestDriver driver;
     private final boolean internal;

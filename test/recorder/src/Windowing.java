@@ -16,7 +16,7 @@ import org.apache.kafka.streams.kstream.Windowed;
 import org.apache.kafka.streams.state.WindowStore;
 import java.time.Instant;
 
-/** All kinds of windows, which emit on update or on close, and suppressions. */
+/** All window types, emitting on update or on close, and suppression. */
 final class Windowing {
   static void add() {
     for (int grace : new int[] {0, 10, 1000}) {

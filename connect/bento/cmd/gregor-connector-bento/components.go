@@ -1,7 +1,7 @@
 package main
 
-// These are all components of Bento, with two exceptions. The library for datadog has more than 4,000 files, and takes minutes to
-// compile. huggingface only has processors, which run large models.
+// These are all of Bento's components, with two exceptions. The datadog library has more than 4,000 files and takes
+// minutes to compile. huggingface only has processors, which run large models.
 import (
 	_ "github.com/warpstreamlabs/bento/public/components/amqp09"
 	_ "github.com/warpstreamlabs/bento/public/components/amqp1"

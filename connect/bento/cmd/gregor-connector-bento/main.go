@@ -1,4 +1,5 @@
-// Command gregor-connector-bento is a plugin with the inputs and outputs of Bento. docs/connect.md describes how to use it.
+// Command gregor-connector-bento is a plugin that provides Bento's inputs and outputs. docs/connect.md describes how to
+// use it.
 package main
 
 import (

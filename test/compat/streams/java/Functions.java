@@ -7,7 +7,7 @@ import org.apache.kafka.streams.kstream.Predicate;
 import org.apache.kafka.streams.kstream.Reducer;
 import org.apache.kafka.streams.kstream.ValueJoiner;
 
-/** The functions of the topologies by name. functions.go defines the same functions. */
+/** The functions that the topologies use, by name. functions.go defines the same functions. */
 final class Functions {
   static int modulo(String v, int n) {
     return Math.floorMod(v.hashCode(), n);

@@ -18,10 +18,10 @@ import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThr
 
 /**
  * Runs Kafka Streams applications for side.go, which starts one JVM for all of them. Commands are lines on standard input:
- * "start ID FILE BASE key=value…" starts the topology in the file with a configuration, and "stop ID leave|stay" stops it. BASE
- * is subtracted from the times in results. With "stay", the application remains in its group until its session times out, which
- * is the default of Kafka Streams. The answers on standard output are "ok ID" or "failed ID reason". "died ID reason" reports an
- * application that has stopped by itself.
+ * "start ID FILE BASE key=value…" starts the topology in FILE with the given configuration, and "stop ID leave|stay"
+ * stops it. BASE is subtracted from the times in results. With "stay", the application remains in its group until its
+ * session times out, which is the default in Kafka Streams. Replies on standard output are "ok ID" or "failed ID
+ * reason". "died ID reason" reports that an application has stopped unexpectedly.
  */
 public final class Twin {
   private static final Map<String, KafkaStreams> RUNNING = new ConcurrentHashMap<>();
@@ -75,7 +75,7 @@ public final class Twin {
     streams.start();
   }
 
-  /** The configuration of all applications: the same as on the Go side, and independent of the wall clock. */
+  /** The configuration that all applications share. It matches the Go side and does not depend on the wall clock. */
   private static Properties defaults(String id) {
     Properties p = new Properties();
     p.put(StreamsConfig.APPLICATION_ID_CONFIG, id);
@@ -87,9 +87,9 @@ public final class Twin {
     p.put(StreamsConfig.POLL_MS_CONFIG, "20");
     p.put("auto.offset.reset", "earliest");
     p.put("producer.linger.ms", "5");
-    // Keep the records of repartition topics, which are compared, too.
+    // Don't purge repartition topics: their records are compared too.
     p.put(StreamsConfig.REPARTITION_PURGE_INTERVAL_MS_CONFIG, String.valueOf(Long.MAX_VALUE / 2));
-    // Check for results at every record, not once per second of wall clock time.
+    // Check for results after every record, not once per second of wall clock time.
     p.put(StreamsConfig.InternalConfig.EMIT_INTERVAL_MS_KSTREAMS_OUTER_JOIN_SPURIOUS_RESULTS_FIX, 0L);
     p.put(StreamsConfig.InternalConfig.EMIT_INTERVAL_MS_KSTREAMS_WINDOWED_AGGREGATION, 0L);
     return p;
