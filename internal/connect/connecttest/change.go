@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ExpectRows reads the change records of a table in Debezium's format. The column n must have the numbers from 0 to count-1, in this
+// ExpectRows reads a table's change records in Debezium's format. Column n must contain the numbers 0 to count-1, in
 // order.
 func ExpectRows(t testing.TB, broker, topic string, count int) {
 	t.Helper()
@@ -33,7 +33,7 @@ type Change struct {
 	Source        map[string]any
 }
 
-// ReadChanges reads the change records of a topic until done returns true. It skips tombstones.
+// ReadChanges reads change records from a topic until done returns true. It skips tombstones.
 func ReadChanges(t testing.TB, broker, topic string, done func(Change) bool) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.MetadataMinAge(50*time.Millisecond))
@@ -63,7 +63,7 @@ func ReadChanges(t testing.TB, broker, topic string, done func(Change) bool) {
 	}
 }
 
-// Written is a record without the fields that differ between two runs.
+// Written is a record without the fields that vary between runs.
 type Written struct {
 	Key, Value any
 	Headers    map[string]string
@@ -85,7 +85,8 @@ func written(key, value string, headers map[string]string, varying []string) Wri
 	return w
 }
 
-// Recorded reads the records that Debezium has written, by topic. It leaves out the fields in varying, which differ between two runs.
+// Recorded reads the records that Debezium wrote, by topic. It omits the fields listed in varying, which differ from
+// run to run.
 func Recorded(t testing.TB, file string, varying ...string) map[string][]Written {
 	t.Helper()
 	f, err := os.Open(file)
@@ -111,9 +112,10 @@ func Recorded(t testing.TB, file string, varying ...string) map[string][]Written
 	return all
 }
 
-// ExpectRecords reads the topics that match a regular expression, and compares their records with those in want, which has them
-// by topic. The first records are those of the snapshot; copied is their number. After them, ExpectRecords calls change, which
-// must modify the database so that the other records follow. It does not compare the fields in varying.
+// ExpectRecords reads the topics that match a regular expression, and compares their records with want, which is keyed
+// by topic. The copied argument is the number of snapshot records, which come first. Once it has read them,
+// ExpectRecords calls change, which must modify the database to produce the remaining records. The fields listed in
+// varying are not compared.
 func ExpectRecords(t testing.TB, broker, topics string, want map[string][]Written, copied int, change func(), varying ...string) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ConsumeRegex(), kgo.ConsumeTopics(topics), kgo.MetadataMaxAge(time.Second), kgo.MetadataMinAge(50*time.Millisecond))

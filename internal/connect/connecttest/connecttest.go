@@ -1,4 +1,4 @@
-// Package connecttest starts what tests of connectors need: workers and databases.
+// Package connecttest starts workers and databases for connector tests.
 package connecttest
 
 import (
@@ -27,8 +27,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// Eventually waits until done returns true. The test fails after two minutes: if a worker was killed, the other members of a
-// group wait for it for 45 seconds.
+// Eventually waits until done returns true. It fails the test after two minutes. The timeout is that long because a
+// group waits 45 seconds for a killed worker.
 func Eventually(t testing.TB, done func() bool, problem string) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(50 * time.Millisecond) {
@@ -38,13 +38,14 @@ func Eventually(t testing.TB, done func() bool, problem string) {
 	}
 }
 
-// StartWorker starts a worker, and returns the address of its REST API. Its default converters are JsonConverter.
+// StartWorker starts a worker, and returns the address of its REST API. Its default key and value converter is
+// JsonConverter.
 func StartWorker(t testing.TB, broker string, plugins ...*connect.Plugin) (url string, stop func()) {
 	t.Helper()
 	return StartWorkerWith(t, broker, func(o *worker.Options) { o.Plugins = plugins })
 }
 
-// StartWorkerWith is like StartWorker, with options that edit has changed.
+// StartWorkerWith is like StartWorker, but first calls edit to adjust the options.
 func StartWorkerWith(t testing.TB, broker string, edit func(*worker.Options)) (url string, stop func()) {
 	t.Helper()
 	var handler http.Handler
@@ -79,7 +80,7 @@ func StartWorkerWith(t testing.TB, broker string, edit func(*worker.Options)) (u
 	return server.URL, stop
 }
 
-// Create creates a connector, or changes it.
+// Create creates or updates a connector.
 func Create(t testing.TB, url, name string, config map[string]string) {
 	t.Helper()
 	body, _ := json.Marshal(config)
@@ -119,7 +120,7 @@ func newServer(t testing.TB, owner string) server {
 	return s
 }
 
-// FreePort returns a port on which no program listens.
+// FreePort returns an unused port.
 func FreePort(t testing.TB) int {
 	t.Helper()
 	free, err := net.Listen("tcp", "127.0.0.1:0")
@@ -141,7 +142,8 @@ func (s *server) command(path string, args ...string) *exec.Cmd {
 	return c
 }
 
-// Kill ends the server and its child processes as a crash would. PostgreSQL does not start while a child is left.
+// Kill kills the server and its child processes, simulating a crash. PostgreSQL won't restart while a child is still
+// running.
 func (s *server) Kill() {
 	pid := s.process.Process.Pid
 	_ = syscall.Kill(pid, syscall.SIGSTOP) // so that it starts no more children
@@ -154,9 +156,9 @@ func (s *server) Kill() {
 	_ = s.process.Wait()
 	for _, child := range strings.Fields(string(children)) {
 		Eventually(s.t, func() bool {
-			_, err := os.Stat("/proc/" + child + "/exe") // a process that has ended has no executable
+			_, err := os.Stat("/proc/" + child + "/exe") // a process that has exited has no executable
 			return err != nil
-		}, "a child process does not end")
+		}, "a child process did not exit")
 	}
 }
 
@@ -197,7 +199,7 @@ func (p *Postgres) Start() {
 	Eventually(p.t, func() bool {
 		_, err := p.Query("SELECT 1")
 		return err == nil
-	}, "the database does not start")
+	}, "the database did not start")
 }
 
 // Query runs statements together, and returns the rows of the last one. Columns are separated by "|".
@@ -228,14 +230,14 @@ func (p *Postgres) Run(sql string) {
 	}
 }
 
-// MariaDB is a server of MariaDB or MySQL.
+// MariaDB is a MariaDB or MySQL server.
 type MariaDB struct {
 	server
 	program, client string
 	options         []string
 }
 
-// StartMariaDB starts a server with a binary log, the database "test" and the user "root", which has no password.
+// StartMariaDB starts a server with a binary log, a "test" database, and a "root" user with no password.
 func StartMariaDB(t testing.TB) *MariaDB {
 	t.Helper()
 	if _, err := exec.LookPath("mariadb-install-db"); err != nil {
@@ -246,7 +248,7 @@ func StartMariaDB(t testing.TB) *MariaDB {
 	return m
 }
 
-// StartMySQL is like StartMariaDB.
+// StartMySQL is like StartMariaDB, but starts MySQL.
 func StartMySQL(t testing.TB) *MariaDB {
 	t.Helper()
 	bin := os.Getenv("GREGOR_MYSQL")
@@ -258,7 +260,7 @@ func StartMySQL(t testing.TB) *MariaDB {
 	return m
 }
 
-// start creates the files of the server, and starts it.
+// start initializes the server's data directory and starts the server.
 func (m *MariaDB) start(program, option string) {
 	m.t.Helper()
 	if out, err := m.command(program, "--no-defaults", "--datadir="+m.dir+"/data", "--tmpdir="+m.dir, option).CombinedOutput(); err != nil {
@@ -279,7 +281,7 @@ func (m *MariaDB) Start() {
 	Eventually(m.t, func() bool {
 		_, err := m.Query("CREATE DATABASE IF NOT EXISTS test")
 		return err == nil
-	}, "the database does not start")
+	}, "the database did not start")
 }
 
 // Query runs statements, and returns the rows of their results. Columns are separated by "|".

@@ -18,7 +18,7 @@ type MongoDB struct {
 	*mongo.Client
 }
 
-// StartMongoDB starts a server without logins.
+// StartMongoDB starts a server without authentication.
 func StartMongoDB(t testing.TB) *MongoDB {
 	t.Helper()
 	m := &MongoDB{server: newServer(t, "mongodb")}
@@ -67,5 +67,5 @@ func (m *MongoDB) awaitPrimary() {
 		var answer struct{ IsWritablePrimary bool }
 		err := m.Database("admin").RunCommand(m.t.Context(), bson.D{{Key: "hello", Value: 1}}).Decode(&answer)
 		return err == nil && answer.IsWritablePrimary
-	}, "MongoDB does not start")
+	}, "MongoDB did not start")
 }

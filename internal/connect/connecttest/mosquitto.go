@@ -15,10 +15,10 @@ import (
 // Mosquitto is an MQTT server. It keeps its data only if Save was called before Kill.
 type Mosquitto struct {
 	server
-	Authority string // a file with the certificate of a TLS server; "" without TLS
+	Authority string // the server's TLS certificate file; "" without TLS
 }
 
-// StartMosquitto starts a server without logins.
+// StartMosquitto starts a server without authentication.
 func StartMosquitto(t testing.TB) *Mosquitto {
 	return startMosquitto(t, "allow_anonymous true")
 }
@@ -37,7 +37,7 @@ func startMosquitto(t testing.TB, settings ...string) *Mosquitto {
 	m := &Mosquitto{server: newServer(t, "mosquitto")}
 	settings = append([]string{"listener " + strconv.Itoa(m.Port) + " 127.0.0.1", "persistence true", "persistence_location DIR/", "max_queued_messages 0"}, settings...)
 	m.write("configuration", strings.ReplaceAll(strings.Join(settings, "\n"), "DIR", m.dir))
-	if len(settings) > 5 { // only StartSecureMosquitto has so many
+	if len(settings) > 5 { // only StartSecureMosquitto passes this many
 		m.secure()
 	}
 	m.Start()
@@ -53,7 +53,7 @@ func (m *Mosquitto) write(name, text string) {
 	}
 }
 
-// secure creates the files of a server with TLS and a user.
+// secure creates the files that the server needs for TLS and authentication.
 func (m *Mosquitto) secure() {
 	m.t.Helper()
 	example := httptest.NewTLSServer(nil) // has a certificate for 127.0.0.1
@@ -81,7 +81,7 @@ func (m *Mosquitto) Start() {
 	Eventually(m.t, func() bool {
 		_, err := m.client("mosquitto_pub", "-t", "open/start", "-n").CombinedOutput()
 		return err == nil
-	}, "Mosquitto does not start")
+	}, "Mosquitto did not start")
 }
 
 // Save writes the sessions and their messages to a file.
@@ -95,7 +95,7 @@ func (m *Mosquitto) Save() {
 	Eventually(m.t, func() bool {
 		_, err := os.Stat(file)
 		return err == nil
-	}, "Mosquitto does not save its data")
+	}, "Mosquitto did not save its data")
 }
 
 // client returns a command that runs a client program, such as mosquitto_pub, and connects it to the server.
@@ -107,7 +107,7 @@ func (m *Mosquitto) client(program string, args ...string) *exec.Cmd {
 	return exec.Command(program, args...)
 }
 
-// Publish sends messages to an MQTT topic, and waits until the server has them.
+// Publish sends messages to an MQTT topic, and waits until the server has acknowledged them.
 func (m *Mosquitto) Publish(topic string, messages ...string) {
 	m.t.Helper()
 	c := m.client("mosquitto_pub", "-t", topic, "-q", "1", "-l")

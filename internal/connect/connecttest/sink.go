@@ -32,7 +32,7 @@ func (r *Redis) Start() {
 	if err := r.process.Start(); err != nil {
 		r.t.Fatal(err)
 	}
-	Eventually(r.t, func() bool { return r.Query("PING") == "PONG" }, "Redis does not start")
+	Eventually(r.t, func() bool { return r.Query("PING") == "PONG" }, "Redis did not start")
 }
 
 // Query runs a command, and returns its result. If the result is a list, each element is on a separate line.
@@ -47,7 +47,7 @@ type OpenSearch struct {
 	program string
 }
 
-// StartOpenSearch starts a server without logins. program is the path of the Java source file that starts it.
+// StartOpenSearch starts a server without authentication. program is the path of the Java source file that starts it.
 func StartOpenSearch(t testing.TB, program string) *OpenSearch {
 	t.Helper()
 	o := &OpenSearch{newServer(t, "opensearch"), program}
@@ -77,5 +77,5 @@ func (o *OpenSearch) Start() {
 		}
 		response.Body.Close()
 		return response.StatusCode == http.StatusOK
-	}, "OpenSearch does not start")
+	}, "OpenSearch did not start")
 }

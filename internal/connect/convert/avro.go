@@ -23,16 +23,17 @@ import (
 // Avro and Connect
 //
 // Avro has fewer types than Connect: it has no small integers, maps whose keys are not strings, or names and defaults for
-// primitive types. Confluent's converter writes what is missing into properties of the Avro schema, whose names begin with
-// "connect.". So a sink gets the schema that the source had. The constants below are the names that Confluent's converter uses.
+// primitive types. Confluent's converter stores the missing information in Avro schema properties whose names begin
+// with "connect.", so that a sink sees the same schema as the source. The constants below are the names that
+// Confluent's converter uses.
 
 const (
 	avroSpace   = "io.confluent.connect.avro"
-	avroStruct  = "ConnectDefault"             // the record for a struct without a name
-	avroEntry   = "MapEntry"                   // the record for an entry of a map whose keys are not strings
+	avroStruct  = "ConnectDefault"             // the record for an unnamed struct
+	avroEntry   = "MapEntry"                   // the record for an entry in a map with non-string keys
 	avroUnion   = avroSpace + ".Union"         // the struct for a union
-	avroEnum    = avroSpace + ".Enum"          // the parameter with the name of an enum, and the prefix of those with its values
-	avroDefault = avroSpace + ".field.default" // the parameter of a schema whose default belongs to a field, not to its type
+	avroEnum    = avroSpace + ".Enum"          // the parameter with an enum's name; also prefixes its symbols
+	avroDefault = avroSpace + ".field.default" // marks a default that belongs to the field, not to its type
 
 	precisionParameter = "connect.decimal.precision"
 	defaultPrecision   = 64
@@ -40,9 +41,9 @@ const (
 
 // avro implements format.
 type avro struct {
-	enhanced bool // enums do not become strings, and the fields of a union have the full names of their types
-	metadata bool // the schema has properties for what Avro lacks
-	scrub    bool // invalid names are changed
+	enhanced bool // enums are preserved, and union fields are named after the full names of their types
+	metadata bool // what Avro cannot express is stored in schema properties
+	scrub    bool // invalid names are sanitized
 }
 
 func newAvro(config map[string]string) (format, error) {
@@ -59,7 +60,8 @@ func newAvro(config map[string]string) (format, error) {
 }
 
 // Avro returns the Avro schema for values with the schema s, and a function that appends a value in Avro's binary format. The
-// value can also have another schema if the types of its fields fit. The options are those of Confluent's converter.
+// value may have a different schema as long as its field types are compatible. The options are the same as in
+// Confluent's converter.
 func Avro(config map[string]string, s *connect.Schema) (text string, encode func([]byte, *connect.Schema, any) ([]byte, error), err error) {
 	a, err := newAvro(config)
 	if err != nil {
@@ -79,8 +81,8 @@ func Avro(config map[string]string, s *connect.Schema) (text string, encode func
 	return text, c.encode, nil
 }
 
-// ReadAvro returns the Connect schema for the Avro schema in text, and a function for data in Avro's binary format. The function
-// returns the first value in data, and the rest of data.
+// ReadAvro returns the Connect schema for the Avro schema in text, and a function that decodes Avro's binary format.
+// The function returns the first value in data, and the rest of data.
 func ReadAvro(config map[string]string, text string) (*connect.Schema, func(data []byte) (value any, rest []byte, err error), error) {
 	a, err := newAvro(config)
 	if err != nil {
@@ -109,7 +111,7 @@ func (a avro) text(s *connect.Schema) (string, error) {
 	return string(text), err
 }
 
-// members are the names and values of a JSON object, one after the other. Values are json.RawMessage, or anything that
+// members holds a JSON object as alternating names and values. Values are json.RawMessage, or anything that
 // json.Marshal accepts.
 type members []any
 
@@ -136,7 +138,7 @@ type avroWriter struct {
 
 func (w *avroWriter) schema(s *connect.Schema) (json.RawMessage, error) {
 	if s == nil {
-		return nil, errors.New("a part of the value has no schema")
+		return nil, errors.New("part of the value has no schema")
 	}
 	if s.Name == avroUnion {
 		return w.union(s)
@@ -145,7 +147,7 @@ func (w *avroWriter) schema(s *connect.Schema) (json.RawMessage, error) {
 	if err != nil || !s.Optional {
 		return base, err
 	}
-	if s.Default != nil { // the default of a field must belong to the first branch
+	if s.Default != nil { // a field's default must match the first branch
 		return json.Marshal([]any{base, "null"})
 	}
 	return json.Marshal([]any{"null", base})
@@ -175,7 +177,7 @@ var avroKinds = map[connect.Type]string{
 // logicalTypes maps the names of logical types to Avro's names.
 var logicalTypes = map[string]string{connect.DecimalName: "decimal", connect.DateName: "date", connect.TimeName: "time-millis", connect.TimestampName: "timestamp-millis"}
 
-// required returns the Avro type for values with a schema, apart from null.
+// required returns the Avro type for the non-null values of a schema.
 func (w *avroWriter) required(s *connect.Schema) (json.RawMessage, error) {
 	m := members{"type", avroKinds[s.Type]}
 	var err error
@@ -203,7 +205,7 @@ func (w *avroWriter) required(s *connect.Schema) (json.RawMessage, error) {
 		m, err = w.mapType(s)
 	case connect.TypeStruct:
 		m, err = w.record(s)
-		if len(m) == 0 && err == nil { // defined before
+		if len(m) == 0 && err == nil { // already defined
 			return json.Marshal(w.fullName(s))
 		}
 	}
@@ -224,7 +226,7 @@ func (w *avroWriter) required(s *connect.Schema) (json.RawMessage, error) {
 	return json.Marshal(m)
 }
 
-// annotate adds the properties for what Avro lacks.
+// annotate adds properties for what Avro cannot express.
 func (w *avroWriter) annotate(m members, s *connect.Schema) (members, error) {
 	if s.Doc != "" {
 		m = append(m, "connect.doc", s.Doc)
@@ -281,7 +283,7 @@ func splitName(full string) (space, name string) {
 
 var invalidInNames = regexp.MustCompile(`[^A-Za-z0-9_]`)
 
-// valid returns the name, or one that Avro and Protobuf accept if the option scrub.invalid.names is set.
+// valid returns name, sanitized for Avro and Protobuf if the scrub.invalid.names option is set.
 func (a avro) valid(name string) string {
 	if !a.scrub {
 		return name
@@ -289,7 +291,7 @@ func (a avro) valid(name string) string {
 	return scrubbed(name)
 }
 
-// scrubbed changes names in the same way as Confluent's converters.
+// scrubbed sanitizes a name the same way that Confluent's converters do.
 func scrubbed(name string) string {
 	name = url.QueryEscape(name)
 	if name == "" || !(name[0] >= 'A' && name[0] <= 'Z' || name[0] >= 'a' && name[0] <= 'z') {
@@ -313,13 +315,13 @@ func (w *avroWriter) fullName(s *connect.Schema) string {
 	return space + "." + w.valid(name)
 }
 
-// record returns the definition of a record. It returns nothing if the Avro schema has the same record already, because it must
-// define each name only once.
+// record returns the definition of a record. It returns nil if the same record is already defined, because an Avro
+// schema may define each name only once.
 func (w *avroWriter) record(s *connect.Schema) (members, error) {
 	full := w.fullName(s)
 	if before := w.defined[full]; before != nil {
 		if !reflect.DeepEqual(before.Fields, s.Fields) {
-			return nil, fmt.Errorf("two structs with different fields are called %q", full)
+			return nil, fmt.Errorf("two structs with different fields are both named %q", full)
 		}
 		return nil, nil
 	}
@@ -356,7 +358,7 @@ func (w *avroWriter) record(s *connect.Schema) (members, error) {
 	return append(m, "fields", fields), nil
 }
 
-// enumSymbols returns the values of an enum, which are parameters of its schema.
+// enumSymbols returns an enum's symbols, which are stored as schema parameters.
 func enumSymbols(s *connect.Schema, prefix string) []string {
 	symbols := []string{}
 	for key := range s.Parameters {
@@ -368,8 +370,7 @@ func enumSymbols(s *connect.Schema, prefix string) []string {
 	return symbols
 }
 
-// plain returns the value that stands for a decimal number, a date or a time in records. It returns other values as they
-// are.
+// plain returns the wire representation of a decimal number, a date or a time. It returns other values unchanged.
 func plain(s *connect.Schema, value any) (any, error) {
 	if s == nil {
 		return value, nil
@@ -384,7 +385,7 @@ func plain(s *connect.Schema, value any) (any, error) {
 			return nil, err
 		}
 		if d, ok = Rescale(d, scale); !ok {
-			return nil, fmt.Errorf("the decimal number %s has more than %d digits after the point", d, scale)
+			return nil, fmt.Errorf("the decimal number %s has more than %d decimal places", d, scale)
 		}
 		return DecimalBytes(d), nil
 	}
@@ -395,7 +396,7 @@ func plain(s *connect.Schema, value any) (any, error) {
 	return n, nil
 }
 
-// logical does the opposite of plain. It returns other values as they are.
+// logical is the inverse of plain. It returns values of non-logical types unchanged.
 func logical(s *connect.Schema, value any) (any, error) {
 	switch v := value.(type) {
 	case []byte:
@@ -418,7 +419,7 @@ func logical(s *connect.Schema, value any) (any, error) {
 	return value, nil
 }
 
-// avroJSON returns a default in the form that Avro schemas have: bytes are a string with one character for each byte.
+// avroJSON returns a default in the form that Avro schemas use: bytes become a string with one character per byte.
 func avroJSON(s *connect.Schema, value any) (any, error) {
 	value, err := plain(s, value)
 	if err != nil {
@@ -489,7 +490,7 @@ func (c *avroCoder) property(of interface{ Property(string, any) int }, name str
 	return size > 0
 }
 
-// schemaOf returns the schema for the values of a type. The types around it are in outer.
+// schemaOf returns the schema for the values of a type. The enclosing types are in outer.
 func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *connect.Schema, err error) {
 	if slices.Contains(outer, t) {
 		return nil, fmt.Errorf("the type %s contains itself, which connectors do not support", t.Name())
@@ -638,7 +639,7 @@ func (c *avroCoder) unionOf(t *schema.AvroType, outer []*schema.AvroType) (*conn
 	return s, nil
 }
 
-// branchName returns the name of the field for a branch of a union.
+// branchName returns the name of the field for a union branch.
 func (c *avroCoder) branchName(t *schema.AvroType) string {
 	_, short := splitName(t.Name())
 	switch {
@@ -670,7 +671,7 @@ func (c *avroCoder) readAnnotations(t *schema.AvroType, s *connect.Schema) {
 	}
 }
 
-// defaultOf converts a default of an Avro schema. It returns nil for defaults that it does not understand.
+// defaultOf converts a default value from an Avro schema. It returns nil for defaults that it does not understand.
 func (c *avroCoder) defaultOf(s *connect.Schema, value any) any {
 	if text, ok := value.(string); ok && s.Type == connect.TypeBytes {
 		b := []byte{}
@@ -699,7 +700,7 @@ func (c *avroCoder) defaultOf(s *connect.Schema, value any) any {
 }
 
 func (c *avroCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, error) {
-	if c.root.Kind() == "bytes" { // the serializers of Confluent write these without their length
+	if c.root.Kind() == "bytes" { // Confluent's serializers write top-level bytes without a length prefix
 		content, err := plain(s, value)
 		if data, ok := content.([]byte); ok && err == nil {
 			return append(b, data...), nil
@@ -783,7 +784,7 @@ func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, valu
 	return nil, fmt.Errorf("a value of type %T does not match the Avro type %s", value, cmp.Or(t.Name(), t.Kind()))
 }
 
-// appendFixed appends bytes, or a decimal number. It fills a number that is shorter than the type with leading bytes.
+// appendFixed appends bytes, or a decimal number. It sign-extends a number that is shorter than the fixed size.
 func appendFixed(b []byte, t *schema.AvroType, s *connect.Schema, v []byte) ([]byte, error) {
 	size := t.Size()
 	if s != nil && s.Name == connect.DecimalName && len(v) < size {
@@ -795,7 +796,7 @@ func appendFixed(b []byte, t *schema.AvroType, s *connect.Schema, v []byte) ([]b
 			b = append(b, fill)
 		}
 	} else if len(v) != size {
-		return nil, fmt.Errorf("the type %s has %d bytes, and the value has %d", t.Name(), size, len(v))
+		return nil, fmt.Errorf("the type %s needs %d bytes, but the value has %d", t.Name(), size, len(v))
 	}
 	return append(b, v...), nil
 }
@@ -858,7 +859,7 @@ func (c *avroCoder) appendMap(b []byte, t *schema.AvroType, s *connect.Schema, v
 func (c *avroCoder) appendRecord(b []byte, t *schema.AvroType, v *connect.Struct) (_ []byte, err error) {
 	own := v.Schema.Fields
 	for i, f := range t.Fields() {
-		if i >= len(own) || c.valid(own[i].Name) != f.Name() { // the type is not the one that belongs to the schema
+		if i >= len(own) || c.valid(own[i].Name) != f.Name() { // the Avro type was not derived from this schema
 			i = slices.IndexFunc(own, func(one connect.Field) bool { return c.valid(one.Name) == f.Name() })
 		}
 		if i < 0 {
@@ -873,7 +874,7 @@ func (c *avroCoder) appendRecord(b []byte, t *schema.AvroType, v *connect.Struct
 	return b, nil
 }
 
-// appendBranch appends a value of a union. It uses the first type that accepts the value.
+// appendBranch appends a union value. It uses the first type that accepts the value.
 func (c *avroCoder) appendBranch(b []byte, t *schema.AvroType, s *connect.Schema, value any) ([]byte, error) {
 	wanted := ""
 	if u, ok := value.(*connect.Struct); ok && u.Schema.Name == avroUnion {
@@ -905,12 +906,12 @@ func (c *avroCoder) decode(data []byte) (any, error) {
 	r := &avroReader{b: data, spent: costOf(data)}
 	value, err := c.read(r, c.root, c.connect)
 	if err == nil && len(r.b) > 0 {
-		err = fmt.Errorf("there are %d bytes after the value", len(r.b))
+		err = fmt.Errorf("%d trailing bytes after the value", len(r.b))
 	}
 	return value, err
 }
 
-var errTruncated = errors.New("the value is damaged, or does not belong to its schema")
+var errTruncated = errors.New("the value is corrupt or does not match its schema")
 
 // avroReader reads primitive values.
 type avroReader struct {
@@ -956,7 +957,7 @@ func (r *avroReader) blocks(item func() error) error {
 			return err
 		}
 		for ; n != 0; n-- {
-			if err := r.spent.add(fieldCost); err != nil { // the data does not limit n, because values of some types have no bytes
+			if err := r.spent.add(fieldCost); err != nil { // the data size does not bound n: some types take zero bytes
 				return err
 			}
 			if err := item(); err != nil {
@@ -1046,7 +1047,7 @@ func (c *avroCoder) readBranch(r *avroReader, t *schema.AvroType, s *connect.Sch
 	if branch.Kind() == "null" {
 		return nil, nil
 	}
-	field, others := 0, 0 // the place of the branch among those that are not null, and their number
+	field, others := 0, 0 // the branch's index among the non-null branches, and how many of those there are
 	for j, other := range t.Types() {
 		if other.Kind() != "null" {
 			others++

@@ -1,4 +1,4 @@
-// Package convert implements the converters of Kafka Connect, which translate keys, values and headers between bytes and
+// Package convert implements Kafka Connect's converters, which translate keys, values and headers between bytes and
 // values with schemas.
 package convert
 
@@ -14,7 +14,7 @@ import (
 
 // Converter translates values. It must not be used concurrently.
 type Converter interface {
-	// Encode returns nil for a record without a key, or without a value.
+	// Encode returns nil for a null key or value.
 	Encode(schema *connect.Schema, value any) ([]byte, error)
 	Decode(data []byte) (*connect.Schema, any, error)
 }
@@ -22,7 +22,7 @@ type Converter interface {
 // Options are what a converter needs in addition to its configuration.
 type Options struct {
 	Key      bool     // the converter is for keys
-	Registry Registry // for converters that need a schema registry and do not name one
+	Registry Registry // for converters that need a schema registry but do not configure their own
 }
 
 // registryConverters contains the constructors of the converters that need a schema registry, by Java class.
@@ -46,8 +46,8 @@ var converters = map[string]func(config map[string]string) (Converter, error){
 	"org.apache.kafka.connect.converters.DoubleConverter":    newFixed(connect.TypeFloat64),
 }
 
-// Class returns the full name of a Java class. As in Kafka Connect, a name can lack the package, and then also the ending
-// "Converter".
+// Class returns the full name of a Java class. As in Kafka Connect, name may omit the package, and in that case also
+// the "Converter" suffix.
 func Class(name string) string {
 	for _, class := range classes() {
 		short := class[strings.LastIndexByte(class, '.')+1:]
@@ -67,14 +67,14 @@ func classes() []string {
 	return all
 }
 
-// New returns the converter of a Java class. The keys of config do not have the prefix "value.converter." or the like.
+// New returns the converter for a Java class. The keys in config must not include a prefix such as "value.converter.".
 func New(class string, config map[string]string, o Options) (Converter, error) {
 	if create := registryConverters[Class(class)]; create != nil {
 		return create(config, o)
 	}
 	create := converters[Class(class)]
 	if create == nil {
-		return nil, fmt.Errorf("unknown converter %q; the known ones are %s", class, strings.Join(classes(), ", "))
+		return nil, fmt.Errorf("unknown converter %q; use one of %s", class, strings.Join(classes(), ", "))
 	}
 	return create(config)
 }
@@ -99,12 +99,12 @@ var typeNames = map[connect.Type]string{
 	connect.TypeBytes: "bytes", connect.TypeArray: "array", connect.TypeMap: "map", connect.TypeStruct: "struct",
 }
 
-// mismatch returns the error for a value that does not have the type of its schema.
+// mismatch returns the error for a value whose type does not match its schema.
 func mismatch(schema *connect.Schema, value any) error {
 	return fmt.Errorf("a value of type %T does not match the schema type %s", value, typeText(schema))
 }
 
-// typeText returns the type of a schema for error messages, with the name of the schema if it has one.
+// typeText formats a schema's type for error messages, including the schema name if there is one.
 func typeText(schema *connect.Schema) string {
 	text := typeNames[schema.Type]
 	if schema.Name != "" {

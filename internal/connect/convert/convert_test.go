@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/recorded"
 )
 
-// TestConvertersMatchJava compares all results with those of Kafka Connect.
+// TestConvertersMatchJava compares all results with Kafka Connect's.
 func TestConvertersMatchJava(t *testing.T) {
 	lines := recorded.Read(t, "../recorded/testdata/converters.jsonl.gz")
 	compared := 0
@@ -61,7 +61,7 @@ func TestMixedNumbersInHeadersKeepDigits(t *testing.T) {
 		"[1, 2.5]":                "[1 2.5] float32",
 		"[0.1, 47.123456789]":     "[0.1 47.123456789] float64",
 		"[16777217, 0.5]":         "[1.6777217e+07 0.5] float64",
-		"[9007199254740993, 0.5]": "[9007199254740993 0.5] int64", // no type has both
+		"[9007199254740993, 0.5]": "[9007199254740993 0.5] int64", // no type can hold both
 	} {
 		_, value := convert.ParseText(text)
 		if got := fmt.Sprintf("%v %T", value, value.([]any)[0]); got != want {
@@ -83,7 +83,7 @@ func differs(line recorded.Line) string {
 	case line.Kind == "decode" && class == "json.JsonConverter":
 		return map[string]string{
 			`{"a":1}x`:             "Java ignores text after the value",
-			"12345678901234567890": "Java returns another number",
+			"12345678901234567890": "Java returns a different number",
 		}[string(line.Bytes)]
 	case line.Kind == "decode" && class == "storage.SimpleHeaderConverter":
 		return map[string]string{
@@ -95,12 +95,12 @@ func differs(line recorded.Line) string {
 	case class == "storage.SimpleHeaderConverter" && strings.Contains(input, `"struct"`):
 		return "Java returns invalid JSON if there are dates, times, or maps whose keys are not strings"
 	case class == "storage.StringConverter" && strings.Contains(input, `["bytes"`):
-		return "Java returns the address of the bytes in memory"
+		return "Java returns the byte array's memory address"
 	case class == "storage.StringConverter" && strings.Contains(input, `["map",[[`):
-		return "Java does not sort the entries of maps"
+		return "Java does not sort map entries"
 	case class == "converters.BooleanConverter" || class == "converters.ByteArrayConverter":
 		if strings.Contains(input, `"schema"`) && !strings.Contains(input, `"value"`) {
-			return "Java refuses null if the schema has another type, but only in these two converters"
+			return "Java rejects null if the schema has a different type, but only in these two converters"
 		}
 	}
 	return ""

@@ -2,20 +2,20 @@ package convert
 
 import "errors"
 
-// cost estimates the bytes of memory that a schema or value needs.
+// cost estimates how many bytes of memory a schema or value needs.
 //
-// Without a limit, a record of a few bytes could use up the memory of the worker. A schema can refer to the same type again and
-// again, so a short text can describe a schema with billions of fields. And an empty object in JSON can stand for a struct with
-// thousands of fields that are null.
+// Without a limit, a record of a few bytes could exhaust the worker's memory. A schema can refer to the same type many
+// times, so a short text can describe a schema with billions of fields. And an empty JSON object can stand for a struct
+// with thousands of null fields.
 type cost int
 
 const (
-	// maxCost limits the cost of a schema, of all schemas that a converter keeps, and of a value. The limit for a value is
-	// higher if its data is large; see costOf.
+	// maxCost limits the cost of a schema, of all schemas that a converter caches, and of a value. The limit for a
+	// value is higher if its data is large; see costOf.
 	maxCost = 32 << 20
-	// bytesPerByte is what a value may need for each byte of its data.
+	// bytesPerByte is how much memory a value may use per byte of encoded data.
 	bytesPerByte = 100
-	// partCost is the cost of a schema without its texts, and fieldCost that of a field or element.
+	// partCost is the cost of a schema excluding its strings, and fieldCost is the cost of a field or element.
 	partCost, fieldCost = 300, 32
 	// maxNesting limits how deeply schemas can be nested.
 	maxNesting = 100
@@ -23,11 +23,11 @@ const (
 
 var (
 	errTooLarge = errors.New("the schema or the value needs too much memory")
-	errNesting  = errors.New("the schema has too many levels, or contains itself, which connectors do not support")
+	errNesting  = errors.New("the schema is nested too deeply or contains itself, which connectors do not support")
 )
 
-// costOf returns the cost at which the conversion of a value begins. It is negative, so that large data may need more
-// memory.
+// costOf returns the initial cost for converting a value. It is negative, which gives larger inputs a larger memory
+// budget.
 func costOf(data []byte) cost { return cost(-bytesPerByte * len(data)) }
 
 func (c *cost) add(n int) error {

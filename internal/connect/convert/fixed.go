@@ -21,7 +21,7 @@ func (c fixed) Encode(schema *connect.Schema, value any) ([]byte, error) {
 		return nil, nil
 	}
 	if schema != nil && (schema.Type != c.schema.Type || schema.Name == connect.DecimalName) {
-		return nil, fmt.Errorf("this converter needs values of type %s, and got a value with the schema type %s",
+		return nil, fmt.Errorf("this converter needs values of type %s, but got a value with schema type %s",
 			typeNames[c.schema.Type], typeText(schema))
 	}
 	var b []byte
@@ -60,7 +60,7 @@ func (c fixed) Decode(data []byte) (*connect.Schema, any, error) {
 	size := map[connect.Type]int{connect.TypeBytes: len(data), connect.TypeBoolean: 1, connect.TypeInt16: 2, connect.TypeInt32: 4,
 		connect.TypeInt64: 8, connect.TypeFloat32: 4, connect.TypeFloat64: 8}[c.schema.Type]
 	if len(data) != size {
-		return nil, nil, fmt.Errorf("a value of type %s has %d bytes, and not %d", typeNames[c.schema.Type], size, len(data))
+		return nil, nil, fmt.Errorf("a value of type %s must be %d bytes long (got %d)", typeNames[c.schema.Type], size, len(data))
 	}
 	var value any
 	switch c.schema.Type {

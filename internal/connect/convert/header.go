@@ -43,7 +43,7 @@ const (
 	timestampLayout = "2006-01-02T15:04:05.000Z"
 )
 
-// FormatText returns a string unchanged, a date or time in the form of ISO 8601, bytes as base64, and other values as
+// FormatText returns a string unchanged, a date or time in ISO 8601 format, bytes as base64, and other values as
 // JSON.
 func FormatText(schema *connect.Schema, value any) string {
 	switch v := value.(type) {
@@ -73,7 +73,7 @@ func FormatText(schema *connect.Schema, value any) string {
 	return string(b)
 }
 
-// appendText appends JSON in which dates and times have their text form.
+// appendText appends JSON with dates and times formatted as strings.
 func appendText(b []byte, schema *connect.Schema, value any) (_ []byte, err error) {
 	switch v := value.(type) {
 	case time.Time:
@@ -107,7 +107,7 @@ func appendText(b []byte, schema *connect.Schema, value any) (_ []byte, err erro
 	return new(jsonConverter).appendValue(b, nil, value)
 }
 
-// appendTexts appends a JSON object with the named fields. The function value returns the schema and the value of a field.
+// appendTexts appends a JSON object with the named fields. The value function returns each field's schema and value.
 func appendTexts(b []byte, names []string, value func(int, string) (*connect.Schema, any)) (_ []byte, err error) {
 	b = append(b, '{')
 	for i, name := range names {
@@ -122,8 +122,8 @@ func appendTexts(b []byte, names []string, value func(int, string) (*connect.Sch
 	return append(b, '}'), nil
 }
 
-// ParseText returns the value that a text stands for, with the smallest type that it fits into. It returns the text itself
-// if it does not have the form of another type.
+// ParseText returns the value that s represents, using the smallest type that can hold it. If s does not parse as any
+// other type, it is returned as a string.
 func ParseText(s string) (*connect.Schema, any) {
 	p := textParser{text: s}
 	if trimmed := strings.TrimSpace(s); trimmed != "" && trimmed[0] != '"' {
@@ -137,13 +137,13 @@ func ParseText(s string) (*connect.Schema, any) {
 	return &connect.Schema{Type: connect.TypeString}, s
 }
 
-// maxDepth limits how deeply arrays and maps can be nested in a text.
+// maxDepth limits how deeply arrays and maps can be nested in ParseText's input.
 const maxDepth = 100
 
-// textParser parses a value at the beginning of the text, and removes it.
+// textParser consumes values from the start of its text.
 type textParser struct{ text string }
 
-// token reports whether the text begins with t, possibly after spaces. If so, it removes the spaces and t.
+// token reports whether the text begins with t, possibly after spaces. If so, it consumes the spaces and t.
 func (p *textParser) token(t string) bool {
 	rest, ok := strings.CutPrefix(strings.TrimSpace(p.text), t)
 	if ok {
@@ -276,7 +276,8 @@ func unify(types []*connect.Schema, values []any) *connect.Schema {
 
 func isNumber(s *connect.Schema) bool { return s.Type <= connect.TypeFloat64 && s.Name == "" }
 
-// widen returns numbers as values of a type that is not smaller than theirs. ok is false if one of them would lose digits.
+// widen returns numbers converted to t, which must be at least as wide as their types. ok is false if one of them would
+// lose digits.
 func widen(t connect.Type, numbers []any) (_ []any, ok bool) {
 	widened := make([]any, len(numbers))
 	for i, n := range numbers {

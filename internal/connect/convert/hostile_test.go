@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// repeated returns n copies of a text, joined by a separator. In each copy, %d becomes the number of the copy, beginning with 0.
+// repeated returns n copies of text, joined by a separator. In each copy, %d becomes the copy's zero-based index.
 func repeated(n int, text, separator string) string {
 	all := make([]string, n)
 	for i := range all {
@@ -20,7 +20,7 @@ func repeated(n int, text, separator string) string {
 	return strings.Join(all, separator)
 }
 
-// TestHostileRecords reads records whose schemas an attacker has chosen. They must neither use up the memory nor stop the worker.
+// TestHostileRecords reads records with attacker-chosen schemas. They must neither exhaust memory nor crash the worker.
 func TestHostileRecords(t *testing.T) {
 	url := startRegistry(t)
 	doubled := `{"type":"record","name":"R0","fields":[{"name":"a","type":"int"}]}`
@@ -32,9 +32,9 @@ func TestHostileRecords(t *testing.T) {
 		name, class, schema, data string
 		valid                     bool
 	}{
-		{"elements without bytes", "Avro", `{"type":"array","items":{"type":"record","name":"E","fields":[]}}`, string(binary.AppendVarint(nil, 1<<40)), false},
+		{"zero-byte elements", "Avro", `{"type":"array","items":{"type":"record","name":"E","fields":[]}}`, string(binary.AppendVarint(nil, 1<<40)), false},
 		{"negative number of elements", "Avro", `{"type":"array","items":{"type":"record","name":"E","fields":[]}}`, string(binary.AppendVarint(nil, -1<<63)) + "\x00", false},
-		{"some elements without bytes", "Avro", `{"type":"array","items":{"type":"record","name":"E","fields":[]}}`, "\x0a\x00", true},
+		{"a few zero-byte elements", "Avro", `{"type":"array","items":{"type":"record","name":"E","fields":[]}}`, "\x0a\x00", true},
 		{"wide union", "Avro", `{"type":"array","items":[` + repeated(5000, `{"type":"record","name":"R%d","fields":[]}`, ",") + `]}`, many + strings.Repeat("\x00", 100_001), false},
 		{"schema that doubles", "Avro", doubled, "\x00", false},
 		{"reused enum", "Avro", `{"type":"record","name":"R","fields":[{"name":"e","type":{"type":"enum","name":"E","symbols":[` + repeated(5000, `"S%d"`, ",") + `]}},` +
@@ -42,10 +42,10 @@ func TestHostileRecords(t *testing.T) {
 		{"reused parameters", "Avro", `{"type":"record","name":"R","fields":[{"name":"e","type":{"type":"fixed","name":"F","size":0,"connect.parameters":{` + repeated(5000, `"p%d":"x"`, ",") + `}}},` +
 			repeated(5000, `{"name":"f%d","type":"F"}`, ",") + `]}`, "", false},
 		{"union of types with the same short name", "Avro", `["null",{"type":"record","name":"a.X","fields":[]},{"type":"record","name":"b.X","fields":[{"name":"i","type":"int"}]}]`, "\x04\x02", true},
-		{"record called union", "Avro", `["null",{"type":"record","name":"R","connect.name":"io.confluent.connect.avro.Union","fields":[{"name":"i","type":"int"}]}]`, "\x02\x02", true},
+		{"record named union", "Avro", `["null",{"type":"record","name":"R","connect.name":"io.confluent.connect.avro.Union","fields":[{"name":"i","type":"int"}]}]`, "\x02\x02", true},
 		{"error", "Avro", `{"type":"error","name":"E","fields":[{"name":"message","type":"string"}]}`, "\x02x", true},
 		{"wide messages", "Protobuf", `syntax = "proto3"; message M { repeated W w = 1; } message W {` + repeated(5000, "int32 f%d = 1%d;", "") + `}`, "\x00" + strings.Repeat("\x0a\x00", 100_000), false},
-		{"field called like a union", "Protobuf", `syntax = "proto3"; message A { oneof a { int32 x = 1; } B a_0 = 2; } message B { int32 y = 1; }`, "\x00\x12\x02\x08\x05", true},
+		{"field named like a union", "Protobuf", `syntax = "proto3"; message A { oneof a { int32 x = 1; } B a_0 = 2; } message B { int32 y = 1; }`, "\x00\x12\x02\x08\x05", true},
 		{"message that contains itself", "Protobuf", `syntax = "proto3"; message A { A a = 1; }`, "\x00", false},
 		{"no such message", "Protobuf", `syntax = "proto3"; message A { int32 a = 1; }`, "\x02\x08", false},
 		{"wide objects", "JsonSchema", `{"type":"array","items":{"type":"object","properties":{` + repeated(5000, `"p%d":{"oneOf":[{"type":"null"},{"type":"integer"}]}`, ",") + `}}}`,

@@ -17,23 +17,23 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// maxSchemas is the number of schemas that a converter keeps.
+// maxSchemas is the number of schemas that a converter caches.
 const maxSchemas = 1000
 
 var (
-	errNull       = errors.New("null, although the schema is not optional")
-	errNoScale    = errors.New(`a schema for decimal numbers lacks a valid parameter "scale"`)
+	errNull       = errors.New("the value is null, but the schema is not optional")
+	errNoScale    = errors.New(`the decimal schema has no valid "scale" parameter`)
 	errNoEnvelope = errors.New(`expected an object with the fields "schema" and "payload"; set schemas.enable=false for plain JSON`)
 )
 
-// jsonConverter is Kafka Connect's JsonConverter. Unlike the original, it returns an error if a value does not have the
-// type of its schema, or if there is text after the value.
+// jsonConverter is Kafka Connect's JsonConverter. Unlike the original, it returns an error if a value's type does not
+// match its schema, or if there is text after the value.
 type jsonConverter struct {
 	schemas       bool            // each record contains its schema
 	content       *connect.Schema // if not nil, the schema of all records, which then do not contain one
-	numeric       bool            // decimal numbers are JSON numbers, and not base64
-	defaultOfNull bool            // null becomes the default of the schema
-	described     bool            // the values belong to a JSON Schema; see jsonSchemas
+	numeric       bool            // decimal numbers are JSON numbers instead of base64
+	defaultOfNull bool            // null is replaced with the schema's default
+	described     bool            // a JSON Schema describes the values; see jsonSchemas
 
 	encoded map[*connect.Schema][]byte
 	decoded map[string]*connect.Schema
@@ -154,7 +154,7 @@ func (c *jsonConverter) appendValue(b []byte, schema *connect.Schema, value any)
 			schema = v.Schema
 		}
 		if schema != v.Schema && !sameFields(schema.Fields, v.Schema.Fields) {
-			return nil, errors.New("the fields of a struct differ from those of its schema")
+			return nil, errors.New("the struct's fields do not match its schema")
 		}
 		return c.appendStruct(b, v)
 	}
@@ -167,8 +167,8 @@ func (c *jsonConverter) appendValue(b []byte, schema *connect.Schema, value any)
 	return b, nil
 }
 
-// appendLogical appends a decimal number, a date or a time. ok is false if the schema does not have the name of one of these
-// logical types.
+// appendLogical appends a decimal number, a date or a time. ok is false if the schema is not one of these logical
+// types.
 func (c *jsonConverter) appendLogical(b []byte, schema *connect.Schema, value any) (result []byte, ok bool, err error) {
 	if schema.Name == connect.DecimalName {
 		d, ok := value.(connect.Decimal)
@@ -180,7 +180,7 @@ func (c *jsonConverter) appendLogical(b []byte, schema *connect.Schema, value an
 			return nil, true, err
 		}
 		if d, ok = Rescale(d, scale); !ok {
-			return nil, true, fmt.Errorf("the decimal number %s has more than %d digits after the point", d, scale)
+			return nil, true, fmt.Errorf("the decimal number %s has more than %d decimal places", d, scale)
 		}
 		if c.numeric {
 			return append(b, d.String()...), true, nil
@@ -194,8 +194,8 @@ func (c *jsonConverter) appendLogical(b []byte, schema *connect.Schema, value an
 	return strconv.AppendInt(b, n, 10), true, nil
 }
 
-// epochValue returns the number that stands for a date or time in records: days, or milliseconds. ok is false if the
-// schema is not that of a date, a time or a timestamp.
+// epochValue returns the wire representation of a date or time, in days or milliseconds. ok is false if the schema is
+// not a date, time or timestamp schema.
 func epochValue(schema *connect.Schema, value any) (n int64, ok bool, err error) {
 	switch schema.Name {
 	case connect.DateName, connect.TimeName, connect.TimestampName:
@@ -382,8 +382,8 @@ func (c *jsonConverter) Decode(data []byte) (*connect.Schema, any, error) {
 	return schema, value, err
 }
 
-// schemaOf parses a schema. It returns the same schema for the same text, so that transformations can keep what they derive
-// from it.
+// schemaOf parses a schema. It returns the same schema for the same text, so that transformations can cache what they
+// derive from it.
 func (c *jsonConverter) schemaOf(text []byte) (*connect.Schema, error) {
 	schema, ok := c.decoded[string(text)]
 	if ok {
@@ -407,7 +407,7 @@ func parseJSON(data []byte) (value any, err error) {
 	d.UseNumber()
 	if err = d.Decode(&value); err == nil {
 		if _, end := d.Token(); end != io.EOF {
-			err = errors.New("there is text after the value")
+			err = errors.New("unexpected text after the value")
 		}
 	}
 	if err != nil {
@@ -416,7 +416,7 @@ func parseJSON(data []byte) (value any, err error) {
 	return value, nil
 }
 
-// valueOf converts a value of parseJSON to the type of a schema, which can be nil.
+// valueOf converts a result of parseJSON to the type of a schema, which can be nil.
 func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) {
 	if schema == nil {
 		return plainValue(value), nil
@@ -469,7 +469,7 @@ func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) 
 	return scalarOf(schema, value)
 }
 
-// branchOf returns the struct for a value of a union. The value is in the first field that accepts it.
+// branchOf returns the struct for a union value. It stores the value in the first field that accepts it.
 func (c *jsonConverter) branchOf(schema *connect.Schema, value any) (any, error) {
 	for i, f := range schema.Fields {
 		if v, err := c.valueOf(f.Schema, value); err == nil && v != nil {

@@ -62,7 +62,7 @@ var jsonTypes = map[connect.Type]string{
 	connect.TypeFloat64: "number", connect.TypeBoolean: "boolean", connect.TypeString: "string", connect.TypeBytes: "string",
 }
 
-// connectTypes contains the values of the property connect.type, for types that JSON does not have.
+// connectTypes contains the values of the connect.type property for types that JSON does not have.
 var connectTypes = map[connect.Type]string{
 	connect.TypeInt8: "int8", connect.TypeInt16: "int16", connect.TypeInt32: "int32", connect.TypeInt64: "int64", connect.TypeFloat32: "float32",
 	connect.TypeFloat64: "float64", connect.TypeBytes: "bytes", connect.TypeMap: "map",
@@ -71,7 +71,7 @@ var connectTypes = map[connect.Type]string{
 // describe returns a JSON Schema. The index is the position of a field in its struct, or -1.
 func (f jsonSchemas) describe(s *connect.Schema, index int) (members, error) {
 	if s == nil {
-		return nil, errors.New("a part of the value has no schema")
+		return nil, errors.New("part of the value has no schema")
 	}
 	m, err := f.describeRequired(s)
 	if err != nil {
@@ -196,10 +196,10 @@ type jsonSchemaNode struct {
 	Parameters           map[string]string          `json:"connect.parameters"`
 }
 
-// jsonSchemaPart is a part that need not be a schema. It can be true, for example.
+// jsonSchemaPart is a value that may or may not be a schema. For example, it can be the boolean true.
 type jsonSchemaPart struct {
 	text json.RawMessage
-	node *jsonSchemaNode // nil if it was not needed yet
+	node *jsonSchemaNode // parsed on first use
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -234,7 +234,7 @@ func (f jsonSchemas) open(s *schema.Schema, kept *cost) (coder, error) {
 	c := &jsonSchemaCoder{jsonSchemas: f, root: new(jsonSchemaNode)}
 	err := json.Unmarshal([]byte(s.Canonical()), c.root)
 	if err != nil {
-		return nil, fmt.Errorf("the JSON Schema does not describe a value with a fixed form: %w", err)
+		return nil, fmt.Errorf("the JSON Schema does not describe a value with a fixed structure: %w", err)
 	}
 	f.values.spent = 0 // reset the cost before the defaults are converted
 	c.connect, err = c.schemaOf(c.root, 0)
@@ -261,7 +261,7 @@ func (c *jsonSchemaCoder) decode(data []byte) (any, error) {
 // schemaOf returns the schema for the values that a JSON Schema describes.
 func (c *jsonSchemaCoder) schemaOf(n *jsonSchemaNode, depth int) (s *connect.Schema, err error) {
 	if n == nil {
-		return nil, errors.New("the schema does not say which type a value has")
+		return nil, errors.New("the schema does not specify a value's type")
 	}
 	if depth > maxNesting {
 		return nil, errNesting
@@ -332,20 +332,21 @@ func (c *jsonSchemaCoder) schemaOf(n *jsonSchemaNode, depth int) (s *connect.Sch
 	case "object":
 		err = c.propertiesOf(n, s, depth)
 	default:
-		return nil, fmt.Errorf("the schema does not say which type a value has, or has an unknown type %q", kind)
+		return nil, fmt.Errorf("the schema has a missing or unknown type %q", kind)
 	}
 	if err == nil && n.Default != nil {
 		if text, err := json.Marshal(n.Default); err == nil {
 			c.spent += cost(10 * len(text))
 			if parsed, err := parseJSON(text); err == nil {
-				s.Default, _ = c.values.valueOf(s, parsed) // a default that does not fit has no effect
+				s.Default, _ = c.values.valueOf(s, parsed) // a default of the wrong type is ignored
 			}
 		}
 	}
 	return s, err
 }
 
-// kindOf returns the JSON type of the values of an enum whose schema does not have a type. For a mixture of types, it is "string".
+// kindOf returns the JSON type of an enum's values, for schemas that do not specify a type. It returns "string" if the
+// types are mixed.
 func kindOf(values []any) string {
 	kinds := map[string]bool{}
 	for _, v := range values {
@@ -372,7 +373,7 @@ func kindOf(values []any) string {
 	return "string"
 }
 
-// resolve returns the part of the schema that a reference names.
+// resolve returns the part of the schema that a reference points to.
 func (c *jsonSchemaCoder) resolve(ref string) (*jsonSchemaNode, error) {
 	if ref == "#" {
 		return c.root, nil
@@ -382,7 +383,7 @@ func (c *jsonSchemaCoder) resolve(ref string) (*jsonSchemaNode, error) {
 			return all[name], nil
 		}
 	}
-	return nil, fmt.Errorf("the reference %q does not lead to a definition in the same schema", ref)
+	return nil, fmt.Errorf("the reference %q does not point to a definition in the same schema", ref)
 }
 
 // listOf returns the schema for values that have one of several types.
@@ -396,8 +397,8 @@ func (c *jsonSchemaCoder) listOf(n *jsonSchemaNode, kinds []any, depth int) (*co
 	return c.unionOf(branches, depth)
 }
 
-// unionOf returns an optional schema for null and another type. Other unions become a struct with an optional field for each
-// type.
+// unionOf returns an optional schema for a union of null and one other type. Other unions become a struct with an
+// optional field for each type.
 func (c *jsonSchemaCoder) unionOf(branches []*jsonSchemaNode, depth int) (*connect.Schema, error) {
 	s := &connect.Schema{Type: connect.TypeStruct, Name: jsonUnion, Fields: []connect.Field{}}
 	for _, branch := range branches {
@@ -462,7 +463,7 @@ func (c *jsonSchemaCoder) propertiesOf(n *jsonSchemaNode, s *connect.Schema, dep
 	return nil
 }
 
-// position returns the place of a property in its struct. Properties without one come last.
+// position returns a property's index in its struct. Properties without an index come last.
 func (n *jsonSchemaNode) position() int {
 	if n == nil || n.Index == nil {
 		return 1 << 30

@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// FormatFloat formats a number as Java does: 100.0, 0.001 or 1.0E10. The parameter bits is 32 or 64.
+// FormatFloat formats a number as Java does: 100.0, 0.001 or 1.0E10. The bits argument is 32 or 64.
 func FormatFloat(f float64, bits int) string {
 	switch s := strconv.FormatFloat(f, 'e', -1, bits); s {
 	case "+Inf":
@@ -34,8 +34,8 @@ func FormatFloat(f float64, bits int) string {
 	}
 }
 
-// DecimalBytes returns the unscaled value in the form of Java's BigInteger: two's complement, big-endian, and as short
-// as possible.
+// DecimalBytes returns the unscaled value in the format of Java's BigInteger: two's complement, big-endian, and as
+// short as possible.
 func DecimalBytes(d connect.Decimal) []byte {
 	n := d.Unscaled
 	if n.Sign() >= 0 {
@@ -53,7 +53,7 @@ func leadingZero(b []byte) []byte {
 	return b
 }
 
-// DecimalOf returns the decimal number whose unscaled value has these bytes, as a big-endian number in two's complement.
+// DecimalOf returns the decimal number whose unscaled value is b, interpreted as a big-endian two's complement integer.
 func DecimalOf(b []byte, scale int) connect.Decimal {
 	n := new(big.Int).SetBytes(b)
 	if len(b) > 0 && b[0] >= 0x80 {
@@ -65,7 +65,7 @@ func DecimalOf(b []byte, scale int) connect.Decimal {
 // maxRescale limits the number of digits that Rescale adds or removes.
 const maxRescale = 10_000
 
-// Rescale returns the same number with another scale. ok is false if digits would be lost.
+// Rescale returns the same number with a different scale. ok is false if digits would be lost.
 func Rescale(d connect.Decimal, scale int) (result connect.Decimal, ok bool) {
 	difference := scale - d.Scale
 	if difference == 0 {

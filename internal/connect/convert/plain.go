@@ -15,7 +15,7 @@ func NewPlain() Plain {
 	return Plain{&jsonConverter{encoded: map[*connect.Schema][]byte{}, decoded: map[string]*connect.Schema{}, numeric: true, defaultOfNull: true}}
 }
 
-// Encode returns texts and bytes as they are, and everything else as JSON.
+// Encode returns strings and bytes unchanged, and everything else as JSON.
 func (p Plain) Encode(schema *connect.Schema, value any) ([]byte, error) {
 	switch v := value.(type) {
 	case string:
@@ -28,11 +28,11 @@ func (p Plain) Encode(schema *connect.Schema, value any) ([]byte, error) {
 
 var (
 	errNoKey        = errors.New("the record has no key")
-	errCompositeKey = errors.New("the key of the record has several fields or elements; choose one with the transformation ExtractField$Key")
+	errCompositeKey = errors.New("the record key has several fields or elements; choose one with the ExtractField$Key transformation")
 )
 
-// KeyText returns the text of a key. If the key has a single field, like the primary key of most tables, KeyText returns the text of that
-// field.
+// KeyText returns a key as a string. If the key has a single field, like the primary key of most tables, KeyText
+// returns that field's value as a string.
 func KeyText(key any) (string, error) {
 	switch k := key.(type) {
 	case nil:

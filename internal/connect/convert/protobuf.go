@@ -29,15 +29,16 @@ const (
 	protobufUnion = protobufSpace + ".Union."
 	protobufEnum  = protobufSpace + ".Enum"
 
-	// fieldMeta is the number of the option confluent.field_meta, and metaParams that of its field with parameters.
+	// fieldMeta is the field number of the confluent.field_meta option, and metaParams is the number of its params
+	// field.
 	fieldMeta, metaParams = 1088, 2
 )
 
-// protobuf implements format. Each struct is a message, and its fields have the same order.
+// protobuf implements format. Each struct becomes a message with the fields in the same order.
 type protobuf struct {
 	enhanced bool // structs have the full names of their messages
-	optional bool // null is kept: fields that can be null are optional in the message
-	scrub    bool // invalid names are changed
+	optional bool // null is preserved: nullable fields are optional in the message
+	scrub    bool // invalid names are sanitized
 }
 
 func newProtobuf(config map[string]string) (format, error) {
@@ -56,7 +57,7 @@ func newProtobuf(config map[string]string) (format, error) {
 
 func (protobuf) name() schema.Format { return schema.Protobuf }
 
-// messageTypes maps logical types to messages, and to the files that define these.
+// messageTypes maps logical types to messages, and to the files that define them.
 var messageTypes = map[string][2]string{
 	connect.DecimalName:   {"confluent.type.Decimal", "confluent/type/decimal.proto"},
 	connect.DateName:      {"google.type.Date", "google/type/date.proto"},
@@ -74,12 +75,12 @@ var protobufTypes = map[connect.Type]string{
 type protobufWriter struct {
 	protobuf
 	imports map[string]bool
-	unnamed int // structs without a name so far
+	unnamed int // number of unnamed structs so far
 }
 
 func (p protobuf) text(s *connect.Schema) (string, error) {
 	if s.Type != connect.TypeStruct {
-		return "", fmt.Errorf("a Protobuf schema needs a struct, and the value has the type %s", typeNames[s.Type])
+		return "", fmt.Errorf("a Protobuf schema needs a struct, but the value has type %s", typeNames[s.Type])
 	}
 	w := &protobufWriter{protobuf: p, imports: map[string]bool{}}
 	var body bytes.Buffer
@@ -148,15 +149,16 @@ func (w *protobufWriter) message(b *bytes.Buffer, s *connect.Schema, name string
 	return nil
 }
 
-// field returns the line for a field. If the field needs a type that is not in written, field writes its definition to b, and adds it
-// to written. A field without a tag gets the number next. Then field sets next to a number that is still free.
+// field returns the declaration of f. If f needs a type that is not in the written map, the type's definition is
+// written to b and added to the map. If f has no tag, it is numbered *next. In either case, *next is advanced to an
+// unused number.
 func (w *protobufWriter) field(b *bytes.Buffer, f connect.Field, next *int, written map[string]*connect.Schema, mayBeOptional bool) (string, error) {
 	s, label := f.Schema, ""
 	switch {
 	case s.Type == connect.TypeArray:
 		s, label = s.Items, "repeated "
 		if s == nil || s.Type == connect.TypeArray || s.Type == connect.TypeMap {
-			return "", errors.New("values in Protobuf cannot contain arrays of arrays or maps")
+			return "", errors.New("a Protobuf value cannot contain arrays of arrays or maps")
 		}
 	case w.optional && s.Optional && mayBeOptional && s.Type != connect.TypeMap:
 		label = "optional "
@@ -176,7 +178,7 @@ func (w *protobufWriter) field(b *bytes.Buffer, f connect.Field, next *int, writ
 	return fmt.Sprintf("%s%s %s = %d%s;\n", label, kind, name, number, w.options(s)), nil
 }
 
-// options returns the options of a field, which say what its type cannot express.
+// options returns the field options that carry what the Protobuf type cannot express.
 func (w *protobufWriter) options(s *connect.Schema) string {
 	var params []string
 	add := func(key, value string) {
@@ -206,7 +208,7 @@ func (w *protobufWriter) typeOf(b *bytes.Buffer, s *connect.Schema, field string
 	switch s.Type {
 	case connect.TypeMap:
 		if s.Keys == nil || s.Items == nil || s.Items.Type == connect.TypeMap || s.Items.Type == connect.TypeArray {
-			return "", errors.New("values in Protobuf cannot contain maps of arrays or maps")
+			return "", errors.New("a Protobuf value cannot contain maps of arrays or maps")
 		}
 		keys, err := w.typeOf(b, s.Keys, "", written)
 		if err != nil {
@@ -218,7 +220,7 @@ func (w *protobufWriter) typeOf(b *bytes.Buffer, s *connect.Schema, field string
 		name := w.messageName(s, field)
 		if before := written[name]; before != nil {
 			if !reflect.DeepEqual(before.Fields, s.Fields) {
-				return "", fmt.Errorf("two structs with different fields are called %q", name)
+				return "", fmt.Errorf("two structs with different fields are both named %q", name)
 			}
 			return name, nil
 		}
@@ -276,7 +278,7 @@ type protobufCoder struct {
 func (c *protobufCoder) record() string          { return string(c.main.FullName()) }
 func (c *protobufCoder) schema() *connect.Schema { return c.connect }
 
-// schemaOfMain returns the schema for a message that is a whole value.
+// schemaOfMain returns the schema for a value's top-level message.
 func (c *protobufCoder) schemaOfMain(m protoreflect.MessageDescriptor) (*connect.Schema, error) {
 	if s := c.schemas[m.FullName()]; s != nil {
 		return s, nil
@@ -290,7 +292,7 @@ func (c *protobufCoder) schemaOfMain(m protoreflect.MessageDescriptor) (*connect
 	return s, err
 }
 
-// schemaOf returns the schema for a message. The messages around it are in outer.
+// schemaOf returns the schema for a message. The enclosing messages are in outer.
 func (c *protobufCoder) schemaOf(m protoreflect.MessageDescriptor, outer []protoreflect.FullName) (*connect.Schema, error) {
 	if slices.Contains(outer, m.FullName()) {
 		return nil, fmt.Errorf("the message %s contains itself, which connectors do not support", m.FullName())
@@ -338,7 +340,7 @@ func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 	return nil
 }
 
-// unionField returns the name of a struct's field for a union.
+// unionField returns the name of the struct field that represents a union.
 func unionField(union protoreflect.OneofDescriptor) string {
 	return string(union.Name()) + "_" + strconv.Itoa(union.Index())
 }
@@ -424,7 +426,7 @@ func (c *protobufCoder) typeOfField(f protoreflect.FieldDescriptor, outer []prot
 	return &connect.Schema{Type: connect.TypeInt64}, nil
 }
 
-// metaOf returns the parameters in the option confluent.field_meta, and the size of all options.
+// metaOf returns the parameters in the confluent.field_meta option, and the size of all options.
 func metaOf(f protoreflect.FieldDescriptor) (params map[string]string, size int) {
 	options, err := proto.Marshal(f.Options())
 	if err != nil || len(options) == 0 {
@@ -467,7 +469,7 @@ func (c *protobufCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	b = append(b, 0) // the first message of the file
+	b = append(b, 0) // the first message in the file
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, v.Interface())
 }
 
@@ -676,8 +678,8 @@ func (c *protobufCoder) decode(data []byte) (any, error) {
 }
 
 // messageOf returns the type of a value, and the rest of the data. The data begins with the path to the message: its
-// length, the position of the outermost message in the file, and that of each nested message in the one around it. A single 0 stands for
-// the first message of the file.
+// length, the index of the outermost message in the file, and the index of each nested message in its parent. A single
+// 0 stands for the first message in the file.
 func (c *protobufCoder) messageOf(data []byte) (m protoreflect.MessageDescriptor, rest []byte, err error) {
 	next := func() int64 {
 		n, size := binary.Varint(data)
@@ -743,7 +745,7 @@ func (r *protobufReader) message(message protoreflect.Message, s *connect.Schema
 	return result, nil
 }
 
-// union returns a struct with the field of a union that is set, or nil.
+// union returns a struct that holds whichever union field is set, or nil if none is.
 func (r *protobufReader) union(message protoreflect.Message, union protoreflect.OneofDescriptor, s *connect.Schema) (any, error) {
 	set := message.WhichOneof(union)
 	if set == nil {
@@ -802,7 +804,7 @@ func (r *protobufReader) field(f protoreflect.FieldDescriptor, v protoreflect.Va
 	return r.single(f, v, s)
 }
 
-// single converts a value of a field that is not repeated, or an element of a repeated one.
+// single converts the value of a singular field, or one element of a repeated field.
 func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.Value, s *connect.Schema) (any, error) {
 	switch value := v.Interface().(type) {
 	case int32:
@@ -855,7 +857,7 @@ func fromLogicalMessage(message protoreflect.Message, s *connect.Schema) (any, e
 		}
 		result, ok := Rescale(d, scale)
 		if !ok {
-			return nil, fmt.Errorf("the decimal number %s has more than %d digits after the point, which is the scale in the schema", d, scale)
+			return nil, fmt.Errorf("the decimal number %s has more than %d decimal places, which is the scale in the schema", d, scale)
 		}
 		return result, nil
 	case connect.DateName:

@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// Registry is the schema registry for converters that do not name another one.
+// Registry is the schema registry for converters that do not configure their own.
 type Registry struct {
 	URL       string
 	Transport http.RoundTripper // nil for the default
@@ -34,7 +34,7 @@ type registered struct {
 	normalize bool
 
 	topics  map[string]*topicConverter
-	parsed  map[string]*schema.Schema // while load runs: the schemas to which the loaded one refers, by subject, version and name
+	parsed  map[string]*schema.Schema // during load: the referenced schemas, by subject, version and name
 	written map[int]decoder           // by schema id
 	kept    cost                      // the cost of all schemas
 }
@@ -45,7 +45,7 @@ type decoder struct {
 	err error
 }
 
-// format translates between the schemas of Connect and those of one format.
+// format translates between Connect schemas and the schemas of one serialization format.
 type format interface {
 	name() schema.Format
 	// text returns a schema in this format.
@@ -64,15 +64,15 @@ type coder interface {
 }
 
 const (
-	// registryTimeout limits how long a registry may take to answer.
+	// registryTimeout limits how long a registry may take to respond.
 	registryTimeout = 15 * time.Second
 	// maxReferences limits how many schemas a schema can refer to, and maxReferenceDepth how deeply.
 	maxReferences, maxReferenceDepth = 500, 50
-	// maxTopics is the number of topics for which a converter keeps schemas.
+	// maxTopics is the number of topics for which a converter caches schemas.
 	maxTopics = 1000
 )
 
-// newRegistered returns the constructor of a converter. create reads the options of the format.
+// newRegistered returns a converter constructor. The create function parses the format's options.
 func newRegistered(create func(config map[string]string) (format, error)) func(map[string]string, Options) (Converter, error) {
 	return func(config map[string]string, o Options) (Converter, error) {
 		c := &registered{key: o.Key, topics: map[string]*topicConverter{}, parsed: map[string]*schema.Schema{}, written: map[int]decoder{}}
@@ -242,7 +242,7 @@ func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 	return e, nil
 }
 
-// subject returns the subject for values. The argument record is the full name of their type.
+// subject returns the subject for values whose type has the given full record name.
 func (t *topicConverter) subject(record string) string {
 	return t.strategy.Subject(t.topic, t.key, record)
 }
@@ -256,7 +256,7 @@ func (t *topicConverter) Decode(data []byte) (*connect.Schema, any, error) {
 		return nil, nil, nil
 	}
 	if len(data) < 5 || data[0] != 0 {
-		return nil, nil, errors.New("the value does not begin with the id of a schema, so no serializer with a schema registry has written it")
+		return nil, nil, errors.New("the value does not begin with a schema id, so it was not written by a schema registry serializer")
 	}
 	id := int(int32(binary.BigEndian.Uint32(data[1:])))
 	c := t.decoder(id)
@@ -274,7 +274,7 @@ func (t *topicConverter) Decode(data []byte) (*connect.Schema, any, error) {
 	return s, value, err
 }
 
-// decoder returns the decoder for the schema with an id in the registry.
+// decoder returns the decoder for the schema with the given registry id.
 func (r *registered) decoder(id int) decoder {
 	c, ok := r.written[id]
 	if ok {
@@ -298,8 +298,8 @@ func (r *registered) decoder(id int) decoder {
 	return c
 }
 
-// versioned returns a schema with its version in the subject of the topic. Some sinks need the version to find out which of two
-// schemas is newer.
+// versioned returns a schema with its version in the topic's subject. Some sinks need the version to find out which of
+// two schemas is newer.
 func (t *topicConverter) versioned(id int, s *connect.Schema) (*connect.Schema, error) {
 	if s == nil || s.Version != 0 {
 		return s, nil
@@ -327,10 +327,10 @@ func (t *topicConverter) versioned(id int, s *connect.Schema) (*connect.Schema, 
 	return &versioned, nil
 }
 
-// load returns a coder for a schema of the registry.
+// load returns a coder for a schema from the registry.
 func (r *registered) load(ctx context.Context, found sr.Schema) (coder, error) {
 	if found.Type != typeOf(r.format.name()) {
-		return nil, fmt.Errorf("the schema has the type %s, and the converter needs %s", found.Type, r.format.name())
+		return nil, fmt.Errorf("the schema has type %s, but the converter needs %s", found.Type, r.format.name())
 	}
 	clear(r.parsed)
 	parsed, err := r.parse(ctx, found, "", 0)
@@ -340,14 +340,14 @@ func (r *registered) load(ctx context.Context, found sr.Schema) (coder, error) {
 	return r.format.open(parsed, &r.kept)
 }
 
-// parse parses a schema and those that it refers to.
+// parse parses a schema and the schemas that it references.
 func (r *registered) parse(ctx context.Context, found sr.Schema, name string, depth int) (*schema.Schema, error) {
 	source := schema.Source{Format: r.format.name(), Text: found.Schema, Name: name}
 	for _, reference := range found.References {
 		key := fmt.Sprintf("%s %d %s", reference.Subject, reference.Version, reference.Name)
 		if r.parsed[key] == nil {
 			if depth >= maxReferenceDepth || len(r.parsed) >= maxReferences {
-				return nil, errors.New("the schema refers to too many others")
+				return nil, errors.New("the schema has too many references")
 			}
 			other, err := r.client.SchemaByVersion(ctx, reference.Subject, reference.Version)
 			if err != nil {
@@ -362,17 +362,18 @@ func (r *registered) parse(ctx context.Context, found sr.Schema, name string, de
 	return schema.Parse(source)
 }
 
-// explainRegistry returns a *connect.RetryError unless the registry refuses the schema or does not have it. In these two cases,
-// the record is the problem. After any other error, such as a wrong password, the worker must not skip the record.
+// explainRegistry returns a *connect.RetryError unless the registry rejects the schema or does not have it. In these
+// two cases, the record is the problem. After any other error, such as a wrong password, the worker must not skip the
+// record.
 func explainRegistry(err error) error {
 	var refused *sr.ResponseError
 	if !errors.As(err, &refused) {
-		return &connect.RetryError{Err: fmt.Errorf("the schema registry does not answer: %w", err)}
+		return &connect.RetryError{Err: fmt.Errorf("the schema registry is not responding: %w", err)}
 	}
-	if refused.ErrorCode == 0 { // another server, whose response may be secret
-		return &connect.RetryError{Err: fmt.Errorf("the server at schema.registry.url is not a schema registry: it answered %d %s", refused.StatusCode, http.StatusText(refused.StatusCode))}
+	if refused.ErrorCode == 0 { // some other server, whose response body may contain secrets
+		return &connect.RetryError{Err: fmt.Errorf("the server at schema.registry.url is not a schema registry: it returned %d %s", refused.StatusCode, http.StatusText(refused.StatusCode))}
 	}
-	err = fmt.Errorf("the schema registry refuses the request: %w", refused)
+	err = fmt.Errorf("the schema registry rejected the request: %w", refused)
 	switch refused.StatusCode {
 	case http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity:
 		return err

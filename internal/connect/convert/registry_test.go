@@ -64,7 +64,7 @@ func newConverter(t *testing.T, class, url string, options ...string) convert.Co
 	return c
 }
 
-// asJSON returns a value with its schema in the form of JsonConverter. It leaves out the version of the schema, which can come
+// asJSON returns a value with its schema in JsonConverter's format. It omits the schema version, which can come
 // from the registry.
 func asJSON(t *testing.T, s *connect.Schema, value any) string {
 	t.Helper()
@@ -101,7 +101,7 @@ func TestRegistryConvertersKeepValues(t *testing.T) {
 			}
 			data, err := c.Encode(s, value)
 			if err != nil {
-				t.Logf("%s refuses %s: %v", class, line.Input, err)
+				t.Logf("%s rejects %s: %v", class, line.Input, err)
 				refused++
 				continue
 			}
@@ -112,7 +112,7 @@ func TestRegistryConvertersKeepValues(t *testing.T) {
 			}
 			compared++
 			want := asJSON(t, s, value)
-			if class == "AvroConverter" { // it has changed invalid names
+			if class == "AvroConverter" { // it has sanitized invalid names
 				want = strings.ReplaceAll(want, `"d.e"`, `"d_e"`)
 			}
 			if got := asJSON(t, gotSchema, got); !sameJSON([]byte(got), []byte(want)) {
@@ -120,7 +120,7 @@ func TestRegistryConvertersKeepValues(t *testing.T) {
 			}
 		}
 		if compared == 0 || refused > compared/10 {
-			t.Errorf("%s: compared %d values, and the converter refused %d", class, compared, refused)
+			t.Errorf("%s: compared %d values, and the converter rejected %d", class, compared, refused)
 		}
 	}
 }
@@ -144,7 +144,7 @@ func ann() *connect.Struct {
 		Set("home", connect.NewStruct(home).Set("city", "Bonn"))
 }
 
-// TestRegisteredSchemas checks the schemas that the converters register: those of Confluent's converters have the same content.
+// TestRegisteredSchemas checks that the converters register the same schemas as Confluent's converters.
 func TestRegisteredSchemas(t *testing.T) {
 	url := startRegistry(t)
 	for class, want := range map[string][]string{
@@ -243,7 +243,7 @@ func TestForeignSchemas(t *testing.T) {
 		t.Errorf("incompatible schema: %v", err)
 	}
 	if _, err := convert.ForTopic(newConverter(t, "AvroConverter", url, "auto.register.schemas", "false"), "new").Encode(person, ann()); err == nil {
-		t.Error("the converter has used a schema that is not registered")
+		t.Error("the converter used a schema that is not registered")
 	}
 	var temporary *connect.RetryError
 	if _, _, err := newConverter(t, "AvroConverter", "http://127.0.0.1:1").Decode(data); !errors.As(err, &temporary) {
@@ -275,7 +275,7 @@ func TestInvalidRegistryOptions(t *testing.T) {
 	}
 }
 
-// TestEnumWithoutType decodes values of JSON schemas that list the values, but do not say which type they have.
+// TestEnumWithoutType decodes values for JSON schemas that list enum values without specifying their type.
 func TestEnumWithoutType(t *testing.T) {
 	url := startRegistry(t)
 	c := newConverter(t, "JsonSchemaConverter", url)
@@ -291,7 +291,7 @@ func TestEnumWithoutType(t *testing.T) {
 	}
 }
 
-// TestAllOf decodes values of JSON schemas that combine several parts.
+// TestAllOf decodes values for JSON schemas that combine several parts.
 func TestAllOf(t *testing.T) {
 	url := startRegistry(t)
 	c := newConverter(t, "JsonSchemaConverter", url)

@@ -83,7 +83,7 @@ func ParseSchema(text []byte) (*connect.Schema, error) {
 	return s.schema(new(jsonConverter))
 }
 
-// jsonSchema is the JSON form of a schema, or of a field of a struct.
+// jsonSchema is the JSON form of a schema, or of a struct field.
 type jsonSchema struct {
 	Type       string            `json:"type"`
 	Items      *jsonSchema       `json:"items"`

@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// Values translates single values and schemas between Go and JSON. The format is that of Kafka Connect's JsonConverter, but null
-// stays null if the schema has a default. It must not be used concurrently.
+// Values translates individual values and schemas between Go and JSON. It uses the same format as Kafka Connect's
+// JsonConverter, except that null stays null even if the schema has a default. It must not be used concurrently.
 type Values struct{ c jsonConverter }
 
 // NewValues returns an empty Values.
@@ -21,7 +21,7 @@ func (v *Values) AppendSchema(b []byte, schema *connect.Schema) ([]byte, error) 
 	return v.c.appendSchema(b, schema)
 }
 
-// Schema parses a schema. It returns the same one for the same text.
+// Schema parses a schema. It returns the same pointer for the same text.
 func (v *Values) Schema(text []byte) (*connect.Schema, error) { return v.c.schemaOf(text) }
 
 // AppendValue appends a value. The schema can be nil.
@@ -39,8 +39,8 @@ func (v *Values) Value(schema *connect.Schema, text []byte) (any, error) {
 	return v.c.valueOf(schema, parsed)
 }
 
-// Integers replaces each json.Number in a value with an int64 or a float64. An integer that is too large for an int64 stays as it
-// is, so that it loses no digits.
+// Integers replaces each json.Number in a value with an int64 or a float64. An integer that is too large for an int64
+// remains a json.Number, so that it loses no digits.
 func Integers(value any) any {
 	switch v := value.(type) {
 	case json.Number:

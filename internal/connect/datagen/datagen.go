@@ -1,8 +1,8 @@
 // Package datagen implements a connector that generates random records, so that new users see data immediately.
 //
-// It understands the configuration of Confluent's connector. The records have the same fields, but other values. Apart from
-// times, a record depends only on the seed, the task and the record's number. So a connector continues after a restart as if it
-// had not stopped.
+// It understands the configuration of Confluent's connector. The records have the same fields but different values.
+// Apart from timestamps, a record depends only on the seed, the task and the record's number. So a connector continues
+// after a restart as if it had not stopped.
 package datagen
 
 import (
@@ -23,9 +23,9 @@ func Plugin(version string) *connect.Plugin {
 		Class: "io.confluent.kafka.connect.datagen.DatagenConnector", Version: version, Source: newSource, Tasks: worker.Numbered,
 		Options: []connect.Option{
 			{Name: "kafka.topic", Required: true, Importance: "HIGH", Doc: "The topic for the records."},
-			{Name: "quickstart", Required: true, Allowed: slices.Sorted(maps.Keys(kinds)), Importance: "HIGH", Doc: "The kind of records."},
-			{Name: "max.interval", Type: connect.LongOption, Default: "500", Importance: "HIGH", Doc: "The longest pause between two records of a task, in milliseconds. The average pause is half as long. With 0, a task writes as fast as it can.", Check: notNegative},
-			{Name: "iterations", Type: connect.LongOption, Default: "-1", Importance: "HIGH", Doc: "The number of records of each task; -1 means no limit."},
+			{Name: "quickstart", Required: true, Allowed: slices.Sorted(maps.Keys(kinds)), Importance: "HIGH", Doc: "The kind of records to generate."},
+			{Name: "max.interval", Type: connect.LongOption, Default: "500", Importance: "HIGH", Doc: "The longest pause between a task's records, in milliseconds. The average pause is half as long. With 0, a task writes as fast as it can.", Check: notNegative},
+			{Name: "iterations", Type: connect.LongOption, Default: "-1", Importance: "HIGH", Doc: "The number of records that each task writes; -1 means no limit."},
 			{Name: "random.seed", Type: connect.LongOption, Default: "0", Importance: "LOW", Doc: "Connectors with the same seed generate the same records."},
 		},
 	}
@@ -38,16 +38,16 @@ func notNegative(s string) error {
 	return nil
 }
 
-// maxBatch is the largest number of records that are written together.
+// maxBatch is the maximum number of records in a batch.
 const maxBatch = 1000
 
 type source struct {
 	topic      string
 	kind       *kind
 	task, seed int64
-	next, last int64 // the number of the next record, beginning with 0, and how many records the task writes, or -1 for no limit
+	next, last int64 // the next record's zero-based number, and the total number to write (-1 for no limit)
 	interval   time.Duration
-	due        time.Time // of the next record
+	due        time.Time // when the next record is due
 }
 
 func newSource(_ context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
@@ -66,7 +66,7 @@ func (s *source) Close() error { return nil }
 func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	wait := time.Until(s.due)
 	if s.last >= 0 && s.next >= s.last {
-		wait = time.Minute // all records are written
+		wait = time.Minute // all records have been written
 	}
 	if wait > 0 {
 		select {

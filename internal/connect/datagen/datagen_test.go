@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/datagen"
 )
 
-// generate returns the records of a task from a position on.
+// generate returns a task's records, starting at the given position.
 func generate(t *testing.T, kind, task string, position map[string]any) []connect.SourceRecord {
 	t.Helper()
 	config := connect.Config{"kafka.topic": "t", "quickstart": kind, "max.interval": "0", "iterations": "20", "random.seed": "7", "gregor.task": task}
@@ -51,7 +51,7 @@ func TestAllKindsMatchTheirSchemas(t *testing.T) {
 	}
 }
 
-func TestRestartContinues(t *testing.T) {
+func TestSourceResumesAfterRestart(t *testing.T) {
 	all, other := generate(t, "stock_trades", "0", nil), generate(t, "stock_trades", "1", nil)
 	rest := generate(t, "stock_trades", "0", all[4].Position)
 	if len(rest) != 15 || !reflect.DeepEqual(rest[0].Value, all[5].Value) {

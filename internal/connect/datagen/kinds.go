@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// kind defines the fields of one kind of records, and how their values are generated.
+// kind defines the fields of one kind of record, and how their values are generated.
 type kind struct {
 	schema   *connect.Schema
 	keyField int
@@ -29,7 +29,7 @@ func (k *kind) record(random *rand.Rand, number int64, now time.Time) *connect.S
 	return s
 }
 
-// field is a field of a kind of records.
+// field describes one field of a generated record.
 type field struct {
 	name   string
 	schema *connect.Schema
@@ -65,7 +65,7 @@ func oneOf(texts ...string) value {
 	return func(random *rand.Rand, _ int64, _ time.Time) any { return texts[random.IntN(len(texts))] }
 }
 
-// numberedText returns a text such as User_3.
+// numberedText generates strings such as User_3.
 func numberedText(prefix string, most int) value {
 	return func(random *rand.Rand, _ int64, _ time.Time) any {
 		return fmt.Sprintf("%s_%d", prefix, 1+random.IntN(most))
@@ -76,7 +76,7 @@ func between(from, to int) value {
 	return func(random *rand.Rand, _ int64, _ time.Time) any { return int32(from + random.IntN(to-from+1)) }
 }
 
-// amount returns a number with two digits after the point.
+// amount generates numbers with two decimal places.
 func amount(from, to float64) value {
 	return func(random *rand.Rand, _ int64, _ time.Time) any {
 		return math.Round((from+random.Float64()*(to-from))*100) / 100
@@ -94,7 +94,7 @@ func address(random *rand.Rand, _ int64, _ time.Time) any {
 
 var users = numberedText("User", 9)
 
-// kinds are the kinds of records by their names in the option quickstart.
+// kinds maps each value of the quickstart option to a kind of record.
 var kinds = map[string]*kind{
 	"orders": newKind("orders", "orderid",
 		field{"ordertime", long, now}, field{"orderid", integer, count32}, field{"itemid", text, numberedText("Item", 500)},

@@ -15,12 +15,12 @@ type Batch struct {
 	most, bytes int
 }
 
-// NewBatch returns an empty batch. The option max.batch.size limits how many records it can have.
+// NewBatch returns an empty batch. The max.batch.size option limits how many records it can hold.
 func NewBatch(config connect.Config) *Batch {
 	return &Batch{most: max(config.Int("max.batch.size"), 1)}
 }
 
-// Add adds records. The argument bytes is the size of the data from which they were made.
+// Add adds records. The bytes argument is the size of the data from which they were made.
 func (b *Batch) Add(bytes int, records ...connect.SourceRecord) {
 	b.Records = append(b.Records, records...)
 	b.bytes += bytes
@@ -38,11 +38,11 @@ func (b *Batch) Take() []connect.SourceRecord {
 	return records
 }
 
-// Copy marks the records of a snapshot: their field "source" says whether a record is the first or the last one. So Copy holds
-// back each record until it knows whether another one follows.
+// Copy marks the records of a snapshot: their "source" field says whether a record is the first or the last one. So
+// Copy holds back each record until it knows whether another one follows.
 type Copy struct {
 	held         *connect.SourceRecord
-	any, inTable bool // whether there was a row, in any table and in the current one
+	any, inTable bool // whether a row has been seen in any table, and in the current table
 	ended        bool
 }
 
@@ -78,8 +78,8 @@ func (c *Copy) EndTable() {
 }
 
 // End marks the last record of the snapshot, and returns it with the given source and position. If there were no rows, it returns a record
-// that only stores the position. Otherwise, the next task would copy all rows again, and skip the changes before. After the first call, End
-// returns nothing.
+// that only stores the position. Without that record, the next task would take a new snapshot and miss the changes made
+// in between. After the first call, End returns nothing.
 func (c *Copy) End(source, position map[string]any) []connect.SourceRecord {
 	if c.ended {
 		return nil
@@ -101,7 +101,7 @@ func (c *Copy) origin() *connect.Struct {
 
 // heartbeat tracks when the next heartbeat is due.
 type heartbeat struct {
-	interval time.Duration // 0 if there are none
+	interval time.Duration // 0 if heartbeats are disabled
 	last     time.Time
 }
 
@@ -110,7 +110,8 @@ var (
 	heartbeatValue = &connect.Schema{Type: connect.TypeStruct, Name: "io.debezium.connector.common.Heartbeat", Version: 1, Fields: []connect.Field{Field("ts_ms", connect.TypeInt64)}}
 )
 
-// UntilHeartbeat returns how long a connector may wait for changes before it calls Heartbeat. It is at most longest.
+// UntilHeartbeat returns how long a connector may wait for changes before it calls Heartbeat. The result is capped at
+// the longest argument.
 func (c *Changes) UntilHeartbeat(longest time.Duration) time.Duration {
 	if c.heartbeat.interval <= 0 {
 		return longest
@@ -118,7 +119,7 @@ func (c *Changes) UntilHeartbeat(longest time.Duration) time.Duration {
 	return min(longest, max(time.Until(c.heartbeat.last.Add(c.heartbeat.interval)), 0))
 }
 
-// Heartbeat returns a record for the topic of heartbeats if one is due.
+// Heartbeat returns a record for the heartbeat topic if one is due.
 func (c *Changes) Heartbeat(position map[string]any) []connect.SourceRecord {
 	if c.heartbeat.interval <= 0 || time.Since(c.heartbeat.last) < c.heartbeat.interval {
 		return nil

@@ -2,7 +2,7 @@ package debezium
 
 import "testing"
 
-// TestEmptySnapshotStoresPosition checks that a snapshot without rows does not begin again after a restart.
+// TestEmptySnapshotStoresPosition checks that a snapshot without rows is not repeated after a restart.
 func TestEmptySnapshotStoresPosition(t *testing.T) {
 	var c Copy
 	end := c.End(map[string]any{"server": "p"}, map[string]any{"lsn": int64(1)})

@@ -1,5 +1,5 @@
-// Package debezium contains the common parts of the connectors that follow the changes of databases. These connectors have
-// the options and the records of Debezium, so existing configurations and consumers work unchanged.
+// Package debezium contains the code that the change data capture connectors share. These connectors use Debezium's
+// options and record format, so existing configurations and consumers work unchanged.
 package debezium
 
 import (
@@ -11,31 +11,31 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// Version is the version of the connector in its records.
+// Version is the connector version reported in records.
 const Version = "3.7.1.Final"
 
-// Options returns the options that all these connectors have. The argument container is what the database calls a group of
-// tables, such as "schema", and table is the name of a table in an example.
+// Options returns the options that all these connectors share. The container argument is what the database calls a
+// group of tables, such as "schema", and table is a table name to use in examples.
 func Options(container, table string) []connect.Option {
 	database, filters := "Database", "Filters"
 	expressions := func(name, doc string) connect.Option { return connect.Option{Name: name, Group: filters, Doc: doc} }
 	return []connect.Option{
-		{Name: "topic.prefix", Required: true, Importance: "HIGH", Group: database, Doc: "The names of topics begin with it: prefix." + container + ".table."},
-		expressions(container+".include.list", "Regular expressions for the names of "+container+"s."),
-		expressions(container+".exclude.list", "Regular expressions for the names of "+container+"s to leave out."),
-		expressions("table.include.list", "Regular expressions for tables, such as "+table+"."),
-		expressions("table.exclude.list", "Regular expressions for tables to leave out."),
-		expressions("column.include.list", "Regular expressions for columns, such as "+table+".price."),
-		expressions("column.exclude.list", "Regular expressions for columns to leave out."),
-		{Name: "decimal.handling.mode", Default: "precise", Allowed: []string{"precise", "double", "string"}, Group: database, Doc: "The form of decimal numbers: exact numbers (precise), floating-point numbers (double), or texts (string)."},
-		{Name: "skipped.operations", Default: "t", Group: database, Doc: "Changes to leave out: c, u, d and t for rows that are created, updated or deleted, and for truncated tables; or none."},
-		{Name: "tombstones.on.delete", Type: connect.BoolOption, Default: "true", Group: database, Doc: "Whether a record without a value follows each deletion, so that compaction can remove the key."},
-		{Name: "max.batch.size", Type: connect.IntOption, Default: "2048", Importance: "LOW", Group: database, Doc: "The largest number of records that the connector writes at a time."},
-		{Name: "heartbeat.interval.ms", Type: connect.IntOption, Default: "0", Importance: "LOW", Group: database, Doc: "The time between two records in the topic __debezium-heartbeat.prefix. 0 turns them off."},
+		{Name: "topic.prefix", Required: true, Importance: "HIGH", Group: database, Doc: "The prefix for topic names, which have the form prefix." + container + ".table."},
+		expressions(container+".include.list", "Regular expressions for the "+container+"s to include."),
+		expressions(container+".exclude.list", "Regular expressions for the "+container+"s to exclude."),
+		expressions("table.include.list", "Regular expressions for the tables to include, such as "+table+"."),
+		expressions("table.exclude.list", "Regular expressions for the tables to exclude."),
+		expressions("column.include.list", "Regular expressions for the columns to include, such as "+table+".price."),
+		expressions("column.exclude.list", "Regular expressions for the columns to exclude."),
+		{Name: "decimal.handling.mode", Default: "precise", Allowed: []string{"precise", "double", "string"}, Group: database, Doc: "How to represent decimal numbers: as exact numbers (precise), floating-point numbers (double), or strings (string)."},
+		{Name: "skipped.operations", Default: "t", Group: database, Doc: "The operations to skip: c (create), u (update), d (delete), t (truncate), or none."},
+		{Name: "tombstones.on.delete", Type: connect.BoolOption, Default: "true", Group: database, Doc: "Whether a tombstone follows each deletion, so that compaction can remove the key."},
+		{Name: "max.batch.size", Type: connect.IntOption, Default: "2048", Importance: "LOW", Group: database, Doc: "The maximum number of records that the connector writes at a time."},
+		{Name: "heartbeat.interval.ms", Type: connect.IntOption, Default: "0", Importance: "LOW", Group: database, Doc: "How often to write a heartbeat to the topic __debezium-heartbeat.prefix. 0 disables heartbeats."},
 	}
 }
 
-// Filter decides which tables and columns are in the records. As in Debezium, its expressions ignore case.
+// Filter decides which tables and columns are captured. As in Debezium, its expressions are case-insensitive.
 type Filter struct {
 	container string
 	lists     map[string][]*regexp.Regexp
@@ -43,7 +43,7 @@ type Filter struct {
 
 var errBothLists = errors.New("use either an include list or an exclude list")
 
-// NewFilter returns the filter of a configuration. The argument container is that of Options.
+// NewFilter returns the filter for a configuration. The container argument is the same as for Options.
 func NewFilter(config connect.Config, container string) (*Filter, error) {
 	f := &Filter{container, map[string][]*regexp.Regexp{}}
 	for _, kind := range []string{container, "table", "column"} {
@@ -71,12 +71,12 @@ func (f *Filter) allows(kind, name string) bool {
 	return (len(include) == 0 || matches(include)) && !matches(f.lists[kind+".exclude.list"])
 }
 
-// Table reports whether records contain the changes of a table.
+// Table reports whether a table's changes are captured.
 func (f *Filter) Table(container, table string) bool {
 	return f.allows(f.container, container) && f.allows("table", container+"."+table)
 }
 
-// Column reports whether records contain a column.
+// Column reports whether a column is captured.
 func (f *Filter) Column(container, table, column string) bool {
 	return f.allows("column", container+"."+table+"."+column)
 }

@@ -12,9 +12,9 @@ func TestFilterIgnoresCase(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !f.Table("public", "users") || f.Table("public", "Logs") || f.Table("other", "users") {
-		t.Error("the filter selects other tables")
+		t.Error("the filter selects the wrong tables")
 	}
 	if f.Column("public", "users", "ssn") || !f.Column("public", "users", "name") {
-		t.Error("the filter selects other columns")
+		t.Error("the filter selects the wrong columns")
 	}
 }

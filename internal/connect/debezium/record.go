@@ -25,22 +25,22 @@ var transactionSchema = &connect.Schema{
 	Fields: []connect.Field{Field("id", connect.TypeString), Field("total_order", connect.TypeInt64), Field("data_collection_order", connect.TypeInt64)},
 }
 
-// headerSchema is the schema of the headers that say which connector has written a record.
+// headerSchema is the schema of the headers that say which connector wrote a record.
 var headerSchema = &connect.Schema{Type: connect.TypeString}
 
-// Changes makes records from the changes of a database.
+// Changes turns database changes into records.
 type Changes struct {
 	Source            map[string]any // the source partition of all records
 	connector, prefix string
 	tombstones        bool
 	skipped           string // skipped.operations
 	headers           []connect.Header
-	origin            *connect.Schema // of the field "source"
+	origin            *connect.Schema // the schema of the "source" field
 	heartbeat         heartbeat
 }
 
-// NewChanges returns the Changes of a connector, such as "postgresql". The argument more contains the fields of "source"
-// that depend on the database.
+// NewChanges returns the Changes for a connector, such as "postgresql". The more argument lists the database-specific
+// fields of "source".
 func NewChanges(config connect.Config, connector string, more ...connect.Field) *Changes {
 	prefix := config["topic.prefix"]
 	c := &Changes{
@@ -64,12 +64,12 @@ func NewChanges(config connect.Config, connector string, more ...connect.Field) 
 	return c
 }
 
-// Skips reports whether the connector leaves out changes of a kind.
+// Skips reports whether the connector skips changes with the given operation.
 func (c *Changes) Skips(op string) bool {
 	return c.skipped != "none" && strings.Contains(c.skipped, op)
 }
 
-// Origin returns the field "source" of a record. The caller sets the fields that depend on the database.
+// Origin returns a record's "source" field. The caller sets the database-specific fields.
 func (c *Changes) Origin(at time.Time, snapshot, database string) *connect.Struct {
 	return connect.NewStruct(c.origin).
 		Set("version", Version).Set("connector", c.connector).Set("name", c.prefix).Set("snapshot", snapshot).Set("db", database).
@@ -81,14 +81,14 @@ type Table struct {
 	Topic    string
 	Row      *connect.Schema
 	key      *connect.Schema // nil if the table has no primary key
-	columns  []int           // the positions of the primary key in Row
+	columns  []int           // the indexes of the primary key columns in Row
 	envelope *connect.Schema
 }
 
-// invalidTopic matches what a topic's name cannot contain.
+// invalidTopic matches characters that are not allowed in topic names.
 var invalidTopic = regexp.MustCompile(`[^a-zA-Z0-9._-]`)
 
-// NewTable returns the description for a table with the given columns and primary key.
+// NewTable returns the description of a table with the given columns and primary key.
 func (c *Changes) NewTable(container, name string, columns []connect.Field, key []string) (*Table, error) {
 	t := &Table{Topic: invalidTopic.ReplaceAllString(c.prefix+"."+container+"."+name, "_")}
 	t.Row = &connect.Schema{Type: connect.TypeStruct, Optional: true, Name: t.Topic + ".Value", Fields: columns}
@@ -98,7 +98,7 @@ func (c *Changes) NewTable(container, name string, columns []connect.Field, key 
 	for _, column := range key {
 		i := t.Row.Field(column)
 		if i < 0 {
-			return nil, fmt.Errorf("the column %s of %s.%s is excluded, but it belongs to the primary key", column, container, name)
+			return nil, fmt.Errorf("the column %s of %s.%s is excluded, but it is part of the primary key", column, container, name)
 		}
 		t.columns = append(t.columns, i)
 		t.key.Fields = append(t.key.Fields, columns[i])
@@ -114,8 +114,8 @@ func (c *Changes) NewTable(container, name string, columns []connect.Field, key 
 	return t, nil
 }
 
-// Key returns the primary key of a row. It returns nil if the table has none, or if the row lacks a part of the key: with REPLICA
-// IDENTITY USING INDEX, PostgreSQL only sends the columns of that index for an old row.
+// Key returns the primary key of a row. It returns nil if the table has none, or if the row lacks part of the key: with
+// REPLICA IDENTITY USING INDEX, PostgreSQL only sends the columns of that index for an old row.
 func (t *Table) Key(row *connect.Struct) any {
 	if t.key == nil || row == nil {
 		return nil
@@ -129,7 +129,8 @@ func (t *Table) Key(row *connect.Struct) any {
 	return key
 }
 
-// record returns the record for a change of a row. The argument key is nil if the table has no primary key, or if the key is not known.
+// record returns the record for a row change. The key argument is nil if the table has no primary key, or if the key is
+// not known.
 func (c *Changes) record(t *Table, op string, key any, before, after, origin *connect.Struct) connect.SourceRecord {
 	now := time.Now()
 	value := connect.NewStruct(t.envelope).Set("source", origin).Set("op", op).
@@ -148,9 +149,9 @@ func (c *Changes) record(t *Table, op string, key any, before, after, origin *co
 	return r
 }
 
-// Records returns the records for a change. The operation op is c, u, d or t, as in the option skipped.operations, or r for a row
-// that existed before the connector started. The argument oldKey is the primary key of the row before the change, or nil if it is
-// not known. A change of the primary key deletes one row and creates another.
+// Records returns the records for a change. The operation op is c, u, d or t, as in the skipped.operations option, or r
+// for a row that existed before the connector started. The oldKey argument is the row's primary key before the
+// change, or nil if it is not known. Changing the primary key deletes one row and creates another.
 func (c *Changes) Records(t *Table, op string, before, after *connect.Struct, oldKey any, origin *connect.Struct) []connect.SourceRecord {
 	key := t.Key(after)
 	switch {

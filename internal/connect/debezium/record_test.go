@@ -24,11 +24,11 @@ func TestTruncationHasNoKey(t *testing.T) {
 	r := c.Records(table, "t", nil, nil, nil, connect.NewStruct(c.origin))[0]
 	key, err := convert.NewPlain().Encode(r.KeySchema, r.Key)
 	if key != nil || err != nil {
-		t.Errorf("got the key %q and the error %v", key, err)
+		t.Errorf("got key %q and error %v", key, err)
 	}
 }
 
-// TestOldRowWithoutKey updates a row of which the database has only sent a column that is not part of the primary key.
+// TestOldRowWithoutKey updates a row for which the database sent only a non-key column as the old value.
 func TestOldRowWithoutKey(t *testing.T) {
 	c, table := orders(t)
 	before := connect.NewStruct(table.Row).Set("note", "a")

@@ -28,8 +28,8 @@ func DecimalSchema(precision, scale int) *connect.Schema {
 	return schema
 }
 
-// Decimal returns the schema of a decimal column for a value of decimal.handling.mode, and a function that converts the
-// text of a number. exact is the schema for the mode "precise", in which records contain the exact number.
+// Decimal returns the schema of a decimal column for the given decimal.handling.mode, and a function that parses a
+// number. exact is the schema for "precise" mode, in which records contain the exact number.
 func Decimal(mode string, exact *connect.Schema) (*connect.Schema, func(text string) (any, error)) {
 	switch mode {
 	case "string":
@@ -46,7 +46,7 @@ func Decimal(mode string, exact *connect.Schema) (*connect.Schema, func(text str
 	}
 }
 
-// Zero returns the value that a record contains if the value of a column is missing, but the column does not allow NULL.
+// Zero returns the placeholder that a record contains when the value of a NOT NULL column is missing.
 func Zero(s *connect.Schema) any {
 	switch {
 	case s.Name == "io.debezium.time.ZonedTimestamp":
@@ -89,8 +89,8 @@ func Zero(s *connect.Schema) any {
 
 const timePrefix = "io.debezium.time."
 
-// Logical returns the logical type of a schema: decimal, date, time, timestamp, zoned, json or uuid. These names are the same for the
-// schemas of Debezium and Kafka Connect. Logical returns "" for all other types.
+// Logical returns the logical type of a schema: decimal, date, time, timestamp, zoned, json or uuid. These names are
+// the same for Debezium and Kafka Connect schemas. Logical returns "" for all other types.
 func Logical(schema *connect.Schema) string {
 	if schema == nil {
 		return ""
@@ -114,7 +114,7 @@ func Logical(schema *connect.Schema) string {
 	return ""
 }
 
-// Time returns the point in time that a value of a logical type stands for. Debezium's values are numbers or texts.
+// Time returns the point in time that a value of a logical type stands for. Debezium's values are numbers or strings.
 func Time(schema *connect.Schema, value any) (t time.Time, ok bool) {
 	switch v := value.(type) {
 	case time.Time:
@@ -136,7 +136,8 @@ func Time(schema *connect.Schema, value any) (t time.Time, ok bool) {
 	return time.Time{}, false
 }
 
-// Unwrap returns the new row in the value of a change record, or nil if the row was deleted. It does not change other values.
+// Unwrap returns the new row from a change record's value, or nil if the row was deleted. It returns any other value
+// unchanged.
 func Unwrap(value any) any {
 	s, ok := value.(*connect.Struct)
 	if ok && strings.HasSuffix(s.Schema.Name, ".Envelope") && s.Schema.Field("after") >= 0 && s.Schema.Field("op") >= 0 {

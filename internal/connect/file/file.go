@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// Plugins returns the connectors. The version is that of Kafka Connect.
+// Plugins returns the connectors. The version argument is the Kafka Connect version.
 func Plugins(version string) []*connect.Plugin {
 	return []*connect.Plugin{
 		{
@@ -23,13 +23,13 @@ func Plugins(version string) []*connect.Plugin {
 			Options: []connect.Option{
 				{Name: "file", Required: true, Importance: "HIGH", File: connect.FileName, Doc: "The file to read. If it does not exist, the connector waits for it."},
 				{Name: "topic", Required: true, Importance: "HIGH", Doc: "The topic for the lines."},
-				{Name: "batch.size", Type: connect.IntOption, Default: "2000", Importance: "LOW", Doc: "The largest number of lines that the connector writes at a time."},
+				{Name: "batch.size", Type: connect.IntOption, Default: "2000", Importance: "LOW", Doc: "The maximum number of lines that the connector writes at a time."},
 			},
 		},
 		{
 			Class: "org.apache.kafka.connect.file.FileStreamSinkConnector", Version: version, Sink: newSink,
 			Options: []connect.Option{
-				{Name: "file", Required: true, Importance: "HIGH", File: connect.FileName, Doc: "The file to which the connector appends the values of records, one in each line."},
+				{Name: "file", Required: true, Importance: "HIGH", File: connect.FileName, Doc: "The file to which the connector appends record values, one per line."},
 			},
 		},
 	}
@@ -38,10 +38,10 @@ func Plugins(version string) []*connect.Plugin {
 // pollPause is how often the source checks a file for new lines.
 const pollPause = 200 * time.Millisecond
 
-// maxLine is the length of the longest line. It is less than the size of the largest record that brokers accept by default.
+// maxLine is the maximum line length. It is below the brokers' default maximum record size.
 const maxLine = 1_000_000
 
-var errLongLine = errors.New("the file has a line with more than 1,000,000 bytes")
+var errLongLine = errors.New("the file has a line longer than 1,000,000 bytes")
 
 // source reads lines. Its position is the number of bytes before the next line.
 type source struct {
@@ -90,7 +90,7 @@ func (s *source) read() (records []connect.SourceRecord, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if info.Size() < s.position { // the file was emptied or replaced
+	if info.Size() < s.position { // the file was truncated or replaced
 		s.position = 0
 	}
 	if _, err := s.file.Seek(s.position, io.SeekStart); err != nil {
@@ -99,7 +99,7 @@ func (s *source) read() (records []connect.SourceRecord, err error) {
 	s.reader.Reset(s.file)
 	for len(records) < s.batch {
 		line, err := s.reader.ReadSlice('\n')
-		if err == io.EOF { // the end of the line is not there yet
+		if err == io.EOF { // the line is not complete yet
 			break
 		} else if errors.Is(err, bufio.ErrBufferFull) {
 			return nil, errLongLine
@@ -123,7 +123,7 @@ func (s *source) Close() error {
 	return s.file.Close()
 }
 
-// sink appends the values of records.
+// sink appends record values to a file.
 type sink struct{ file *os.File }
 
 func newSink(_ context.Context, config connect.Config) (connect.Sink, error) {

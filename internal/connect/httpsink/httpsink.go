@@ -1,7 +1,7 @@
 // Package httpsink implements a connector that sends records to an HTTP server.
 //
-// It understands the configuration of Aiven's connector, and the most common options of Confluent's. It sends the records of a
-// partition one after the other, so records with the same key arrive in order.
+// It understands the configuration of Aiven's connector, and the most common options of Confluent's. It sends each
+// partition's records sequentially, so records with the same key arrive in order.
 package httpsink
 
 import (
@@ -24,10 +24,10 @@ import (
 func Plugins(version string) []*connect.Plugin {
 	batches, login := "Batches", "Login"
 	common := []connect.Option{
-		{Name: "batch.prefix", Group: batches, Doc: "The text before the records, if a request can have several."},
-		{Name: "batch.suffix", Group: batches, Doc: "The text after the records, if a request can have several."},
-		{Name: "oauth2.client.id", Group: login, Doc: "The id of the connector at the OAuth provider."},
-		{Name: "oauth2.client.secret", Type: connect.PasswordOption, Group: login, Doc: "The secret that belongs to this id."},
+		{Name: "batch.prefix", Group: batches, Doc: "The text before the records when batching is enabled."},
+		{Name: "batch.suffix", Group: batches, Doc: "The text after the records when batching is enabled."},
+		{Name: "oauth2.client.id", Group: login, Doc: "The connector's OAuth client id."},
+		{Name: "oauth2.client.secret", Type: connect.PasswordOption, Group: login, Doc: "The connector's OAuth client secret."},
 		{Name: "oauth2.client.scope", Group: login, Doc: "The scope of the tokens that the connector asks for."},
 	}
 	return []*connect.Plugin{
@@ -37,13 +37,13 @@ func Plugins(version string) []*connect.Plugin {
 			Options: append([]connect.Option{
 				address("http.url"), method("http.method"),
 				{Name: "http.timeout", Type: connect.IntOption, Default: "30", Importance: "LOW", Doc: "How many seconds the connector waits for a response."},
-				{Name: "http.headers.content.type", Doc: "The type of the body. By default, it is application/json."},
-				{Name: "http.headers.additional", Type: connect.ListOption, Doc: "More headers, such as X-Topic:${topic},X-Source:kafka."},
-				{Name: "http.authorization.type", Default: "none", Allowed: []string{"none", "static", "oauth2"}, Group: login, Doc: "How the connector logs in: with a fixed header, or with tokens of an OAuth provider."},
-				{Name: "http.headers.authorization", Type: connect.PasswordOption, Group: login, Doc: "The header Authorization, for the type \"static\"."},
-				{Name: "oauth2.access.token.url", Group: login, Doc: "The address that returns tokens.", Check: checkURL},
-				{Name: "batching.enabled", Type: connect.BoolOption, Default: "false", Group: batches, Doc: "Whether a request can have several records."},
-				{Name: "batch.max.size", Type: connect.IntOption, Default: "500", Group: batches, Doc: "The largest number of records in a request."},
+				{Name: "http.headers.content.type", Doc: "The body's content type; application/json by default."},
+				{Name: "http.headers.additional", Type: connect.ListOption, Doc: "Additional headers, such as X-Topic:${topic},X-Source:kafka."},
+				{Name: "http.authorization.type", Default: "none", Allowed: []string{"none", "static", "oauth2"}, Group: login, Doc: "How the connector logs in: with a fixed header, or with tokens from an OAuth provider."},
+				{Name: "http.headers.authorization", Type: connect.PasswordOption, Group: login, Doc: "The Authorization header, if the authorization type is \"static\"."},
+				{Name: "oauth2.access.token.url", Group: login, Doc: "The URL of the OAuth token endpoint.", Check: checkURL},
+				{Name: "batching.enabled", Type: connect.BoolOption, Default: "false", Group: batches, Doc: "Whether a request can contain several records."},
+				{Name: "batch.max.size", Type: connect.IntOption, Default: "500", Group: batches, Doc: "The maximum number of records in a request."},
 				{Name: "batch.separator", Default: "\n", Group: batches, Doc: "The text between two records."},
 			}, common...),
 		},
@@ -58,10 +58,10 @@ func Plugins(version string) []*connect.Plugin {
 				{Name: "headers", Doc: "Headers, such as X-Topic:${topic}|X-Source:kafka."},
 				{Name: "header.separator", Default: "|", Importance: "LOW", Doc: "The text between two headers."},
 				{Name: "auth.type", Default: "NONE", Allowed: []string{"NONE", "BASIC", "OAUTH2", "none", "basic", "oauth2"}, Group: login, Doc: "How the connector logs in."},
-				{Name: "connection.user", Group: login, Doc: "The user for the type BASIC."},
-				{Name: "connection.password", Type: connect.PasswordOption, Group: login, Doc: "The password of the user."},
-				{Name: "oauth2.token.url", Group: login, Doc: "The address that returns tokens.", Check: checkURL},
-				{Name: "batch.max.size", Type: connect.IntOption, Default: "1", Group: batches, Doc: "The largest number of records in a request."},
+				{Name: "connection.user", Group: login, Doc: "The user name for BASIC authentication."},
+				{Name: "connection.password", Type: connect.PasswordOption, Group: login, Doc: "The password for BASIC authentication."},
+				{Name: "oauth2.token.url", Group: login, Doc: "The URL of the OAuth token endpoint.", Check: checkURL},
+				{Name: "batch.max.size", Type: connect.IntOption, Default: "1", Group: batches, Doc: "The maximum number of records in a request."},
 				{Name: "batch.separator", Default: ",", Group: batches, Doc: "The text between two records."},
 			}, common...),
 		},
@@ -69,16 +69,16 @@ func Plugins(version string) []*connect.Plugin {
 }
 
 func address(name string) connect.Option {
-	return connect.Option{Name: name, Required: true, Importance: "HIGH", Doc: "The address for the records. ${topic} and ${key} stand for the topic and the key of a record.", Check: checkURL}
+	return connect.Option{Name: name, Required: true, Importance: "HIGH", Doc: "The URL to send records to. ${topic} and ${key} are replaced with the record's topic and key.", Check: checkURL}
 }
 
 func method(name string) connect.Option {
-	return connect.Option{Name: name, Default: "POST", Allowed: []string{"POST", "PUT", "PATCH", "DELETE"}, Doc: "The method of the requests."}
+	return connect.Option{Name: name, Default: "POST", Allowed: []string{"POST", "PUT", "PATCH", "DELETE"}, Doc: "The HTTP request method."}
 }
 
 func checkURL(text string) error {
 	if u, err := url.Parse(text); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return errors.New("use an address such as https://example.org/orders")
+		return errors.New("use a URL such as https://example.org/orders")
 	}
 	return nil
 }
@@ -88,10 +88,10 @@ type settings struct {
 	url, method               string
 	headers                   [][2]string
 	timeout                   time.Duration
-	batch                     int // the largest number of records in a request
+	batch                     int // the maximum number of records in a request
 	prefix, separator, suffix string
 	login                     *login // nil without OAuth
-	usesKey                   bool   // whether the address or headers contain the key of a record
+	usesKey                   bool   // whether the URL or headers contain the record key
 }
 
 func aiven(config connect.Config) settings {
@@ -144,22 +144,22 @@ func headers(text, separator string) (all [][2]string) {
 	return all
 }
 
-// check returns connect.Plugin.Check for a connector whose options settingsOf reads.
+// check returns connect.Plugin.Check for a connector whose options are parsed by settingsOf.
 func check(settingsOf func(connect.Config) settings) func(context.Context, connect.Config) (map[string]string, error) {
 	return func(_ context.Context, config connect.Config) (map[string]string, error) {
 		s := settingsOf(config)
 		if s.batch > 1 && s.usesKey {
-			return map[string]string{"batch.max.size": "it must be 1, because the address or the headers contain ${key}, and the records of a request can have different keys"}, nil
+			return map[string]string{"batch.max.size": "it must be 1, because the URL or the headers contain ${key}, and the records in a batch can have different keys"}, nil
 		}
 		if s.login != nil && s.login.url == "" {
-			return map[string]string{"oauth2.client.id": "the address that returns tokens is missing; set oauth2.access.token.url for Aiven's connector, or oauth2.token.url for Confluent's"}, nil
+			return map[string]string{"oauth2.client.id": "the token endpoint is missing; set oauth2.access.token.url for Aiven's connector, or oauth2.token.url for Confluent's"}, nil
 		}
 		return nil, nil
 	}
 }
 
 const (
-	// maxRequests is the number of requests that a task sends at the same time.
+	// maxRequests is the number of requests that a task sends concurrently.
 	maxRequests = 16
 	// retryPause is the pause after an error, if the server has accepted other records since the previous error.
 	retryPause = 100 * time.Millisecond
@@ -171,13 +171,14 @@ type sink struct {
 	client *http.Client
 	values convert.Plain
 
-	// These belong to a batch. After an error, Put gets the same batch again, and continues where it stopped.
+	// These fields track the current batch. After an error, Put receives the same batch again and resumes where it left
+	// off.
 	pending  []*queue // one for each partition
 	mu       sync.Mutex
 	rejected connect.Rejected
 }
 
-// queue contains the records of a partition that are not written yet.
+// queue contains a partition's records that have not been written yet.
 type queue struct{ items []item }
 
 type item struct {
@@ -194,8 +195,8 @@ func newSink(s settings) (connect.Sink, error) {
 	return &sink{settings: s, client: client, values: convert.NewPlain()}, nil
 }
 
-// checkRedirect stops at redirects that turn a request into a GET request without its body. Otherwise, the records would be lost,
-// although the response is a success.
+// checkRedirect stops at redirects that turn a request into a GET request without its body. Following such a redirect
+// would lose the records even though the response reports success.
 func checkRedirect(next *http.Request, previous []*http.Request) error {
 	if next.Method != previous[0].Method {
 		return http.ErrUseLastResponse
@@ -225,7 +226,8 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 		if !errors.As(err, &retry) || s.remaining() == before || ctx.Err() != nil {
 			return err
 		}
-		// The server has accepted some records, so Put tries again itself: the worker would wait longer after each error.
+		// The server has accepted some records, so retry here instead of in the worker, whose backoff grows with each
+		// error.
 		select {
 		case <-ctx.Done():
 		case <-time.After(retryPause):
@@ -239,7 +241,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	return nil
 }
 
-// remaining returns the number of records that are not written yet.
+// remaining returns the number of records that have not been written yet.
 func (s *sink) remaining() (count int) {
 	for _, q := range s.pending {
 		count += len(q.items)
@@ -247,7 +249,7 @@ func (s *sink) remaining() (count int) {
 	return count
 }
 
-// writeAll writes the records of all partitions. An error ends only the partition in which it occurs.
+// writeAll writes the records of all partitions. An error stops only the partition in which it occurs.
 func (s *sink) writeAll(ctx context.Context) error {
 	var group errgroup.Group
 	group.SetLimit(maxRequests)
@@ -264,7 +266,7 @@ func (s *sink) writeAll(ctx context.Context) error {
 	return group.Wait()
 }
 
-// prepare divides a batch by partitions.
+// prepare splits a batch into one queue per partition.
 func (s *sink) prepare(records []*connect.Record) {
 	s.rejected = connect.Rejected{}
 	queues := map[connect.Partition]*queue{}

@@ -22,12 +22,12 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/httpsink"
 )
 
-// receiver is a server that refuses each tenth record, and is sometimes not available.
+// receiver is a server that rejects every tenth record and is sometimes unavailable.
 type receiver struct {
 	*httptest.Server
 	mu       sync.Mutex
 	requests int
-	got      map[int]int // how often it has accepted a record
+	got      map[int]int // how many times it has accepted each record
 	last     map[string]int
 	t        *testing.T
 }
@@ -63,7 +63,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	for _, n := range numbers {
 		r.got[n]++
 		if key := strconv.Itoa(n % 5); r.last[key] > n {
-			r.t.Errorf("%d arrives after %d, which has the same key", n, r.last[key])
+			r.t.Errorf("%d arrived after %d, which has the same key", n, r.last[key])
 		} else {
 			r.last[key] = n
 		}
@@ -121,7 +121,7 @@ func TestRefusedRecordsAreDeadLetters(t *testing.T) {
 			defer server.mu.Unlock()
 			for n, times := range server.got {
 				if times != 1 {
-					t.Errorf("the server got the record %d %d times", n, times)
+					t.Errorf("the server received record %d %d times", n, times)
 				}
 			}
 		})
@@ -148,8 +148,8 @@ func put(t *testing.T, url, key string, options map[string]string) error {
 	return sink.Put(t.Context(), []*connect.Record{{Topic: "t", Partition: &partition, Offset: &offset, Key: key, Value: "x"}})
 }
 
-// TestRedirectsDoNotLoseRecords sends a record to an address that has changed. After some redirects, HTTP clients send a GET request
-// without the record.
+// TestRedirectsDoNotLoseRecords sends a record to a URL that redirects. After some redirects, HTTP clients send a GET
+// request without the record.
 func TestRedirectsDoNotLoseRecords(t *testing.T) {
 	for _, status := range []int{http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect} {
 		got := ""
@@ -161,13 +161,13 @@ func TestRedirectsDoNotLoseRecords(t *testing.T) {
 		})
 		server := httptest.NewServer(mux)
 		if err := put(t, server.URL+"/old", "k", nil); (err == nil) != (got == "x") {
-			t.Errorf("%d: the server got %q, and the connector returns %v", status, got, err)
+			t.Errorf("%d: the server received %q, and Put returned %v", status, got, err)
 		}
 		server.Close()
 	}
 }
 
-// TestKeyWithControlCharacters writes a key into a header, which cannot contain all characters.
+// TestKeyWithControlCharacters writes a key that contains control characters into a header, where they are not allowed.
 func TestKeyWithControlCharacters(t *testing.T) {
 	got := ""
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = r.Header.Get("X-Key") }))

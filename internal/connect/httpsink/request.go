@@ -16,20 +16,20 @@ import (
 )
 
 const (
-	// maxResponse is how much of a response the connector reads, so that it can use the connection again.
+	// maxResponse is how much of a response the connector reads, so that it can reuse the connection.
 	maxResponse = 1 << 20
-	// longestPause is the longest time that the connector waits because a server asks for it.
+	// longestPause caps the delay that a server can request with Retry-After.
 	longestPause = 30 * time.Second
 )
 
-// write sends the first records of a queue in one request. If the server refuses several records, write sends them in smaller requests,
-// so that only the bad ones are rejected.
+// write sends the first count records in a queue in one request. If the server rejects a request with several records,
+// write resends them in smaller requests, so that only the bad ones are rejected.
 func (s *sink) write(ctx context.Context, q *queue, count int) error {
 	response, text, err := s.send(ctx, q.items[:count])
 	if err != nil {
 		return &connect.RetryError{Err: err}
 	}
-	err = fmt.Errorf("the server answered %s: %.500s", response.Status, text)
+	err = fmt.Errorf("the server returned %s: %.500s", response.Status, text)
 	switch status := response.StatusCode; {
 	case status < 300:
 		q.items = q.items[count:]
@@ -83,7 +83,7 @@ func (s *sink) send(ctx context.Context, items []item) (*http.Response, []byte, 
 		return nil, nil, err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	if len(items) == 1 { // after a crash, the server can recognize records that it got before
+	if len(items) == 1 { // lets the server recognize records that are resent after a crash
 		request.Header.Set("Idempotency-Key", fmt.Sprintf("%s-%d-%d", r.Topic, *r.Partition, *r.Offset))
 	}
 	for _, h := range s.headers {
@@ -105,7 +105,7 @@ func (s *sink) send(ctx context.Context, items []item) (*http.Response, []byte, 
 	return response, text, err
 }
 
-// withoutControls replaces control characters by spaces, because the client refuses headers that contain them.
+// withoutControls replaces control characters with spaces, because the HTTP client rejects headers that contain them.
 func withoutControls(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f {
@@ -115,7 +115,7 @@ func withoutControls(text string) string {
 	}, text)
 }
 
-// login gets tokens from an OAuth provider.
+// login fetches tokens from an OAuth provider.
 type login struct {
 	url, id, secret, scope string
 
@@ -156,17 +156,17 @@ func (l *login) token(ctx context.Context, client *http.Client) (string, error) 
 	}
 	err = json.NewDecoder(io.LimitReader(response.Body, maxResponse)).Decode(&answer)
 	if err != nil || response.StatusCode >= 300 || answer.Token == "" {
-		return "", fmt.Errorf("the OAuth provider answered %s without a token", response.Status)
+		return "", fmt.Errorf("the OAuth provider returned %s without a token", response.Status)
 	}
 	if answer.Seconds == 0 { // the provider does not say when the token expires
 		answer.Seconds = 300
 	}
-	// The connector replaces a token early, because the server would refuse one that expires on the way.
+	// Refresh the token early, because the server would reject one that expires while the request is in flight.
 	l.current, l.expires = answer.Token, time.Now().Add(time.Duration(answer.Seconds*0.9*float64(time.Second)))
 	return l.current, nil
 }
 
-// forget makes the next request use another token.
+// forget makes the next request fetch a new token.
 func (l *login) forget() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

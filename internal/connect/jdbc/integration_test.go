@@ -45,8 +45,8 @@ func mariadbOf(m *connecttest.MariaDB) system {
 	return system{url: fmt.Sprintf("jdbc:mariadb://127.0.0.1:%d/test", m.Port), user: "root"}
 }
 
-// TestTableReachesOtherDatabase copies a table of PostgreSQL to MariaDB. On the way, the table gets a new column, both servers
-// crash, and the worker restarts.
+// TestTableReachesOtherDatabase copies a table from PostgreSQL to MariaDB. Along the way, a column is added, both
+// servers crash, and the worker restarts.
 func TestTableReachesOtherDatabase(t *testing.T) {
 	from, to := connecttest.StartPostgres(t), connecttest.StartMariaDB(t)
 	from.Run("CREATE TABLE orders (id serial PRIMARY KEY, item text NOT NULL, price numeric(8,2))")
@@ -67,7 +67,7 @@ func TestTableReachesOtherDatabase(t *testing.T) {
 		connecttest.Eventually(t, func() bool {
 			rows, err := to.Query("SELECT * FROM orders ORDER BY id")
 			return err == nil && strings.Join(rows, "\n") == want
-		}, "these rows do not arrive:\n"+want)
+		}, "these rows did not arrive:\n"+want)
 	}
 	from.Run("INSERT INTO orders (item, price) VALUES ('tea', 2.50), ('milk', NULL)")
 	want := "1|tea|2.50\n2|milk|NULL"

@@ -1,7 +1,7 @@
-// Package jdbc implements connectors that write topics to the tables of a database, and that read tables.
+// Package jdbc implements connectors that write topics to database tables and read tables into topics.
 //
-// They understand the configuration of Confluent's JDBC connectors, but need no JVM and no drivers. The databases are
-// PostgreSQL, MariaDB, MySQL and SQLite. A dialect contains the differences between them.
+// They understand the configuration of Confluent's JDBC connectors, but need no JVM and no drivers. They support
+// PostgreSQL, MariaDB, MySQL and SQLite. A dialect hides the differences between these databases.
 package jdbc
 
 import (
@@ -22,25 +22,25 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// dialect contains the differences between databases.
+// dialect abstracts over the differences between databases.
 type dialect interface {
 	open(*address) (*sql.DB, error)
 	quote(name string) string
-	// placeholder returns the text for the nth parameter of a statement. The first one has the number 1.
+	// placeholder returns the placeholder for a statement's nth parameter, counting from 1.
 	placeholder(n int) string
 	// columns returns the columns of a table, or none if it does not exist.
 	columns(context.Context, querier, table) ([]column, error)
-	// tables returns the tables of a schema, or of the default one.
+	// tables returns the tables in a schema, or in the default schema if schema is empty.
 	tables(ctx context.Context, db querier, schema string) ([]table, error)
-	// typeOf returns the type of a new column. The argument key says whether the column belongs to the primary key.
+	// typeOf returns the type of a new column. The key argument says whether the column is part of the primary key.
 	typeOf(schema *connect.Schema, key bool) (string, error)
 	// write writes a batch.
 	write(context.Context, *sql.Conn, *batch) error
-	// atomic reports whether write writes all rows or none, also without a transaction.
+	// atomic reports whether write writes all rows or none, even without a transaction.
 	atomic() bool
-	// classify returns the kind of an error of the database.
+	// classify returns which kind of problem a database error indicates.
 	classify(error) problem
-	// now is an expression for the time of the database's clock.
+	// now returns an SQL expression for the database's current time.
 	now() string
 }
 
@@ -68,15 +68,15 @@ func classifyConnection(err error) problem {
 	return permanent
 }
 
-// address is the content of connection.url, and how to log in.
+// address holds the parsed connection.url and the credentials.
 type address struct {
-	host, database string // host can have a port
+	host, database string // host can include a port
 	options        url.Values
 	user, password string
 	zone           *time.Location
 }
 
-// table is the name of a table. The names of its database and its schema can come first.
+// table is a table name, optionally qualified with database and schema names.
 type table []string
 
 func parseTable(name string) table { return strings.Split(name, ".") }
@@ -84,7 +84,7 @@ func parseTable(name string) table { return strings.Split(name, ".") }
 func (t table) String() string { return strings.Join(t, ".") }
 func (t table) name() string   { return t[len(t)-1] }
 
-// schema returns the name of the schema, or "" for the default one.
+// schema returns the schema name, or "" for the default schema.
 func (t table) schema() string {
 	if len(t) < 2 {
 		return ""
@@ -113,9 +113,9 @@ var databases = map[string]func() dialect{
 	"sqlite":     func() dialect { return sqlite{} },
 }
 
-const wantURL = "use an address such as jdbc:postgresql://host:5432/database, jdbc:mariadb://host:3306/database or jdbc:sqlite:/path/to/file"
+const wantURL = "use a URL such as jdbc:postgresql://host:5432/database, jdbc:mariadb://host:3306/database or jdbc:sqlite:/path/to/file"
 
-// parseURL returns the database of a JDBC URL.
+// parseURL returns the dialect and the address for a JDBC URL.
 func parseURL(text string) (dialect, *address, error) {
 	rest, ok := strings.CutPrefix(text, "jdbc:")
 	kind, place, found := strings.Cut(rest, ":")
@@ -123,7 +123,7 @@ func parseURL(text string) (dialect, *address, error) {
 		return nil, nil, errors.New(wantURL)
 	}
 	if databases[kind] == nil {
-		return nil, nil, fmt.Errorf("databases of the kind %q are not supported; %s", kind, wantURL)
+		return nil, nil, fmt.Errorf("unsupported database type %q; %s", kind, wantURL)
 	}
 	a := &address{zone: time.UTC}
 	if kind == "sqlite" {
@@ -151,12 +151,12 @@ func fileOf(text string) string {
 	return a.options.Get("sslrootcert")
 }
 
-// connectionOptions are the options of both connectors.
+// connectionOptions are the options that both connectors share.
 var connectionOptions = []connect.Option{
-	{Name: "connection.url", Required: true, Importance: "HIGH", Group: "Database", Doc: "The address of the database, such as jdbc:postgresql://localhost:5432/shop.", Check: func(s string) error { _, _, err := parseURL(s); return err }, File: fileOf},
+	{Name: "connection.url", Required: true, Importance: "HIGH", Group: "Database", Doc: "The database URL, such as jdbc:postgresql://localhost:5432/shop.", Check: func(s string) error { _, _, err := parseURL(s); return err }, File: fileOf},
 	{Name: "connection.user", Importance: "HIGH", Group: "Database", Doc: "The user to log in as."},
-	{Name: "connection.password", Type: connect.PasswordOption, Importance: "HIGH", Group: "Database", Doc: "The password of the user."},
-	{Name: "db.timezone", Default: "UTC", Group: "Database", Doc: "The time zone of columns that do not have their own.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},
+	{Name: "connection.password", Type: connect.PasswordOption, Importance: "HIGH", Group: "Database", Doc: "The user's password."},
+	{Name: "db.timezone", Default: "UTC", Group: "Database", Doc: "The time zone for columns that do not have their own.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},
 }
 
 // database is an open database.
@@ -190,7 +190,7 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	return found, nil
 }
 
-// explain returns a RetryError if the problem can go away by itself.
+// explain returns a RetryError if the problem is transient.
 func (db *database) explain(err error) error {
 	if err != nil && db.classify(err) == temporary {
 		return &connect.RetryError{Err: err}

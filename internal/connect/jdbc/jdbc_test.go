@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/jdbc"
 )
 
-// system is a database of a test.
+// system is a database under test.
 type system struct{ url, user string }
 
 func TestSQLite(t *testing.T) {
@@ -28,7 +28,7 @@ func TestSQLite(t *testing.T) {
 	t.Run("time zones", func(t *testing.T) { testTimeZones(t, s) })
 }
 
-// TestSQLiteNumbers reads numbers that are larger or more precise than the types of their columns suggest.
+// TestSQLiteNumbers reads numbers that are larger or more precise than their column types suggest.
 func TestSQLiteNumbers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "test.db")
 	db, err := sql.Open("sqlite", file)
@@ -50,10 +50,10 @@ func testDatabase(t *testing.T, s system) {
 	t.Run("upserts", func(t *testing.T) { testUpserts(t, s) })
 	t.Run("updates", func(t *testing.T) { testUpdates(t, s) })
 	t.Run("bad records", func(t *testing.T) { testBadRecords(t, s) })
-	t.Run("missing things", func(t *testing.T) { testMissing(t, s) })
+	t.Run("missing tables and columns", func(t *testing.T) { testMissing(t, s) })
 	t.Run("positions", func(t *testing.T) { testPositions(t, s) })
 	t.Run("two tables", func(t *testing.T) { testTwoTables(t, s) })
-	t.Run("same times", func(t *testing.T) { testSameTimes(t, s) })
+	t.Run("equal timestamps", func(t *testing.T) { testSameTimes(t, s) })
 }
 
 // complete returns a configuration with all defaults, as a worker does.
@@ -100,7 +100,7 @@ func openSource(t *testing.T, s system, positions map[string]map[string]any, opt
 	return source
 }
 
-// read returns at least count rows of a source, and updates positions.
+// read returns at least count rows from a source, and updates positions.
 func read(t *testing.T, source connect.Source, positions map[string]map[string]any, count int) []connect.SourceRecord {
 	t.Helper()
 	var records []connect.SourceRecord
@@ -120,7 +120,7 @@ func read(t *testing.T, source connect.Source, positions map[string]map[string]a
 	return records
 }
 
-// rows returns a sorted list with a text for each row of a table, which must have count rows.
+// rows returns a table's rows as sorted strings. The table must have count rows.
 func rows(t *testing.T, s system, table string, count int) []string {
 	t.Helper()
 	source := openSource(t, s, nil, map[string]string{"mode": "bulk", "topic.prefix": "", "table.whitelist": table})
@@ -147,7 +147,7 @@ func structOf(fields ...connect.Field) *connect.Schema {
 	return &connect.Schema{Type: connect.TypeStruct, Fields: fields}
 }
 
-// record returns a record for the topic of a test.
+// record returns a record for the given topic.
 func record(topic string, offset int, key any, value *connect.Struct) *connect.Record {
 	partition, at := int32(0), int64(offset)
 	r := &connect.Record{Topic: topic, Partition: &partition, Offset: &at, Key: key}
@@ -167,7 +167,7 @@ func put(t *testing.T, sink connect.Sink, records ...*connect.Record) {
 	}
 }
 
-// testTypes writes all types to a new table, and reads them again.
+// testTypes writes all types to a new table, and reads them back.
 func testTypes(t *testing.T, s system) {
 	schema := structOf(
 		connect.Field{Name: "id", Schema: of(connect.TypeInt32)},
@@ -192,7 +192,7 @@ func testTypes(t *testing.T, s system) {
 	source := openSource(t, s, nil, map[string]string{"mode": "bulk", "topic.prefix": "from-", "table.whitelist": "types"})
 	got := read(t, source, map[string]map[string]any{}, 2)
 	if got[0].Topic != "from-types" {
-		t.Errorf("got the topic %s", got[0].Topic)
+		t.Errorf("got topic %s", got[0].Topic)
 	}
 	for i, want := range full.Values[:10] {
 		name := schema.Fields[i].Name
@@ -209,7 +209,7 @@ func testTypes(t *testing.T, s system) {
 	}
 }
 
-// testUpserts compares a table with a map, after random changes. On the way, records get a new field.
+// testUpserts compares a table with a map, after random changes. Halfway through, a field is added to the records.
 func testUpserts(t *testing.T, s system) {
 	before := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt32)}, connect.Field{Name: "n", Schema: of(connect.TypeInt64)})
 	after := structOf(append(slices.Clone(before.Fields), connect.Field{Name: "note", Schema: optional(of(connect.TypeString))})...)
@@ -261,7 +261,7 @@ func testBadRecords(t *testing.T, s system) {
 	for i := range 50 {
 		records = append(records, record("bad", i, nil, connect.NewStruct(schema).Set("id", int32(i))))
 	}
-	records[7] = record("bad", 7, nil, connect.NewStruct(schema).Set("id", int32(3))) // the key is there already
+	records[7] = record("bad", 7, nil, connect.NewStruct(schema).Set("id", int32(3))) // duplicate key
 	records[30] = record("bad", 30, nil, nil)
 	err := sink.Put(t.Context(), records)
 	var rejected connect.Rejected
@@ -294,13 +294,13 @@ func testMissing(t *testing.T, s system) {
 	put(t, openSink(t, s, create), record("missing", 0, nil, first))
 	expect(create, second, "the table missing lacks the columns more; add them, or set auto.evolve=true")
 	expect(map[string]string{"auto.evolve": "true"}, second, "make the field optional")
-	put(t, openSink(t, s, nil), &connect.Record{Topic: "missing", Value: map[string]any{"id": int64(2)}}) // a record without a schema: the table has the types
+	put(t, openSink(t, s, nil), &connect.Record{Topic: "missing", Value: map[string]any{"id": int64(2)}}) // no schema: the types come from the table
 	if got := rows(t, s, "missing", 2); !slices.Equal(got, []string{"1", "2"}) {
 		t.Errorf("got %q", got)
 	}
 }
 
-// testPositions restarts a source while a table grows and gets a new column.
+// testPositions restarts a source while a table grows and gains a column.
 func testPositions(t *testing.T, s system) {
 	schema := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt64)})
 	wider := structOf(append(slices.Clone(schema.Fields), connect.Field{Name: "more", Schema: optional(of(connect.TypeString))})...)
@@ -349,7 +349,7 @@ func testTwoTables(t *testing.T, s system) {
 	read(t, source, map[string]map[string]any{}, 31)
 }
 
-// testSameTimes checks that a source does not miss rows whose times are the same.
+// testSameTimes checks that a source does not miss rows with equal timestamps.
 func testSameTimes(t *testing.T, s system) {
 	schema := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt64)}, connect.Field{Name: "changed", Schema: connect.TimestampSchema()})
 	sink := openSink(t, s, map[string]string{"auto.create": "true"})
@@ -375,8 +375,8 @@ func testSameTimes(t *testing.T, s system) {
 	}
 }
 
-// testTimeZones checks that a source reads times in db.timezone if they have no time zone of their own, and that it continues after
-// them. A new MariaDB server knows only UTC.
+// testTimeZones checks that a source reads times in db.timezone if they have no time zone of their own, and that it
+// resumes correctly after them. A new MariaDB server knows only UTC.
 func testTimeZones(t *testing.T, s system) {
 	schema := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt64)}, connect.Field{Name: "changed", Schema: connect.TimestampSchema()})
 	for table, zone := range map[string]string{"east": "Asia/Tokyo", "west": "America/New_York"} {

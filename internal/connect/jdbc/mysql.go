@@ -26,10 +26,10 @@ func (mysqlDialect) open(a *address) (*sql.DB, error) {
 		c.Addr = net.JoinHostPort(strings.Trim(a.host, "[]"), "3306")
 	}
 	c.Timeout, c.InterpolateParams, c.Logger = 10*time.Second, true, &mysql.NopLogger{}
-	// The mode makes the database refuse values that it would otherwise change.
+	// Strict mode makes the database reject values that it would otherwise silently alter.
 	c.Params = map[string]string{"time_zone": "'" + a.zone.String() + "'", "sql_mode": "CONCAT(@@sql_mode, ',STRICT_ALL_TABLES')"}
 	if a.zone == time.UTC {
-		c.Params["time_zone"] = "'+00:00'" // other names need tables that a new server does not have
+		c.Params["time_zone"] = "'+00:00'" // named zones need time zone tables, which a new server lacks
 	}
 	modes := map[string]string{"DISABLED": "false", "REQUIRED": "skip-verify", "VERIFY_CA": "true", "VERIFY_IDENTITY": "true", "verify-full": "true", "trust": "skip-verify", "disable": "false"}
 	c.TLSConfig = "preferred"
@@ -90,7 +90,7 @@ func (mysqlDialect) typeOf(schema *connect.Schema, key bool) (string, error) {
 		return "TINYINT", nil
 	case connect.TypeString:
 		if key {
-			return "VARCHAR(256)", nil // a longer text cannot be a key
+			return "VARCHAR(256)", nil // a longer string cannot be a key
 		}
 		return "LONGTEXT", nil
 	case connect.TypeBytes:
@@ -120,21 +120,21 @@ func (mysqlDialect) classify(err error) problem {
 	if !errors.As(err, &refused) {
 		return classifyConnection(err)
 	}
-	// Too many connections, a server that stops, locks, deadlocks.
+	// Too many connections, server shutdown, lock wait timeout, deadlock.
 	if slices.Contains([]uint16{1040, 1053, 1205, 1213}, refused.Number) {
 		return temporary
 	}
-	// The SQLSTATE classes 22 and 23 mean invalid values and violated constraints. Other errors of records can have a more
-	// general class, so their numbers decide: missing values, texts that are invalid or too long, violated conditions.
+	// The SQLSTATE classes 22 and 23 mean invalid values and violated constraints. Other record errors can have a more
+	// general class, so match them by number: missing values, invalid or overlong strings, and failed CHECK
+	// constraints.
 	if class := string(refused.SQLState[:2]); class == "22" || class == "23" || slices.Contains([]uint16{1264, 1265, 1364, 1366, 1406, 3819, 4025}, refused.Number) {
 		return badRecord
 	}
 	return permanent
 }
 
-// writeRows writes a batch with statements that have a parameter for each value. The argument most limits the number of
-// parameters of an INSERT. An INSERT that can replace rows ends with the text that onConflict returns for the quoted names of
-// the columns.
+// writeRows writes a batch with statements that have a parameter for each value. The most argument limits the number of
+// parameters in an INSERT. An upsert ends with the clause that onConflict returns for the quoted column names.
 func writeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, most int, onConflict func(names []string) string) error {
 	names := make([]string, len(b.names))
 	var equal, set []string
@@ -181,7 +181,7 @@ func writeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, most in
 	return nil
 }
 
-// readColumns reads the names and types of columns, and whether they cannot be null.
+// readColumns reads the names and types of columns, and whether they are NOT NULL.
 func readColumns(ctx context.Context, db querier, query string, args ...any) ([]column, error) {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
@@ -200,7 +200,7 @@ func readColumns(ctx context.Context, db querier, query string, args ...any) ([]
 	return columns, rows.Err()
 }
 
-// readTables reads the names of tables. Each column of the result contains a part of the names.
+// readTables reads table names. Each result column holds one part of the qualified name.
 func readTables(ctx context.Context, db querier, query string, args ...any) ([]table, error) {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {

@@ -21,11 +21,11 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// copyChunk is the size of the data that is sent at a time.
+// copyChunk is how many bytes of COPY data are sent at a time.
 const copyChunk = 16 << 10
 
-// postgres writes new rows with COPY, and other changes with one statement that has all rows as JSON. In both, the database
-// converts texts to the types of columns.
+// postgres writes new rows with COPY, and other changes with one statement that carries all rows as JSON. In both
+// cases, the database converts the text to the column types.
 type postgres struct{}
 
 func (*postgres) open(a *address) (*sql.DB, error) {
@@ -181,7 +181,7 @@ func jsonRows(b *batch) (string, error) {
 			text = append(append(append(text, "{,"[min(i, 1)]), names[i]...), ':')
 			switch v := value.(type) {
 			case string:
-				if isJSON(b.types[i]) { // values.convert has checked the text
+				if isJSON(b.types[i]) { // values.convert has validated the JSON
 					value = json.RawMessage(v)
 				}
 			case []byte:
@@ -230,7 +230,7 @@ func (r *copyReader) Read(to []byte) (int, error) {
 	return r.buffer.Read(to)
 }
 
-// appendCopied appends a value in the text format of COPY.
+// appendCopied appends a value in COPY's text format.
 func appendCopied(b *bytes.Buffer, value any) {
 	switch v := value.(type) {
 	case nil:
@@ -274,7 +274,7 @@ func (*postgres) classify(err error) problem {
 	switch refused.Code[:2] {
 	case "22", "23": // invalid values, violated constraints
 		return badRecord
-	case "08", "40", "53", "55", "57": // connections, deadlocks, resources, locks, a server that stops
+	case "08", "40", "53", "55", "57": // connections, deadlocks, resources, locks, server shutdown
 		return temporary
 	}
 	return permanent

@@ -16,8 +16,8 @@ import (
 // reader reads the new rows of a table, or of a query.
 //
 // The position of a row is the value of its incrementing column, the time of its last change, or both. If it is only the time,
-// several rows can have the same position. So the reader moves its position to a time only when it has returned all rows with
-// this time. After a crash, some rows can occur twice, but none is missing.
+// several rows can have the same position. So the reader advances its position to a timestamp only once it has returned
+// all rows with that timestamp. After a crash, some rows may be duplicated, but none are lost.
 type reader struct {
 	*source
 	table      table    // nil for a query
@@ -27,7 +27,7 @@ type reader struct {
 	lastNumber *int64    // nil before the first row
 	lastTime   time.Time // zero before the first row
 
-	rows    *sql.Rows // nil between two queries
+	rows    *sql.Rows // nil between queries
 	columns []readColumn
 	schema  *connect.Schema
 	held    *connect.SourceRecord // a row whose position depends on the next one
@@ -59,12 +59,12 @@ func (s *source) newReader(t table) *reader {
 
 func (r *reader) String() string {
 	if r.table == nil {
-		return "the result of the query"
+		return "the query result"
 	}
 	return "the table " + r.table.String()
 }
 
-// id returns the SourceRecord.Source of the rows, which is the same as that of Confluent's connector.
+// id returns the SourceRecord.Source of the rows, in the same format as Confluent's connector.
 func (r *reader) id() map[string]any {
 	if r.table == nil {
 		return map[string]any{"query": "query"}
@@ -72,8 +72,9 @@ func (r *reader) id() map[string]any {
 	return map[string]any{"protocol": "1", "table": r.table.String()}
 }
 
-// findColumns returns an error if the table lacks a column that positions need, or if this column can be null. The option
-// validate.non.null=false turns the second check off. It does not apply to several columns with times, because one value is enough.
+// findColumns returns an error if the table lacks a column that is needed to track the position, or if that column is
+// nullable. Setting validate.non.null=false disables the second check. That check also skips timestamp columns if there
+// are several, because one non-null value is enough.
 func (r *reader) findColumns(ctx context.Context) error {
 	columns, err := r.db.columns(ctx, r.db, r.table)
 	if err != nil {
@@ -87,7 +88,7 @@ func (r *reader) findColumns(ctx context.Context) error {
 		found := slices.IndexFunc(columns, func(c column) bool { return c.name == name })
 		switch {
 		case found < 0:
-			return fmt.Errorf("%s has no column %s; leave the table out with table.whitelist or table.blacklist, or correct the name", r, name)
+			return fmt.Errorf("%s has no column %s; exclude the table with table.whitelist or table.blacklist, or correct the name", r, name)
 		case !columns[found].required && r.config.Bool("validate.non.null") && (i >= len(r.times) || len(r.times) == 1):
 			return fmt.Errorf("the column %s of %s can be null, and the connector would miss rows without a value; make it NOT NULL, or set validate.non.null=false", name, r)
 		}
@@ -156,7 +157,7 @@ func (r *reader) start(ctx context.Context) error {
 	return nil
 }
 
-// clock returns the time of the database.
+// clock returns the database's current time.
 func (r *reader) clock(ctx context.Context) (time.Time, error) {
 	rows, err := r.db.QueryContext(ctx, "SELECT "+r.db.now())
 	if err != nil {
@@ -180,7 +181,8 @@ func (r *reader) stop() {
 	}
 }
 
-// next returns the next rows. The parameter most limits their number. At the end of the query, it sets r.rows to nil.
+// next returns the next rows, up to the limit given by the most argument. At the end of the query, it sets r.rows to
+// nil.
 func (r *reader) next(most int) ([]connect.SourceRecord, error) {
 	var records []connect.SourceRecord
 	values, into := make([]any, len(r.columns)), make([]any, len(r.columns))
@@ -229,7 +231,7 @@ func (r *reader) next(most int) ([]connect.SourceRecord, error) {
 	return records, nil
 }
 
-// position returns the last position in the format of Confluent's connector.
+// position returns the last position in the format that Confluent's connector uses.
 func (r *reader) position() map[string]any {
 	position := map[string]any{}
 	if r.lastNumber != nil {
@@ -241,7 +243,8 @@ func (r *reader) position() map[string]any {
 	return position
 }
 
-// record returns a row, and the time of its last change. It remembers the value of the incrementing column.
+// record converts a row to a record, and also returns the row's timestamp. It remembers the value of the incrementing
+// column.
 func (r *reader) record(values []any) (*connect.SourceRecord, time.Time, error) {
 	row := connect.NewStruct(r.schema)
 	var at time.Time
@@ -254,7 +257,7 @@ func (r *reader) record(values []any) (*connect.SourceRecord, time.Time, error) 
 		if c.name == r.number && value != nil {
 			n, err := strconv.ParseInt(fmt.Sprint(value), 10, 64)
 			if err != nil {
-				return nil, at, fmt.Errorf("the column %s has %v, which is not a whole number", c.name, value)
+				return nil, at, fmt.Errorf("the column %s contains %v, which is not an integer", c.name, value)
 			}
 			r.lastNumber = &n
 		}
@@ -276,7 +279,7 @@ func (r *reader) record(values []any) (*connect.SourceRecord, time.Time, error) 
 	return &connect.SourceRecord{Record: connect.Record{Topic: topic, ValueSchema: r.schema, Value: row}, Source: r.id()}, at, nil
 }
 
-// readColumn is a column of a result.
+// readColumn is a result column.
 type readColumn struct {
 	name   string
 	schema *connect.Schema
@@ -306,7 +309,7 @@ func (r *reader) describe(ctx context.Context) error {
 	signature := r.String()
 	for _, t := range types {
 		c := readColumn{t.Name(), schemaOf(t, r.config["numeric.mapping"])}
-		if _, ok := r.db.dialect.(sqlite); ok && c.schema.Name == "" { // the type of a column does not limit its numbers
+		if _, ok := r.db.dialect.(sqlite); ok && c.schema.Name == "" { // SQLite column types don't limit the range
 			switch c.schema.Type {
 			case connect.TypeInt8, connect.TypeInt16, connect.TypeInt32:
 				c.schema.Type = connect.TypeInt64
@@ -319,7 +322,7 @@ func (r *reader) describe(ctx context.Context) error {
 		schema.Fields = append(schema.Fields, connect.Field{Name: c.name, Schema: c.schema})
 		signature += fmt.Sprintf(" %q %d %t %s %v", c.name, c.schema.Type, c.schema.Optional, c.schema.Name, c.schema.Parameters)
 	}
-	// Converters remember a schema by its address, so equal schemas must share one.
+	// Converters cache schemas by pointer, so equal schemas must share the same pointer.
 	if known := r.schemas[signature]; known != nil {
 		schema = known
 	}
@@ -327,7 +330,7 @@ func (r *reader) describe(ctx context.Context) error {
 	return nil
 }
 
-// schemaOf returns the schema for a column of a result. The argument numeric is the option numeric.mapping.
+// schemaOf returns the schema for a result column. The numeric argument is the value of numeric.mapping.
 func schemaOf(t *sql.ColumnType, numeric string) *connect.Schema {
 	name := strings.ToUpper(t.DatabaseTypeName())
 	name, _, _ = strings.Cut(name, "(")
@@ -401,7 +404,7 @@ func decimalSchema(digits, scale int, numeric string) *connect.Schema {
 	return s
 }
 
-// convert returns the value of a column for a record. Drivers return some types as text.
+// convert converts a column value for use in a record. Drivers return some types as text.
 func (c readColumn) convert(value any, zone *time.Location) (any, error) {
 	if value == nil {
 		return nil, nil
@@ -453,7 +456,7 @@ func (c readColumn) convert(value any, zone *time.Location) (any, error) {
 	return text, nil
 }
 
-// parseTime returns a time that a driver has returned. Without a time zone, it is in zone.
+// parseTime parses a time returned by a driver. A time without a time zone is interpreted in the given zone.
 func parseTime(value any, zone *time.Location) (time.Time, error) {
 	if t, ok := value.(time.Time); ok {
 		return t, nil

@@ -17,13 +17,13 @@ func sinkPlugin(version string) *connect.Plugin {
 	return &connect.Plugin{
 		Class: "io.confluent.connect.jdbc.JdbcSinkConnector", Version: version, Sink: newSink,
 		Options: slices.Concat(connectionOptions, []connect.Option{
-			{Name: "insert.mode", Default: "insert", Allowed: []string{"insert", "upsert", "update"}, Importance: "HIGH", Group: writes, Doc: "Whether to add rows, to add or replace them, or only to change existing ones."},
-			{Name: "delete.enabled", Type: connect.BoolOption, Default: "false", Group: writes, Doc: "Whether a record without a value deletes the row of its key. It needs pk.mode=record_key."},
-			{Name: "batch.size", Type: connect.IntOption, Default: "3000", Group: writes, Doc: "The largest number of rows in a transaction.", Check: atLeastOne},
+			{Name: "insert.mode", Default: "insert", Allowed: []string{"insert", "upsert", "update"}, Importance: "HIGH", Group: writes, Doc: "Whether to insert rows, insert or replace them, or only update existing ones."},
+			{Name: "delete.enabled", Type: connect.BoolOption, Default: "false", Group: writes, Doc: "Whether a record without a value deletes the row with its key. Requires pk.mode=record_key."},
+			{Name: "batch.size", Type: connect.IntOption, Default: "3000", Group: writes, Doc: "The maximum number of rows in a transaction.", Check: atLeastOne},
 			{Name: "table.name.format", Default: "${topic}", Group: tables, Doc: "The table for a record. ${topic} stands for the topic."},
-			{Name: "pk.mode", Default: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"}, Importance: "HIGH", Group: tables, Doc: "Where the primary key comes from: nowhere, the record's place in its topic, its key, or its value."},
-			{Name: "pk.fields", Type: connect.ListOption, Group: tables, Doc: "The columns of the primary key. By default, they are all fields of the key or value."},
-			{Name: "fields.whitelist", Type: connect.ListOption, Group: tables, Doc: "The fields of the value to write. By default, they are all fields."},
+			{Name: "pk.mode", Default: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"}, Importance: "HIGH", Group: tables, Doc: "Where the primary key comes from: nowhere, the record's topic, partition and offset, its key, or its value."},
+			{Name: "pk.fields", Type: connect.ListOption, Group: tables, Doc: "The primary key columns. The default is all fields of the key or value."},
+			{Name: "fields.whitelist", Type: connect.ListOption, Group: tables, Doc: "The value fields to write. The default is all fields."},
 			{Name: "auto.create", Type: connect.BoolOption, Default: "false", Group: tables, Doc: "Whether to create missing tables."},
 			{Name: "auto.evolve", Type: connect.BoolOption, Default: "false", Group: tables, Doc: "Whether to add missing columns."},
 		}),
@@ -49,17 +49,17 @@ type sink struct {
 	update  bool
 	deletes bool
 	size    int
-	known   map[string]map[string]string // the types of columns, by table and column
-	tables  map[string]string            // the names of tables, by topic
-	columns []cell                       // reused by the method row
-	fields  []cell                       // reused by the method row
+	known   map[string]map[string]string // column types, by table and column
+	tables  map[string]string            // table names, by topic
+	columns []cell                       // reused by sink.row
+	fields  []cell                       // reused by sink.row
 
-	// After an error, Put gets the same records again. So the sink remembers what has happened to them.
-	done     int              // how many records are in the database, or are rejected
+	// After an error, Put receives the same records again, so the sink remembers what has happened to them.
+	done     int              // how many records have been written or rejected
 	rejected connect.Rejected // the records that the database does not accept
 }
 
-// kafkaFields are the columns for the place of a record in its topic.
+// kafkaFields are the columns for a record's topic, partition and offset.
 var kafkaFields = []string{"__connect_topic", "__connect_partition", "__connect_offset"}
 
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
@@ -77,7 +77,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	case (s.upsert || s.update) && s.keyMode == "none":
 		return nil, fmt.Errorf("insert.mode=%s needs a primary key; set pk.mode", config["insert.mode"])
 	case s.keyMode == "kafka" && len(s.keys) != len(kafkaFields):
-		return nil, errors.New("with pk.mode=kafka, pk.fields must name three columns: for topic, partition and offset")
+		return nil, errors.New("with pk.mode=kafka, pk.fields must name three columns: topic, partition and offset")
 	}
 	var err error
 	if s.db, err = open(ctx, config); err != nil {
@@ -104,8 +104,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	return nil
 }
 
-// put writes the records from one index to another. If the database rejects a record, put writes each half separately, and
-// so finds the record.
+// put writes records[from:to]. If the database rejects a record, put bisects the range to find it.
 func (s *sink) put(ctx context.Context, records []*connect.Record, from, to int) error {
 	if from = max(from, s.done); from >= to {
 		return nil
@@ -128,7 +127,7 @@ func (s *sink) put(ctx context.Context, records []*connect.Record, from, to int)
 	return nil
 }
 
-// transaction writes some of the records together.
+// transaction writes records[from:to] in one transaction.
 func (s *sink) transaction(ctx context.Context, records []*connect.Record, from, to int) error {
 	var batches []*batch
 	latest := map[string]*batch{} // by table
@@ -180,17 +179,17 @@ func (s *sink) transaction(ctx context.Context, records []*connect.Record, from,
 		_, err = conn.ExecContext(ctx, "COMMIT")
 	}
 	if err != nil {
-		// After an error of COMMIT, there may be no transaction any more.
+		// If COMMIT failed, the transaction may already be gone.
 		_, _ = conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
 	}
 	return err
 }
 
-// row is a change to a row of a table. It is valid until the next call of sink.row.
+// row is a change to a row of a table. It is valid until the next call to sink.row.
 type row struct {
 	table   string
-	columns []cell // those of the primary key first
-	keys    int    // the number of columns of the primary key
+	columns []cell // primary key columns first
+	keys    int    // the number of primary key columns
 	deleted bool
 }
 
@@ -210,7 +209,7 @@ func (s *sink) row(r *connect.Record) (*row, error) {
 	value := debezium.Unwrap(r.Value)
 	if value == nil {
 		if !s.deletes {
-			return nil, errors.New("the record stands for a deleted row; delete.enabled=true deletes it")
+			return nil, errors.New("the record represents a deleted row; set delete.enabled=true to delete the row")
 		}
 		result.deleted = true
 	}
@@ -239,7 +238,7 @@ func (s *sink) row(r *connect.Record) (*row, error) {
 	return result, nil
 }
 
-// key returns the columns of the primary key.
+// key returns the primary key columns.
 func (s *sink) key(r *connect.Record, value any) ([]cell, error) {
 	switch s.keyMode {
 	case "none":
@@ -256,7 +255,7 @@ func (s *sink) key(r *connect.Record, value any) ([]cell, error) {
 		_, isMap := value.(map[string]any)
 		if value != nil && !isStruct && !isMap {
 			if len(s.keys) != 1 {
-				return nil, errors.New("the key of the record has no fields; name its column with pk.fields")
+				return nil, errors.New("the record key has no fields; name its column with pk.fields")
 			}
 			return []cell{{s.keys[0], r.KeySchema, value}}, nil
 		}
@@ -272,7 +271,7 @@ func (s *sink) key(r *connect.Record, value any) ([]cell, error) {
 	for _, name := range s.keys {
 		i := slices.IndexFunc(fields, func(c cell) bool { return c.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("the record lacks the field %s of pk.fields", name)
+			return nil, fmt.Errorf("the record lacks the field %s, which pk.fields names", name)
 		}
 		key = append(key, fields[i])
 	}
@@ -294,7 +293,7 @@ func cells(to []cell, value any) ([]cell, error) {
 		slices.SortFunc(to, func(a, b cell) int { return strings.Compare(a.name, b.name) })
 		return to, nil
 	}
-	return nil, fmt.Errorf("the record has no fields, but a value of type %T; use a converter for objects, such as JsonConverter", value)
+	return nil, fmt.Errorf("the record has no fields, only a value of type %T; use a converter for objects, such as JsonConverter", value)
 }
 
 // batch contains changes of the same kind to one table.
@@ -306,7 +305,7 @@ type batch struct {
 	update       bool
 	deleted      bool
 	rows         [][]any
-	index        map[string]int // finds the row with a key; a later change replaces an earlier one
+	index        map[string]int // row index by key; a later change replaces an earlier one
 }
 
 func (b *batch) takes(r *row) bool {
@@ -333,7 +332,7 @@ func (b *batch) add(values *values, r *row) error {
 	return nil
 }
 
-// keyText returns a text that is different for each primary key.
+// keyText returns a string that uniquely identifies a primary key.
 func keyText(values []any) string {
 	var text []byte
 	for _, v := range values {
@@ -363,7 +362,7 @@ func (s *sink) newBatch(ctx context.Context, r *row) (*batch, error) {
 	return b, nil
 }
 
-// prepare returns the types of the columns of a table, by name. First, it makes sure that the table has all columns of r.
+// prepare returns a table's column types by column name. It first makes sure that the table has all of r's columns.
 func (s *sink) prepare(ctx context.Context, t table, r *row) (map[string]string, error) {
 	types := s.known[r.table]
 	for attempt := 0; ; attempt++ {
@@ -392,7 +391,7 @@ func (s *sink) prepare(ctx context.Context, t table, r *row) (map[string]string,
 			return nil, err
 		}
 		for _, statement := range statements {
-			// Another task may do the same. Then this statement fails, but the table is as it should be.
+			// Another task may make the same change first. This statement then fails, but the table ends up correct.
 			if _, err := s.db.ExecContext(ctx, statement); err != nil && attempt > 0 {
 				return nil, fmt.Errorf("%s: %w", statement, err)
 			}
@@ -417,11 +416,11 @@ func (s *sink) change(t table, r *row, missing []cell, create bool) ([]string, e
 	for i, c := range missing {
 		key := create && i < r.keys
 		if c.schema == nil {
-			return nil, fmt.Errorf("the type of the column %s of the table %s is not known, because the records have no schema; create the column yourself, or use a converter with schemas, for example JsonConverter with value.converter.schemas.enable=true", c.name, t)
+			return nil, fmt.Errorf("the type of column %s in table %s is unknown, because the records have no schema; create the column yourself, or use a converter with schemas, for example JsonConverter with value.converter.schemas.enable=true", c.name, t)
 		}
 		dataType, err := s.db.typeOf(c.schema, key)
 		if err != nil {
-			return nil, fmt.Errorf("column %s of the table %s: %w", c.name, t, err)
+			return nil, fmt.Errorf("column %s in table %s: %w", c.name, t, err)
 		}
 		if !create && !c.schema.Optional && c.schema.Default == nil {
 			return nil, fmt.Errorf("the table %s lacks the column %s, which cannot be added, because existing rows have no value for it; make the field optional, or give it a default", t, c.name)

@@ -18,20 +18,20 @@ func sourcePlugin(version string) *connect.Plugin {
 	return &connect.Plugin{
 		Class: "io.confluent.connect.jdbc.JdbcSourceConnector", Version: version, Source: newSource, Tasks: divide,
 		Options: slices.Concat(connectionOptions, []connect.Option{
-			{Name: "mode", Required: true, Allowed: []string{"bulk", "incrementing", "timestamp", "timestamp+incrementing"}, Importance: "HIGH", Group: mode, Doc: "How to find rows: bulk copies whole tables each time, incrementing finds new rows by a growing number, and timestamp finds new and changed rows by the time of their last change. timestamp+incrementing uses both columns."},
-			{Name: "incrementing.column.name", Importance: "HIGH", Group: mode, Doc: "The column whose number grows with each new row."},
-			{Name: "timestamp.column.name", Type: connect.ListOption, Importance: "HIGH", Group: mode, Doc: "The columns with the time of the last change. The first one that is not null counts."},
+			{Name: "mode", Required: true, Allowed: []string{"bulk", "incrementing", "timestamp", "timestamp+incrementing"}, Importance: "HIGH", Group: mode, Doc: "How to find rows: bulk copies whole tables each time, incrementing finds new rows by an increasing number, and timestamp finds new and changed rows by the time of their last change. timestamp+incrementing uses both columns."},
+			{Name: "incrementing.column.name", Importance: "HIGH", Group: mode, Doc: "The column whose value increases with each new row."},
+			{Name: "timestamp.column.name", Type: connect.ListOption, Importance: "HIGH", Group: mode, Doc: "The last-modified timestamp columns. The first non-null value is used."},
 			{Name: "timestamp.initial", Type: connect.LongOption, Group: mode, Doc: "Begin with rows that changed after this time, in milliseconds since 1970; -1 means now."},
-			{Name: "timestamp.delay.interval.ms", Type: connect.LongOption, Default: "0", Importance: "HIGH", Group: mode, Doc: "Wait this long before reading changed rows, because a transaction that is still open can contain rows with an older time."},
-			{Name: "validate.non.null", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: mode, Doc: "Whether to refuse a table if the columns for new and changed rows can be null. The connector does not find rows without a value in these columns."},
-			{Name: "topic.prefix", Required: true, Importance: "HIGH", Group: tables, Doc: "The name of a topic is this prefix and the name of the table. With query, it is only the prefix."},
-			{Name: "table.whitelist", Type: connect.ListOption, Group: tables, Doc: "The tables to read. By default, the connector reads all tables of the schema."},
-			{Name: "table.blacklist", Type: connect.ListOption, Group: tables, Doc: "The tables to leave out."},
-			{Name: "schema.pattern", Group: tables, Doc: "The schema of the tables. By default, it is that of the connection."},
-			{Name: "query", Group: tables, Doc: "Read the result of this query, and not tables. It cannot have a WHERE clause, unless mode=bulk."},
+			{Name: "timestamp.delay.interval.ms", Type: connect.LongOption, Default: "0", Importance: "HIGH", Group: mode, Doc: "Wait this long before reading changed rows, because a transaction that is still open can contain rows with an older timestamp."},
+			{Name: "validate.non.null", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: mode, Doc: "Whether to reject a table whose incrementing or timestamp columns are nullable. The connector does not find rows without a value in these columns."},
+			{Name: "topic.prefix", Required: true, Importance: "HIGH", Group: tables, Doc: "The topic name is this prefix followed by the table name. If query is set, the prefix is the whole name."},
+			{Name: "table.whitelist", Type: connect.ListOption, Group: tables, Doc: "The tables to read. By default, the connector reads all tables in the schema."},
+			{Name: "table.blacklist", Type: connect.ListOption, Group: tables, Doc: "The tables to exclude."},
+			{Name: "schema.pattern", Group: tables, Doc: "The schema that contains the tables. The default is the connection's schema."},
+			{Name: "query", Group: tables, Doc: "Read the result of this query instead of tables. It cannot have a WHERE clause, unless mode=bulk."},
 			{Name: "poll.interval.ms", Type: connect.IntOption, Default: "5000", Importance: "HIGH", Group: mode, Doc: "How often to look for new rows."},
 			{Name: "table.poll.interval.ms", Type: connect.LongOption, Default: "60000", Group: tables, Doc: "How often to look for new tables."},
-			{Name: "batch.max.rows", Type: connect.IntOption, Default: "1000", Importance: "LOW", Group: mode, Doc: "The largest number of rows to write at a time.", Check: atLeastOne},
+			{Name: "batch.max.rows", Type: connect.IntOption, Default: "1000", Importance: "LOW", Group: mode, Doc: "The maximum number of rows to write at a time.", Check: atLeastOne},
 			{Name: "numeric.mapping", Default: "none", Importance: "LOW", Group: tables,
 				Allowed: []string{"none", "precision_only", "best_fit", "best_fit_eager_double"},
 				Doc: "How to convert decimal columns with up to 18 digits: none keeps them as decimals, " +
@@ -42,7 +42,7 @@ func sourcePlugin(version string) *connect.Plugin {
 	}
 }
 
-// These options of a task say which of the tables it reads.
+// These task options determine which tables a task reads.
 const taskOption, tasksOption = "gregor.task", "gregor.tasks"
 
 func divide(_ context.Context, config connect.Config, most int) ([]connect.Config, error) {
@@ -133,7 +133,7 @@ func (s *source) list(ctx context.Context) error {
 	return nil
 }
 
-// is reports whether a name stands for the table. The name can lack the schema and the database.
+// is reports whether name refers to the table. The name may omit the schema and the database.
 func (t table) is(name string) bool {
 	parts := parseTable(name)
 	return len(parts) <= len(t) && slices.Equal(t[len(t)-len(parts):], parts)

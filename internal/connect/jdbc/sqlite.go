@@ -19,7 +19,7 @@ type sqlite struct{}
 
 func (sqlite) open(a *address) (*sql.DB, error) {
 	if a.database == "" || strings.HasPrefix(a.database, ":") {
-		return nil, errors.New("the name of the file is missing")
+		return nil, errors.New("the file name is missing")
 	}
 	name := strings.NewReplacer("%", "%25", "?", "%3f", "#", "%23").Replace(filepath.Clean(a.database))
 	return sql.Open("sqlite", "file:"+name+"?_pragma=busy_timeout(10000)&_timezone="+url.QueryEscape(a.zone.String()))

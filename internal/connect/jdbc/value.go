@@ -17,7 +17,7 @@ const (
 	timestampLayout = dateLayout + " " + clockLayout
 )
 
-// values converts the values of records to those that all databases accept: nil, int64, float64, bool, string and []byte.
+// values converts record values to types that all databases accept: nil, int64, float64, bool, string and []byte.
 type values struct {
 	zone    *time.Location
 	objects convert.Plain
@@ -43,7 +43,7 @@ func (c *values) convert(schema *connect.Schema, value any, dataType string) (an
 	switch v := value.(type) {
 	case string:
 		if isJSON(dataType) && !json.Valid([]byte(v)) {
-			return nil, fmt.Errorf("the column has the type %s, but the text is not valid JSON", dataType)
+			return nil, fmt.Errorf("the column has type %s, but the string is not valid JSON", dataType)
 		}
 		return v, nil
 	case nil, int64, float64, bool, []byte:
@@ -71,7 +71,7 @@ func (c *values) convert(schema *connect.Schema, value any, dataType string) (an
 
 func isJSON(dataType string) bool { return dataType == "json" || dataType == "jsonb" }
 
-// array returns the text that stands for an array in PostgreSQL.
+// array returns a PostgreSQL array literal.
 func (c *values) array(schema *connect.Schema, items []any, dataType string) (any, error) {
 	var itemSchema *connect.Schema
 	if schema != nil {

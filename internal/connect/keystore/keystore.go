@@ -1,4 +1,4 @@
-// Package keystore reads the files with keys and certificates that the options of connectors name.
+// Package keystore reads the key and certificate files named in connector options.
 package keystore
 
 import (
@@ -10,15 +10,16 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// File is a file with keys or certificates, in one of the formats PEM, PKCS#12 and JKS.
+// File is a key store or trust store in PEM, PKCS#12 or JKS format.
 type File struct {
 	Path        string
-	Password    string // the password of the file
-	KeyPassword string // the password of the private key; "" if it is the same
+	Password    string // the file's password
+	KeyPassword string // the private key's password; "" if it is the same as Password
 }
 
-// ClientConfig returns the TLS configuration of a client. The client trusts the authorities whose certificates are in one file, and
-// identifies itself with the key in the other. Without a path, it trusts the authorities of the system, or has no key.
+// ClientConfig returns a TLS client configuration that trusts the CAs in the authorities file and presents the
+// certificate in the key file. If authorities has no path, the client trusts the system CAs. If key has no path, it
+// presents no certificate.
 func ClientConfig(authorities, key File) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if authorities.Path != "" {

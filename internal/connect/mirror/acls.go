@@ -11,14 +11,15 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// copyACLs copies the ACLs of mirrored topics. Like MirrorMaker, it leaves out permissions to write, and ACLs for a prefix or for *.
+// copyACLs copies the ACLs of mirrored topics. Like MirrorMaker, it skips write permissions, and prefixed and wildcard
+// ACLs.
 func (t *task) copyACLs(ctx context.Context) ([]connect.SourceRecord, error) {
 	wanted, err := admin.New(t.source, requestTimeout).ACLs(ctx, auth.Topic)
 	switch {
 	case errors.Is(err, kerr.SecurityDisabled):
 		return nil, nil
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		t.host.Logger.Warn("the connector is not allowed to read the ACLs of the source; allow it to describe the cluster, or set sync.topic.acls.enabled=false")
+		t.host.Logger.Warn("the connector is not allowed to read the source's ACLs; allow it to describe the cluster, or set sync.topic.acls.enabled=false")
 		return nil, nil
 	case err != nil:
 		return nil, err
@@ -46,7 +47,8 @@ func (t *task) copyACLs(ctx context.Context) ([]connect.SourceRecord, error) {
 	return nil, target.CreateACLs(ctx, missing)
 }
 
-// remoteACL returns the ACL for the target, or false if there is none. A permission for all operations becomes one to read.
+// remoteACL returns the ACL for the target, or false if there is none. A permission for all operations is downgraded to
+// read permission.
 func (t *task) remoteACL(a auth.ACL) (auth.ACL, bool) {
 	allows := a.Permission == auth.Allow
 	if a.Pattern != auth.Literal || a.Name == "*" || !t.mirrors(a.Name) || allows && a.Operation == auth.Write {

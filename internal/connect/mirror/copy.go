@@ -18,29 +18,30 @@ import (
 )
 
 const (
-	// maxRecords is the largest number of records that are written together.
+	// maxRecords is the maximum number of records written at a time.
 	maxRecords = 10_000
-	// maxFetch limits the compressed records that a task keeps from each broker, and maxBatch the size of a decompressed batch.
+	// maxFetch limits the compressed data that a task buffers from each broker, and maxBatch limits the size of a
+	// decompressed batch.
 	maxFetch, maxBatch = 8 << 20, 256 << 20
-	// syncInterval is the longest time until a copied record has an offset sync, if no other records follow.
+	// syncInterval is the longest that a copied record waits for its offset sync if no other records follow.
 	syncInterval = time.Second
 )
 
-// originHeader names the clusters from which a record comes. Without it, two clusters that mirror each other would copy each record
-// back and forth forever if the names of topics do not show where they come from.
+// originHeader names the clusters that a record has passed through. Without it, two clusters that mirror each other
+// would copy each record back and forth forever unless topic names show where the records came from.
 const originHeader = "mirror.origin"
 
-// copier copies the records of some partitions.
+// copier copies records from a set of partitions.
 type copier struct {
 	*task
 	consumer           *kgo.Client
-	reading            map[admin.TopicPartition]string // the partitions that the consumer reads, with the ids of their topics
-	latest             bool                            // the task skips existing records, unless it finds positions of an earlier task
+	reading            map[admin.TopicPartition]string // the partitions that the consumer reads, with their topic ids
+	latest             bool                            // skip existing records, unless an earlier task stored positions
 	unwanted           *regexp.Regexp                  // configs that are not copied
 	syncs              *syncWriter
-	sourceID, targetID string // the ids of the clusters for originHeader; "" for none
+	sourceID, targetID string // the cluster ids for originHeader; "" for none
 
-	// records is the result of the last call of poll, and originals contains the record of the source for each of them.
+	// records is the result of the last call to poll, and originals holds the corresponding source records.
 	records   []connect.SourceRecord
 	originals []*kgo.Record // nil for a position without a record
 }
@@ -96,17 +97,17 @@ func (c *copier) place(p admin.TopicPartition) map[string]any {
 	return map[string]any{"cluster": c.sourceAlias, "topic": p.Topic, "partition": int64(p.Partition)}
 }
 
-// position returns a record that only stores a position: last is the offset of the last record that the task has read. The id of the topic
-// shows later whether another topic with the same name has replaced it. The lag is only for users.
+// position returns a record that only stores a position: last is the offset of the last record that the task has read.
+// The topic id lets a later task detect that the topic was recreated. The lag is purely informational.
 func (c *copier) position(p admin.TopicPartition, id string, last, lag int64) connect.SourceRecord {
 	return connect.SourceRecord{Source: c.place(p), Position: map[string]any{"offset": last, "lag": max(lag, 0), "topic_id": id}}
 }
 
-// noID is the id of each topic if the source is too old for ids.
+// noID is the id of every topic if the source is too old to support topic ids.
 var noID = kafka.TopicID{}.String()
 
-// replaced reports whether a topic with the second id has replaced the one with the first id. An empty id means that the id
-// is not known.
+// replaced reports whether a topic was recreated, given its previous and current ids. An empty id means that the id is
+// unknown.
 func replaced(before, now string) bool {
 	return before != now && before != "" && before != noID && now != noID
 }
@@ -164,12 +165,12 @@ func (c *copier) poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	return c.records, nil
 }
 
-// comesFromTarget reports whether a record was on the target before the source got it.
+// comesFromTarget reports whether a record was on the target before it reached the source.
 func (c *copier) comesFromTarget(r *kgo.Record) bool {
 	return c.targetID != "" && slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == originHeader && string(h.Value) == c.targetID })
 }
 
-// handle handles an error of a partition. It returns errors that do not go away by themselves.
+// handle handles a partition's fetch error. It returns only permanent errors.
 func (c *copier) handle(topic string, partition int32, err error) error {
 	switch {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrClientClosed):
@@ -187,7 +188,7 @@ func (c *copier) handle(topic string, partition int32, err error) error {
 	return fmt.Errorf("read partition %d of topic %s: %w", partition, topic, admin.Explain(err, ""))
 }
 
-// forget stops reading a topic that was deleted. If it was created again, findPartitions finds it.
+// forget stops reading a topic that was deleted. If the topic was recreated, findPartitions picks it up again.
 func (c *copier) forget(topic string) {
 	for p := range c.reading {
 		if p.Topic == topic {
@@ -197,13 +198,13 @@ func (c *copier) forget(topic string) {
 	c.consumer.PurgeTopicsFromConsuming(topic)
 }
 
-// committed writes offset syncs for the records of the last poll, which are on the target now.
+// committed writes offset syncs for the records from the last poll, which are now on the target.
 func (c *copier) committed() error {
 	for i, r := range c.originals {
 		if r != nil && c.records[i].Offset != nil { // a transformation may have dropped the record
 			c.syncs.add(admin.TopicPartition{Topic: r.Topic, Partition: r.Partition}, offsetSync{r.Offset, *c.records[i].Offset})
 		}
 	}
-	c.records, c.originals = nil, nil // the next call of Poll can return other records, such as checkpoints
+	c.records, c.originals = nil, nil // the next call to Poll can return other records, such as checkpoints
 	return c.syncs.err()
 }

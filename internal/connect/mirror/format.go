@@ -8,16 +8,17 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// The records in the topics of MirrorMaker. All numbers are big-endian. Before each text is its length, an int16.
+// These are the record formats of MirrorMaker's topics. All numbers are big-endian. Each text field is a string with an
+// int16 length prefix.
 //
 //	topic            key                                       value
 //	offset syncs     topic text, partition int32               source offset int64, target offset int64
 //	checkpoints      group text, topic text, partition int32   version int16 = 0, source offset int64, target offset int64, metadata text
 //	heartbeats       source alias text, target alias text      version int16 = 0, timestamp int64
 //
-// The topic is the one of the source in offset syncs, and the one of the target in checkpoints.
+// Offset syncs use the topic's name on the source; checkpoints use its name on the target.
 
-// offsetSync says that the record at one offset of the source is the record at another offset of the target.
+// offsetSync maps a record's offset on the source to its offset on the target.
 type offsetSync struct{ source, target int64 }
 
 func encodeSync(p admin.TopicPartition, s offsetSync) (key, value []byte) {
@@ -34,7 +35,7 @@ func decodeSync(key, value []byte) (p admin.TopicPartition, s offsetSync, err er
 	return p, s, err
 }
 
-// checkpoint is the committed offset of a consumer group on both clusters.
+// checkpoint is a consumer group's committed offset on both clusters.
 type checkpoint struct {
 	offsetSync
 	metadata string

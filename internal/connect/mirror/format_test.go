@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// TestFormats checks each byte, because the tools of MirrorMaker read these records.
+// TestFormats checks every byte, because MirrorMaker's tools read these records.
 func TestFormats(t *testing.T) {
 	p := admin.TopicPartition{Topic: "orders", Partition: 3}
 	for name, c := range map[string]struct {
@@ -30,7 +30,7 @@ func TestFormats(t *testing.T) {
 		t.Errorf("got %v, %v, %v", q, s, err)
 	}
 	if _, _, err := decodeSync(key[:4], value); err == nil {
-		t.Error("a key that is too short is valid")
+		t.Error("a truncated key was accepted")
 	}
 }
 
@@ -62,12 +62,13 @@ func TestTopicNames(t *testing.T) {
 	}
 }
 
-// TestTranslation compares translated offsets with the place of each record. Between the records of the target, there are gaps.
+// TestTranslation compares translated offsets with each record's actual offset on the target, where the offsets have
+// gaps.
 func TestTranslation(t *testing.T) {
 	const records = 100_000
 	r := &syncReader{partitions: map[admin.TopicPartition][]offsetSync{}}
 	p := admin.TopicPartition{Topic: "t"}
-	place := func(offset int64) int64 { return offset + offset/10 } // after each 10 records, the marker of a transaction takes an offset
+	place := func(offset int64) int64 { return offset + offset/10 } // a transaction marker follows every 10 records
 	for offset := int64(0); offset < records; offset += 100 {
 		r.partitions[p] = addSync(r.partitions[p], offsetSync{offset, place(offset)})
 	}
@@ -80,13 +81,13 @@ func TestTranslation(t *testing.T) {
 			t.Fatalf("a group at offset %d continues at %d, and skips records before %d", offset, at, place(offset))
 		}
 		if behind := records - offset; place(offset)-at > 120+behind/15 {
-			t.Fatalf("a group that is %d records behind gets %d records again", behind, place(offset)-at)
+			t.Fatalf("a group that is %d records behind rereads %d records", behind, place(offset)-at)
 		}
 	}
 	if _, ok := r.translate(admin.TopicPartition{Topic: "other"}, 5); ok {
 		t.Error("there is an offset for a topic without syncs")
 	}
-	r.partitions[p] = addSync(r.partitions[p], offsetSync{0, place(records)}) // the source has a new topic with the same name
+	r.partitions[p] = addSync(r.partitions[p], offsetSync{0, place(records)}) // the source topic was recreated
 	if at, ok := r.translate(p, 5); !ok || at != place(records)+1 {
 		t.Errorf("got offset %d in the new topic", at)
 	}

@@ -14,15 +14,15 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// maxCommits is the number of groups whose offsets a task commits at the same time.
+// maxCommits is the number of groups whose offsets a task commits concurrently.
 const maxCommits = 16
 
-// groups translates the offsets of consumer groups.
+// groups translates consumer group offsets.
 type groups struct {
 	*task
 	names  filter
 	syncs  *syncReader
-	commit bool // the groups get their offsets on the target
+	commit bool // whether to commit the translated offsets on the target
 	// written contains the latest checkpoints that this task has written.
 	written map[groupPartition]checkpoint
 }
@@ -32,8 +32,8 @@ type groupPartition struct {
 	admin.TopicPartition
 }
 
-// copyGroups is the part of a connector that translates the offsets of consumer groups. Only the first task does that. See start in
-// mirror.go.
+// copyGroups is the part of a connector that translates consumer group offsets. Only the first task does that. See
+// start in mirror.go.
 func (t *task) copyGroups(ctx context.Context) error {
 	if !t.isFirst() {
 		return nil
@@ -60,11 +60,11 @@ func (t *task) copyGroups(ctx context.Context) error {
 		g.syncs.run(reading)
 	}()
 	t.closers = append(t.closers, func() { stop(); <-done })
-	t.repeat("translate the offsets of consumer groups", t.seconds("emit.checkpoints.interval.seconds"), g.translateAll)
+	t.repeat("translate consumer group offsets", t.seconds("emit.checkpoints.interval.seconds"), g.translateAll)
 	return nil
 }
 
-// openSyncs creates the topic with the offset syncs. It returns the name of the topic, and a function that connects to its
+// openSyncs creates the offset syncs topic. It returns the topic's name and a function that connects to its
 // cluster.
 func (t *task) openSyncs(ctx context.Context) (topic string, connectTo admin.Connect, err error) {
 	onSource := t.config[syncsLocation] == "source"
@@ -75,7 +75,7 @@ func (t *task) openSyncs(ctx context.Context) (topic string, connectTo admin.Con
 	}
 	err = createTopic(ctx, client, topic, t.config.Int("offset-syncs.topic.replication.factor"))
 	if onSource && (errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)) {
-		err = fmt.Errorf("%w; allow the connector to create and write this topic of the source, or set %s=target", err, syncsLocation)
+		err = fmt.Errorf("%w; allow the connector to create and write to this topic on the source, or set %s=target", err, syncsLocation)
 	}
 	return topic, connectTo, err
 }
@@ -103,7 +103,7 @@ func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, erro
 	translated := map[string]kadm.Offsets{}
 	for group, answer := range fetched {
 		if answer.Err != nil {
-			g.host.Logger.Warn("cannot read the offsets of a consumer group", "group", group, "error", answer.Err)
+			g.host.Logger.Warn("cannot read consumer group offsets", "group", group, "error", answer.Err)
 			continue
 		}
 		offsets := kadm.Offsets{}
@@ -127,7 +127,7 @@ func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, erro
 	return records, nil
 }
 
-// add adds a checkpoint if it has changed. The offset on the target goes back only if the one on the source does.
+// add adds a checkpoint if it has changed. The target offset moves backward only if the source offset does.
 func (g *groups) add(records []connect.SourceRecord, p groupPartition, c checkpoint) []connect.SourceRecord {
 	if last, ok := g.written[p]; ok && c.source >= last.source && c.target <= last.target {
 		return records
@@ -137,7 +137,8 @@ func (g *groups) add(records []connect.SourceRecord, p groupPartition, c checkpo
 	return append(records, connect.SourceRecord{Record: connect.Record{Topic: g.checkpointsTopic(), Partition: new(int32), Key: key, Value: value}})
 }
 
-// commitAll commits offsets on the target. Groups never go back, because they may already have read more there.
+// commitAll commits offsets on the target. It never rewinds a group, because the group may already have read further
+// there.
 func (g *groups) commitAll(ctx context.Context, translated map[string]kadm.Offsets) {
 	target := kadm.NewClient(g.target)
 	var names []string
@@ -152,7 +153,7 @@ func (g *groups) commitAll(ctx context.Context, translated map[string]kadm.Offse
 	for _, group := range names {
 		answer := committed[group]
 		if answer.Err != nil && !errors.Is(answer.Err, kerr.GroupIDNotFound) {
-			g.host.Logger.Warn("cannot read the offsets of a consumer group on the target", "group", group, "error", answer.Err)
+			g.host.Logger.Warn("cannot read consumer group offsets on the target", "group", group, "error", answer.Err)
 			continue
 		}
 		offsets := translated[group]
@@ -168,14 +169,15 @@ func (g *groups) commitAll(ctx context.Context, translated map[string]kadm.Offse
 			defer func() { <-free }()
 			err := target.CommitAllOffsets(ctx, group, offsets)
 			if err != nil && !inUse(err) {
-				g.host.Logger.Warn("cannot commit the offsets of a consumer group on the target", "group", group, "error", admin.Explain(err, ""))
+				g.host.Logger.Warn("cannot commit consumer group offsets on the target", "group", group, "error", admin.Explain(err, ""))
 			}
 		})
 	}
 	running.Wait()
 }
 
-// inUse reports whether a broker has refused offsets because the group has members, which commit their own.
+// inUse reports whether a broker rejected a commit because the group has active members, which commit their own
+// offsets.
 func inUse(err error) bool {
 	for _, code := range []*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.StaleMemberEpoch, kerr.GroupIDNotFound} {
 		if errors.Is(err, code) {

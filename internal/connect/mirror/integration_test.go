@@ -14,12 +14,12 @@ import (
 	"github.com/gregorhq/gregor/test/bench/kafka"
 )
 
-// apacheKafka is the address of a broker of Apache Kafka.
+// apacheKafka is the address of an Apache Kafka broker.
 type apacheKafka string
 
 func (a apacheKafka) Addr() string { return string(a) }
 
-// TestMoveFromApacheKafka does the same as TestMoveToAnotherCluster, and the old cluster runs Apache Kafka.
+// TestMoveFromApacheKafka is like TestMoveToAnotherCluster, but the old cluster runs Apache Kafka.
 func TestMoveFromApacheKafka(t *testing.T) {
 	jars, port := os.Getenv("GREGOR_KAFKA_JARS"), connecttest.FreePort(t)
 	if jars == "" {
@@ -49,6 +49,6 @@ func TestMoveFromApacheKafka(t *testing.T) {
 		}
 		defer c.Close()
 		return c.Ping(t.Context()) == nil
-	}, "Apache Kafka does not start")
+	}, "Apache Kafka did not start")
 	testMove(t, broker)
 }

@@ -1,15 +1,15 @@
-// Package mirror implements the connectors of MirrorMaker 2, which copy topics and consumer groups from another Kafka
-// cluster. Their internal topics have MirrorMaker's format, so tools for MirrorMaker can read them.
+// Package mirror implements the MirrorMaker 2 connectors, which copy topics and consumer groups from another Kafka
+// cluster. Their internal topics use MirrorMaker's format, so MirrorMaker tools can read them.
 //
-// The other cluster is the source. The target is the cluster of the worker. Neither has to run Gregor.
+// The other cluster is the source. The target is the worker's cluster. Neither has to run Gregor.
 //
 //   - MirrorSourceConnector copies topics: records, partitions, configs and ACLs.
 //   - MirrorCheckpointConnector translates the committed offsets of consumer groups.
-//   - MirrorHeartbeatConnector regularly writes a record, to show that it works.
-//   - MirrorConnector copies topics and groups, and has the defaults for moving to another cluster. MirrorMaker does not have it.
+//   - MirrorHeartbeatConnector periodically writes a record to show that it is alive.
+//   - MirrorConnector copies topics and groups, with defaults for migrating a cluster. It is specific to Gregor.
 //
-// The name of a topic and the number of a partition decide which task copies the partition. So each task finds its new partitions
-// on its own, and the other tasks do not have to stop. A single task translates the offsets of groups.
+// The topic name and partition number determine which task copies a partition. So each task finds its new partitions
+// on its own, and the other tasks do not have to stop. A single task translates group offsets.
 package mirror
 
 import (
@@ -28,13 +28,14 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// requestTimeout limits how long a task waits for an answer from one of the clusters.
+// requestTimeout limits how long a task waits for a response from either cluster.
 const requestTimeout = 30 * time.Second
 
-// jobTimeout limits a job, because the task copies no records during that time. The first job can create thousands of topics.
+// jobTimeout limits how long a job may run, because the task copies no records during that time. The first job can
+// create thousands of topics.
 const jobTimeout = 5 * time.Minute
 
-// Plugins returns the connectors. The version is that of Kafka Connect.
+// Plugins returns the connectors. The version argument is the Kafka Connect version.
 func Plugins(version string) []*connect.Plugin {
 	const javaPackage = "org.apache.kafka.connect.mirror."
 	return []*connect.Plugin{
@@ -62,13 +63,13 @@ type task struct {
 	closers        []func() // Close calls them in reverse order
 }
 
-// job is work that a task repeats.
+// job is work that a task runs periodically.
 type job struct {
 	what  string // what it does, for messages
 	every time.Duration
 	run   func(context.Context) ([]connect.SourceRecord, error)
 	due   time.Time
-	works bool // whether it has succeeded once
+	works bool // whether it has ever succeeded
 }
 
 // start returns connect.Plugin.Source for a connector that consists of the given parts.
@@ -104,7 +105,7 @@ func (t *task) openSource(context.Context) (err error) {
 	return nil
 }
 
-// connectSource returns a client of the source. It is an admin.Connect.
+// connectSource returns a client for the source. It is an admin.Connect.
 func (t *task) connectSource(options ...kgo.Opt) (*kgo.Client, error) {
 	return connectSource(t.config, options...)
 }
@@ -153,15 +154,15 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 		return nil, admin.Explain(err, "")
 	}
 	if newNaming(config).identity && source.Cluster == target.Cluster && source.Cluster != "" {
-		return invalid("this is the cluster of the worker itself, which cannot copy its topics to topics with the same names")
+		return invalid("this is the worker's own cluster, whose topics cannot be mirrored under the same names")
 	}
 	return nil, nil
 }
 
-// checkTimeout limits the time for check.
+// checkTimeout limits how long check may take.
 const checkTimeout = 8 * time.Second
 
-// repeat adds a job.
+// repeat adds a periodic job.
 func (t *task) repeat(what string, every time.Duration, run func(context.Context) ([]connect.SourceRecord, error)) {
 	t.jobs = append(t.jobs, &job{what: what, every: every, run: run})
 }
@@ -229,7 +230,7 @@ func retriable(err error) error {
 	return &connect.RetryError{Err: err}
 }
 
-// createTopic creates a topic of MirrorMaker with one partition, unless it exists.
+// createTopic creates one of MirrorMaker's single-partition topics, unless it already exists.
 func createTopic(ctx context.Context, client *kgo.Client, name string, replicas int) error {
 	compact := "compact"
 	_, err := admin.New(client, requestTimeout).CreateTopic(ctx, admin.NewTopic{Name: name, Partitions: 1, Replication: int16(replicas), Configs: map[string]*string{"cleanup.policy": &compact}})
@@ -252,7 +253,7 @@ func (t *task) emitHeartbeats(ctx context.Context) error {
 	return nil
 }
 
-// isFirst reports whether the task does what only one task has to do.
+// isFirst reports whether this is the first task, which does the work that must be done only once per connector.
 func (t *task) isFirst() bool { return t.config.Int(worker.TaskOption) == 0 }
 
 func (t *task) seconds(option string) time.Duration {

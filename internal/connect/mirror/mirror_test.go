@@ -22,7 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/mirror"
 )
 
-// broker is a broker of any Kafka cluster.
+// broker is a broker in any Kafka cluster.
 type broker interface{ Addr() string }
 
 func client(t *testing.T, b broker, options ...kgo.Opt) *kgo.Client {
@@ -162,9 +162,9 @@ func testMove(t *testing.T, before broker) {
 		sum := int64(0)
 		offsets.Each(func(o kadm.OffsetResponse) { sum += o.At })
 		return err == nil && sum >= int64(len(read)-300)
-	}, "the group does not get its offsets")
+	}, "the group's offsets were not copied")
 
-	stop() // the next worker continues without repeating records
+	stop() // the next worker continues without duplicating records
 	_, _ = connecttest.StartWorker(t, after.Addr(), mirror.Plugins("1")...)
 	produce(t, before, "orders", 3, 1000, 1200)
 	twice := 0
@@ -174,7 +174,7 @@ func testMove(t *testing.T, before broker) {
 		}
 	}
 	if twice > 3*120 {
-		t.Errorf("the group has got %d records twice", twice)
+		t.Errorf("the group received %d records twice", twice)
 	}
 	wantOnce(t, after, "orders", 3, 1200)
 
@@ -238,7 +238,7 @@ func TestClustersMirrorEachOther(t *testing.T) {
 	}
 }
 
-// TestSeparateConnectors uses the three connectors of MirrorMaker, and reads what RemoteClusterUtils reads.
+// TestSeparateConnectors uses the three MirrorMaker connectors, and reads what RemoteClusterUtils reads.
 func TestSeparateConnectors(t *testing.T) {
 	source, target := gregortest.Start(t), gregortest.Start(t)
 	createTopic(t, source, "orders", 1)
@@ -269,7 +269,7 @@ func TestSeparateConnectors(t *testing.T) {
 	}
 }
 
-// TestReplacedTopic deletes a topic of the source, and creates it again, while the connector does not run.
+// TestReplacedTopic deletes and recreates a source topic while the connector is not running.
 func TestReplacedTopic(t *testing.T) {
 	source, target := gregortest.Start(t), gregortest.Start(t)
 	createTopic(t, source, "orders", 1)
@@ -302,7 +302,7 @@ func TestOnlyNewRecords(t *testing.T) {
 		defer response.Body.Close()
 		body, err := io.ReadAll(response.Body)
 		return err == nil && strings.Contains(string(body), "orders")
-	}, "the connector does not start")
+	}, "the connector did not start")
 	stop()
 	produce(t, source, "orders", 1, 10, 20)
 	createTopic(t, source, "later", 1)
@@ -317,7 +317,7 @@ func TestOnlyNewRecords(t *testing.T) {
 	}
 }
 
-// TestRefusedTopic checks that a topic that the target refuses does not hold up the others.
+// TestRefusedTopic checks that a topic that the target rejects does not hold up the others.
 func TestRefusedTopic(t *testing.T) {
 	source := gregortest.Start(t)
 	target := gregortest.Start(t, gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"), gregortest.With("allow.everyone.if.no.acl.found", "true"))
@@ -368,7 +368,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	for _, c := range []struct{ option, value, want string }{
 		{"source.cluster.bootstrap.servers", "127.0.0.1:1", "connection refused; check the address"},
 		{"source.cluster.bootstrap.servers", source.Addr(), "check the address, source.cluster.security.protocol and the login"},
-		{"source.cluster.bootstrap.servers", target.Addr(), "this is the cluster of the worker itself"},
+		{"source.cluster.bootstrap.servers", target.Addr(), "this is the worker's own cluster"},
 		{"source.cluster.ssl.truststore.location", "/etc/passwd", "connectors may not use files"},
 		{"topics", "(", "use names or regular expressions"},
 		{"replication.policy.class", "org.example.Policy", "use DefaultReplicationPolicy or IdentityReplicationPolicy"},

@@ -9,12 +9,12 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// naming decides the names of topics on the target, like a replication policy of MirrorMaker.
+// naming determines topic names on the target, like a MirrorMaker replication policy.
 type naming struct {
 	sourceAlias, targetAlias string
 	separator                string
 	identity                 bool // topics keep their names
-	heartbeats               bool // topics with heartbeats are mirrored in any case, and get the alias of the source
+	heartbeats               bool // heartbeat topics are always mirrored, and prefixed with the source alias
 }
 
 func newNaming(config connect.Config) naming {
@@ -28,7 +28,7 @@ func newNaming(config connect.Config) naming {
 	return n
 }
 
-// remote returns the name that a topic of the source has on the target.
+// remote returns the name that a source topic has on the target.
 func (n naming) remote(topic string) string {
 	if n.identity && !n.hasHeartbeats(topic) {
 		return topic
@@ -40,7 +40,8 @@ func (n naming) hasHeartbeats(topic string) bool {
 	return n.heartbeats && (topic == heartbeatsTopic || strings.HasSuffix(topic, n.separator+heartbeatsTopic))
 }
 
-// fromTarget reports whether the name of a topic says that it was mirrored from the target, possibly by way of other clusters.
+// fromTarget reports whether a topic's name shows that it was mirrored from the target, possibly by way of other
+// clusters.
 func (n naming) fromTarget(topic string) bool {
 	if n.identity && !n.hasHeartbeats(topic) {
 		return false
@@ -49,7 +50,7 @@ func (n naming) fromTarget(topic string) bool {
 	return slices.Contains(aliases[:len(aliases)-1], n.targetAlias)
 }
 
-// isInternal reports whether a topic only concerns its own cluster.
+// isInternal reports whether a topic is internal to its own cluster.
 func (n naming) isInternal(topic string) bool {
 	return strings.HasPrefix(topic, "__") || strings.HasPrefix(topic, ".") || strings.HasPrefix(topic, "mm2") && strings.HasSuffix(topic, n.separator+"internal") ||
 		strings.HasSuffix(topic, n.separator+"checkpoints"+n.separator+"internal")
@@ -59,8 +60,8 @@ func (n naming) checkpointsTopic() string {
 	return n.sourceAlias + n.separator + "checkpoints" + n.separator + "internal"
 }
 
-// syncsTopic returns the topic with the offset syncs. It is on one of the clusters, and its name contains the alias of the other
-// one.
+// syncsTopic returns the name of the offset syncs topic. The topic is on one of the clusters, and its name contains the
+// alias of the other one.
 func (n naming) syncsTopic(onSource bool) string {
 	other := n.sourceAlias
 	if onSource {
@@ -69,7 +70,7 @@ func (n naming) syncsTopic(onSource bool) string {
 	return "mm2-offset-syncs" + n.separator + other + n.separator + "internal"
 }
 
-// filter selects topics, groups or configs by their names.
+// filter selects topics, groups or configs by name.
 type filter struct{ include, exclude *regexp.Regexp }
 
 func newFilter(include, exclude []string) (f filter, err error) {
@@ -83,7 +84,7 @@ func (f filter) matches(name string) bool {
 	return f.include.MatchString(name) && !f.exclude.MatchString(name)
 }
 
-// anyOf returns an expression for the names that one of the patterns matches as a whole.
+// anyOf returns a regular expression that matches a name if any of the patterns matches all of it.
 func anyOf(patterns []string) (*regexp.Regexp, error) {
 	if len(patterns) == 0 {
 		return regexp.Compile(`$.`) // no name matches

@@ -10,7 +10,7 @@ import (
 
 // Names of options that several parts of the package use.
 const (
-	sourcePrefix      = "source.cluster." // the prefix of options that are settings of a Java client
+	sourcePrefix      = "source.cluster." // the prefix for Java client settings
 	sourceServers     = sourcePrefix + "bootstrap.servers"
 	sourceAliasOption = "source.cluster.alias"
 	targetAliasOption = "target.cluster.alias"
@@ -20,78 +20,79 @@ const (
 
 const heartbeatsTopic = "heartbeats"
 
-// Groups of options, as user interfaces show them.
+// Option groups, as user interfaces show them.
 const (
 	clusterGroup = "Clusters"
 	topicGroup   = "Topics"
 	groupGroup   = "Consumer Groups"
 )
 
-// commonOptions are the options of all connectors. Keys and values are copied as they are.
+// commonOptions are the options that all the connectors share. Keys and values are copied as they are.
 var commonOptions = []connect.Option{
-	{Name: "key.converter", Type: connect.ClassOption, Default: byteConverter, Importance: "LOW", Doc: "Converts the keys of records."},
-	{Name: "value.converter", Type: connect.ClassOption, Default: byteConverter, Importance: "LOW", Doc: "Converts the values of records."},
-	{Name: "header.converter", Type: connect.ClassOption, Default: byteConverter, Importance: "LOW", Doc: "Converts the headers of records."},
-	{Name: sourceAliasOption, Default: "source", Importance: "HIGH", Group: clusterGroup, Doc: "A name for the source. Mirrored topics and internal topics contain it."},
-	{Name: targetAliasOption, Default: "target", Importance: "HIGH", Group: clusterGroup, Doc: "A name for the cluster of the worker."},
-	{Name: "replication.policy.separator", Default: ".", Importance: "LOW", Group: topicGroup, Doc: "The text between the alias and the name of a topic."},
+	{Name: "key.converter", Type: connect.ClassOption, Default: byteConverter, Importance: "LOW", Doc: "Converts record keys."},
+	{Name: "value.converter", Type: connect.ClassOption, Default: byteConverter, Importance: "LOW", Doc: "Converts record values."},
+	{Name: "header.converter", Type: connect.ClassOption, Default: byteConverter, Importance: "LOW", Doc: "Converts record headers."},
+	{Name: sourceAliasOption, Default: "source", Importance: "HIGH", Group: clusterGroup, Doc: "A name for the source cluster. It appears in the names of mirrored and internal topics."},
+	{Name: targetAliasOption, Default: "target", Importance: "HIGH", Group: clusterGroup, Doc: "A name for the worker's cluster."},
+	{Name: "replication.policy.separator", Default: ".", Importance: "LOW", Group: topicGroup, Doc: "The text between the alias and the topic name."},
 }
 
 const byteConverter = "org.apache.kafka.connect.converters.ByteArrayConverter"
 
 // sourceOptions are for the connection to the source, and for the names of its topics.
 var sourceOptions = []connect.Option{
-	{Name: sourceServers, Required: true, Importance: "HIGH", Group: clusterGroup, Doc: "The addresses of some brokers of the source, such as old-1:9092,old-2:9092. The target is the cluster of the worker."},
+	{Name: sourceServers, Required: true, Importance: "HIGH", Group: clusterGroup, Doc: "The addresses of one or more source brokers, such as old-1:9092,old-2:9092. The target is the worker's cluster."},
 	{Name: sourcePrefix + "security.protocol", Default: "PLAINTEXT", Allowed: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Group: clusterGroup, Doc: "Whether the source needs TLS or a login."},
 	{Name: sourcePrefix + "sasl.mechanism", Group: clusterGroup, Doc: "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."},
 	{Name: sourcePrefix + "sasl.jaas.config", Type: connect.PasswordOption, Group: clusterGroup, Doc: `The login, in the form org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…";`},
 	{Name: sourcePrefix + "ssl.truststore.type", Default: "PEM", Allowed: []string{"PEM"}, Importance: "LOW", Group: clusterGroup, Doc: "The format of ssl.truststore.location."},
-	{Name: sourcePrefix + "ssl.truststore.location", Group: clusterGroup, Doc: "The file with the certificates that the connector trusts, in the PEM format. By default, it trusts those of the system.", File: pemFile},
+	{Name: sourcePrefix + "ssl.truststore.location", Group: clusterGroup, Doc: "A PEM file with the certificates that the connector trusts. By default, it trusts the system's CAs.", File: pemFile},
 	{Name: sourcePrefix + "ssl.truststore.certificates", Group: clusterGroup, Doc: "The certificates themselves, instead of a file.", File: pemFile},
 	{Name: sourcePrefix + "ssl.keystore.type", Default: "PEM", Allowed: []string{"PEM"}, Importance: "LOW", Group: clusterGroup, Doc: "The format of ssl.keystore.location."},
-	{Name: sourcePrefix + "ssl.keystore.location", Group: clusterGroup, Doc: "The file with the key and the certificate of the connector, in the PEM format, if the source requires one.", File: pemFile},
+	{Name: sourcePrefix + "ssl.keystore.location", Group: clusterGroup, Doc: "A PEM file with the connector's key and certificate, if the source requires one.", File: pemFile},
 	{Name: sourcePrefix + "ssl.keystore.certificate.chain", Group: clusterGroup, Doc: "The certificate itself, instead of a file.", File: pemFile},
 	{Name: sourcePrefix + "ssl.keystore.key", Type: connect.PasswordOption, Group: clusterGroup, Doc: "The key itself, instead of a file.", File: pemFile},
 
 	{Name: "topics", Type: connect.ListOption, Default: ".*", Importance: "HIGH", Group: topicGroup, Doc: "The topics to mirror: names and regular expressions.", Check: checkPatterns},
 	{Name: "topics.exclude", Type: connect.ListOption, Default: `mm2.*\.internal,.*\.replica,__.*`, Importance: "HIGH", Group: topicGroup, Doc: "Topics that are not mirrored.", Check: checkPatterns},
 	{Name: policyOption, Type: connect.ClassOption, Default: "org.apache.kafka.connect.mirror.DefaultReplicationPolicy", Importance: "LOW", Group: topicGroup, Check: checkPolicy,
-		Doc: "With DefaultReplicationPolicy, the names of topics on the target begin with the alias of the source. With IdentityReplicationPolicy, they stay the same."},
-	{Name: "heartbeats.replication.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether topics with heartbeats are always mirrored, and get the alias of the source."},
+		Doc: "With DefaultReplicationPolicy, topic names on the target are prefixed with the source alias. With IdentityReplicationPolicy, they stay the same."},
+	{Name: "heartbeats.replication.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether heartbeat topics are always mirrored, and prefixed with the source alias."},
 }
 
-// syncOptions are for the topic with offset syncs. copyTopics writes it, and copyGroups reads it.
+// syncOptions are for the offset syncs topic. copyTopics writes it, and copyGroups reads it.
 var syncOptions = []connect.Option{
-	{Name: syncsLocation, Default: "source", Allowed: []string{"source", "target"}, Importance: "LOW", Group: groupGroup, Doc: "The cluster that has the topic with offset syncs. With \"target\", the connector writes nothing to the source."},
-	{Name: "offset-syncs.topic.replication.factor", Type: connect.IntOption, Default: "-1", Importance: "LOW", Group: groupGroup, Doc: "The number of replicas of this topic; -1 means the default of the cluster."},
+	{Name: syncsLocation, Default: "source", Allowed: []string{"source", "target"}, Importance: "LOW", Group: groupGroup, Doc: "The cluster that hosts the offset syncs topic. With \"target\", the connector writes nothing to the source."},
+	{Name: "offset-syncs.topic.replication.factor", Type: connect.IntOption, Default: "-1", Importance: "LOW", Group: groupGroup, Doc: "The replication factor of the offset syncs topic; -1 means the cluster's default."},
 }
 
 var topicOptions = []connect.Option{
-	{Name: "replication.factor", Type: connect.IntOption, Default: "-1", Group: topicGroup, Doc: "The number of replicas of new topics; -1 means the default of the target."},
-	{Name: "refresh.topics.interval.seconds", Type: connect.LongOption, Default: "600", Importance: "LOW", Group: topicGroup, Doc: "The time after which the connector looks for new topics and partitions.", Check: atLeastOne},
-	{Name: "sync.topic.configs.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether changes of configs are copied. New topics always get the configs of the source."},
-	{Name: "sync.topic.configs.interval.seconds", Type: connect.LongOption, Default: "600", Importance: "LOW", Group: topicGroup, Doc: "The time between two comparisons of configs.", Check: atLeastOne},
+	{Name: "replication.factor", Type: connect.IntOption, Default: "-1", Group: topicGroup, Doc: "The replication factor for new topics; -1 means the target's default."},
+	{Name: "refresh.topics.interval.seconds", Type: connect.LongOption, Default: "600", Importance: "LOW", Group: topicGroup, Doc: "How often the connector looks for new topics and partitions.", Check: atLeastOne},
+	{Name: "sync.topic.configs.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether config changes are copied. New topics are always created with the source's configs."},
+	{Name: "sync.topic.configs.interval.seconds", Type: connect.LongOption, Default: "600", Importance: "LOW", Group: topicGroup, Doc: "How often the connector syncs topic configs.", Check: atLeastOne},
 	{Name: "config.properties.exclude", Type: connect.ListOption, Importance: "LOW", Group: topicGroup, Doc: "Configs that are not copied: names and regular expressions.", Check: checkPatterns,
 		Default: `follower\.replication\.throttled\.replicas,leader\.replication\.throttled\.replicas,message\.timestamp\..*,unclean\.leader\.election\.enable,min\.insync\.replicas,remote\..*,local\.retention\..*`},
-	{Name: "sync.topic.acls.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether ACLs of topics are copied, except for permissions to write."},
-	{Name: "sync.topic.acls.interval.seconds", Type: connect.LongOption, Default: "600", Importance: "LOW", Group: topicGroup, Doc: "The time between two comparisons of ACLs.", Check: atLeastOne},
+	{Name: "sync.topic.acls.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether topic ACLs are copied. Write permissions are never copied."},
+	{Name: "sync.topic.acls.interval.seconds", Type: connect.LongOption, Default: "600", Importance: "LOW", Group: topicGroup, Doc: "How often the connector syncs ACLs.", Check: atLeastOne},
 	{Name: "consumer.auto.offset.reset", Default: "earliest", Allowed: []string{"earliest", "latest"}, Importance: "LOW", Group: topicGroup, Doc: "With \"latest\", records that exist before the connector starts are not copied."},
-	{Name: "offset.lag.max", Type: connect.LongOption, Default: "100", Importance: "LOW", Group: groupGroup, Doc: "The largest number of records between two offset syncs. Consumers can get this many records again when they move to the target.", Check: atLeastOne},
+	{Name: "offset.lag.max", Type: connect.LongOption, Default: "100", Importance: "LOW", Group: groupGroup, Doc: "The maximum number of records between two offset syncs. Consumers may reread this many records when they move to the target.", Check: atLeastOne},
 	{Name: "origin.header.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup,
-		Doc: "If topics keep their names, each record gets the header " + originHeader + " with the id of its cluster. So two clusters can mirror each other, and no record comes back."},
+		Doc: "Whether to add the " + originHeader + " header, which holds the source cluster's id, if topics keep " +
+			"their names. It lets two clusters mirror each other without copying records back."},
 }
 
 var groupOptions = []connect.Option{
 	{Name: "groups", Type: connect.ListOption, Default: ".*", Importance: "HIGH", Group: groupGroup, Doc: "The consumer groups to mirror: names and regular expressions.", Check: checkPatterns},
 	{Name: "groups.exclude", Type: connect.ListOption, Default: "console-consumer-.*,connect-.*,__.*", Importance: "HIGH", Group: groupGroup, Doc: "Consumer groups that are not mirrored.", Check: checkPatterns},
-	{Name: "emit.checkpoints.interval.seconds", Type: connect.LongOption, Default: "60", Importance: "LOW", Group: groupGroup, Doc: "The time after which the connector translates the offsets of groups again.", Check: atLeastOne},
-	{Name: "sync.group.offsets.enabled", Type: connect.BoolOption, Default: "false", Group: groupGroup, Doc: "Whether groups get their translated offsets on the target, as long as they have no members there."},
-	{Name: "checkpoints.topic.replication.factor", Type: connect.IntOption, Default: "-1", Importance: "LOW", Group: groupGroup, Doc: "The number of replicas of the topic with translated offsets; -1 means the default of the target."},
+	{Name: "emit.checkpoints.interval.seconds", Type: connect.LongOption, Default: "60", Importance: "LOW", Group: groupGroup, Doc: "How often the connector translates group offsets.", Check: atLeastOne},
+	{Name: "sync.group.offsets.enabled", Type: connect.BoolOption, Default: "false", Group: groupGroup, Doc: "Whether to commit translated offsets on the target for groups that have no members there."},
+	{Name: "checkpoints.topic.replication.factor", Type: connect.IntOption, Default: "-1", Importance: "LOW", Group: groupGroup, Doc: "The replication factor of the checkpoints topic; -1 means the target's default."},
 }
 
 var heartbeatOptions = []connect.Option{
-	{Name: "emit.heartbeats.interval.seconds", Type: connect.LongOption, Default: "1", Doc: "The time between two heartbeats.", Check: atLeastOne},
-	{Name: "heartbeats.topic.replication.factor", Type: connect.IntOption, Default: "-1", Importance: "LOW", Doc: "The number of replicas of the topic with heartbeats; -1 means the default of the cluster."},
+	{Name: "emit.heartbeats.interval.seconds", Type: connect.LongOption, Default: "1", Doc: "The time between heartbeats.", Check: atLeastOne},
+	{Name: "heartbeats.topic.replication.factor", Type: connect.IntOption, Default: "-1", Importance: "LOW", Doc: "The replication factor of the heartbeats topic; -1 means the cluster's default."},
 }
 
 // moving contains the defaults of MirrorConnector that differ from MirrorMaker's.
@@ -103,7 +104,7 @@ var moving = map[string]string{
 	"refresh.topics.interval.seconds": "10", "sync.topic.configs.interval.seconds": "60", "sync.topic.acls.interval.seconds": "60", "emit.checkpoints.interval.seconds": "5",
 }
 
-// options returns the options of a connector. The map has defaults that replace those of the options.
+// options returns a connector's options. Entries in the defaults map override the options' own defaults.
 func options(defaults map[string]string, parts ...[]connect.Option) []connect.Option {
 	all := slices.Concat(append([][]connect.Option{commonOptions}, parts...)...)
 	for i := range all {
@@ -114,7 +115,7 @@ func options(defaults map[string]string, parts ...[]connect.Option) []connect.Op
 	return all
 }
 
-// pemFile is connect.Option.File for options that have the name of a PEM file, or its content.
+// pemFile is connect.Option.File for options that hold either a PEM file name or PEM data.
 func pemFile(value string) string {
 	if strings.HasPrefix(strings.TrimSpace(value), "-----BEGIN") {
 		return ""

@@ -17,32 +17,32 @@ import (
 
 // Translating offsets
 //
-// A record rarely has the same offset on both clusters: the source may have removed older records, and the markers at the end
-// of transactions take offsets, too. So the task that copies records regularly writes an offset sync, and the task for consumer
-// groups reads them.
+// A record rarely has the same offset on both clusters: the source may have removed older records, and transaction
+// markers take up offsets too. So the task that copies records periodically writes an offset sync, and the task for
+// consumer groups reads them.
 //
 // If a group has committed an offset that has no sync, its next record is on the target somewhere after the last sync before that
-// offset. Starting right after this sync repeats some records, but skips none.
+// offset. Starting right after this sync rereads some records, but skips none.
 
 // syncWriter writes offset syncs.
 type syncWriter struct {
 	client     *kgo.Client
 	topic      string
-	every      int64 // how many records there are at most between two syncs of a partition
+	every      int64 // the maximum number of records between a partition's syncs
 	partitions map[admin.TopicPartition]*synced
 
 	mu     sync.Mutex
-	failed error // the first error since the last call of err
+	failed error // the first error since the last call to err
 }
 
-// synced contains the offset sync of a partition that was written last, and that of the latest record.
+// synced holds a partition's most recently written offset sync, and the sync for its latest record.
 type synced struct{ written, latest offsetSync }
 
 func newSyncWriter(client *kgo.Client, topic string, every int64) *syncWriter {
 	return &syncWriter{client: client, topic: topic, every: every, partitions: map[admin.TopicPartition]*synced{}}
 }
 
-// add tells the writer where a record of the source is on the target.
+// add tells the writer where a source record ended up on the target.
 func (w *syncWriter) add(p admin.TopicPartition, s offsetSync) {
 	known := w.partitions[p]
 	if known == nil {
@@ -55,8 +55,8 @@ func (w *syncWriter) add(p admin.TopicPartition, s offsetSync) {
 	known.latest = s
 }
 
-// flush writes a sync for the last record of each partition, so that a group that has read all records does not repeat any. It
-// reports whether all of them could be written.
+// flush writes a sync for the last record of each partition, so that a group that has read all records does not reread
+// any. It reports whether all of them could be written.
 func (w *syncWriter) flush() bool {
 	complete := true
 	for p, known := range w.partitions {
@@ -65,7 +65,7 @@ func (w *syncWriter) flush() bool {
 	return complete
 }
 
-// maxUnwritten is how many syncs can wait for brokers. The client refuses more than 50,000.
+// maxUnwritten is how many syncs can be buffered or in flight. The client rejects more than 50,000.
 const maxUnwritten = 10_000
 
 // write writes a sync, and reports whether it has done so. It writes nothing while too many syncs are waiting. A later call then writes a
@@ -109,7 +109,7 @@ func (w *syncWriter) close() {
 	w.client.Close()
 }
 
-// maxSyncs is the largest number of offset syncs that a syncReader keeps for a partition.
+// maxSyncs is the maximum number of offset syncs that a syncReader keeps for a partition.
 const maxSyncs = 256
 
 // syncReader reads offset syncs.
@@ -147,10 +147,11 @@ func (r *syncReader) apply(records []*kgo.Record) {
 	}
 }
 
-// addSync adds the latest sync of a partition to a list. If the list is full, it drops the sync that matters least: the distance between
-// its neighbours is small compared with its age. So a group that is far behind repeats a few percent of what it has to read anyway.
+// addSync adds the latest sync of a partition to a list. If the list is full, it drops the sync that matters least: the
+// one whose neighbors are closest together relative to its age. So a group that is far behind rereads a few percent of
+// what it has to read anyway.
 func addSync(list []offsetSync, s offsetSync) []offsetSync {
-	// If an offset has gone back, one of the topics was created again, or some records were written twice.
+	// If an offset has gone backward, one of the topics was recreated, or some records were written twice.
 	for len(list) > 0 && (list[len(list)-1].source >= s.source || list[len(list)-1].target >= s.target) {
 		list = list[:len(list)-1]
 	}
@@ -182,5 +183,5 @@ func (r *syncReader) translate(p admin.TopicPartition, offset int64) (int64, boo
 	return list[i-1].target + 1, true
 }
 
-// closeTimeout limits how long a task that stops waits for brokers.
+// closeTimeout limits how long a stopping task waits for brokers.
 const closeTimeout = 5 * time.Second

@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// TestSyncsOfManyPartitions writes more offset syncs at once than a client accepts.
-func TestSyncsOfManyPartitions(t *testing.T) {
+// TestSyncsForManyPartitions writes more offset syncs at once than a client accepts.
+func TestSyncsForManyPartitions(t *testing.T) {
 	const partitions = 60_000
 	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.ManualFlushing())
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// mirrors reports whether a topic of the source is mirrored.
+// mirrors reports whether a source topic is mirrored.
 func (t *task) mirrors(topic string) bool {
 	return (t.hasHeartbeats(topic) || t.topics.matches(topic)) && !t.isInternal(topic) && !t.fromTarget(topic) && !t.host.HasState(t.remote(topic))
 }
@@ -58,8 +58,9 @@ func (c *copier) findPartitions(ctx context.Context) (positions []connect.Source
 	return positions, nil
 }
 
-// newPartitions returns the partitions that the task has to read from now on, with the offsets at which it begins. It creates their
-// topics on the target before the task copies records, so that these have the same number of partitions and the same configs.
+// newPartitions returns the partitions that the task has to start reading, with their starting offsets. It creates
+// their topics on the target before the task copies records, so that those topics have the same number of partitions
+// and the same configs.
 func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[string]map[int32]kgo.Offset, error) {
 	target := admin.New(c.target, requestTimeout)
 	listed, err := target.Topics(ctx)
@@ -104,12 +105,12 @@ func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[st
 		return nil, first // the connector probably lacks this permission for all topics
 	}
 	if refused > 0 {
-		c.host.Logger.Error("the target refuses some topics", "count", refused, "first", first)
+		c.host.Logger.Error("the target rejected some topics", "count", refused, "first", first)
 	}
 	return added, nil
 }
 
-// newPartitionsOf returns the partitions of a topic that the task has to read from now on, with the offsets at which it begins.
+// newPartitionsOf returns the partitions of a topic that the task has to start reading, with their starting offsets.
 func (c *copier) newPartitionsOf(t admin.Topic) map[int32]kgo.Offset {
 	offsets := map[int32]kgo.Offset{}
 	for _, one := range t.Partitions {
@@ -141,8 +142,9 @@ func (c *copier) skipExisting(ctx context.Context, added map[string]map[int32]kg
 	return positions, nil
 }
 
-// prepare makes sure that the topic t of the source exists on the target, and has enough partitions. The argument partitions is how many
-// it has there now, or 0 if it does not exist. A new topic gets the given configs, which are those on the source.
+// prepare makes sure that source topic t exists on the target and has enough partitions. The partitions argument is its
+// current partition count there, or 0 if it does not exist. A new topic is created with the given configs, which come
+// from the source.
 func (c *copier) prepare(ctx context.Context, target *admin.Client, t admin.Topic, partitions int, configs map[string]kadm.Config) error {
 	name := c.remote(t.Name)
 	if partitions >= len(t.Partitions) {
@@ -172,7 +174,7 @@ func (c *copier) prepare(ctx context.Context, target *admin.Client, t admin.Topi
 	return err
 }
 
-// maxDescribed is the largest number of topics in a request for their configs.
+// maxDescribed is the maximum number of topics in a DescribeConfigs request.
 const maxDescribed = 200
 
 // copyConfigs copies the configs of topics whose first partition belongs to this task.
@@ -227,8 +229,8 @@ func describeConfigs(ctx context.Context, client *kgo.Client, topics []string) (
 	return all, nil
 }
 
-// configChanges returns the changes that make a topic on the target behave like the one on the source. It also copies values that
-// were set for all topics of the source. Configs that the target does not know are left out.
+// configChanges returns the changes that make a topic on the target behave like the one on the source. It also copies
+// values that are set as broker-level defaults on the source. Configs that the target does not know are left out.
 func configChanges(source, target map[string]kadm.Config) (changes []admin.ConfigChange) {
 	for _, key := range slices.Sorted(maps.Keys(source)) {
 		want := source[key]
@@ -255,7 +257,7 @@ func number(value *string) int {
 	return n
 }
 
-// changeConfigs changes the configs of a topic. If the target refuses some of them, it changes the others.
+// changeConfigs changes the configs of a topic. If the target rejects some changes, it still applies the rest.
 func (c *copier) changeConfigs(ctx context.Context, topic string, changes []admin.ConfigChange) {
 	target, resource := admin.New(c.target, requestTimeout), admin.TopicResource(topic)
 	if target.AlterConfigs(ctx, resource, changes, false) == nil {

@@ -26,8 +26,8 @@ func payload(document bson.D) bson.D {
 	return document
 }
 
-// changeOfRow handles the records of Debezium's connectors for relational databases. The primary key of a row becomes the id of the
-// document.
+// changeOfRow handles records from Debezium's relational database connectors. A row's primary key becomes the document
+// id.
 func changeOfRow(m *message) (mongo.WriteModel, error) {
 	change := payload(m.value)
 	row, _ := lookup(change, "after").(bson.D)
@@ -41,14 +41,14 @@ func changeOfRow(m *message) (mongo.WriteModel, error) {
 		before, _ := lookup(change, "before").(bson.D)
 		var err error
 		if filter, err = byFields(before); err != nil {
-			return nil, errors.New("the table has no primary key, and the change record does not have the old row in the field before")
+			return nil, errors.New("the table has no primary key, and the change record has no old row in its before field")
 		}
 		id = nil // the document keeps its own id
 	}
 	switch op {
 	case "c", "r", "u":
 		if row == nil {
-			return nil, errors.New("the change record has no new row in the field after")
+			return nil, errors.New("the change record has no new row in its after field")
 		}
 		for _, e := range payload(m.key) {
 			row = without(row, e.Key)
@@ -63,19 +63,19 @@ func changeOfRow(m *message) (mongo.WriteModel, error) {
 	return nil, nil
 }
 
-// changeOfDocument handles the records of Debezium's connector for MongoDB, which contain documents as texts.
+// changeOfDocument handles records from Debezium's MongoDB connector, which contain documents as JSON strings.
 func changeOfDocument(m *message) (mongo.WriteModel, error) {
 	text, _ := lookup(payload(m.key), "id").(string)
 	filter, err := decode(`{"_id": ` + text + `}`)
 	if err != nil {
-		return nil, fmt.Errorf("the field id in the key of the record: %w", err)
+		return nil, fmt.Errorf("the id field in the record key: %w", err)
 	}
 	change := payload(m.value)
 	switch op, _ := lookup(change, "op").(string); op {
 	case "c", "r", "u":
 		after, ok := lookup(change, "after").(string)
 		if !ok {
-			return nil, errors.New("the change record has no new document in the field after; let Debezium write it with capture.mode=change_streams_update_full")
+			return nil, errors.New("the change record has no new document in its after field; configure Debezium with capture.mode=change_streams_update_full")
 		}
 		document, err := decode(after)
 		return replace(byID(lookup(filter, "_id")), document), err
@@ -85,15 +85,15 @@ func changeOfDocument(m *message) (mongo.WriteModel, error) {
 	return nil, nil
 }
 
-// changeEvent handles the events of MongoDB's change streams, which MongoSourceConnector writes.
+// changeEvent handles MongoDB change stream events, which MongoSourceConnector writes.
 func changeEvent(m *message) (mongo.WriteModel, error) {
 	key, _ := lookup(m.value, "documentKey").(bson.D)
 	kind, _ := lookup(m.value, "operationType").(string)
-	if key == nil { // the event does not concern a document
+	if key == nil { // the event is not about a document
 		return nil, nil
 	}
 	var filter bson.D
-	for _, e := range key { // in a sharded collection, it also has the shard key
+	for _, e := range key { // in a sharded collection, it also includes the shard key
 		filter = append(filter, equals(e.Key, e.Value))
 	}
 	document, whole := lookup(m.value, "fullDocument").(bson.D)
@@ -107,7 +107,7 @@ func changeEvent(m *message) (mongo.WriteModel, error) {
 	}
 	description, _ := lookup(m.value, "updateDescription").(bson.D)
 	if cut, _ := lookup(description, "truncatedArrays").(bson.A); len(cut) > 0 {
-		return nil, errors.New("the event has shortened an array, but does not contain the whole document; set change.stream.full.document=updateLookup in the source")
+		return nil, errors.New("the event truncates an array but does not contain the whole document; set change.stream.full.document=updateLookup in the source")
 	}
 	changes := bson.D{}
 	if updated, _ := lookup(description, "updatedFields").(bson.D); len(updated) > 0 {

@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// copier reads the documents that exist already. The source opens the change stream first, so the stream contains all changes that the
-// copier misses. Some changes can occur in both.
+// copier reads the existing documents. The source opens the change stream first, so the stream contains all changes
+// that the copier misses. Some changes can appear in both.
 //
 // If the task ends before all documents are copied, the next one copies all of them again. Its change stream has to begin where the first one
 // did, because documents that were already copied can be deleted in between. So the copier returns this position before the first document.
@@ -56,7 +56,7 @@ func (s *source) newCopier(ctx context.Context) (*copier, error) {
 	return c, nil
 }
 
-// pipeline returns the stages that turn documents into events for their insertion, with the user's own stages before and after that.
+// pipeline returns the stages that turn documents into insert events, surrounded by the user's own stages.
 func (c collection) pipeline(config connect.Config) ([]bson.D, error) {
 	first, err := parsePipeline(config["startup.mode.copy.existing.pipeline"])
 	if err != nil {
@@ -66,7 +66,7 @@ func (c collection) pipeline(config connect.Config) ([]bson.D, error) {
 	if err != nil {
 		return nil, err
 	}
-	literal := func(text string) bson.D { return bson.D{{Key: "$literal", Value: text}} } // otherwise, a name with a dollar sign at the beginning would stand for a field
+	literal := func(text string) bson.D { return bson.D{{Key: "$literal", Value: text}} } // a leading $ would mean a field path
 	event := bson.D{
 		{Key: "_id", Value: bson.D{{Key: "_id", Value: "$_id"}, {Key: "copyingData", Value: true}}},
 		{Key: "operationType", Value: "insert"},

@@ -43,7 +43,7 @@ func decode(value any) (document bson.D, err error) {
 	return document, nil
 }
 
-// element converts a value of a record to a type that the MongoDB driver can encode as BSON.
+// element converts a record value to a type that the MongoDB driver can encode as BSON.
 func element(schema *connect.Schema, value any) (any, error) {
 	if value != nil {
 		switch debezium.Logical(schema) {
@@ -123,13 +123,13 @@ func lookup(document bson.D, name string) any {
 	return nil
 }
 
-// without returns a document without a field.
+// without returns a copy of a document without the named field.
 func without(document bson.D, name string) bson.D {
 	return slices.DeleteFunc(slices.Clone(document), func(e bson.E) bool { return e.Key == name })
 }
 
-// project returns a copy of a document. If keep is true, the copy has only the given fields; otherwise, it has all others. A field
-// such as "customer.id" is the field id of the nested document customer.
+// project returns a copy of a document. If keep is true, the copy has only the given fields; otherwise, it has all
+// others. A name such as "customer.id" refers to the id field of the nested customer document.
 func project(document bson.D, fields []string, keep bool) bson.D {
 	result := bson.D{}
 	for _, e := range document {

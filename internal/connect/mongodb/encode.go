@@ -16,13 +16,13 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// encoder makes the keys or values of records from documents.
+// encoder converts documents to record keys or values.
 type encoder struct {
 	format   string
-	simple   bool                       // whether JSON texts are plain, without the types of BSON
-	extended bool                       // whether JSON texts have the format that MongoDB calls canonical
+	simple   bool                       // whether to write plain JSON, without BSON types
+	extended bool                       // whether to write MongoDB's canonical Extended JSON
 	json     *convert.Values            // encodes strings as JSON
-	shapes   map[string]*connect.Schema // the schemas that the encoder has used, by their JSON texts
+	shapes   map[string]*connect.Schema // the schemas that the encoder has used, by their JSON form
 }
 
 const formatterPackage = "com.mongodb.kafka.connect.source.json.formatter."
@@ -46,7 +46,7 @@ func newEncoder(config connect.Config, part string) *encoder {
 
 var textSchema, bytesSchema = &connect.Schema{Type: connect.TypeString}, &connect.Schema{Type: connect.TypeBytes}
 
-// encode returns a document in the format of the configuration.
+// encode returns a document in the configured format.
 func (e *encoder) encode(document bson.Raw) (*connect.Schema, any, error) {
 	switch {
 	case e.format == "bson":
@@ -82,11 +82,12 @@ func (e *encoder) appendDocument(b []byte, document bson.Raw) ([]byte, error) {
 }
 
 func (e *encoder) appendText(b []byte, text string) []byte {
-	b, _ = e.json.AppendValue(b, nil, text) // there is no error for texts
+	b, _ = e.json.AppendValue(b, nil, text) // encoding a string cannot fail
 	return b
 }
 
-// appendValue appends a value. The types that JSON lacks are objects such as {"$oid": "..."}, or texts in the simple format.
+// appendValue appends a value. Types that JSON lacks become objects such as {"$oid": "..."}, or strings in the simple
+// format.
 func (e *encoder) appendValue(b []byte, value bson.RawValue) ([]byte, error) {
 	if text, name := plainText(value); name != "" {
 		if e.simple {
@@ -145,8 +146,8 @@ func (e *encoder) appendArray(b []byte, array bson.RawArray) ([]byte, error) {
 	return append(b, ']'), err
 }
 
-// plainText returns a text for a value of a type that JSON lacks, and the name that this type has in MongoDB's JSON. The name is "" for
-// all other types.
+// plainText returns the string form of a value whose type JSON lacks, and the type's name in MongoDB Extended JSON. The
+// name is "" for all other types.
 func plainText(value bson.RawValue) (text, name string) {
 	switch value.Type {
 	case bson.TypeObjectID:
@@ -164,7 +165,7 @@ func plainText(value bson.RawValue) (text, name string) {
 	return "", ""
 }
 
-// maxShapes is the number of schemas that an encoder keeps. Converters keep as many.
+// maxShapes is the number of schemas that an encoder caches. Converters cache the same number.
 const maxShapes = 1000
 
 // intern returns the schema that the encoder has used for the same fields before, so that converters do not see a new schema in each record.
@@ -205,7 +206,7 @@ func (e *encoder) fields(document bson.Raw, name string, optional bool) (*connec
 	return s, err
 }
 
-// The schemas of single values.
+// The schemas of scalar values.
 var (
 	optionalText      = &connect.Schema{Type: connect.TypeString, Optional: true}
 	optionalBytes     = &connect.Schema{Type: connect.TypeBytes, Optional: true}
@@ -216,7 +217,7 @@ var (
 	optionalTimestamp = &connect.Schema{Type: connect.TypeInt64, Optional: true, Name: connect.TimestampName, Version: 1}
 )
 
-// field returns a value with its schema. Types that Kafka Connect lacks become texts.
+// field returns a value with its schema. Types that Kafka Connect lacks become strings.
 func (e *encoder) field(value bson.RawValue, name string) (*connect.Schema, any, error) {
 	switch value.Type {
 	case bson.TypeEmbeddedDocument:
@@ -252,7 +253,7 @@ func (e *encoder) field(value bson.RawValue, name string) (*connect.Schema, any,
 	return optionalText, string(text), err
 }
 
-// items returns an array with its schema. If its elements have different types, they become JSON texts.
+// items returns an array with its schema. If its elements have different types, they become JSON strings.
 func (e *encoder) items(array bson.RawArray, name string) (*connect.Schema, any, error) {
 	elements, err := array.Values()
 	if err != nil {

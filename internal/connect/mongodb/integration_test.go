@@ -20,7 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/mongodb"
 )
 
-// insert inserts the documents with the ids from first to last-1.
+// insert inserts the documents with ids in [first, last).
 func insert(t *testing.T, server *connecttest.MongoDB, collection string, first, last int) {
 	t.Helper()
 	var documents []any
@@ -32,14 +32,14 @@ func insert(t *testing.T, server *connecttest.MongoDB, collection string, first,
 	}
 }
 
-// count returns how many documents of a collection match a filter.
+// count returns how many documents in a collection match a filter.
 func count(server *connecttest.MongoDB, collection string, filter bson.D) int64 {
 	n, _ := server.Database("shop").Collection(collection).CountDocuments(context.Background(), filter)
 	return n
 }
 
-// TestServerCrashes copies a collection to a topic, and the topic to another collection, while the server is killed. The second collection has to
-// become equal to the first one.
+// TestServerCrashes copies a collection to a topic, and the topic to another collection, and kills the server along the
+// way. The second collection must end up equal to the first.
 func TestServerCrashes(t *testing.T) {
 	server, broker := connecttest.StartMongoDB(t), gregortest.Start(t)
 	url, _ := connecttest.StartWorker(t, broker.Addr(), mongodb.Plugins("1")...)
@@ -150,7 +150,7 @@ func TestRestartDuringCopy(t *testing.T) {
 		events += next(t, source, &position)
 	}
 	if !strings.Contains(events, `"operationType": "delete"`) {
-		t.Errorf("the deletion is missing in %s", events)
+		t.Errorf("the deletion is missing from %s", events)
 	}
 }
 
@@ -178,7 +178,8 @@ func TestRestartBeforeFirstChange(t *testing.T) {
 	}
 }
 
-// TestDroppedCollection drops the collection that a source follows, and creates it again. The source has to continue, also after a restart.
+// TestDroppedCollection drops and recreates the collection that a source follows. The source must keep working, even
+// after a restart.
 func TestDroppedCollection(t *testing.T) {
 	server := connecttest.StartMongoDB(t)
 	config := connect.Config{"collection": "orders", "poll.await.time.ms": "100", "publish.full.document.only": "true"}
@@ -232,7 +233,7 @@ func TestRefusedDocuments(t *testing.T) {
 	}
 }
 
-// TestMistakesStopTask checks that the connectors do not try again forever if the user has to act.
+// TestMistakesStopTask checks that the connectors do not retry forever on errors that the user has to fix.
 func TestMistakesStopTask(t *testing.T) {
 	server := connecttest.StartMongoDB(t)
 	for class, config := range map[string]connect.Config{
@@ -265,7 +266,7 @@ func TestValuesWithSchema(t *testing.T) {
 	defer cancel()
 	records := client.PollFetches(limit).Records()
 	if len(records) == 0 {
-		t.Fatal("no record arrives")
+		t.Fatal("no record arrived")
 	}
 	var value struct{ Payload map[string]any }
 	if err := json.Unmarshal(records[0].Value, &value); err != nil || fmt.Sprint(value.Payload) != "map[_id:7 n:7]" || string(records[0].Key) != `{"_id": 7}` {

@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// message is a record as documents.
+// message is a record whose key and value have been decoded into documents.
 type message struct {
 	record     *connect.Record
 	key, value bson.D // nil if the record has none
@@ -27,13 +27,13 @@ func (m *message) keyDocument() (bson.D, error) {
 		return nil, errors.New("the record has no key")
 	}
 	if m.keyError != nil {
-		return nil, fmt.Errorf("the key of the record: %w", m.keyError)
+		return nil, fmt.Errorf("record key: %w", m.keyError)
 	}
 	return m.key, nil
 }
 
 var (
-	errNoID    = errors.New("it has no field _id")
+	errNoID    = errors.New("it has no _id field")
 	errNoValue = errors.New("the record has no value; to delete its document, set delete.on.null.values=true")
 )
 
@@ -43,7 +43,7 @@ var idStrategies = map[string]func(*settings, *message) (any, error){
 	"BsonOidStrategy":       func(_ *settings, m *message) (any, error) { return objectID(m.record), nil },
 	"KafkaMetaDataStrategy": func(_ *settings, m *message) (any, error) { return place(m.record), nil },
 	"FullKeyStrategy": func(_ *settings, m *message) (any, error) {
-		if m.keyError != nil { // a text or a number
+		if m.keyError != nil { // a string or a number
 			return element(m.record.KeySchema, m.record.Key)
 		}
 		return m.keyDocument()
@@ -65,23 +65,24 @@ var idStrategies = map[string]func(*settings, *message) (any, error){
 	},
 }
 
-// keyStrategies are those that only need the key. Only they can find the document for a record without a value.
+// keyStrategies lists the id strategies that need only the key. Only they can find the document for a record without a
+// value.
 var keyStrategies = []string{"FullKeyStrategy", "ProvidedInKeyStrategy", "PartialKeyStrategy"}
 
 func provided(document bson.D, part string) (any, error) {
 	if id := lookup(document, "_id"); id != nil {
 		return id, nil
 	}
-	return nil, fmt.Errorf("the %s of the record: %w", part, errNoID)
+	return nil, fmt.Errorf("record %s: %w", part, errNoID)
 }
 
-// place returns a text that is unique for each record.
+// place returns a string that uniquely identifies a record.
 func place(r *connect.Record) string {
 	return fmt.Sprintf("%s#%d#%d", r.Origin, *r.Partition, *r.Offset)
 }
 
-// objectID returns an id that is always the same for a record. So if the connector writes it again after a crash, there is still only one
-// document. As usual, the id begins with a time.
+// objectID returns a deterministic id for a record, so that rewriting the record after a crash does not create a second
+// document. Like any ObjectID, the id begins with a timestamp.
 func objectID(r *connect.Record) (id bson.ObjectID) {
 	hash := sha256.Sum256([]byte(place(r)))
 	binary.BigEndian.PutUint32(id[:4], uint32(r.Timestamp.Unix()))
@@ -89,19 +90,19 @@ func objectID(r *connect.Record) (id bson.ObjectID) {
 	return id
 }
 
-// equals returns a filter for documents whose field has a value. The value never counts as an operator.
+// equals returns a filter for documents whose named field equals value. The value is never interpreted as an operator.
 func equals(name string, value any) bson.E {
 	return bson.E{Key: name, Value: bson.D{{Key: "$eq", Value: value}}}
 }
 
-// byID returns a filter for a document.
+// byID returns a filter for the document with the given id.
 func byID(id any) bson.D { return bson.D{equals("_id", id)} }
 
-// byFields returns a filter for the document whose fields have the values in an id.
+// byFields returns a filter for the document whose fields match the fields of id.
 func byFields(id any) (bson.D, error) {
 	fields, ok := id.(bson.D)
 	if !ok || len(fields) == 0 {
-		return nil, errors.New("the id of the document has no fields; choose some with document.id.strategy=PartialValueStrategy and document.id.strategy.overwrite.existing=true")
+		return nil, errors.New("the document id has no fields; choose some with document.id.strategy=PartialValueStrategy and document.id.strategy.overwrite.existing=true")
 	}
 	return appendFields(nil, "", fields)
 }
@@ -123,7 +124,7 @@ func appendFields(filter bson.D, prefix string, fields bson.D) (_ bson.D, err er
 }
 
 // writeModels contains a function for each Java class that writemodel.strategy can name. The function returns what to write for a
-// document. Its argument value has no field _id.
+// document. Its value argument has no _id field.
 var writeModels = map[string]func(id any, value bson.D) (mongo.WriteModel, error){
 	"DefaultWriteModelStrategy": replaceByID,
 	"ReplaceOneDefaultStrategy": replaceByID,

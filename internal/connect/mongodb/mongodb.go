@@ -1,4 +1,4 @@
-// Package mongodb has connectors that copy the changes of a MongoDB database to topics, and topics to MongoDB.
+// Package mongodb implements connectors that copy changes from a MongoDB database to topics, and topics to MongoDB.
 //
 // They understand the configuration of MongoDB's own connectors, and write the same records.
 package mongodb
@@ -33,19 +33,19 @@ func Plugins(version string) []*connect.Plugin {
 
 const serverGroup = "Server"
 
-// commonOptions are the options of both connectors. By default, documents are JSON texts, which the connectors encode and decode by
-// themselves.
+// commonOptions are the options that both connectors share. By default, documents are JSON strings, which the
+// connectors encode and decode themselves.
 var commonOptions = []connect.Option{
-	{Name: "key.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.storage.StringConverter", Importance: "LOW", Doc: "Converts the keys of records."},
-	{Name: "value.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.storage.StringConverter", Importance: "LOW", Doc: "Converts the values of records."},
-	{Name: "connection.uri", Type: connect.PasswordOption, Default: "mongodb://localhost:27017", Importance: "HIGH", Group: serverGroup, Doc: "The address of the cluster, such as mongodb://user:password@a:27017,b:27017/?tls=true.", Check: checkURI},
-	{Name: "connection.ssl.truststore", Group: serverGroup, Doc: "A file with the certificates of the authorities that the connector trusts, as PEM, PKCS#12 or JKS.", File: connect.FileName},
-	{Name: "connection.ssl.truststorePassword", Type: connect.PasswordOption, Group: serverGroup, Doc: "The password of this file."},
-	{Name: "connection.ssl.keystore", Group: serverGroup, Doc: "A file with the key and the certificate of the connector, if the server requires one.", File: connect.FileName},
-	{Name: "connection.ssl.keystorePassword", Type: connect.PasswordOption, Group: serverGroup, Doc: "The password of this file."},
+	{Name: "key.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.storage.StringConverter", Importance: "LOW", Doc: "Converts record keys."},
+	{Name: "value.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.storage.StringConverter", Importance: "LOW", Doc: "Converts record values."},
+	{Name: "connection.uri", Type: connect.PasswordOption, Default: "mongodb://localhost:27017", Importance: "HIGH", Group: serverGroup, Doc: "The cluster's connection string, such as mongodb://user:password@a:27017,b:27017/?tls=true.", Check: checkURI},
+	{Name: "connection.ssl.truststore", Group: serverGroup, Doc: "A PEM, PKCS#12 or JKS file with the CA certificates that the connector trusts.", File: connect.FileName},
+	{Name: "connection.ssl.truststorePassword", Type: connect.PasswordOption, Group: serverGroup, Doc: "The trust store password."},
+	{Name: "connection.ssl.keystore", Group: serverGroup, Doc: "A file with the connector's key and certificate, if the server requires one.", File: connect.FileName},
+	{Name: "connection.ssl.keystorePassword", Type: connect.PasswordOption, Group: serverGroup, Doc: "The key store password."},
 }
 
-// uri matches the address of a cluster. The submatches are the scheme, and the hosts.
+// uri matches a connection string. The submatches are the scheme and the hosts.
 var uri = regexp.MustCompile(`^(mongodb(?:\+srv)?://)(?:[^/@]*@)?([^/?@]+)`)
 
 func checkURI(text string) error {
@@ -62,16 +62,17 @@ func checkURI(text string) error {
 	return err
 }
 
-// timeout limits how long the connector waits for the server, unless the address has the option timeoutMS.
+// timeout limits how long the connector waits for the server, unless the connection string sets timeoutMS.
 const timeout = time.Minute
 
-// open returns a client of the cluster. It connects when it is used. If DNS does not work, open returns a *connect.RetryError.
+// open returns a client for the cluster. The client connects on first use. If DNS is unavailable, open returns a
+// *connect.RetryError.
 func open(config connect.Config) (*mongo.Client, error) {
 	if parts := uri.FindStringSubmatch(config["connection.uri"]); parts != nil && parts[1] == "mongodb+srv://" {
-		// If DNS does not work, the driver only says that the address is invalid.
+		// If DNS is unavailable, the driver reports only that the address is invalid.
 		var failed *net.DNSError
 		if _, _, err := net.LookupSRV("mongodb", "tcp", parts[2]); errors.As(err, &failed) && !failed.IsNotFound {
-			return nil, &connect.RetryError{Err: fmt.Errorf("find the servers of the cluster: %w", err)}
+			return nil, &connect.RetryError{Err: fmt.Errorf("look up the cluster's servers: %w", err)}
 		}
 	}
 	o := options.Client().SetAppName("gregor").SetTimeout(timeout).ApplyURI(config["connection.uri"])
@@ -87,14 +88,14 @@ func open(config connect.Config) (*mongo.Client, error) {
 	return mongo.Connect(o)
 }
 
-// disconnect closes the connections of a client.
+// disconnect closes a client's connections.
 func disconnect(client *mongo.Client) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	return client.Disconnect(ctx)
 }
 
-// Codes of errors that the server returns.
+// Error codes that the server returns.
 const (
 	codeUnauthorized         = 13
 	codeAuthenticationFailed = 18
@@ -105,13 +106,13 @@ const (
 )
 
 var (
-	// temporaryLabels are the labels of errors that may go away.
+	// temporaryLabels are the labels of transient errors.
 	temporaryLabels = []string{"RetryableWriteError", "ResumableChangeStreamError", "TransientTransactionError", "NetworkError"}
-	// temporaryCodes are the codes of errors that may go away. Some versions of the server return them without a label.
+	// temporaryCodes are the codes of transient errors. Some server versions return them without a label.
 	temporaryCodes = []int{6, 7, 43, 50, 63, 64, 89, 91, 133, 150, 175, 189, 234, 237, 262, 9001, 10107, 11600, 11601, 11602, 13388, 13435, 13436}
 )
 
-// explain adds what the user can do about an error. It returns a *connect.RetryError for errors that may go away.
+// explain adds advice for the user to an error. It returns a *connect.RetryError for transient errors.
 func explain(err error) error {
 	if err == nil {
 		return nil
@@ -121,14 +122,14 @@ func explain(err error) error {
 	wrongLogin := known && refused.HasErrorCode(codeAuthenticationFailed)
 	temporary := mongo.IsTimeout(err) || known && (slices.ContainsFunc(temporaryLabels, refused.HasErrorLabel) || slices.ContainsFunc(temporaryCodes, refused.HasErrorCode))
 	switch {
-	case wrongLogin || !temporary && strings.Contains(err.Error(), "auth error"): // a server can also end in the middle of a login
-		return fmt.Errorf("the server refuses the login; check the user and the password in connection.uri: %w", err)
+	case wrongLogin || !temporary && strings.Contains(err.Error(), "auth error"): // a server can also stop in the middle of a login
+		return fmt.Errorf("the server rejected the login; check the user name and password in connection.uri: %w", err)
 	case temporary || !known:
 		return &connect.RetryError{Err: err}
 	case refused.HasErrorCode(codeNoReplicaSet):
 		return fmt.Errorf("the server is not part of a replica set, and only replica sets have change streams; start it with --replSet: %w", err)
 	case slices.ContainsFunc([]int{codeHistoryLost, codeChangeStreamFatal, codeInvalidResumeToken}, refused.HasErrorCode):
-		return fmt.Errorf("the server no longer has all changes that the connector has not read yet; to copy all documents again, "+
+		return fmt.Errorf("the server has discarded changes that the connector has not read yet; to copy all documents again, "+
 			"stop the connector, delete its offsets, and start it with startup.mode=copy_existing: %w", err)
 	}
 	return err

@@ -106,17 +106,17 @@ func TestFieldsWithSchema(t *testing.T) {
 		t.Errorf("got %v", s.Get("inner"))
 	}
 	if again, _, _ := e.encode(sample(t)); again != schema {
-		t.Error("the same fields get another schema")
+		t.Error("the same fields produced a different schema")
 	}
 }
 
-// record returns a record at offset 7 of the topic t.
+// record returns a record at offset 7 in topic t.
 func record(key, value any) *connect.Record {
 	partition, offset := int32(0), int64(7)
 	return &connect.Record{Topic: "t", Origin: "t", Partition: &partition, Offset: &offset, Key: key, Value: value, Timestamp: time.Unix(1, 0)}
 }
 
-// modelOf returns what the sink writes for a record, as texts: the filter, and the new document or the changes.
+// modelOf returns what the sink writes for a record, as strings: the filter, and the new document or the changes.
 func modelOf(t *testing.T, r *connect.Record, options connect.Config) (filter, document string, err error) {
 	t.Helper()
 	config := connect.Config{}
@@ -220,7 +220,7 @@ func TestCopyPipeline(t *testing.T) {
 		t.Errorf("got %v, %v", stages, err)
 	}
 	if _, err := parsePipeline(`{"$match": {}}`); err == nil {
-		t.Error("a pipeline that is no array is accepted")
+		t.Error("a pipeline that is not an array is accepted")
 	}
 }
 
@@ -240,7 +240,7 @@ func TestLostHistoryStopsTask(t *testing.T) {
 	}
 }
 
-func TestInterruptedLoginIsRepeated(t *testing.T) {
+func TestInterruptedLoginIsRetried(t *testing.T) {
 	const login = "connection() error occurred during connection handshake: auth error: sasl conversation error: "
 	for _, test := range []struct {
 		err   error

@@ -23,21 +23,21 @@ const (
 
 var sinkOptions = []connect.Option{
 	{Name: "database", Required: true, Importance: "HIGH", Group: documentGroup, Doc: "The database to write to."},
-	{Name: "collection", Importance: "HIGH", Group: documentGroup, Doc: "The collection to write to. By default, it has the name of the topic. To choose one for each topic, use topic.override.TOPIC.collection. The same works for all options of this group."},
+	{Name: "collection", Importance: "HIGH", Group: documentGroup, Doc: "The collection to write to. The default is the topic name. To choose one for each topic, use topic.override.TOPIC.collection. The same works for all options in this group."},
 	{Name: "document.id.strategy", Default: "com.mongodb.kafka.connect.sink.processor.id.strategy.BsonOidStrategy", Importance: "HIGH", Group: documentGroup, Check: oneOf(idStrategies),
-		Doc: "Where the id of a document comes from: BsonOidStrategy or KafkaMetaDataStrategy for a new document for each record, FullKeyStrategy for the key, PartialKeyStrategy or PartialValueStrategy for some fields, and ProvidedInKeyStrategy or ProvidedInValueStrategy for the field _id."},
-	{Name: "document.id.strategy.overwrite.existing", Type: connect.BoolOption, Default: "false", Group: documentGroup, Doc: "Whether this id replaces a field _id in the value."},
+		Doc: "Where the document id comes from: BsonOidStrategy or KafkaMetaDataStrategy for a new document for each record, FullKeyStrategy for the key, PartialKeyStrategy or PartialValueStrategy for some fields, and ProvidedInKeyStrategy or ProvidedInValueStrategy for the _id field."},
+	{Name: "document.id.strategy.overwrite.existing", Type: connect.BoolOption, Default: "false", Group: documentGroup, Doc: "Whether this id replaces an existing _id field in the value."},
 	projectionType(keyProjection, "key"), projectionList(keyProjection, "key"), projectionType(valueProjection, "value"), projectionList(valueProjection, "value"),
 	{Name: "writemodel.strategy", Default: "com.mongodb.kafka.connect.sink.writemodel.strategy.DefaultWriteModelStrategy", Group: documentGroup, Check: oneOf(writeModels),
-		Doc: "Whether a record replaces its document (DefaultWriteModelStrategy), only changes the fields that it has (UpdateOneDefaultStrategy), or deletes the document. With ReplaceOneBusinessKeyStrategy, the fields of the id find the document, but it keeps its own id."},
+		Doc: "Whether a record replaces its document (DefaultWriteModelStrategy), updates only the fields that it contains (UpdateOneDefaultStrategy), or deletes the document. With ReplaceOneBusinessKeyStrategy, the id's fields are used to find the document, which keeps its own id."},
 	{Name: "delete.on.null.values", Type: connect.BoolOption, Default: "false", Group: documentGroup, Doc: "Whether a record without a value deletes the document with its key."},
-	{Name: "change.data.capture.handler", Group: documentGroup, Check: checkHandler, Doc: "The kind of change records in the topic, such as com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.RdbmsHandler. The sink then repeats these changes."},
-	{Name: "bulk.write.ordered", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: documentGroup, Doc: "Whether the server writes the documents of a collection in the order of the records."},
-	{Name: "max.batch.size", Type: connect.IntOption, Default: "0", Importance: "LOW", Group: documentGroup, Doc: "The largest number of documents in a request. 0 means no limit."},
+	{Name: "change.data.capture.handler", Group: documentGroup, Check: checkHandler, Doc: "The kind of change records in the topic, such as com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.RdbmsHandler. The sink then applies these changes."},
+	{Name: "bulk.write.ordered", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: documentGroup, Doc: "Whether the server writes each collection's documents in record order."},
+	{Name: "max.batch.size", Type: connect.IntOption, Default: "0", Importance: "LOW", Group: documentGroup, Doc: "The maximum number of documents in a request. 0 means no limit."},
 }
 
 func projectionType(prefix, part string) connect.Option {
-	return connect.Option{Name: prefix + "type", Allowed: []string{"", "allowlist", "blocklist"}, Group: documentGroup, Doc: "Whether the list has the fields of the " + part + " that belong to the id, or those that do not."}
+	return connect.Option{Name: prefix + "type", Allowed: []string{"", "allowlist", "blocklist"}, Group: documentGroup, Doc: "Whether the list names the " + part + " fields to include in the id, or those to exclude."}
 }
 
 func projectionList(prefix, part string) connect.Option {
@@ -76,11 +76,11 @@ type settings struct {
 	connect.Config
 	// send writes to the collection.
 	send func(context.Context, []mongo.WriteModel, ...options.Lister[options.BulkWriteOptions]) (*mongo.BulkWriteResult, error)
-	// most is how many documents a request can have after one has taken too long. 0 means no limit.
+	// most limits the number of documents per request after a request has timed out. 0 means no limit.
 	most int
 }
 
-// keeps reports whether a projection lists the fields to keep, and not those to leave out.
+// keeps reports whether a projection lists the fields to keep rather than those to drop.
 func (s *settings) keeps(projection string) bool { return s.Config[projection+"type"] != "blocklist" }
 
 // settingsFor returns the options for a topic.
@@ -97,14 +97,14 @@ func settingsFor(config connect.Config, topic string) connect.Config {
 	return own
 }
 
-// checkSink checks options that depend on each other, and those for single topics.
+// checkSink checks options that depend on each other, and per-topic overrides.
 func checkSink(_ context.Context, config connect.Config) (map[string]string, error) {
 	found := map[string]string{}
 	for name, value := range config {
 		if !strings.HasPrefix(name, overridePrefix) {
 			continue
 		}
-		for _, o := range sinkOptions { // the name of a topic can contain dots, so the option is what the name ends with
+		for _, o := range sinkOptions { // topic names can contain dots, so match the option by suffix
 			if o.Check != nil && strings.HasSuffix(name, "."+o.Name) {
 				if err := o.Check(value); err != nil {
 					found[name] = err.Error()
@@ -113,7 +113,7 @@ func checkSink(_ context.Context, config connect.Config) (map[string]string, err
 		}
 	}
 	if config.Bool("delete.on.null.values") && config["change.data.capture.handler"] == "" && !slices.Contains(keyStrategies, shortName(config["document.id.strategy"])) {
-		found["delete.on.null.values"] = "the id of the document must come from the key; set document.id.strategy to one of " + strings.Join(keyStrategies, ", ")
+		found["delete.on.null.values"] = "the document id must come from the key; set document.id.strategy to one of " + strings.Join(keyStrategies, ", ")
 	}
 	return found, nil
 }
@@ -129,7 +129,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := client.Ping(ctx, nil); err != nil { // finds a wrong password immediately
+	if err := client.Ping(ctx, nil); err != nil { // detects a wrong password immediately
 		_ = disconnect(client)
 		return nil, explain(err)
 	}
@@ -151,7 +151,7 @@ func (s *sink) settings(topic string) *settings {
 	return s.topics[topic]
 }
 
-// write is what to write for a record.
+// write is the write operation for one record.
 type write struct {
 	record int // its position in the batch
 	model  mongo.WriteModel
@@ -162,7 +162,7 @@ type write struct {
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	rejected := connect.Rejected{}
 	writes := map[string][]write{}
-	var topics []string // in the order of the records
+	var topics []string // in record order
 	for i, r := range records {
 		model, err := s.settings(r.Topic).model(r)
 		if err != nil {
@@ -188,15 +188,15 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	return nil
 }
 
-// largestDocument is the limit of the server.
+// largestDocument is the server's document size limit.
 const largestDocument = 16 << 20
 
-// model returns what to write for a record, or nil for nothing.
+// model returns what to write for a record, or nil if there is nothing to write.
 func (s *settings) model(r *connect.Record) (mongo.WriteModel, error) {
 	m := &message{record: r}
 	var err error
 	if m.value, err = decode(r.Value); err != nil {
-		return nil, fmt.Errorf("the value of the record: %w", err)
+		return nil, fmt.Errorf("record value: %w", err)
 	}
 	m.key, m.keyError = decode(r.Key)
 	var model mongo.WriteModel
@@ -231,7 +231,7 @@ func (s *settings) model(r *connect.Record) (mongo.WriteModel, error) {
 	return model, nil
 }
 
-// encode encodes a document. If the driver did that, an error would concern the whole batch, and look like a temporary one.
+// encode encodes a document. If the driver did that, an error would fail the whole batch and look like a temporary one.
 func encode(document any) (bson.Raw, error) {
 	encoded, err := bson.Marshal(document)
 	if err == nil && len(encoded) > largestDocument {
@@ -260,10 +260,11 @@ func (s *settings) document(m *message) (mongo.WriteModel, error) {
 	return writeModels[shortName(s.Config["writemodel.strategy"])](id, without(m.value, "_id"))
 }
 
-// write writes to the collection of a topic. It adds documents that the server refuses to rejected.
+// write writes to a topic's collection. Documents that the server does not accept are added to the rejected map.
 //
-// A request must not take longer than the timeout. If one does, for example because each document needs a search without an index, the next
-// requests have at most half as many documents. Otherwise, the worker would repeat the same request forever. After a success, the limit doubles.
+// A request must not take longer than the timeout. If one does, for example because each document needs an unindexed
+// search, later requests contain at most half as many documents. Otherwise, the worker would retry the same request
+// forever. After a success, the limit doubles.
 func (s *settings) write(ctx context.Context, writes []write, rejected connect.Rejected) error {
 	ordered, all := s.Bool("bulk.write.ordered"), len(writes)
 	for len(writes) > 0 {
@@ -290,7 +291,7 @@ func (s *settings) write(ctx context.Context, writes []write, rejected connect.R
 					return err
 				}
 				rejected[batch[e.Index].record] = errors.New(e.Message)
-				if ordered { // the server has not tried the others
+				if ordered { // the server has not tried the remaining writes
 					done = e.Index + 1
 				}
 			}

@@ -21,27 +21,27 @@ const (
 var sourceOptions = []connect.Option{
 	{Name: "database", Importance: "HIGH", Group: changeGroup, Doc: "The database to follow. Without it, the connector follows all databases."},
 	{Name: "collection", Importance: "HIGH", Group: changeGroup, Doc: "The collection to follow. Without it, the connector follows all collections."},
-	{Name: "pipeline", Default: "[]", Group: changeGroup, Doc: `An aggregation pipeline that filters and changes the events, such as [{"$match": {"operationType": "insert"}}].`, Check: checkPipeline},
-	{Name: "startup.mode", Default: "latest", Allowed: []string{"latest", "timestamp", "copy_existing"}, Importance: "HIGH", Group: changeGroup, Doc: "What to do at the first start: only follow new changes, begin with the changes after a certain time, or copy all documents."},
-	{Name: "startup.mode.timestamp.start.at.operation.time", Group: changeGroup, Doc: "The time for startup.mode=timestamp: seconds since 1970, or a text such as 2027-01-31T12:00:00Z.", Check: checkTime},
+	{Name: "pipeline", Default: "[]", Group: changeGroup, Doc: `An aggregation pipeline that filters and transforms the events, such as [{"$match": {"operationType": "insert"}}].`, Check: checkPipeline},
+	{Name: "startup.mode", Default: "latest", Allowed: []string{"latest", "timestamp", "copy_existing"}, Importance: "HIGH", Group: changeGroup, Doc: "What to do on first start: only follow new changes, begin with the changes after a certain time, or copy all documents."},
+	{Name: "startup.mode.timestamp.start.at.operation.time", Group: changeGroup, Doc: "The time for startup.mode=timestamp: seconds since 1970, or a timestamp such as 2027-01-31T12:00:00Z.", Check: checkTime},
 	{Name: "startup.mode.copy.existing.namespace.regex", Group: changeGroup, Doc: `A regular expression for the collections that startup.mode=copy_existing copies, such as shop\..*.`, Check: func(text string) error { _, err := regexp.Compile(text); return err }},
 	{Name: "startup.mode.copy.existing.pipeline", Group: changeGroup, Doc: "A pipeline that filters the documents that startup.mode=copy_existing copies.", Check: checkPipeline},
-	{Name: "change.stream.full.document", Allowed: []string{"", "default", "updateLookup", "whenAvailable", "required"}, Group: changeGroup, Doc: "Whether the events for updates contain the whole document."},
+	{Name: "change.stream.full.document", Allowed: []string{"", "default", "updateLookup", "whenAvailable", "required"}, Group: changeGroup, Doc: "Whether update events contain the whole document."},
 	{Name: "change.stream.full.document.before.change", Allowed: []string{"", "default", "off", "whenAvailable", "required"}, Group: changeGroup, Doc: "Whether events contain the document before the change."},
-	{Name: "poll.max.batch.size", Type: connect.IntOption, Default: "1000", Importance: "LOW", Group: changeGroup, Doc: "The largest number of events that the connector writes at a time."},
-	{Name: "poll.await.time.ms", Type: connect.IntOption, Default: "5000", Importance: "LOW", Group: changeGroup, Doc: "How long the server waits for changes before it answers.", Check: checkAwaitTime},
+	{Name: "poll.max.batch.size", Type: connect.IntOption, Default: "1000", Importance: "LOW", Group: changeGroup, Doc: "The maximum number of events that the connector writes at a time."},
+	{Name: "poll.await.time.ms", Type: connect.IntOption, Default: "5000", Importance: "LOW", Group: changeGroup, Doc: "How long the server waits for changes before it responds.", Check: checkAwaitTime},
 	{Name: "offset.partition.name", Importance: "LOW", Group: changeGroup, Doc: "The name under which the worker stores the position. By default, it depends on the address, the database and the collection."},
 
-	{Name: "publish.full.document.only", Type: connect.BoolOption, Default: "false", Importance: "HIGH", Group: recordGroup, Doc: "Whether records contain only the document, and not the whole event."},
-	{Name: "publish.full.document.only.tombstone.on.delete", Type: connect.BoolOption, Default: "false", Group: recordGroup, Doc: "Whether there is a record without a value for each deleted document. It needs publish.full.document.only=true."},
-	{Name: "change.stream.document.key.as.key", Type: connect.BoolOption, Default: "true", Group: recordGroup, Doc: "Whether the key of a record is that of the document. Otherwise, it is the id of the event."},
+	{Name: "publish.full.document.only", Type: connect.BoolOption, Default: "false", Importance: "HIGH", Group: recordGroup, Doc: "Whether records contain only the document instead of the whole event."},
+	{Name: "publish.full.document.only.tombstone.on.delete", Type: connect.BoolOption, Default: "false", Group: recordGroup, Doc: "Whether to write a tombstone for each deleted document. Requires publish.full.document.only=true."},
+	{Name: "change.stream.document.key.as.key", Type: connect.BoolOption, Default: "true", Group: recordGroup, Doc: "Whether to use the document key as the record key. Otherwise, the record key is the event id."},
 	{Name: "output.format.key", Default: "json", Allowed: []string{"json", "bson", "schema"}, Group: recordGroup, Doc: "The format of keys; see output.format.value."},
-	{Name: "output.format.value", Default: "json", Allowed: []string{"json", "bson", "schema"}, Group: recordGroup, Doc: "The format of values: JSON texts, BSON, or fields with a schema. The latter needs a converter such as AvroConverter."},
-	{Name: "output.json.formatter", Default: formatterPackage + "DefaultJson", Group: recordGroup, Doc: "How JSON texts represent the types that JSON lacks: DefaultJson, ExtendedJson or SimplifiedJson.", Check: checkFormatter},
-	{Name: "topic.prefix", Importance: "HIGH", Group: recordGroup, Doc: "The names of topics begin with it: prefix.database.collection."},
-	{Name: "topic.suffix", Group: recordGroup, Doc: "The names of topics end with it."},
+	{Name: "output.format.value", Default: "json", Allowed: []string{"json", "bson", "schema"}, Group: recordGroup, Doc: "The format of values: JSON strings, BSON, or fields with a schema. The last of these needs a converter such as AvroConverter."},
+	{Name: "output.json.formatter", Default: formatterPackage + "DefaultJson", Group: recordGroup, Doc: "How to represent the types that JSON lacks: DefaultJson, ExtendedJson or SimplifiedJson.", Check: checkFormatter},
+	{Name: "topic.prefix", Importance: "HIGH", Group: recordGroup, Doc: "The prefix for topic names, which have the form prefix.database.collection."},
+	{Name: "topic.suffix", Group: recordGroup, Doc: "The suffix for topic names."},
 	{Name: "topic.separator", Default: ".", Importance: "LOW", Group: recordGroup, Doc: "The text between the parts of a topic's name."},
-	{Name: "topic.namespace.map", Group: recordGroup, Doc: `The topics for some collections, such as {"shop.orders": "orders"}. "*" stands for all others.`, Check: checkTopics},
+	{Name: "topic.namespace.map", Group: recordGroup, Doc: `Maps collections to topics, such as {"shop.orders": "orders"}. "*" stands for all others.`, Check: checkTopics},
 }
 
 // parseTime returns the time in an option, or nil if there is none.
@@ -63,20 +63,20 @@ func checkTime(text string) error {
 
 func checkAwaitTime(text string) error {
 	if n := (connect.Config{"": text}).Milliseconds(""); n < 0 || n > timeout/2 {
-		return fmt.Errorf("it must be from 0 to %d", (timeout / 2).Milliseconds())
+		return fmt.Errorf("it must be between 0 and %d", (timeout / 2).Milliseconds())
 	}
 	return nil
 }
 
 const (
-	// largestBatch is the size in bytes from which a batch is complete.
+	// largestBatch is how many bytes fill a batch.
 	largestBatch = 8 << 20
-	// storeInterval is the time after which the connector stores its position even if there were no changes for it. Otherwise, it could
+	// storeInterval is how often the connector stores its position when no relevant changes arrive. Otherwise, it could
 	// later need changes that the server has deleted.
 	storeInterval = 10 * time.Second
 )
 
-// source follows the changes of a cluster, a database or a collection.
+// source follows changes to a cluster, a database or a collection.
 type source struct {
 	config    connect.Config
 	client    *mongo.Client
@@ -88,7 +88,7 @@ type source struct {
 	copy     *copier // nil if there are no documents left to copy
 	stream   *mongo.ChangeStream
 	resume   bson.Raw // where the next stream begins; nil for the first one
-	stored   string   // the last position that the method store has returned
+	stored   string   // the last position that source.store returned
 	storedAt time.Time
 }
 
@@ -117,8 +117,8 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	return s, nil
 }
 
-// partition returns the source partition. It is the same as that of MongoDB's connector, so that one can continue where the other has
-// stopped.
+// partition returns the source partition. MongoDB's connector uses the same one, so either connector can pick up where
+// the other left off.
 func partition(config connect.Config) map[string]any {
 	name := config["offset.partition.name"]
 	if name == "" {
@@ -141,10 +141,10 @@ func parsePosition(position map[string]any) (resume bson.Raw, err error) {
 	if _, missing := resume.LookupErr("_data"); err == nil && missing == nil {
 		return resume, nil
 	}
-	if position["copy"] != nil { // while MongoDB's connector copies documents, it stores the id of one
+	if position["copy"] != nil { // while MongoDB's connector copies documents, it stores a document id
 		return nil, nil
 	}
-	return nil, fmt.Errorf(`invalid offset %v: its field "_id" must be a text such as {"_data": "82..."}; correct or delete the offsets of the connector`, position)
+	return nil, fmt.Errorf(`invalid offset %v: its "_id" field must be a string such as {"_data": "82..."}; correct or delete the connector's offsets`, position)
 }
 
 // follow opens a change stream, unless one is open.
@@ -215,7 +215,7 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		return nil, err
 	}
 	if s.resume == nil && s.storedAt.IsZero() {
-		// If the first changes cannot be written to Kafka, the task starts again. Without a position, it would skip them.
+		// If the first changes cannot be written to Kafka, the task restarts. Without a position, it would skip them.
 		if first := s.store(); len(first) > 0 {
 			return first, nil
 		}
@@ -249,7 +249,7 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	return records, nil
 }
 
-// position returns the source offset after the last event of the stream, or nil if the server has not sent one.
+// position returns the source offset after the stream's last event, or nil if the server has not sent one.
 func (s *source) position() map[string]any {
 	token, err := bson.MarshalExtJSON(s.stream.ResumeToken(), false, false)
 	if err != nil {
@@ -258,7 +258,7 @@ func (s *source) position() map[string]any {
 	return map[string]any{"_id": string(token)}
 }
 
-// store returns a record that only stores the position, unless it is stored already.
+// store returns a record that only stores the position, unless that position is already stored.
 func (s *source) store() []connect.SourceRecord {
 	s.storedAt = time.Now()
 	position := s.position()
@@ -294,7 +294,7 @@ func (s *source) record(event bson.Raw) (r connect.SourceRecord, err error) {
 		r.ValueSchema, r.Value, err = s.value.encode(content)
 	}
 	if err != nil {
-		return r, fmt.Errorf("the change of the document %s in %s.%s: %w", key, database, collection, err)
+		return r, fmt.Errorf("change to document %s in %s.%s: %w", key, database, collection, err)
 	}
 	return r, nil
 }

@@ -69,7 +69,7 @@ func (t *topics) join(names ...string) string {
 	return joined
 }
 
-// of returns the topic for a collection. The collection is "" for changes of a whole database.
+// of returns the topic for a collection. The collection is "" for changes to a whole database.
 func (t *topics) of(database, collection string) string {
 	return t.join(t.prefix, t.mapped(database, collection), t.suffix)
 }

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// inboxSize is the size in bytes from which an inbox counts as full.
+	// inboxSize is how many bytes fill an inbox.
 	inboxSize = 4 << 20
-	// messageSize is about how much memory a message needs in addition to its payload.
+	// messageSize is roughly how much memory a message needs in addition to its payload.
 	messageSize = 1 << 10
 )
 
@@ -69,7 +69,7 @@ func (i *inbox) awaitSpace(closed *atomic.Bool) {
 	}
 }
 
-// wake makes awaitSpace look whether its connection is closed.
+// wake makes awaitSpace check whether its connection is closed.
 func (i *inbox) wake() {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -23,7 +23,7 @@ const (
 	sinkClass   = "io.confluent.connect.mqtt.MqttSinkConnector"
 )
 
-// numbers returns the numbers from first to last-1 as texts.
+// numbers returns the numbers in [first, last) as strings.
 func numbers(first, last int) []string {
 	var list []string
 	for n := first; n < last; n++ {
@@ -32,7 +32,7 @@ func numbers(first, last int) []string {
 	return list
 }
 
-// expectAll reads a topic until it has had all of the values.
+// expectAll reads a topic until it has seen all of the values.
 func expectAll(t *testing.T, broker, topic string, values []string) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.MetadataMinAge(50*time.Millisecond))
@@ -56,7 +56,7 @@ func expectAll(t *testing.T, broker, topic string, values []string) {
 	}
 }
 
-// TestServerCrashes kills the server while a source receives messages, and while a sink sends some.
+// TestServerCrashes kills the server while a source is receiving messages and a sink is sending them.
 func TestServerCrashes(t *testing.T) {
 	server, broker := connecttest.StartMosquitto(t), gregortest.Start(t)
 	url, _ := connecttest.StartWorker(t, broker.Addr(), mqtt.Plugins("1")...)
@@ -66,16 +66,16 @@ func TestServerCrashes(t *testing.T) {
 	connecttest.Eventually(t, func() bool { // the source has a subscription, and the sink a connection
 		server.Publish("sensors/a", "first")
 		return server.Retained("state/sensors/a", 1)["state/sensors/a"] == "first"
-	}, "no message arrives")
+	}, "no message arrived")
 	server.Publish("sensors/a", numbers(0, 5000)...)
 	server.Save()
-	server.Publish("sensors/b", numbers(0, 2000)...) // some of them are on their way when the server ends
+	server.Publish("sensors/b", numbers(0, 2000)...) // some of them are in flight when the server is killed
 	server.Kill()
 	server.Start()
 	server.Publish("sensors/c", numbers(5000, 10000)...)
 	server.Publish("sensors/c", "last")
 	expectAll(t, broker.Addr(), "t", append(numbers(0, 10000), "last"))
-	connecttest.Eventually(t, func() bool { return server.Retained("state/#", 3)["state/sensors/c"] != "" }, "the sink sends no messages after the crash")
+	connecttest.Eventually(t, func() bool { return server.Retained("state/#", 3)["state/sensors/c"] != "" }, "the sink sent no messages after the crash")
 }
 
 // open starts a task. Options that are not in config have their defaults.
@@ -103,8 +103,8 @@ func open(t *testing.T, class string, config connect.Config, positions func(map[
 	return nil, nil, nil
 }
 
-// TestFewerTasks stops three tasks, and starts a single one with other topics. It has to receive the messages that the server keeps for the
-// sessions of all three.
+// TestFewerTasks stops three tasks, and starts a single one with different topics. It has to receive the messages that
+// the server keeps for all three sessions.
 func TestFewerTasks(t *testing.T) {
 	server := connecttest.StartMosquitto(t)
 	positions := map[any]map[string]any{}
@@ -210,7 +210,7 @@ func TestQualitiesOfService(t *testing.T) {
 	}
 }
 
-// TestSecureServer uses a server with TLS and logins.
+// TestSecureServer uses a server with TLS and authentication.
 func TestSecureServer(t *testing.T) {
 	server := connecttest.StartSecureMosquitto(t)
 	config := connect.Config{
@@ -235,7 +235,7 @@ func TestSecureServer(t *testing.T) {
 		t.Errorf("a record without a value does not remove the message: %v", err)
 	}
 
-	// Mistakes of the user stop the task.
+	// User errors stop the task.
 	for name, attempt := range map[string]func() error{
 		"topic that the user may not write": func() error { return sink.Put(t.Context(), []*connect.Record{{Topic: "t", Key: "closed", Value: "1"}}) },
 		"wrong password": func() error {

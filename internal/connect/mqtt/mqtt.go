@@ -1,4 +1,4 @@
-// Package mqtt has connectors that copy messages between an MQTT server and Kafka.
+// Package mqtt implements connectors that copy messages between an MQTT server and Kafka.
 //
 // They understand the configuration of Confluent's connectors, but some defaults differ, so that no messages are lost. The server has to
 // support MQTT 5.
@@ -39,18 +39,19 @@ const (
 	messageGroup = "Messages"
 )
 
-// commonOptions are the options of both connectors. Payloads are copied as they are, unless the user chooses another converter.
+// commonOptions are the options that both connectors share. Payloads are copied as they are, unless the user chooses
+// another converter.
 var commonOptions = []connect.Option{
-	{Name: "key.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.storage.StringConverter", Importance: "LOW", Doc: "Converts the keys of records."},
-	{Name: "value.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.converters.ByteArrayConverter", Importance: "LOW", Doc: "Converts the values of records."},
-	{Name: "mqtt.server.uri", Type: connect.ListOption, Required: true, Importance: "HIGH", Group: serverGroup, Doc: "The addresses of the server, such as tcp://localhost:1883, or ssl://localhost:8883 for TLS. The connector uses the first one that works.", Check: checkServers},
+	{Name: "key.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.storage.StringConverter", Importance: "LOW", Doc: "Converts record keys."},
+	{Name: "value.converter", Type: connect.ClassOption, Default: "org.apache.kafka.connect.converters.ByteArrayConverter", Importance: "LOW", Doc: "Converts record values."},
+	{Name: "mqtt.server.uri", Type: connect.ListOption, Required: true, Importance: "HIGH", Group: serverGroup, Doc: "The server addresses, such as tcp://localhost:1883, or ssl://localhost:8883 for TLS. The connector uses the first one that works.", Check: checkServers},
 	{Name: "mqtt.username", Importance: "HIGH", Group: serverGroup, Doc: "The user to log in as."},
-	{Name: "mqtt.password", Type: connect.PasswordOption, Importance: "HIGH", Group: serverGroup, Doc: "The password of the user."},
-	{Name: "mqtt.ssl.trust.store.path", Group: serverGroup, Doc: "A file with the certificates of the authorities that the connector trusts, as PEM, PKCS#12 or JKS.", File: connect.FileName},
-	{Name: "mqtt.ssl.trust.store.password", Type: connect.PasswordOption, Group: serverGroup, Doc: "The password of this file."},
-	{Name: "mqtt.ssl.key.store.path", Group: serverGroup, Doc: "A file with the key and the certificate of the connector, if the server requires one.", File: connect.FileName},
-	{Name: "mqtt.ssl.key.store.password", Type: connect.PasswordOption, Group: serverGroup, Doc: "The password of this file."},
-	{Name: "mqtt.ssl.key.password", Type: connect.PasswordOption, Group: serverGroup, Doc: "The password of the key, if it differs from the password of the file."},
+	{Name: "mqtt.password", Type: connect.PasswordOption, Importance: "HIGH", Group: serverGroup, Doc: "The user's password."},
+	{Name: "mqtt.ssl.trust.store.path", Group: serverGroup, Doc: "A PEM, PKCS#12 or JKS file with the CA certificates that the connector trusts.", File: connect.FileName},
+	{Name: "mqtt.ssl.trust.store.password", Type: connect.PasswordOption, Group: serverGroup, Doc: "The trust store password."},
+	{Name: "mqtt.ssl.key.store.path", Group: serverGroup, Doc: "A file with the connector's key and certificate, if the server requires one.", File: connect.FileName},
+	{Name: "mqtt.ssl.key.store.password", Type: connect.PasswordOption, Group: serverGroup, Doc: "The key store password."},
+	{Name: "mqtt.ssl.key.password", Type: connect.PasswordOption, Group: serverGroup, Doc: "The private key's password, if it differs from the key store password."},
 	{Name: "mqtt.connect.timeout.seconds", Type: connect.IntOption, Default: "30", Importance: "LOW", Group: serverGroup, Doc: "How long the connector waits for a response.", Check: between(1, 3600)},
 	{Name: "mqtt.keepalive.interval.seconds", Type: connect.IntOption, Default: "60", Importance: "LOW", Group: serverGroup, Doc: "How often the connector checks an idle connection.", Check: between(1, 65535)},
 	{Name: "mqtt.qos", Default: "1", Allowed: []string{"0", "1", "2"}, Importance: "HIGH", Group: messageGroup, Doc: "The quality of service. With 0, messages can be lost."},
@@ -59,13 +60,13 @@ var commonOptions = []connect.Option{
 func between(least, most int) func(string) error {
 	return func(text string) error {
 		if n := (connect.Config{"": text}).Int(""); n < least || n > most {
-			return fmt.Errorf("it must be from %d to %d", least, most)
+			return fmt.Errorf("it must be between %d and %d", least, most)
 		}
 		return nil
 	}
 }
 
-// ports contains the default port for each scheme of an address.
+// ports contains the default port for each URL scheme.
 var ports = map[string]string{"tcp": "1883", "mqtt": "1883", "ssl": "8883", "tls": "8883", "mqtts": "8883"}
 
 func checkServers(text string) error {
@@ -81,8 +82,8 @@ func checkServers(text string) error {
 	return nil
 }
 
-// conn is the network connection of a client. Several goroutines write packets, and each packet needs several calls of Write. So
-// conn is a sync.Locker, which the library locks while it writes a packet.
+// conn is a client's network connection. Several goroutines write packets, and each packet needs several calls to
+// Write. So conn is a sync.Locker, which the library locks while it writes a packet.
 type conn struct {
 	net.Conn
 	sync.Mutex
@@ -92,7 +93,7 @@ type conn struct {
 	loggedIn atomic.Bool // whether the server has accepted the login
 	closed   atomic.Bool
 	reading  bool        // whether Read was called before
-	outdated atomic.Bool // whether the server has answered the login with a packet of MQTT 3
+	outdated atomic.Bool // whether the server responded to the login with an MQTT 3 packet
 }
 
 // dial connects to a server.
@@ -108,22 +109,23 @@ func dial(ctx context.Context, address string, secure *tls.Config) (net.Conn, er
 	return (&net.Dialer{}).DialContext(ctx, "tcp", host)
 }
 
-// Read waits while the inbox is full. The server then keeps the following messages. Read does not wait during the login, because the messages
-// of other connections can fill the inbox before the task takes any.
+// Read waits while the inbox is full. The server then queues further messages. Read does not wait during the login,
+// because messages from other connections can fill the inbox before the task takes any.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.inbox != nil && c.loggedIn.Load() {
 		c.inbox.awaitSpace(&c.closed)
 	}
 	if !c.reading {
 		c.reading = true
-		// In MQTT 3, the answer to a login has 2 bytes after the header. In MQTT 5, it has more. The library only reports io.EOF.
+		// In MQTT 3, the CONNACK packet has 2 bytes after the header. In MQTT 5, it has more. The library only reports
+		// io.EOF.
 		header, err := c.reader.Peek(2)
 		c.outdated.Store(err == nil && header[0] == packets.CONNACK<<4 && header[1] == 2)
 	}
 	return c.reader.Read(b)
 }
 
-// Write fails if the server does not take the data within the timeout.
+// Write fails if the server does not accept the data within the timeout.
 func (c *conn) Write(b []byte) (int, error) {
 	_ = c.SetWriteDeadline(time.Now().Add(c.timeout))
 	return c.Conn.Write(b)
@@ -137,17 +139,17 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// refusals explains the reason codes with which a server refuses a client permanently.
+// refusals explains the reason codes that mean that the server has permanently rejected the client.
 var refusals = map[byte]string{
 	packets.ConnackUnsupportedProtocolVersion: "the server does not support MQTT 5",
 	packets.ConnackInvalidClientID:            "the server does not accept the client id; set mqtt.client.id",
-	packets.ConnackBadUsernameOrPassword:      "the server refuses the login; check mqtt.username and mqtt.password",
-	packets.ConnackNotAuthorized:              "the server refuses the login; check mqtt.username and mqtt.password",
+	packets.ConnackBadUsernameOrPassword:      "the server rejected the login; check mqtt.username and mqtt.password",
+	packets.ConnackNotAuthorized:              "the server rejected the login; check mqtt.username and mqtt.password",
 	packets.ConnackBanned:                     "the server has banned the client",
 	packets.ConnackBadAuthenticationMethod:    "the server does not accept user names and passwords",
 }
 
-// client is a connection to a server, after the login.
+// client is a logged-in connection to a server.
 type client struct {
 	*paho.Client
 	conn   *conn
