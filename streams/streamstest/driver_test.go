@@ -12,7 +12,7 @@ import (
 func TestInputSendsNilAsNull(t *testing.T) {
 	in, out := streams.NewTopic("in", serde.String, serde.Bytes), streams.NewTopic("out", serde.String, serde.Bytes)
 	b := streams.NewBuilder()
-	streams.From(b, in).To(out)
+	streams.StreamFrom(b, in).To(out)
 	topology, err := b.Build()
 	if err != nil {
 		t.Fatal(err)
