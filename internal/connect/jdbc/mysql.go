@@ -1,6 +1,7 @@
 package jdbc
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -19,6 +20,12 @@ import (
 // mysqlDialect is for MariaDB and MySQL.
 type mysqlDialect struct{}
 
+// mysqlTLSModes maps the values of sslMode in the JDBC drivers of MySQL and MariaDB to those of the Go driver.
+var mysqlTLSModes = map[string]string{
+	"disabled": "false", "disable": "false", "preferred": "preferred", "required": "skip-verify", "trust": "skip-verify",
+	"verify_ca": "true", "verify-ca": "true", "verify_identity": "true", "verify-full": "true",
+}
+
 func (mysqlDialect) open(a *address) (*sql.DB, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr, c.DBName = a.user, a.password, "tcp", a.host, a.database
@@ -31,12 +38,9 @@ func (mysqlDialect) open(a *address) (*sql.DB, error) {
 	if a.zone == time.UTC {
 		c.Params["time_zone"] = "'+00:00'" // named zones need time zone tables, which a new server lacks
 	}
-	modes := map[string]string{"DISABLED": "false", "REQUIRED": "skip-verify", "VERIFY_CA": "true", "VERIFY_IDENTITY": "true", "verify-full": "true", "trust": "skip-verify", "disable": "false"}
-	c.TLSConfig = "preferred"
-	for _, name := range []string{"sslMode", "sslmode"} {
-		if mode := modes[a.options.Get(name)]; mode != "" {
-			c.TLSConfig = mode
-		}
+	mode := cmp.Or(a.options.Get("sslmode"), a.options.Get("sslMode"), "preferred")
+	if c.TLSConfig = mysqlTLSModes[strings.ToLower(mode)]; c.TLSConfig == "" {
+		return nil, fmt.Errorf("unknown sslMode %q in connection.url: use DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY", mode)
 	}
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
