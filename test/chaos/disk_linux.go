@@ -14,6 +14,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // inNamespaceVariable is set in the environment of a process that enterMountNamespace has started.
@@ -89,7 +91,14 @@ func (d *tmpfsDisks) cutPower(int, *rand.Rand, float64) error  { return errors.E
 func (d *tmpfsDisks) flipBits(int, *rand.Rand, []string) error { return errors.ErrUnsupported }
 func (d *tmpfsDisks) String() string                           { return "a 2 GiB tmpfs per node" }
 func (d *tmpfsDisks) filler(node int) string                   { return filepath.Join(d.dirs[node], "filler") }
-func (d *tmpfsDisks) free(node int) error                      { return os.Remove(d.filler(node)) }
+
+// free removes the filler. The removal must be durable: otherwise a later power cut could fill the disk again, for good.
+func (d *tmpfsDisks) free(node int) error {
+	if err := os.Remove(d.filler(node)); err != nil {
+		return err
+	}
+	return vfs.OS(false).SyncDir(d.dirs[node])
+}
 
 // fill allocates a file, in smaller and smaller pieces, until no space is left.
 func (d *tmpfsDisks) fill(node int) error {
