@@ -40,11 +40,11 @@ func TestTopicsAcceptOnlyTheirSchemas(t *testing.T) {
 	for _, c := range []struct{ topic, key, value, want string }{
 		{"free", "", "x", ""},
 		{"orders", "any", "\x00\x00\x00\x00\x01\x0e", ""},
-		{"orders", "", "x", "does not begin with the id of a schema"},
-		{"orders", "", "\x00\x00\x00\x00\x02\x02a", "schema id 2"},
-		{"orders", "", "\x00\x00\x00\x00\x09\x02a", "schema id 9"},
+		{"orders", "", "x", "does not begin with a schema ID"},
+		{"orders", "", "\x00\x00\x00\x00\x02\x02a", "schema ID 2"},
+		{"orders", "", "\x00\x00\x00\x00\x09\x02a", "schema ID 9"},
 		{"typed", "\x00\x00\x00\x00\x03", "any", ""},
-		{"typed", "\x00\x00\x00\x00\x01\x0e", "any", "schema id 1"},
+		{"typed", "\x00\x00\x00\x00\x01\x0e", "any", "schema ID 1"},
 	} {
 		record := &kgo.Record{Topic: c.topic, Key: []byte(c.key), Value: []byte(c.value)}
 		err := client.ProduceSync(t.Context(), record).FirstErr()

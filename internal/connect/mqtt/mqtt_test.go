@@ -35,7 +35,8 @@ func TestServers(t *testing.T) {
 	}
 }
 
-// TestFullInbox checks that a task does not read from its connections while too many messages are not in Kafka yet.
+// TestFullInbox checks that a task stops reading from its connections while too many messages are waiting to be written
+// to Kafka.
 func TestFullInbox(t *testing.T) {
 	i, open, read := newInbox(), atomic.Bool{}, make(chan struct{})
 	i.awaitSpace(&open)
@@ -59,8 +60,8 @@ func TestFullInbox(t *testing.T) {
 	i.awaitSpace(&closed)
 }
 
-// listen accepts connections until the test ends, and returns the address. For each packet that it receives, the server sends the packets that
-// answer returns.
+// listen accepts connections until the test ends, and returns the address. The server replies to each packet with the
+// packets that answer returns.
 func listen(t *testing.T, answer func(packets.Packet) []io.WriterTo) string {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -70,7 +71,7 @@ func listen(t *testing.T, answer func(packets.Packet) []io.WriterTo) string {
 	t.Cleanup(func() { listener.Close() })
 	serve := func(c net.Conn) {
 		defer c.Close()
-		queue := make(chan io.WriterTo, 100) // a server continues to read while the client does not take its messages
+		queue := make(chan io.WriterTo, 100) // a server keeps reading even if the client does not
 		defer close(queue)
 		go func() {
 			for p := range queue {
@@ -99,8 +100,8 @@ func listen(t *testing.T, answer func(packets.Packet) []io.WriterTo) string {
 	return "tcp://" + listener.Addr().String()
 }
 
-// TestManyWaitingMessages starts a task that has to change its subscriptions in two sessions. For each of them, the server has kept more messages
-// than fit into the inbox, and sends them before it answers.
+// TestManyWaitingMessages starts a task that has to change its subscriptions in two sessions. In each session, the
+// server has queued more messages than fit in the inbox, and sends them before it responds.
 func TestManyWaitingMessages(t *testing.T) {
 	const each = 6
 	address := listen(t, func(received packets.Packet) (answers []io.WriterTo) {
@@ -146,7 +147,7 @@ func TestManyWaitingMessages(t *testing.T) {
 // TestOutdatedServerStopsTask connects to a server that only supports MQTT 3.
 func TestOutdatedServerStopsTask(t *testing.T) {
 	address := listen(t, func(packets.Packet) []io.WriterTo {
-		return []io.WriterTo{bytes.NewReader([]byte{packets.CONNACK << 4, 2, 0, 1})} // 1 means that the version of the protocol is not acceptable
+		return []io.WriterTo{bytes.NewReader([]byte{packets.CONNACK << 4, 2, 0, 1})} // 1: unacceptable protocol version
 	})
 	_, err := newSink(t.Context(), connect.Config{"mqtt.server.uri": address, "mqtt.connect.timeout.seconds": "30"})
 	var retry *connect.RetryError
@@ -155,8 +156,8 @@ func TestOutdatedServerStopsTask(t *testing.T) {
 	}
 }
 
-// TestLowerQualityStopsTask subscribes to a topic on a server that does not repeat lost messages.
-func TestLowerQualityStopsTask(t *testing.T) {
+// TestLowerQoSStopsTask subscribes to a topic on a server that does not resend lost messages.
+func TestLowerQoSStopsTask(t *testing.T) {
 	address := listen(t, func(received packets.Packet) []io.WriterTo {
 		switch p := received.(type) {
 		case *packets.Connect:

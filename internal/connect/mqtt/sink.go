@@ -17,8 +17,8 @@ import (
 )
 
 var sinkOptions = []connect.Option{
-	{Name: "mqtt.topic", Default: "${topic}", Importance: "HIGH", Group: messageGroup, Doc: "The MQTT topic to write to. ${topic} and ${key} stand for the topic and the key of a record."},
-	{Name: "mqtt.retained.enabled", Type: connect.BoolOption, Default: "false", Group: messageGroup, Doc: "Whether the server keeps the last message of each MQTT topic for new subscribers. A record without a value then removes it."},
+	{Name: "mqtt.topic", Default: "${topic}", Importance: "HIGH", Group: messageGroup, Doc: "The MQTT topic to write to. ${topic} and ${key} are replaced with the record's topic and key."},
+	{Name: "mqtt.retained.enabled", Type: connect.BoolOption, Default: "false", Group: messageGroup, Doc: "Whether the server keeps the last message of each MQTT topic for new subscribers. A record with a null value clears the retained message."},
 }
 
 type sink struct {
@@ -36,7 +36,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	return s, s.connect(ctx)
 }
 
-// connect connects to the server, unless there is a connection. The server chooses the client id.
+// connect connects to the server, if the sink is not already connected. The server assigns the client ID.
 func (s *sink) connect(ctx context.Context) (err error) {
 	if s.client != nil {
 		return nil
@@ -61,13 +61,14 @@ func (s *sink) Close() error {
 	if s.client == nil {
 		return nil
 	}
-	_ = s.client.Disconnect(&paho.Disconnect{}) // fails if the connection has ended already
+	_ = s.client.Disconnect(&paho.Disconnect{}) // fails if the connection is already closed
 	s.client = nil
 	return s.state.Close()
 }
 
-// Put sends all records, and then waits for the acknowledgements. After a temporary error, the worker calls Put again with the same
-// records, and Put sends all of them again, so that the last message of each MQTT topic is the newest one.
+// Put sends all records, and then waits for the acknowledgements. After a temporary error, the worker calls Put again
+// with the same records, and Put sends all of them again, so that the last message of each MQTT topic is the newest
+// one.
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	if err := s.connect(ctx); err != nil {
 		return err
@@ -85,7 +86,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 
 // sent is a message that the server has to acknowledge.
 type sent struct {
-	record int // its position in the batch
+	record int // index in the batch
 	topic  string
 	answer <-chan packets.ControlPacket
 }
@@ -102,7 +103,7 @@ func (s *sink) write(ctx context.Context, records []*connect.Record) (connect.Re
 		next := sent{record: i, topic: message.Topic}
 		if message.QoS > 0 {
 			limited, cancel := context.WithTimeout(ctx, s.timeout)
-			next.answer, err = s.state.AddToSession(limited, message) // waits if there are too many messages without an acknowledgement
+			next.answer, err = s.state.AddToSession(limited, message) // blocks if too many are in flight
 			cancel()
 			if err != nil {
 				return nil, &connect.RetryError{Err: fmt.Errorf("send a message: %w", err)}
@@ -118,7 +119,7 @@ func (s *sink) write(ctx context.Context, records []*connect.Record) (connect.Re
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		case <-time.After(s.timeout):
-			return nil, &connect.RetryError{Err: errors.New("the server does not acknowledge a message")}
+			return nil, &connect.RetryError{Err: errors.New("timed out waiting for the server to acknowledge a message")}
 		case answer := <-m.answer:
 			refusal, err := outcome(answer, m.topic)
 			if err != nil {
@@ -132,8 +133,8 @@ func (s *sink) write(ctx context.Context, records []*connect.Record) (connect.Re
 	return rejected, nil
 }
 
-// outcome interprets the server's answer to a message. refusal says why the server does not accept this message. err is a problem that
-// concerns the whole batch.
+// outcome interprets the server's response to a message. refusal is the reason the server rejected this message; err is
+// an error that affects the whole batch.
 func outcome(answer packets.ControlPacket, topic string) (refusal, err error) {
 	var code byte
 	switch a := answer.Content.(type) {
@@ -143,17 +144,17 @@ func outcome(answer packets.ControlPacket, topic string) (refusal, err error) {
 		code = a.ReasonCode
 	case *packets.Pubcomp: // the server has the message
 	default:
-		return nil, &connect.RetryError{Err: errors.New("the connection has ended before the server has acknowledged all messages")}
+		return nil, &connect.RetryError{Err: errors.New("connection closed before the server acknowledged all messages")}
 	}
 	switch {
 	case code < packets.PubackUnspecifiedError:
 		return nil, nil
 	case code == packets.PubackNotAuthorized:
-		return nil, fmt.Errorf("the user may not write to the MQTT topic %s", topic)
+		return nil, fmt.Errorf("the user is not authorized to publish to MQTT topic %s", topic)
 	case code == packets.PubackQuotaExceeded:
-		return nil, &connect.RetryError{Err: errors.New("the server has no space for more messages")}
+		return nil, &connect.RetryError{Err: errors.New("the server's message quota is exceeded")}
 	}
-	return fmt.Errorf("the server refuses the message with the reason code %#x", code), nil
+	return fmt.Errorf("the server rejected the message with reason code %#x", code), nil
 }
 
 // largestPacket is the size in bytes of the largest packet that MQTT allows.
@@ -167,7 +168,7 @@ func (s *sink) message(r *connect.Record) (*packets.Publish, error) {
 	}
 	topic := strings.NewReplacer("${topic}", r.Topic, "${key}", key).Replace(s.topic)
 	if topic == "" || len(topic) > 65535 || strings.ContainsAny(topic, "+#\x00") || !utf8.ValidString(topic) {
-		return nil, fmt.Errorf("invalid MQTT topic %.100q: it must be UTF-8 text of 1 to 65535 bytes without +, # and NUL", topic)
+		return nil, fmt.Errorf("invalid MQTT topic %.100q: it must be UTF-8 text of 1 to 65535 bytes without +, # or NUL", topic)
 	}
 	m := &packets.Publish{Topic: topic, QoS: qos(s.config), Retain: s.config.Bool("mqtt.retained.enabled"), Properties: &packets.Properties{}}
 	if r.Value != nil {
@@ -179,8 +180,8 @@ func (s *sink) message(r *connect.Record) (*packets.Publish, error) {
 	if own := s.client.answer.Properties.MaximumPacketSize; own != nil {
 		limit = *own
 	}
-	if size := len(topic) + len(m.Payload) + 16; size > int(limit) { // 16 bytes are enough for the other parts
-		return nil, fmt.Errorf("the message has %d bytes, but the server accepts at most %d", size, limit)
+	if size := len(topic) + len(m.Payload) + 16; size > int(limit) { // 16 bytes cover the packet overhead
+		return nil, fmt.Errorf("the message is %d bytes, but the server accepts at most %d", size, limit)
 	}
 	return m, nil
 }

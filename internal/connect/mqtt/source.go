@@ -19,21 +19,22 @@ import (
 
 var sourceOptions = []connect.Option{
 	{Name: "mqtt.topics", Type: connect.ListOption, Required: true, Importance: "HIGH", Group: messageGroup, Doc: "The MQTT topics to read, such as sensors/#.", Check: checkFilters},
-	{Name: "kafka.topic", Required: true, Importance: "HIGH", Group: messageGroup, Doc: "The Kafka topic to write to. The key of a record is the MQTT topic."},
-	{Name: "mqtt.clean.session.enabled", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: messageGroup, Doc: "Whether the server drops the session when the connector disconnects. The connector then misses all messages until it connects again."},
-	{Name: "mqtt.client.id", Importance: "LOW", Group: serverGroup, Doc: "The prefix of the client ids, to which each task adds its number. The default is gregor- and the name of the connector."},
+	{Name: "kafka.topic", Required: true, Importance: "HIGH", Group: messageGroup, Doc: "The Kafka topic to write to. The MQTT topic becomes the record key."},
+	{Name: "mqtt.clean.session.enabled", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: messageGroup, Doc: "Whether the server drops the session when the connector disconnects. The connector then misses all messages until it reconnects."},
+	{Name: "mqtt.client.id", Importance: "LOW", Group: serverGroup, Doc: "The client ID prefix, to which each task appends its number. Defaults to gregor- followed by the connector name."},
 }
 
-// checkFilters checks the syntax of topics with wildcards. If a topic is invalid, a server ends the connection without an explanation.
+// checkFilters validates the syntax of topic filters. Servers close the connection without explanation if a filter is
+// invalid.
 func checkFilters(text string) error {
 	for _, filter := range (connect.Config{"": text}).List("") {
 		if strings.HasPrefix(filter, "$share/") {
-			return errors.New("leave out $share; with several tasks, the connector shares its subscriptions by itself")
+			return errors.New("omit $share; the connector uses shared subscriptions automatically when it has several tasks")
 		}
 		levels := strings.Split(filter, "/")
 		for i, level := range levels {
 			if strings.ContainsAny(level, "+#") && (len(level) > 1 || level == "#" && i < len(levels)-1) {
-				return fmt.Errorf("invalid topic %q: + stands for a whole level, and # for all levels at the end, as in sensors/+/temperature or sensors/#", filter)
+				return fmt.Errorf("invalid topic %q: + matches one whole level and # matches all remaining levels, as in sensors/+/temperature or sensors/#", filter)
 			}
 		}
 	}
@@ -41,30 +42,31 @@ func checkFilters(text string) error {
 }
 
 const (
-	// sessionExpiry is how long the server keeps messages for a connector that is not connected, in seconds.
+	// sessionExpiry is how long the server keeps messages for a disconnected connector, in seconds.
 	sessionExpiry = 7 * 24 * 60 * 60
-	// maxUnacknowledged is how many messages the server sends before the connector has acknowledged the first one.
+	// maxUnacknowledged is the maximum number of unacknowledged messages that the server may have in flight.
 	maxUnacknowledged = 2000
 	// maxPacket is the size of the largest message that the connector accepts. The server drops larger ones.
 	maxPacket = 16 << 20
 )
 
-// source is a task that receives messages. It acknowledges them when they are in Kafka.
+// source is a task that receives messages. It acknowledges them once they have been written to Kafka.
 //
-// The server keeps a session for each client id, with the client's subscriptions and the messages that it has not acknowledged. With several
-// tasks, each message goes to one of their sessions, even if its client is not connected. So if a connector gets fewer tasks, the
-// remaining tasks also connect to the sessions of the removed tasks, and end the subscriptions there.
+// The server keeps a session for each client ID, which holds the client's subscriptions and unacknowledged messages.
+// With several tasks, each message goes to one of their sessions, even if that session's client is disconnected. So
+// when the number of tasks is reduced, the remaining tasks also connect to the removed tasks' sessions and unsubscribe
+// them.
 type source struct {
 	topic      string
 	qos        byte
 	inbox      *inbox
 	sessions   []*session
 	subscribed chan subscriptions // the result of subscribe; nil until Poll has started it
-	taken      []message          // the messages that the last call of Poll returned
-	lost       chan error         // why a connection has ended
+	taken      []message          // the messages that the last call to Poll returned
+	lost       chan error         // why a connection was lost
 }
 
-// subscriptions is the result of the method subscribe.
+// subscriptions is the result of source.subscribe.
 type subscriptions struct {
 	records []connect.SourceRecord
 	err     error
@@ -79,7 +81,7 @@ type session struct {
 	stored []string // all subscriptions that the session may have, according to its position in Kafka
 }
 
-// message is a message that is not in Kafka yet.
+// message is a message that has not been written to Kafka yet.
 type message struct {
 	*paho.Publish
 	session *session
@@ -121,9 +123,9 @@ func (n *session) position() connect.SourceRecord {
 	return connect.SourceRecord{Source: n.source(), Position: map[string]any{"topics": strings.Join(n.stored, ",")}}
 }
 
-// lateAcknowledgements is a session state that does nothing when the library wants to acknowledge a message. Commit does that instead, when
-// the message is in Kafka. With the library's option EnableManualAcknowledgment, acknowledgements would only be sent at intervals, so the
-// last ones would be lost when the task ends.
+// lateAcknowledgements is a session state that does nothing when the library wants to acknowledge a message. Commit
+// acknowledges it instead, once it has been written to Kafka. The library's EnableManualAcknowledgment option only
+// sends acknowledgements periodically, so the last few would be lost when the task stops.
 type lateAcknowledgements struct{ *state.State }
 
 func (lateAcknowledgements) Ack(*packets.Publish) error { return nil }
@@ -140,9 +142,9 @@ func (s *source) open(ctx context.Context, config connect.Config, n *session) er
 		OnClientError: s.end,
 		OnServerDisconnect: func(d *paho.Disconnect) {
 			if d.ReasonCode == packets.DisconnectSessionTakenOver {
-				s.end(fmt.Errorf("another client has connected with the client id %s; if it does not belong to this connector, set mqtt.client.id", n.id))
+				s.end(fmt.Errorf("another client connected with client ID %s; if it does not belong to this connector, set mqtt.client.id", n.id))
 			} else {
-				s.end(fmt.Errorf("the server has ended the connection with the reason code %#x", d.ReasonCode))
+				s.end(fmt.Errorf("the server closed the connection with reason code %#x", d.ReasonCode))
 			}
 		},
 	}
@@ -158,7 +160,7 @@ func (s *source) open(ctx context.Context, config connect.Config, n *session) er
 	}
 	s.sessions = append(s.sessions, n)
 	if !request.CleanStart && !n.client.answer.SessionPresent && len(n.stored) > 0 {
-		worker.HostOf(ctx).Logger.Warn("the server has lost the session of the connector, and perhaps messages that were in it", "client", n.id)
+		worker.HostOf(ctx).Logger.Warn("the server lost the connector's session; messages may have been lost", "client", n.id)
 	}
 	return nil
 }
@@ -171,8 +173,8 @@ func (s *source) end(err error) {
 	}
 }
 
-// announce returns records that store new subscriptions, or none if all are stored. The server does not tell a client which subscriptions its
-// session has, so they must be in Kafka before the server knows them.
+// announce returns records that store new subscriptions, or none if all are stored. The server does not tell a client
+// which subscriptions its session has, so they must be stored in Kafka before they are sent to the server.
 func (s *source) announce() (records []connect.SourceRecord) {
 	for _, n := range s.sessions {
 		if missing := without(n.wanted, n.stored); len(missing) > 0 {
@@ -183,7 +185,8 @@ func (s *source) announce() (records []connect.SourceRecord) {
 	return records
 }
 
-// subscribe makes the subscriptions match the configuration. It returns records that store which ones have ended.
+// subscribe makes the subscriptions match the configuration. It returns records that store the remaining subscriptions
+// of each session from which it removed any.
 func (s *source) subscribe(ctx context.Context) (records []connect.SourceRecord, err error) {
 	for _, n := range s.sessions {
 		if err := n.client.subscribe(ctx, n.wanted, s.qos); err != nil {
@@ -191,7 +194,7 @@ func (s *source) subscribe(ctx context.Context) (records []connect.SourceRecord,
 		}
 		if obsolete := without(n.stored, n.wanted); len(obsolete) > 0 {
 			if _, err := n.client.Unsubscribe(ctx, &paho.Unsubscribe{Topics: obsolete}); err != nil {
-				return nil, &connect.RetryError{Err: fmt.Errorf("end the subscriptions of %s: %w", strings.Join(obsolete, ", "), err)}
+				return nil, &connect.RetryError{Err: fmt.Errorf("unsubscribe from %s: %w", strings.Join(obsolete, ", "), err)}
 			}
 			n.stored = n.wanted
 			records = append(records, n.position())
@@ -205,7 +208,7 @@ func without(list, other []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(other, s) })
 }
 
-// subscribe adds subscriptions to the session of a client.
+// subscribe adds subscriptions to the client's session.
 func (c *client) subscribe(ctx context.Context, filters []string, qos byte) error {
 	if len(filters) == 0 {
 		return nil
@@ -218,18 +221,18 @@ func (c *client) subscribe(ctx context.Context, filters []string, qos byte) erro
 	answer, err := c.Subscribe(ctx, request)
 	switch {
 	case errors.Is(err, paho.ErrInvalidArguments):
-		return fmt.Errorf("%w; the connector needs no shared subscriptions with tasks.max=1", err)
+		return fmt.Errorf("%w; set tasks.max=1 to avoid shared subscriptions", err)
 	case answer == nil:
 		return &connect.RetryError{Err: fmt.Errorf("subscribe to %s: %w", strings.Join(filters, ", "), err)}
 	}
 	for i, reason := range answer.Reasons {
 		switch {
 		case reason == packets.SubackNotauthorized:
-			return fmt.Errorf("the user may not subscribe to %s", filters[i])
+			return fmt.Errorf("the user is not authorized to subscribe to %s", filters[i])
 		case reason >= packets.SubackUnspecifiederror:
-			return fmt.Errorf("the server refuses the subscription to %s with the reason code %#x", filters[i], reason)
-		case reason == 0 && qos > 0: // the reason code is the quality of service
-			return fmt.Errorf("the server only offers mqtt.qos=0 for %s, so messages can be lost; if that is acceptable, set this option", filters[i])
+			return fmt.Errorf("the server rejected the subscription to %s with reason code %#x", filters[i], reason)
+		case reason == 0 && qos > 0: // the reason code is the granted QoS
+			return fmt.Errorf("the server only offers mqtt.qos=0 for %s, so messages can be lost; if that is acceptable, set mqtt.qos=0", filters[i])
 		}
 	}
 	return nil
@@ -240,11 +243,11 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		if records := s.announce(); len(records) > 0 {
 			return records, nil
 		}
-		// The server first sends the messages that it has kept for the session, and then its answer. If the inbox did not take these messages, the
-		// inbox could be full, and the answer would never arrive. So Poll returns messages in the meantime.
+		// The server sends the session's queued messages before its response. If nothing drained the inbox, it could
+		// fill up and the response would never arrive, so Poll keeps returning messages in the meantime.
 		s.subscribed = make(chan subscriptions, 1)
 		go func() {
-			records, err := s.subscribe(context.Background()) // fails when Close ends the connections
+			records, err := s.subscribe(context.Background()) // fails once Close disconnects
 			s.subscribed <- subscriptions{records, err}
 		}()
 	}
@@ -284,7 +287,7 @@ func (s *source) Commit(context.Context) error {
 
 func (s *source) Close() error {
 	for _, n := range s.sessions {
-		_ = n.client.Disconnect(&paho.Disconnect{}) // fails if the connection has ended already
+		_ = n.client.Disconnect(&paho.Disconnect{}) // fails if the connection is already closed
 		_ = n.state.Close()
 	}
 	return nil

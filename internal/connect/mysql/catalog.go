@@ -12,15 +12,15 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// catalog reads the definitions of tables.
+// catalog reads table definitions.
 type catalog struct {
 	db           *sql.DB
 	mariadb      bool
 	encrypted    bool               // the connections use TLS
 	decimals     string             // decimal.handling.mode
 	exactBigints bool               // bigint.unsigned.handling.mode=precise
-	charsets     map[uint64]charset // by the number of a collation
-	decoders     map[string]decoder // by the name of a character set
+	charsets     map[uint64]charset // by collation ID
+	decoders     map[string]decoder // by character set name
 }
 
 type tableName struct{ database, name string }
@@ -36,7 +36,7 @@ type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-// query returns the rows of a query as texts. NULL is an empty text.
+// query runs a query and returns its rows as strings. NULL becomes the empty string.
 func query(ctx context.Context, db querier, statement string, args ...any) (all [][]string, err error) {
 	rows, err := db.QueryContext(ctx, statement, args...)
 	if err != nil {
@@ -73,7 +73,8 @@ func status(ctx context.Context, db querier, name string) (string, error) {
 	return rows[0][1], nil
 }
 
-// place returns the end of the binary log. During a snapshot of MariaDB, it returns the place in the log at which the snapshot was taken.
+// place returns the end position of the binary log. During a MariaDB snapshot, it returns the position at which the
+// snapshot was taken.
 func (c *catalog) place(ctx context.Context, db querier) (p place, err error) {
 	var position string
 	if c.mariadb {
@@ -107,7 +108,7 @@ func (c *catalog) place(ctx context.Context, db querier) (p place, err error) {
 	}
 	p.begin, err = strconv.ParseInt(position, 10, 64)
 	if p.file == "" || err != nil {
-		return p, fmt.Errorf("the database does not say where its binary log ends; the user may lack the privilege REPLICATION CLIENT")
+		return p, fmt.Errorf("the database did not report its binary log position; the user may lack the REPLICATION CLIENT privilege")
 	}
 	return p, nil
 }
@@ -124,7 +125,7 @@ func (c *catalog) tables(ctx context.Context, allows func(database, table string
 	return all, err
 }
 
-// columns returns the current columns of a table, and the names of those in its primary key.
+// columns returns the current columns of a table, and the names of its primary key columns.
 func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, key []string, err error) {
 	rows, err := query(ctx, c.db, `SELECT column_name, data_type, column_type, is_nullable, COALESCE(numeric_precision, datetime_precision, character_octet_length, 0),
 		COALESCE(numeric_scale, 0), character_set_name, column_default IS NOT NULL, column_default, extra
@@ -145,7 +146,8 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 		}
 		all = append(all, d)
 	}
-	// If a table has no primary key, the first unique index whose columns are never NULL takes its place, as in the binary log.
+	// If a table has no primary key, the first unique index whose columns are never NULL takes its place, as in the
+	// binary log.
 	rows, err = query(ctx, c.db, `SELECT index_name, column_name, nullable = 'YES' OR sub_part IS NOT NULL AND index_name <> 'PRIMARY' FROM information_schema.statistics
 		WHERE table_schema = ? AND table_name = ? AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`, t.database, t.name)
 	unusable := map[string]bool{}
@@ -162,10 +164,10 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 	return all, key, err
 }
 
-// number matches a default that is a number.
+// number matches a numeric default.
 var number = regexp.MustCompile(`^-?[0-9][0-9.eE+-]*$`)
 
-// constant returns the default of a column as a text, unless it is an expression.
+// constant returns a column's default as a string, unless it is an expression.
 func (c *catalog) constant(ifUnset, extra string) (text string, isConstant bool) {
 	if !c.mariadb {
 		return ifUnset, !strings.Contains(extra, "DEFAULT_GENERATED")
@@ -183,7 +185,7 @@ type table struct {
 	columns []column // the columns that records contain
 }
 
-// newTable returns a table with those of the given columns that the filter allows.
+// newTable returns a table containing the given columns, minus any that the filter excludes.
 func (s *source) newTable(ctx context.Context, name tableName, definitions []definition, key []string) (*table, error) {
 	t := &table{tableName: name}
 	var fields []connect.Field
@@ -204,7 +206,7 @@ func (s *source) newTable(ctx context.Context, name tableName, definitions []def
 	return t, err
 }
 
-// row converts a row: one from the binary log if logged is true, and otherwise one that a query returned.
+// row converts a row. If logged is true, the row comes from the binary log; otherwise it comes from a query.
 func (t *table) row(values []any, logged bool) (*connect.Struct, error) {
 	s := connect.NewStruct(t.Row)
 	for i, c := range t.columns {
@@ -226,8 +228,9 @@ func (t *table) row(values []any, logged bool) (*connect.Struct, error) {
 	return s, nil
 }
 
-// complete adds to logged, the columns as the binary log describes them, what only the catalog has: defaults, and the names of some
-// types. It also converts labels to UTF-8. The catalog may be newer than the log, so columns that differ there get no additions.
+// complete fills in the column definitions from the binary log with information that only the catalog provides:
+// defaults and some type names. It also converts labels to UTF-8. The catalog may be newer than the log, so nothing is
+// filled in for a column whose two definitions differ.
 func (c *catalog) complete(ctx context.Context, name tableName, logged []definition) error {
 	present, _, err := c.columns(ctx, name)
 	if err != nil {

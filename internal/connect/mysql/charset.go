@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// The binary log has texts in the character sets of their columns. Nearly all databases use UTF-8 or sets in which each byte is a
-// character. For such a set, the server converts all 256 characters once. For other sets, it converts each text.
+// The binary log stores strings in their column's character set. Nearly all databases use UTF-8 or a single-byte
+// character set. For a single-byte set, the connector asks the server to convert all 256 characters once. For other
+// sets, it asks the server to convert each string.
 
 // charset is a character set.
 type charset struct {
@@ -20,11 +21,12 @@ type charset struct {
 // binaryCollation is the collation of columns that have no character set.
 const binaryCollation = 63
 
-// decoder converts a text to UTF-8.
+// decoder converts a string to UTF-8.
 type decoder func(text string) (string, error)
 
 func (c *catalog) readCharsets(ctx context.Context) error {
-	// In MariaDB, a collation can belong to several character sets. It has a number for each of them, which only this table contains.
+	// In MariaDB, a collation can belong to several character sets. It has a separate ID for each, and only this table
+	// lists those IDs.
 	rows, err := query(ctx, c.db, `SELECT id, s.character_set_name, maxlen FROM information_schema.collation_character_set_applicability
 		JOIN information_schema.character_sets s USING (character_set_name)`)
 	if hasNumber(err, unknownColumn) {
@@ -39,12 +41,12 @@ func (c *catalog) readCharsets(ctx context.Context) error {
 	return err
 }
 
-// decoder returns the decoder for the texts of a collation, or nil if they are in UTF-8.
+// decoder returns the decoder for strings with the given collation, or nil if they are already UTF-8.
 func (c *catalog) decoder(ctx context.Context, collation uint64) (decoder, error) {
 	set, ok := c.charsets[collation]
 	switch {
 	case !ok:
-		return nil, fmt.Errorf("the collation with the number %d is not known", collation)
+		return nil, fmt.Errorf("unknown collation ID %d", collation)
 	case strings.HasPrefix(set.name, "utf8") || set.name == "ascii" || set.name == "binary":
 		return nil, nil
 	case c.decoders[set.name] != nil:
@@ -73,7 +75,7 @@ func (c *catalog) decoder(ctx context.Context, collation uint64) (decoder, error
 	}
 	characters := []rune(converted)
 	if len(characters) != len(bytes) {
-		return nil, errors.New("the database cannot convert texts from " + set.name + " to UTF-8")
+		return nil, errors.New("the database cannot convert strings from " + set.name + " to UTF-8")
 	}
 	c.decoders[set.name] = func(text string) (string, error) {
 		var b strings.Builder
@@ -85,7 +87,7 @@ func (c *catalog) decoder(ctx context.Context, collation uint64) (decoder, error
 	return c.decoders[set.name], nil
 }
 
-// decodeAll converts texts to UTF-8 in place.
+// decodeAll converts strings to UTF-8 in place.
 func (c *catalog) decodeAll(ctx context.Context, collation uint64, texts []string) error {
 	decode, err := c.decoder(ctx, collation)
 	if decode == nil {

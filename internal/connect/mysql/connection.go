@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// tls returns the configuration of TLS, or nil for none.
+// tls returns the TLS configuration, or nil if TLS is disabled.
 func (s *source) tls() (*tls.Config, error) {
 	mode, keys := s.config["database.ssl.mode"], s.config["database.ssl.keystore"]
 	if mode == "disabled" {
@@ -57,7 +57,7 @@ func (s *source) openCatalog(ctx context.Context) (*catalog, error) {
 		err = found.readCharsets(ctx)
 	}
 	if err == nil {
-		// The connection for the binary log cannot fall back to plain text on its own.
+		// The binary log connection cannot fall back to plaintext on its own.
 		var cipher string
 		cipher, err = status(ctx, found.db, "Ssl_cipher")
 		found.encrypted = cipher != ""
@@ -69,21 +69,22 @@ func (s *source) openCatalog(ctx context.Context) (*catalog, error) {
 	return found, nil
 }
 
-// silence is the time after which a connection without any data counts as broken. The server sends heartbeats more often.
+// silence is how long a connection may go without data before it is considered broken. The server sends heartbeats more
+// often than that.
 const silence = time.Minute
 
 // newSyncer returns a client for the binary log.
 func (s *source) newSyncer(flavor string) (*replication.BinlogSyncer, error) {
 	id := uint32(s.config.Int("database.server.id"))
 	if id == 0 {
-		id = crc32.ChecksumIEEE([]byte(s.config["topic.prefix"])) | 1<<31 // a large number, because those of servers are usually small
+		id = crc32.ChecksumIEEE([]byte(s.config["topic.prefix"])) | 1<<31 // real server IDs are usually small
 	}
 	config := replication.BinlogSyncerConfig{
 		ServerID: id, Flavor: flavor, Host: s.config["database.hostname"], Port: uint16(s.config.Int("database.port")),
 		User: s.config["database.user"], Password: s.config["database.password"], Localhost: "gregor", Logger: slog.New(slog.DiscardHandler),
 		HeartbeatPeriod: silence / 4, ReadTimeout: silence, DisableRetrySync: true, DiscardGTIDSet: true,
 		RawModeEnabled: true, // the stream only decodes the events that it needs
-		// Events can be very large. A cache for one event is enough to read the next event while the stream processes the
+		// Events can be very large. Buffering one is enough to read the next event while the stream processes the
 		// current one.
 		EventCacheCount: 1,
 	}

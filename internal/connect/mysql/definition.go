@@ -12,9 +12,9 @@ import (
 // definition describes a column.
 type definition struct {
 	name     string
-	kind     string // the name of the type in SQL, except that "text" stands for all types of texts, and "blob" for most types of bytes
+	kind     string // the SQL type name; "text" covers all string types and "blob" most binary types
 	unsigned bool
-	size     int      // the precision of a decimal number, the number of fractional digits of a time, or the length in bits or bytes
+	size     int      // precision of a decimal, fractional digits of a time, or length in bits or bytes
 	scale    int      // of a decimal number
 	labels   []string // of an enumeration or set
 
@@ -22,14 +22,14 @@ type definition struct {
 	ifUnset    string // the default, if it is the same for all rows
 	hasDefault bool
 
-	collation uint64 // of the texts in the binary log
+	collation uint64 // of the strings in the binary log
 }
 
 // label matches a value in the definition of an enumeration.
 var label = regexp.MustCompile(`'((?:[^']|'')*)'`)
 
-// newDefinition returns the definition of a column from the values in information_schema.columns. The argument full is the type with
-// its size and other attributes.
+// newDefinition returns the definition of a column from the values in information_schema.columns. full is the complete
+// type, including its size and other attributes.
 func newDefinition(name, kind, full string, size, scale int, charset string) definition {
 	d := definition{name: name, kind: kind}
 	switch kind {
@@ -68,7 +68,8 @@ var kinds = map[byte]string{
 	mysql.MYSQL_TYPE_BIT: "bit", mysql.MYSQL_TYPE_JSON: "json", mysql.MYSQL_TYPE_GEOMETRY: "geometry",
 }
 
-// loggedColumns returns the columns of a table as the binary log describes them, and the names of those in the primary key.
+// loggedColumns returns the columns of a table as the binary log describes them, and the names of the primary key
+// columns.
 func loggedColumns(e *replication.TableMapEvent) (all []definition, key []string) {
 	unsigned, collations, labelCollations := unsignedColumns(e), e.CollationMap(), e.EnumSetCollationMap()
 	enums, sets := e.EnumStrValueMap(), e.SetStrValueMap()
@@ -108,7 +109,8 @@ func loggedColumns(e *replication.TableMapEvent) (all []definition, key []string
 	return all, key
 }
 
-// unsignedColumns reports which columns are UNSIGNED, by their indexes. The event has a bit for each numeric column; YEAR is numeric, too.
+// unsignedColumns reports which columns are UNSIGNED, by index. The event has a bit for each numeric column; YEAR is
+// numeric, too.
 func unsignedColumns(e *replication.TableMapEvent) map[int]bool {
 	unsigned, bit := map[int]bool{}, 0
 	for i, code := range e.ColumnType {
@@ -120,8 +122,8 @@ func unsignedColumns(e *replication.TableMapEvent) map[int]bool {
 	return unsigned
 }
 
-// stored returns a text with those attributes of a column that both the binary log and the catalog contain. If the column has not changed,
-// its definitions from the log and from the catalog have the same text.
+// stored returns a fingerprint of the column attributes that appear in both the binary log and the catalog. If the
+// column has not changed, both definitions have the same fingerprint.
 func (d definition) stored() string {
 	kind, size := d.kind, d.size
 	switch d.kind {

@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// Error numbers of MySQL and MariaDB.
+// MySQL and MariaDB error numbers.
 const (
 	tooManyConnections = 1040
 	accessDenied       = 1045
@@ -33,25 +33,25 @@ const (
 	connectionKilled   = 1927 // only in MariaDB; MySQL returns serverStops
 )
 
-// hasNumber reports whether the database has refused a query with one of these error numbers.
+// hasNumber reports whether err is a database error with one of the given numbers.
 func hasNumber(err error, numbers ...uint16) bool {
 	var refused *driver.MySQLError
 	return errors.As(err, &refused) && slices.Contains(numbers, refused.Number)
 }
 
-var errPurged = errors.New("the database has deleted a part of its binary log that the connector has not read yet, so some changes are lost; " +
+var errPurged = errors.New("the database has purged part of its binary log that the connector has not read yet, so some changes are lost; " +
 	"to copy all rows again, reset the connector's offsets, or set snapshot.mode=when_needed")
 
-// explain returns a *connect.RetryError for errors that go away when the task starts again, and errPurged if a part of the binary log is
-// missing. It returns other errors unchanged.
+// explain returns a *connect.RetryError for errors that restarting the task resolves, and errPurged if part of the
+// binary log is missing. It returns other errors unchanged.
 func explain(err error) error {
 	var refused *driver.MySQLError
-	var ended *mysql.MyError // of the connection for the binary log
+	var ended *mysql.MyError // from the binary log connection
 	var network net.Error
 	retry := false
 	switch {
 	case errors.As(err, &refused):
-		// After noSuchTable and tableChanged, the snapshot has to begin again, because a table was changed in the meantime.
+		// After noSuchTable and tableChanged, the snapshot must restart, because a table changed while it was running.
 		retry = hasNumber(err, noSuchTable, tableChanged, tooManyConnections, serverStops, connectionKilled, lockTimeout, deadlock)
 	case errors.As(err, &ended):
 		text := strings.ToLower(ended.Message)

@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// handle processes an event. It adds the records for changes to the batch.
+// handle processes an event. It adds the resulting change records to the batch.
 func (s *stream) handle(ctx context.Context, event []byte) error {
 	parsed, err := s.parse(event)
 	if err != nil {
@@ -30,8 +30,8 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 		}
 	case *replication.RotateEvent:
 		file := string(e.NextLogName)
-		// The server also sends this event when a connection begins. If the connector has to continue within a transaction,
-		// it must not advance before it has reached that transaction, which can begin in the next file.
+		// The server also sends this event at the start of a connection. If the connector is resuming in the middle of
+		// a transaction, it must not advance until it reaches that transaction, which may begin in the next file.
 		if h.Flags&replication.LOG_EVENT_ARTIFICIAL_F == 0 && (s.begun || s.resume.events == 0) {
 			s.advance(file, int64(e.Position))
 			s.begun = false
@@ -46,7 +46,7 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 			err = s.begin(start, e)
 		}
 	case *replication.GtidTaggedLogEvent:
-		s.gtids = nil // the library does not support ids with tags, so the connector will need the position in the file after a restart
+		s.gtids = nil // the library does not support tagged GTIDs, so a restart must use the file position
 		err = s.begin(start, nil)
 	case *replication.TableMapEvent:
 		err = s.describe(ctx, e, event)
@@ -66,8 +66,8 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 	return err
 }
 
-// startOf returns the place where an event begins. From MariaDB 11.4, most events of a transaction do not contain their place. For them,
-// startOf returns the place where the transaction begins.
+// startOf returns the position at which an event begins. Since MariaDB 11.4, most events in a transaction do not carry
+// a position; for those, startOf returns the position of the transaction.
 func (s *stream) startOf(h *replication.EventHeader) int64 {
 	if h.LogPos == 0 {
 		return s.now.begin
@@ -83,7 +83,7 @@ func (s *stream) begin(at int64, id mysql.BinlogGTIDEvent) (err error) {
 	s.now.begin, s.now.events = at, 0
 	s.begun, s.gtid, s.thread = true, nil, 0
 	s.end()
-	clear(s.tables) // the server describes a table again in each transaction, often with a new id
+	clear(s.tables) // the server describes a table again in each transaction, often with a new ID
 	if id != nil {
 		s.gtid, err = id.GTIDNext()
 	}
@@ -96,16 +96,17 @@ func (s *stream) end() {
 	clear(s.savepoints)
 }
 
-// rollback removes the changes after a savepoint from the batch, or with "" all changes of the transaction. The log usually does
-// not contain changes that were rolled back, but it does if the transaction has also created a temporary table, for example.
+// rollback removes the changes made after a savepoint from the batch, or all of the transaction's changes if savepoint
+// is "". The log usually omits rolled-back changes, but it includes them in some cases, for example if the transaction
+// also created a temporary table.
 func (s *stream) rollback(savepoint string) error {
-	if s.changed == nil || s.now.events < s.resume.events { // the connector did this before its restart
+	if s.changed == nil || s.now.events < s.resume.events { // already handled before the restart
 		return nil
 	}
 	batch := s.source.batch
 	count, ok := s.savepoints[savepoint]
 	if !ok {
-		return fmt.Errorf("a transaction that has changed %s was rolled back after the connector had written a part of it; "+
+		return fmt.Errorf("a transaction that changed %s was rolled back after the connector had written part of it; "+
 			"reset the connector's offsets to copy all rows again, and set max.batch.size to more than the number of changes in a transaction", s.changed)
 	}
 	batch.Records = batch.Records[:count]
@@ -114,20 +115,20 @@ func (s *stream) rollback(savepoint string) error {
 	return nil
 }
 
-// prepare processes the end of an XA transaction. The log contains the changes of the transaction when it is prepared, and
-// only later says whether it was committed. Until then, the connector would have to keep the changes, even across restarts.
-// So prepare returns an error if the transaction has changed a table that the connector follows. XA COMMIT ... ONE PHASE,
-// for which the event begins with 1, is like any other commit.
+// prepare processes the end of an XA transaction. The transaction's changes are logged when it is prepared, but its
+// outcome is only logged later. Until then, the connector would have to hold the changes, even across restarts, so
+// prepare returns an error if the transaction changed a table that the connector follows. XA COMMIT ... ONE PHASE,
+// whose event starts with the byte 1, is like any other commit.
 func (s *stream) prepare(event []byte) error {
 	defer s.end()
 	if s.changed == nil || len(event) > 0 && event[0] == 1 {
 		return nil
 	}
-	return fmt.Errorf("an XA transaction has changed %s, but the connector does not support XA PREPARE, because the transaction can still be rolled back; "+
+	return fmt.Errorf("an XA transaction changed %s, but the connector does not support XA PREPARE, because the transaction can still be rolled back; "+
 		"exclude the table, or commit in one phase, and reset the connector's offsets to copy all rows again when the transaction has ended", s.changed)
 }
 
-// advance marks the transaction before a place as complete.
+// advance marks the transaction that ends at the given position as complete.
 func (s *stream) advance(file string, at int64) {
 	if s.gtids != nil && s.gtid != nil {
 		switch set := s.gtids.(type) {
@@ -146,13 +147,13 @@ func (s *stream) advance(file string, at int64) {
 	s.reached = s.now
 }
 
-var errNoNames = errors.New("the binary log lacks the names of columns, because binlog_row_metadata was not FULL; " +
-	"run SET GLOBAL binlog_row_metadata = FULL, add it to the configuration file of the database, and reset the connector's offsets to copy all rows again")
+var errNoNames = errors.New("the binary log lacks column names, because binlog_row_metadata was not FULL; " +
+	"run SET GLOBAL binlog_row_metadata = FULL, add it to the database's configuration file, and reset the connector's offsets to copy all rows again")
 
-// describe finds or creates the table whose rows are in the next events, and adds it to s.tables. There, nil stands for a table that the
-// connector does not follow.
+// describe finds or creates the table whose rows are in the next events, and adds it to s.tables. The entry is nil if
+// the connector does not follow the table.
 func (s *stream) describe(ctx context.Context, e *replication.TableMapEvent, event []byte) error {
-	// The id of the table, the flags before the description and the checksum after it are different each time.
+	// Strip the table ID and flags before the description and the checksum after it, which vary between events.
 	description := event[replication.EventHeaderSize+8 : len(event)-s.checksum]
 	t, ok := s.known[string(description)]
 	if name := (tableName{string(e.Schema), string(e.Table)}); !ok && s.source.follows(name.database, name.name) {
@@ -175,14 +176,15 @@ func (s *stream) describe(ctx context.Context, e *replication.TableMapEvent, eve
 	return nil
 }
 
-// change matches a statement that changes the rows of a table, and the name of the table.
+// change matches a statement that modifies a table's rows, and captures the table name.
 var change = func() *regexp.Regexp {
 	const name = "(`(?:[^`]|``)+`|[^\\s.;(`]+)"
 	return regexp.MustCompile(`(?is)^(?:\s|/\*.*?\*/)*(TRUNCATE(?:\s+TABLE)?|(?:INSERT|REPLACE|UPDATE|DELETE)(?:\s+(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|QUICK|IGNORE|INTO|FROM))*)\s+(?:` + name + `\s*\.\s*)?` + name)
 }()
 
-// query processes a statement. With binlog_format=ROW, the binary log only has statements that do not change rows, and those that
-// empty a table. If another statement has changed a table that the connector follows, query returns an error.
+// query processes a statement. With binlog_format=ROW, the only statements in the binary log are those that change no
+// rows and those that truncate a table. If any other statement changed a table that the connector follows, query
+// returns an error.
 func (s *stream) query(ctx context.Context, h *replication.EventHeader, e *replication.QueryEvent) error {
 	statement := string(e.Query)
 	switch verb, object, _ := strings.Cut(statement, " "); {
@@ -216,13 +218,13 @@ func (s *stream) query(ctx context.Context, h *replication.EventHeader, e *repli
 		return nil
 	}
 	if !strings.HasPrefix(strings.ToUpper(parts[1]), "TRUNCATE") {
-		return fmt.Errorf("the binary log has a statement that changes %s, but not the changed rows; set binlog_format=ROW for all sessions, and reset the connector's offsets to copy all rows again", name)
+		return fmt.Errorf("the binary log contains a statement that changes %s, but not the changed rows; set binlog_format=ROW for all sessions, and reset the connector's offsets to copy all rows again", name)
 	}
 	if s.source.changes.Skips("t") {
 		return nil
 	}
 	definitions, key, err := s.source.catalog.columns(ctx, name)
-	if err != nil || len(definitions) == 0 { // the table was dropped since
+	if err != nil || len(definitions) == 0 { // the table has since been dropped
 		return err
 	}
 	t, err := s.source.newTable(ctx, name, definitions, key)
@@ -262,7 +264,7 @@ func (s *stream) rows(h *replication.EventHeader, e *replication.RowsEvent) erro
 	}
 	for i := 0; i < len(e.Rows); i += images {
 		if op == "" || len(e.SkippedColumns[i]) > 0 {
-			return fmt.Errorf("the binary log has only a part of a row of %s; set binlog_row_image=FULL and binlog_row_value_options='' for all sessions, and reset the connector's offsets to copy all rows again", t)
+			return fmt.Errorf("the binary log contains only a partial row of %s; set binlog_row_image=FULL and binlog_row_value_options='' for all sessions, and reset the connector's offsets to copy all rows again", t)
 		}
 		s.now.rows++
 		var before, after *connect.Struct
@@ -286,7 +288,7 @@ func (s *stream) rows(h *replication.EventHeader, e *replication.RowsEvent) erro
 func (s *stream) add(h *replication.EventHeader, t *table, op string, before, after *connect.Struct) {
 	n, r := &s.now, s.resume
 	if n.events < r.events || n.events == r.events && n.rows <= r.rows {
-		s.returned(len(s.source.batch.Records) + 1) // forgets all savepoints, because a rollback cannot remove what is in Kafka
+		s.returned(len(s.source.batch.Records) + 1) // drop all savepoints: records in Kafka cannot be rolled back
 		return
 	}
 	if s.source.changes.Skips(op) {

@@ -6,7 +6,8 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 )
 
-// TestTransactionForgetsTables checks that the memory for tables does not grow. Databases often give a table a new id.
+// TestTransactionForgetsTables checks that the stream's table map does not grow without bound. Databases often assign a
+// table a new ID.
 func TestTransactionForgetsTables(t *testing.T) {
 	s := &stream{tables: map[uint64]*table{}}
 	for id := range uint64(10) {
@@ -20,7 +21,7 @@ func TestTransactionForgetsTables(t *testing.T) {
 	}
 }
 
-// TestEventWithoutPosition uses the header of an event from MariaDB 11.4, in which LogPos can be 0.
+// TestEventWithoutPosition uses an event header from MariaDB 11.4, in which LogPos can be 0.
 func TestEventWithoutPosition(t *testing.T) {
 	s := &stream{now: place{begin: 400}}
 	if got := s.startOf(&replication.EventHeader{EventSize: 50}); got != 400 {

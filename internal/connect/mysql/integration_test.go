@@ -51,7 +51,7 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	want := connecttest.Recorded(t, "testdata/debezium.jsonl.gz", varying...)
 	// Debezium also writes tombstones without a key, which have no effect.
 	want["m.test.nokey"] = slices.Delete(want["m.test.nokey"], 3, 4)
-	// During the first copy, it leaves out zeros at the end of a fraction.
+	// During the snapshot, it omits trailing zeros from fractional seconds.
 	copied := want["m.test.types"][0].Value.(map[string]any)["payload"].(map[string]any)["after"].(map[string]any)
 	copied["ts3"], copied["ts6"] = "2026-01-02T03:04:05.600Z", "2026-01-02T03:04:05.678900Z"
 	before, _ := os.ReadFile("testdata/before.sql")
@@ -64,13 +64,13 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	connecttest.ExpectRecords(t, broker.Addr(), `^m\..*`, want, 8, func() { d.Run(string(changes)) }, varying...)
 }
 
-// TestLogMatchesQueries compares the rows of the first copy with the same rows in the binary log.
+// TestLogMatchesQueries compares the rows of the snapshot with the same rows in the binary log.
 func TestLogMatchesQueries(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *connecttest.MariaDB) {
 		before, _ := os.ReadFile("testdata/before.sql")
 		d.Run(string(before))
 		_, _ = d.Query("ALTER TABLE types ADD COLUMN uu uuid DEFAULT uuid(), ADD COLUMN i6 inet6 DEFAULT '::ffff:1.2.3.4', ADD COLUMN ip inet4 DEFAULT '1.2.3.0'") // only in MariaDB
-		// Unlike a number in a JSON text, this one has the type DECIMAL.
+		// Unlike a number parsed from JSON text, this one is stored as a DECIMAL.
 		d.Run("UPDATE types SET js = JSON_OBJECT('a', 1.25) WHERE id = 1")
 		broker := gregortest.Start(t)
 		url, _ := startWorker(t, broker.Addr())
@@ -85,7 +85,7 @@ func TestLogMatchesQueries(t *testing.T) {
 			}
 			for name, value := range copied[c.Before["id"]] {
 				if !reflect.DeepEqual(value, c.Before[name]) {
-					t.Errorf("%s is %v in the copy and %v in the binary log", name, value, c.Before[name])
+					t.Errorf("%s is %v in the snapshot and %v in the binary log", name, value, c.Before[name])
 				}
 			}
 			return true
@@ -93,8 +93,8 @@ func TestLogMatchesQueries(t *testing.T) {
 	})
 }
 
-// TestNoChangeIsLostOrRepeated kills the database and restarts the worker while rows are inserted. The first rows are inserted during
-// the snapshot.
+// TestNoChangeIsLostOrRepeated kills the database and restarts the worker while rows are inserted. The first rows are
+// inserted during the snapshot.
 func TestNoChangeIsLostOrRepeated(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *connecttest.MariaDB) {
 		d.Run("CREATE TABLE t (id int AUTO_INCREMENT PRIMARY KEY, n int)")
@@ -114,7 +114,7 @@ func TestNoChangeIsLostOrRepeated(t *testing.T) {
 		insert(50)
 		follow(t, d, url, map[string]string{"max.batch.size": "7"}) // so that transactions are split
 		insert(20)
-		waitForStream(t, d)                                             // a crash before the end of the first copy would repeat it
+		waitForStream(t, d)                                             // a crash during the snapshot would restart it
 		_, _ = d.Query("SET GLOBAL binlog_transaction_compression = 1") // only in MySQL, until it restarts
 		insert(20)
 		d.Kill()
@@ -139,10 +139,10 @@ func waitForStream(t *testing.T, d *connecttest.MariaDB) {
 	connecttest.Eventually(t, func() bool {
 		rows, err := d.Query("SHOW PROCESSLIST")
 		return err == nil && strings.Contains(strings.Join(rows, "\n"), "Binlog Dump")
-	}, "the connector does not read the binary log")
+	}, "the connector is not reading the binary log")
 }
 
-// TestCrashDuringSnapshot kills the database and the worker while a large table is copied.
+// TestCrashDuringSnapshot kills the database and the worker while a large table is being copied.
 func TestCrashDuringSnapshot(t *testing.T) {
 	const count = 100_000
 	d := connecttest.StartMariaDB(t)
@@ -190,7 +190,8 @@ func TestDefinitionsChange(t *testing.T) {
 	})
 }
 
-// TestDefinitionsAreCached checks that the connector does not ask the database for the columns of a table after each change.
+// TestDefinitionsAreCached checks that the connector does not ask the database for the columns of a table after each
+// change.
 func TestDefinitionsAreCached(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *connecttest.MariaDB) {
 		const count = 200
@@ -216,12 +217,13 @@ func TestDefinitionsAreCached(t *testing.T) {
 		d.Run(strings.Join(inserts, ";"))
 		connecttest.ExpectRows(t, broker.Addr(), "m.test.t", count)
 		if n := queries() - before; n > count/4 {
-			t.Errorf("%d changes need %d queries", count, n)
+			t.Errorf("%d changes took %d queries", count, n)
 		}
 	})
 }
 
-// TestRolledBackChangesAreNotWritten rolls back changes that are in the log, because the transactions also create temporary tables.
+// TestRolledBackChangesAreNotWritten rolls back transactions that also create temporary tables, which makes the
+// database log their changes anyway.
 func TestRolledBackChangesAreNotWritten(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *connecttest.MariaDB) {
 		d.Run("CREATE TABLE t (n int)")
@@ -236,8 +238,8 @@ func TestRolledBackChangesAreNotWritten(t *testing.T) {
 	})
 }
 
-// TestPreparedTransactionsAreRefused checks that the connector does not write the changes of an XA transaction that is rolled back after
-// it was prepared.
+// TestPreparedTransactionsAreRefused checks that the connector does not write the changes of an XA transaction that is
+// rolled back after it was prepared.
 func TestPreparedTransactionsAreRefused(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *connecttest.MariaDB) {
 		d.Run("CREATE TABLE t (n int); CREATE TABLE excluded (n int)")
@@ -267,7 +269,7 @@ func TestPreparedTransactionsAreRefused(t *testing.T) {
 			t.Errorf("the error does not name the problem: %s", text)
 		}
 		if after := end(); after != before {
-			t.Errorf("the connector wrote the changes: the topic ended at %d, and now at %d", before, after)
+			t.Errorf("the connector wrote the changes: the end offset moved from %d to %d", before, after)
 		}
 	})
 }
@@ -286,7 +288,7 @@ func trace(t *testing.T, url string) string {
 		}
 		defer response.Body.Close()
 		return json.NewDecoder(response.Body).Decode(&status) == nil && len(status.Tasks) > 0 && status.Tasks[0].State == "FAILED"
-	}, "the task does not fail")
+	}, "the task did not fail")
 	return status.Tasks[0].Trace
 }
 
@@ -313,7 +315,7 @@ func TestPurgedLog(t *testing.T) {
 	})
 }
 
-// TestUnsuitableDatabase checks the error if the binary log would lack the names of columns.
+// TestUnsuitableDatabase checks the error for a database whose binary log lacks column names.
 func TestUnsuitableDatabase(t *testing.T) {
 	d := connecttest.StartMariaDB(t)
 	d.Run("SET GLOBAL binlog_row_metadata = MINIMAL")

@@ -1,8 +1,8 @@
 // Package mysql implements connectors that copy the changes of a MariaDB or MySQL database to topics.
 //
-// They understand the configuration of Debezium's connectors, and write the same records. First they copy all rows, and then
-// they follow the database's binary log. The log contains the names and types of columns (binlog_row_metadata=FULL). So the
-// connectors understand changes from before an ALTER TABLE, and need no history of the tables' definitions.
+// They accept the same configuration as Debezium's connectors and write the same records. They first copy all rows, and
+// then follow the database's binary log. The log includes column names and types (binlog_row_metadata=FULL), so the
+// connectors can decode changes made before an ALTER TABLE without keeping a schema history.
 package mysql
 
 import (
@@ -36,14 +36,14 @@ func plugin(class, name string) *connect.Plugin {
 		Options: append([]connect.Option{
 			{Name: "database.hostname", Required: true, Importance: "HIGH", Group: database, Doc: "The address of the database server."},
 			{Name: "database.port", Type: connect.IntOption, Default: "3306", Importance: "HIGH", Group: database, Doc: "The port of the database server."},
-			{Name: "database.user", Required: true, Importance: "HIGH", Group: database, Doc: "A user who may read the tables and the binary log."},
-			{Name: "database.password", Type: connect.PasswordOption, Importance: "HIGH", Group: database, Doc: "The password of the user."},
-			{Name: "database.server.id", Type: connect.LongOption, Group: database, Doc: "A number that no server and no other client of the binary log has. By default, it depends on topic.prefix."},
-			{Name: "database.ssl.mode", Default: "preferred", Allowed: []string{"disabled", "preferred", "required", "verify_ca", "verify_identity"}, Group: database, Doc: "Whether to use TLS, and what to check in the certificate of the server."},
-			file("database.ssl.truststore", "A PEM file with the certificates of the authorities that the connector trusts."),
+			{Name: "database.user", Required: true, Importance: "HIGH", Group: database, Doc: "A user with permission to read the tables and the binary log."},
+			{Name: "database.password", Type: connect.PasswordOption, Importance: "HIGH", Group: database, Doc: "The user's password."},
+			{Name: "database.server.id", Type: connect.LongOption, Group: database, Doc: "An ID that is unique among all servers and binary log clients. By default, it is derived from topic.prefix."},
+			{Name: "database.ssl.mode", Default: "preferred", Allowed: []string{"disabled", "preferred", "required", "verify_ca", "verify_identity"}, Group: database, Doc: "Whether to use TLS, and how to verify the server's certificate."},
+			file("database.ssl.truststore", "A PEM file with the CA certificates that the connector trusts."),
 			file("database.ssl.keystore", "A PEM file with the connector's certificate and its key."),
-			{Name: "snapshot.mode", Default: "initial", Allowed: []string{"initial", "always", "initial_only", "no_data", "when_needed"}, Group: database, Doc: "When to copy the rows that exist already: at the first start (initial), at each start (always), once, without following changes afterwards (initial_only), never (no_data), or at the first start and when the database has deleted changes that the connector still needs (when_needed)."},
-			{Name: "bigint.unsigned.handling.mode", Default: "long", Allowed: []string{"long", "precise"}, Group: database, Doc: "The form of BIGINT UNSIGNED. With \"long\", numbers of 2^63 and above become negative."},
+			{Name: "snapshot.mode", Default: "initial", Allowed: []string{"initial", "always", "initial_only", "no_data", "when_needed"}, Group: database, Doc: "When to copy existing rows: at the first start (initial), at each start (always), once, without following changes afterwards (initial_only), never (no_data), or at the first start and when the database has deleted changes that the connector still needs (when_needed)."},
+			{Name: "bigint.unsigned.handling.mode", Default: "long", Allowed: []string{"long", "precise"}, Group: database, Doc: "How to represent BIGINT UNSIGNED. With \"long\", values of 2^63 and above become negative."},
 		}, debezium.Options("database", "shop.orders")...),
 	}
 }
@@ -55,7 +55,7 @@ type source struct {
 	filter   *debezium.Filter
 	batch    *debezium.Batch
 	catalog  *catalog
-	snapshot *snapshot // nil when it has ended
+	snapshot *snapshot // nil once the snapshot is complete
 	stream   *stream   // nil during the snapshot
 }
 
@@ -72,8 +72,8 @@ func newSource(ctx context.Context, connector string, config connect.Config, pos
 	return s, nil
 }
 
-// connect opens the catalog. Then it starts the snapshot, or continues with the binary log at the position. After a complete snapshot with
-// snapshot.mode=initial_only, it does neither.
+// connect opens the catalog. Then it starts the snapshot, or resumes reading the binary log at the given position.
+// After a complete snapshot with snapshot.mode=initial_only, it does neither.
 func (s *source) connect(ctx context.Context, position place) error {
 	var err error
 	if s.catalog, err = s.openCatalog(ctx); err != nil {

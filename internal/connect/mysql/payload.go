@@ -9,15 +9,15 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// payload reads the events of a transaction that MySQL has compressed, because of binlog_transaction_compression. It decompresses them
-// one by one, because a transaction can be larger than the memory.
+// payload reads the events of a transaction that MySQL compressed (binlog_transaction_compression). It decompresses
+// them one at a time, because a transaction may not fit in memory.
 type payload struct {
 	decoder  *zstd.Decoder
-	checksum int // the size of the checksums that the parser expects; the events in the payload have none
+	checksum int // the checksum size that the parser expects; events in the payload have no checksum
 }
 
-// newPayload returns the events in a TRANSACTION_PAYLOAD_EVENT. The compressed data comes after a list of fields. Each field begins with
-// its type and its length, and the type 0 ends the list.
+// newPayload returns the events in a TRANSACTION_PAYLOAD_EVENT. The compressed data comes after a list of fields. Each
+// field begins with its type and length, and type 0 ends the list.
 func newPayload(event []byte, checksum int) (*payload, error) {
 	data := event[replication.EventHeaderSize : len(event)-checksum]
 	for len(data) > 1 && data[0] != replication.OTW_PAYLOAD_HEADER_END_MARK {

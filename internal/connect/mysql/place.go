@@ -7,19 +7,21 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// place is a position in the binary log: where a transaction begins, and how much of it the connector has written. So a transaction can
-// have more rows than fit into memory. After a restart, the connector reads the transaction again, and skips this part.
+// place is a position in the binary log: where a transaction begins, and how much of it the connector has written. This
+// allows for transactions that do not fit in memory. After a restart, the connector rereads the transaction and skips
+// the part it has already written.
 type place struct {
 	file   string
 	begin  int64
-	gtids  string // the ids of the transactions before, or "" if they have none. They are also valid on another server of a cluster.
-	events int64  // the number of events of the transaction that are written completely
-	rows   int64  // the number of rows of the next event that are written
-	second int64  // the time of the last written change, in seconds since 1970
+	gtids  string // the GTIDs of all earlier transactions, or ""; also valid on other servers in the cluster
+	events int64  // how many of the transaction's events have been fully written
+	rows   int64  // how many rows of the next event have been written
+	second int64  // the time of the last written change, in Unix seconds
 	server uint32 // the server that executed the transaction
 }
 
-// placeOf returns the place in an offset of this connector or of Debezium, or a zero place if a snapshot has to begin.
+// placeOf parses a source offset written by this connector or by Debezium. It returns the zero place if a snapshot is
+// needed.
 func placeOf(position map[string]any) (p place) {
 	number := func(name string) int64 { n, _ := position[name].(int64); return n }
 	if copied, _ := position["snapshot_completed"].(bool); position["snapshot"] != nil && !copied {
@@ -42,7 +44,7 @@ func (p place) position() map[string]any {
 	return position
 }
 
-// originFields are the fields that only these connectors have in the field "source" of their records.
+// originFields are the connector-specific fields in a record's "source" field.
 var originFields = []connect.Field{
 	debezium.Optional("table", connect.TypeString), debezium.Field("server_id", connect.TypeInt64), debezium.Optional("gtid", connect.TypeString),
 	debezium.Field("file", connect.TypeString), debezium.Field("pos", connect.TypeInt64), debezium.Field("row", connect.TypeInt32),
@@ -57,11 +59,11 @@ type moment struct {
 	gtid     string // of the transaction, or ""
 	file     string
 	event    int64 // where the event begins
-	row      int64 // the position of the row in the event
-	thread   int64 // the connection that has made the change, or 0 if it is not known
+	row      int64 // the index of the row in the event
+	thread   int64 // the connection that made the change, or 0 if unknown
 }
 
-// origin returns the field "source" of a record.
+// origin returns a record's "source" field.
 func (s *source) origin(t *table, m moment) *connect.Struct {
 	origin := s.changes.Origin(m.time, m.snapshot, t.database).Set("table", t.name).Set("server_id", int64(m.server)).
 		Set("file", m.file).Set("pos", m.event).Set("row", int32(m.row))

@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// snapshot reads all rows as they were at one place in the binary log.
+// snapshot reads all rows as of a single position in the binary log.
 type snapshot struct {
 	source *source
 	conn   *sql.Conn
@@ -20,7 +20,7 @@ type snapshot struct {
 	time   time.Time
 	copy   debezium.Copy
 
-	tables    []tableName // the tables that are not complete
+	tables    []tableName // the tables that remain to be copied
 	table     *table      // the first of them
 	statement *sql.Stmt
 	rows      *sql.Rows // nil between two tables
@@ -29,8 +29,8 @@ type snapshot struct {
 	into      []any // pointers to values
 }
 
-// startSnapshot begins to copy all rows. MariaDB knows the place of a snapshot in its log. In MySQL, nothing must change between
-// the start of the snapshot and the query for the place, so startSnapshot locks the tables during that time.
+// startSnapshot starts copying all rows. MariaDB reports the log position of a snapshot. MySQL does not, and nothing
+// may change between starting the snapshot and querying the position, so startSnapshot locks the tables for that time.
 func (s *source) startSnapshot(ctx context.Context) error {
 	conn, err := s.catalog.db.Conn(ctx)
 	if err != nil {
@@ -45,11 +45,11 @@ func (s *source) startSnapshot(ctx context.Context) error {
 		}
 		unlock, err := s.catalog.lock(ctx, tables)
 		if err != nil {
-			return fmt.Errorf("lock the tables until the snapshot has begun: %w", err)
+			return fmt.Errorf("lock the tables to start the snapshot: %w", err)
 		}
 		defer unlock()
 	}
-	limit := "max_execution_time" // of a query, which takes long if the table is large
+	limit := "max_execution_time" // per query; reading a large table takes a long time
 	if s.catalog.mariadb {
 		limit = "max_statement_time"
 	}
@@ -63,12 +63,14 @@ func (s *source) startSnapshot(ctx context.Context) error {
 	if n.place, err = s.catalog.place(ctx, conn); err != nil {
 		return err
 	}
-	// An older list could lack a table whose first rows are before this place in the log. Then the connector would never write them.
+	// A list read any earlier could miss a table whose first rows precede this log position, and the connector would
+	// never write those rows.
 	n.tables, err = s.catalog.tables(ctx, s.follows)
 	return err
 }
 
-// lock stops all writes until the caller calls unlock. If the user may not do that, it only stops writes to the given tables.
+// lock blocks all writes until the caller calls unlock. If the user lacks the privilege for that, it only blocks writes
+// to the given tables.
 func (c *catalog) lock(ctx context.Context, tables []tableName) (unlock func(), err error) {
 	conn, err := c.db.Conn(ctx)
 	if err != nil {
@@ -78,7 +80,7 @@ func (c *catalog) lock(ctx context.Context, tables []tableName) (unlock func(), 
 		_, _ = conn.ExecContext(ctx, "UNLOCK TABLES")
 		discard(conn)
 	}
-	// While the lock waits for running statements, new writes wait for the lock. So the time is limited.
+	// New writes queue up behind the lock while it waits for running statements, so limit the wait.
 	if _, err = conn.ExecContext(ctx, "SET SESSION lock_wait_timeout = 10"); err == nil {
 		_, err = conn.ExecContext(ctx, "FLUSH TABLES WITH READ LOCK")
 	}
@@ -133,7 +135,7 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		}
 		origin := s.origin(n.table, moment{time: n.time, snapshot: n.copy.Mark(), file: n.place.file, event: n.place.begin})
 		record := s.changes.Records(n.table.Table, "r", nil, row, nil, origin)[0]
-		record.Source = nil // without a position, the snapshot begins again after a restart
+		record.Source = nil // without a position, the snapshot starts over after a restart
 		s.batch.Add(size, n.copy.Next(record)...)
 	}
 	if !s.batch.Full() {
@@ -142,7 +144,7 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	return s.batch.Take(), nil
 }
 
-// open begins to read the next table.
+// open starts reading the next table.
 func (n *snapshot) open(ctx context.Context) error {
 	name := n.tables[0]
 	definitions, key, err := n.source.catalog.columns(ctx, name)
@@ -170,7 +172,7 @@ func (n *snapshot) open(ctx context.Context) error {
 	return err
 }
 
-// end ends a table after its last row.
+// end finishes a table after its last row.
 func (n *snapshot) end(ctx context.Context) error {
 	if err := n.rows.Err(); err != nil {
 		return err
@@ -184,12 +186,12 @@ func (n *snapshot) end(ctx context.Context) error {
 	n.cancel()
 	n.rows, n.tables = nil, n.tables[1:]
 	n.copy.EndTable()
-	// This releases the lock that keeps clients from changing the definition of the table.
+	// This releases the lock that keeps clients from altering the table.
 	_, err := n.conn.ExecContext(ctx, "ROLLBACK TO SAVEPOINT no_table")
 	return err
 }
 
-// close ends the snapshot. It does not read the rows that are left.
+// close ends the snapshot. It does not read the remaining rows.
 func (n *snapshot) close() {
 	n.cancel()
 	if n.rows != nil {

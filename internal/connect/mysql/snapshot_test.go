@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// recorder is a MariaDB server that records all statements.
+// recorder is a fake MariaDB server that records all statements.
 type recorder struct{ statements []string }
 
 func (r *recorder) Connect(context.Context) (sqldriver.Conn, error) { return r, nil }
@@ -47,7 +47,8 @@ func (r *row) Next(into []sqldriver.Value) error {
 	return nil
 }
 
-// TestStartSnapshot checks that the snapshot includes tables that were created just before it, and that large tables have enough time.
+// TestStartSnapshot checks that the snapshot includes tables that were created just before it, and that queries on
+// large tables do not time out.
 func TestStartSnapshot(t *testing.T) {
 	r := &recorder{}
 	db := sql.OpenDB(r)
@@ -64,9 +65,9 @@ func TestStartSnapshot(t *testing.T) {
 		return slices.IndexFunc(r.statements, func(s string) bool { return strings.Contains(s, part) })
 	}
 	if len(s.snapshot.tables) != 1 || position("information_schema.tables") < position("START TRANSACTION") {
-		t.Errorf("the list of tables is older than the snapshot: %q", r.statements)
+		t.Errorf("the tables were listed before the snapshot started: %q", r.statements)
 	}
 	if !slices.Contains(r.statements, "SET SESSION max_statement_time = 0") {
-		t.Errorf("the time for a query is limited: %q", r.statements)
+		t.Errorf("the query timeout was not disabled: %q", r.statements)
 	}
 }

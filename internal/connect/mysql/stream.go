@@ -23,33 +23,33 @@ type stream struct {
 	parser  *replication.BinlogParser
 	payload *payload // the rest of a compressed transaction, or nil
 
-	checksum int // the size of the checksum of each event
+	checksum int // the size of each event's checksum
 
-	resume   place // the stored place at which the connector has started; zero after the first transaction
-	now      place // the place of the current event
-	reached  place // what the connector has written; later than the field now while the database repeats changes
-	stored   place // the last place that read has returned
+	resume   place // the stored position from which the connector resumed; zero after the first transaction
+	now      place // the position of the current event
+	reached  place // what the connector has written; ahead of s.now while the database resends changes
+	stored   place // the last position that read returned
 	storedAt time.Time
 
 	gtids  mysql.GTIDSet // of all transactions before the current one, or nil
 	gtid   mysql.GTIDSet // of the current transaction, or nil
 	begun  bool          // whether a transaction has begun since the connector started
-	thread int64         // the connection that has executed the current transaction, or 0
+	thread int64         // the connection that executed the current transaction, or 0
 
-	// The log can have changes that were rolled back. Therefore, the connector waits for the end of a transaction, unless it has more
-	// changes than fit into a batch.
+	// The log can contain rolled-back changes, so the connector waits for the end of a transaction unless its changes
+	// do not fit in one batch.
 	changed    *table         // a table that the current transaction has changed, or nil
-	savepoints map[string]int // how many records the batch had at each savepoint; "" stands for the place before the first change
+	savepoints map[string]int // the batch length at each savepoint; "" is the point before the first change
 
-	known  map[string]*table // by the descriptions of tables in the binary log; nil for excluded tables
-	tables map[uint64]*table // by their ids in the binary log
+	known  map[string]*table // by table description in the binary log; nil for excluded tables
+	tables map[uint64]*table // by table ID in the binary log
 }
 
-// storeInterval is the time after which the connector stores its place even if there were no changes for it. Otherwise, it could
-// later need a part of the binary log that the database has deleted.
+// storeInterval is how often the connector stores its position even if none of its tables changed. Otherwise, it might
+// later need a part of the binary log that the database has purged.
 const storeInterval = 10 * time.Second
 
-// follow begins to read the binary log.
+// follow starts reading the binary log.
 func (s *source) follow(from place) error {
 	n := &stream{source: s, resume: from, now: from, reached: from, parser: replication.NewBinlogParser(), known: map[string]*table{}, tables: map[uint64]*table{}, savepoints: map[string]int{}}
 	flavor := mysql.MySQLFlavor
@@ -59,7 +59,7 @@ func (s *source) follow(from place) error {
 	n.parser.SetFlavor(flavor)
 	n.parser.SetTimestampStringLocation(time.UTC)
 	n.parser.SetRowsEventDecodeFunc(n.decodeRows)
-	n.parser.SetUseDecimal(!s.catalog.mariadb) // otherwise, decimal numbers in JSON become texts; MariaDB stores JSON as text
+	n.parser.SetUseDecimal(!s.catalog.mariadb) // keeps JSON decimals numeric; MariaDB stores JSON as text
 	var err error
 	if n.syncer, err = s.newSyncer(flavor); err != nil {
 		return err
@@ -70,10 +70,10 @@ func (s *source) follow(from place) error {
 			n.events, err = n.syncer.StartSyncGTID(n.gtids.Clone())
 			return err
 		}
-		n.gtids = nil // ids with tags, which the library does not support
+		n.gtids = nil // tagged GTIDs, which the library does not support
 	}
 	if from.begin > math.MaxUint32 {
-		return fmt.Errorf("the binary log %s is longer than 4 GiB, and the protocol cannot name a place beyond that; enable GTIDs on the server", from.file)
+		return fmt.Errorf("the binary log %s is larger than 4 GiB, and the protocol cannot address positions beyond that; enable GTIDs on the server", from.file)
 	}
 	n.events, err = n.syncer.StartSync(mysql.Position{Name: from.file, Pos: uint32(from.begin)})
 	return err
@@ -121,8 +121,8 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	return batch.Take(), nil
 }
 
-// returned updates the savepoints when the first records leave the batch; count is their number. It forgets savepoints that come
-// before one of these records, because a rollback can no longer remove it.
+// returned updates the savepoints when the first count records leave the batch. It drops savepoints that precede any of
+// those records, because a rollback can no longer remove them.
 func (s *stream) returned(count int) {
 	for name, before := range s.savepoints {
 		if before < count {
@@ -183,8 +183,8 @@ func (s *stream) parse(event []byte) (parsed *replication.BinlogEvent, err error
 	return s.parser.Parse(event)
 }
 
-// cause returns the message of an error from the library, without the content of the event. Logs must not contain that, and it can be so long
-// that the message is cut off.
+// cause returns the message of a library error without the event's contents, which must not be logged and can be long
+// enough to get the message truncated.
 func cause(err error) string {
 	message := err.Error()
 	var invalid *replication.EventError

@@ -21,10 +21,10 @@ import (
 // column converts the values of a column. Queries return them as int64, float32, float64 or []byte.
 type column struct {
 	definition
-	index   int // the position in rows
+	index   int // the column's index in a row
 	schema  *connect.Schema
 	decode  func(value any) (any, error) // converts a value that a query returned
-	convert decoder                      // decodes texts in the binary log; nil if they are in UTF-8
+	convert decoder                      // decodes strings in the binary log; nil if they are UTF-8
 }
 
 func (c *catalog) column(ctx context.Context, d definition) (column, error) {
@@ -46,7 +46,7 @@ func (c *catalog) column(ctx context.Context, d definition) (column, error) {
 	return result, err
 }
 
-// text returns a value as a text.
+// text returns a value as a string.
 func text(value any) string {
 	switch v := value.(type) {
 	case string:
@@ -57,7 +57,8 @@ func text(value any) string {
 	return fmt.Sprint(value)
 }
 
-// integer returns a function that converts values to the integer type t. Unsigned numbers above the largest int64 become negative.
+// integer returns a function that converts values to the integer type t. Unsigned numbers above the largest int64
+// become negative.
 func integer(t connect.Type) func(any) (any, error) {
 	return func(value any) (any, error) {
 		n, ok := value.(int64)
@@ -171,8 +172,8 @@ func (c *catalog) typeOf(d definition) (*connect.Schema, func(any) (any, error))
 	return simple(connect.TypeString), asText
 }
 
-// moment returns a function that converts dates and times. 0000-00-00 is not a valid date, so it becomes NULL, or the first day
-// of 1970 if the column does not allow NULL.
+// moment returns a function that converts dates and times. 0000-00-00 is not a valid date, so it becomes NULL, or
+// 1970-01-01 if the column does not allow NULL.
 func (d definition) moment(convert func(time.Time) any) func(any) (any, error) {
 	return func(value any) (any, error) {
 		layout := time.DateTime
@@ -194,7 +195,7 @@ func (d definition) moment(convert func(time.Time) any) func(any) (any, error) {
 func bitType(size int) (*connect.Schema, func(any) (any, error)) {
 	bits := func(v any) []byte { // returns the last byte first, like Java's BitSet
 		b := []byte(text(v))
-		if digits, ok := strings.CutPrefix(string(b), "b'"); ok { // the default of a column
+		if digits, ok := strings.CutPrefix(string(b), "b'"); ok { // a column default
 			n, _ := strconv.ParseUint(strings.TrimSuffix(digits, "'"), 2, 64)
 			b = binary.BigEndian.AppendUint64(nil, n)
 		}
@@ -212,7 +213,7 @@ func bitType(size int) (*connect.Schema, func(any) (any, error)) {
 	return schema, func(v any) (any, error) { return bits(v), nil }
 }
 
-// micros returns the microseconds of a time such as "-838:59:59.000001".
+// micros returns a time such as "-838:59:59.000001" in microseconds.
 func micros(text string) (any, error) {
 	digits, negative := strings.CutPrefix(text, "-")
 	parts := strings.SplitN(digits, ":", 3)
@@ -234,8 +235,8 @@ var geometry = &connect.Schema{
 	},
 }
 
-// decodeGeometry converts a value that consists of the id of a spatial reference system (SRID) and the geometry in the well-known
-// binary format (WKB).
+// decodeGeometry converts a value that consists of a spatial reference system ID (SRID) followed by the geometry in the
+// well-known binary format (WKB).
 func decodeGeometry(value any) (any, error) { return shape(geometry, value) }
 
 func shape(schema *connect.Schema, value any) (*connect.Struct, error) {
@@ -255,7 +256,7 @@ func decodePoint(value any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	const header = 5 // the byte order (1 byte) and the type of the geometry (4 bytes)
+	const header = 5 // the byte order (1 byte) and the geometry type (4 bytes)
 	wkb := s.Get("wkb").([]byte)
 	if len(wkb) != header+16 || wkb[0] != 1 {
 		return nil, fmt.Errorf("invalid point %x", wkb)
@@ -303,7 +304,7 @@ func (c *column) fromLog(value any) (any, error) {
 	return value, nil
 }
 
-// fromNumber converts values that the binary log contains as 64-bit integers.
+// fromNumber converts values that the binary log stores as 64-bit integers.
 func (c *column) fromNumber(v int64) (any, error) {
 	switch c.kind {
 	case "bigint":
@@ -329,7 +330,7 @@ func (c *column) fromNumber(v int64) (any, error) {
 	return v, nil
 }
 
-// fromBytes converts texts, and values with a fixed length.
+// fromBytes converts strings and fixed-length values.
 func (c *column) fromBytes(v string) (any, error) {
 	switch c.kind {
 	case "text":
@@ -337,17 +338,18 @@ func (c *column) fromBytes(v string) (any, error) {
 			return c.convert(v)
 		}
 	case "binary", "uuid", "inet4", "inet6":
-		b := make([]byte, max(c.size, len(v))) // the binary log lacks zeros at the end
+		b := make([]byte, max(c.size, len(v))) // the binary log omits trailing zeros
 		copy(b, v)
 		return decodeAddress(c.kind, b), nil
 	}
 	return v, nil
 }
 
-// decodeAddress returns the text of a UUID or an IP address, which MariaDB stores in 4 or 16 bytes. It returns other values unchanged.
+// decodeAddress returns the text form of a UUID or an IP address, which MariaDB stores in 4 or 16 bytes. It returns
+// other values unchanged.
 func decodeAddress(kind string, b []byte) []byte {
 	if kind == "uuid" {
-		if b[6]&0x80 != 0 && b[8] > 0 && b[8] < 0x60 { // MariaDB stores the parts in reverse order, so that new UUIDs are next to each other
+		if b[6]&0x80 != 0 && b[8] > 0 && b[8] < 0x60 { // MariaDB reverses the segments so that new UUIDs sort together
 			b = []byte(string(b[12:]) + string(b[10:12]) + string(b[8:10]) + string(b[6:8]) + string(b[:6]))
 		}
 		return fmt.Appendf(nil, "%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])

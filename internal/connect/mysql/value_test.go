@@ -12,16 +12,16 @@ func TestDecimalsInLog(t *testing.T) {
 	number := decimal.RequireFromString("-10.50")
 	c := column{definition: definition{kind: "decimal", size: 10, scale: 2}}
 	if got, err := c.fromLog(number); got != "-10.50" || err != nil {
-		t.Errorf("got %v and the error %v, want -10.50", got, err)
+		t.Errorf("got %v and error %v, want -10.50", got, err)
 	}
 	if got, err := json.Marshal(number); string(got) != "-10.5" || err != nil {
-		t.Errorf("got %s and the error %v, want -10.5", got, err)
+		t.Errorf("got %s and error %v, want -10.5", got, err)
 	}
 }
 
 func TestEmptyJSON(t *testing.T) {
 	_, decode := (&catalog{}).typeOf(definition{kind: "json"})
 	if got, err := decode([]byte{}); got != "null" || err != nil {
-		t.Errorf("got %v and the error %v, want null", got, err)
+		t.Errorf("got %v and error %v, want null", got, err)
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// TestBento generates 100 records with an input of Bento, and sends them to an HTTP server with an output. The server refuses every
-// tenth record.
+// TestBento generates 100 records with a Bento input and sends them to an HTTP server with a Bento output. The server
+// rejects every tenth record.
 func TestBento(t *testing.T) {
 	programs, err := filepath.Abs("../../../bin")
 	if err != nil {
@@ -54,7 +54,7 @@ func TestBento(t *testing.T) {
 	var want, got []string
 	for i, r := range consume(t, broker.Addr(), "numbers", 100) {
 		if number := fmt.Sprint(i + 1); string(r.Key) != number || string(r.Value) != number {
-			t.Errorf("record %d has the key %s and the value %s", i, r.Key, r.Value)
+			t.Errorf("record %d has key %s and value %s", i, r.Key, r.Value)
 		}
 		if i%10 == 9 {
 			want = append(want, string(r.Value))
@@ -72,6 +72,6 @@ func TestBento(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	if slices.Sort(received); len(slices.Compact(received)) != 90 {
-		t.Errorf("the server has got %v", received)
+		t.Errorf("the server received %v", received)
 	}
 }

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// maxRecords and maxSize limit what a sink gets in one request, so that it can answer in time.
+	// maxRecords and maxSize limit the size of one request to a sink, so that it can respond in time.
 	maxRecords, maxSize = 500, 1 << 20
-	// pollPause is how long the worker waits before it asks again if a source had no records.
+	// pollPause is how long the worker waits before polling again after a source returned no records.
 	pollPause = 100 * time.Millisecond
 )
 
-// connector is one of the connectors in a plugin's program. Its methods are the functions of a connect.Plugin.
+// connector is one of the connectors in a plugin's program. Its methods supply the function fields of a connect.Plugin.
 type connector struct {
 	*program
 	class     string
@@ -134,11 +134,11 @@ func (s source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 // Commit implements connect.Committer.
 func (s source) Commit(ctx context.Context) error { return s.request(ctx, commit) }
 
-// sink sends records in several requests. If the worker calls Put again with the same records because a request failed, Put
-// continues with that request.
+// sink sends records in several requests. If the worker calls Put again with the same records because a request failed,
+// Put resumes from that request.
 type sink struct {
 	*run
-	next     int // the first record that the plugin has not got yet
+	next     int // the first record not yet delivered to the plugin
 	rejected connect.Rejected
 }
 
@@ -151,7 +151,7 @@ func (c *connector) sink(ctx context.Context, config connect.Config) (connect.Si
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	for s.next < len(records) {
 		b := newBatch(put, s.values)
-		var sent []int // the positions of the records
+		var sent []int // indexes into records
 		next := s.next
 		for ; next < len(records) && len(sent) < maxRecords && b.size < maxSize; next++ {
 			if err := b.add(&connect.SourceRecord{Record: *records[next]}); err != nil {

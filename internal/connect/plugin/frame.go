@@ -17,12 +17,12 @@ import (
 const (
 	// protocol is the protocol version that a plugin must report.
 	protocol = 1
-	// maxHeader and maxData limit the size of a plugin's answer. No record needs more, because a worker writes batches of at most
-	// 64 MiB to Kafka.
+	// maxHeader and maxData limit the size of a plugin's answer. No record needs more, because a worker writes batches
+	// of at most 64 MiB to Kafka.
 	maxHeader, maxData = 8 << 20, 128 << 20
 )
 
-// The requests of a worker.
+// Requests that a worker sends.
 const (
 	describe = "describe"
 	validate = "validate"
@@ -35,8 +35,8 @@ const (
 	stop     = "stop"
 )
 
-// message is the header of a frame: a request of the worker, the plugin's answer, or the plugin's question where a source must
-// continue after a restart (PositionOf). docs/plugins.md describes it.
+// message is the header of a frame: a worker's request, a plugin's answer, or a plugin's query for the position at
+// which a source should resume (PositionOf). docs/plugins.md describes it.
 type message struct {
 	Request  string            `json:"request,omitempty"`
 	Class    string            `json:"class,omitempty"`
@@ -59,7 +59,7 @@ type message struct {
 	Records []record          `json:"records,omitempty"`
 }
 
-// record is a record without the bytes of its parts. These follow the header, in the order of the fields.
+// record is a record's metadata. The bytes of its parts follow the frame header, in field order.
 type record struct {
 	Topic     string         `json:"topic"`
 	Partition *int32         `json:"partition,omitempty"`
@@ -75,7 +75,7 @@ type record struct {
 
 // part is a key, a value, or the value of a header.
 type part struct {
-	Schema *int `json:"schema,omitempty"` // an index of message.Schemas; nil if there is no schema
+	Schema *int `json:"schema,omitempty"` // an index into message.Schemas; nil if there is no schema
 	Size   *int `json:"size,omitempty"`   // in bytes; nil for null
 }
 
@@ -84,7 +84,7 @@ type header struct {
 	part
 }
 
-// write writes a frame: the sizes of header and data, the header, and the data.
+// write writes a frame: the header and data sizes, the header, and the data.
 func write(w io.Writer, m *message, data []byte) error {
 	text, err := json.Marshal(m)
 	if err != nil {
@@ -99,15 +99,15 @@ func write(w io.Writer, m *message, data []byte) error {
 	return err
 }
 
-// read reads a frame whose header and data are not larger than the limits. It returns io.EOF if there is none.
+// read reads a frame whose header and data do not exceed the limits. It returns io.EOF if there are no more frames.
 func read(r *bufio.Reader, maxHeader, maxData uint32) (*message, []byte, error) {
 	sizes, err := r.Peek(8)
 	if err != nil {
 		return nil, nil, err
 	}
 	inHeader, inData := binary.BigEndian.Uint32(sizes), binary.BigEndian.Uint32(sizes[4:])
-	if inHeader > maxHeader || inData > maxData { // this may be text that the plugin has printed by mistake; it stays in the buffer for process.fail
-		return nil, nil, fmt.Errorf("sent no valid frame: its header would have %d bytes, and its data %d, but only %d and %d are allowed", inHeader, inData, maxHeader, maxData)
+	if inHeader > maxHeader || inData > maxData { // possibly stray output; leave it buffered for process.fail
+		return nil, nil, fmt.Errorf("sent an invalid frame: it declares %d bytes of header and %d of data, but the limits are %d and %d", inHeader, inData, maxHeader, maxData)
 	}
 	_, _ = r.Discard(len(sizes))
 	text, err := readBytes(r, inHeader)
@@ -115,7 +115,7 @@ func read(r *bufio.Reader, maxHeader, maxData uint32) (*message, []byte, error) 
 		return nil, nil, err
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
-	d.UseNumber() // positions can have numbers with many digits
+	d.UseNumber() // positions can contain very large numbers
 	m := &message{}
 	if err := d.Decode(m); err != nil {
 		return nil, nil, fmt.Errorf("sent an invalid header: %v", err)
@@ -139,16 +139,16 @@ func readBytes(r io.Reader, n uint32) ([]byte, error) {
 type batch struct {
 	message
 	data    []byte
-	size    int // of data and of the names of headers
+	size    int // bytes of data and header names
 	values  *convert.Values
-	schemas map[string]int // indexes of message.Schemas, by the text of the schema
+	schemas map[string]int // indexes into message.Schemas, by schema text
 }
 
 func newBatch(request string, values *convert.Values) *batch {
 	return &batch{message: message{Request: request}, values: values, schemas: map[string]int{}}
 }
 
-// add adds a record, unless a part of it does not match its schema.
+// add adds a record, or returns an error if one of its parts does not match its schema.
 func (b *batch) add(r *connect.SourceRecord) (err error) {
 	before := len(b.data)
 	encoded := record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Origin: r.Origin, Source: r.Source, Position: r.Position}
@@ -211,7 +211,7 @@ func (b *batch) part(schema *connect.Schema, value any) (p part, err error) {
 	return p, nil
 }
 
-// isPlain reports whether the schema has the type t, and its values are sent as they are instead of as JSON.
+// isPlain reports whether the schema is of type t and its values are sent raw rather than as JSON.
 func isPlain(schema *connect.Schema, t connect.Type) bool {
 	return schema != nil && schema.Type == t && schema.Name != connect.DecimalName
 }
@@ -274,7 +274,7 @@ func (m *message) records(values *convert.Values, data []byte) ([]connect.Source
 		}
 	}
 	if len(data) > 0 {
-		return nil, fmt.Errorf("%d bytes of data belong to no record", len(data))
+		return nil, fmt.Errorf("%d bytes of data do not belong to any record", len(data))
 	}
 	return records, nil
 }

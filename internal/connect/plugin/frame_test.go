@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/recorded"
 )
 
-// TestRecordsArriveUnchanged sends records with values and schemas of all types. The records come from the test data of the
-// converters and transformations.
+// TestRecordsArriveUnchanged sends records with values and schemas of all types. The records come from the test data of
+// the converters and transformations.
 func TestRecordsArriveUnchanged(t *testing.T) {
 	var records []*connect.Record
 	for _, line := range recorded.Read(t, "../recorded/testdata/transforms.jsonl.gz") {
@@ -55,7 +55,7 @@ func TestRecordsArriveUnchanged(t *testing.T) {
 		}
 		for i := range got {
 			sent++
-			if got[i].ValueSchema == nil { // JSON has no bytes, so they become a text
+			if got[i].ValueSchema == nil { // JSON has no byte type, so bytes become a string
 				want[i] = strings.ReplaceAll(want[i], "[]uint8([1])", "string(AQ==)")
 			}
 			if text := recorded.RecordText(&got[i].Record); text != want[i] {

@@ -18,8 +18,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// TestPythonExample runs the connectors of the example: one writes files to a topic, and the other one sends them to a web server.
-// The server is unavailable at first, and refuses one of the files.
+// TestPythonExample runs the example connectors: one writes files to a topic, and the other sends them to a web server.
+// The server is unavailable at first, and rejects one of the files.
 func TestPythonExample(t *testing.T) {
 	program, err := filepath.Abs("../../../examples/plugin")
 	if err != nil {
@@ -81,6 +81,6 @@ func TestPythonExample(t *testing.T) {
 	}, "the sink did not get the file that was written while the worker was stopped")
 	consume(t, broker.Addr(), "files", 3)
 	if !slices.Contains(received, "first\x00") || slices.Contains(received, "bad") {
-		t.Errorf("the server has got %q", received)
+		t.Errorf("the server received %q", received)
 	}
 }

@@ -1,5 +1,6 @@
-// Package plugin runs connectors that are programs of their own, in any language. A worker starts a process for each task, and
-// exchanges requests and answers over its standard input and output. docs/plugins.md describes the protocol.
+// Package plugin runs connectors that are standalone programs, written in any language. A worker starts a process for
+// each task, and exchanges requests and answers over its standard input and output. docs/plugins.md describes the
+// protocol.
 package plugin
 
 import (
@@ -20,9 +21,10 @@ import (
 )
 
 const (
-	// prefix begins the name of each plugin.
+	// prefix is the file name prefix of every plugin.
 	prefix = "gregor-connector-"
-	// questionTimeout limits how long a plugin may take to describe its connectors, to check a configuration, or to plan tasks.
+	// questionTimeout limits how long a plugin may take to describe its connectors, to check a configuration, or to
+	// plan tasks.
 	questionTimeout = 20 * time.Second
 	timeoutOption   = "plugin.timeout.ms"
 )
@@ -52,14 +54,15 @@ type option struct {
 var optionTypes = []connect.OptionType{"", connect.TextOption, connect.IntOption, connect.LongOption, connect.DoubleOption, connect.BoolOption, connect.ListOption,
 	connect.PasswordOption, connect.ClassOption}
 
-// Load returns the given connectors, and those of the plugins in dirs. If a plugin cannot be used, Load logs the reason.
+// Load returns the given connectors plus those provided by the plugins in dirs. If a plugin cannot be used, Load logs
+// the reason.
 func Load(ctx context.Context, logger *slog.Logger, dirs []string, connectors []*connect.Plugin) []*connect.Plugin {
 	var programs []*program
 	processes := make(chan struct{}, maxProcesses)
 	for _, dir := range dirs {
 		found, err := find(dir)
 		if err != nil {
-			logger.Warn("cannot use a directory with plugins", "directory", dir, "error", err)
+			logger.Warn("cannot use a plugin directory", "directory", dir, "error", err)
 		}
 		for _, path := range found {
 			programs = append(programs, &program{path: path, logger: logger.With("plugin", path), questions: make(chan struct{}, 1), processes: processes})
@@ -83,7 +86,7 @@ func Load(ctx context.Context, logger *slog.Logger, dirs []string, connectors []
 			if slices.ContainsFunc(connectors, func(other *connect.Plugin) bool {
 				return other.Class == c.Class && (other.Sink == nil) == (c.Sink == nil)
 			}) {
-				programs[i].logger.Warn("ignoring a connector, because there is another one with this class", "class", c.Class)
+				programs[i].logger.Warn("ignoring a connector with a duplicate class", "class", c.Class)
 				continue
 			}
 			connectors = append(connectors, c)
@@ -92,8 +95,7 @@ func Load(ctx context.Context, logger *slog.Logger, dirs []string, connectors []
 	return connectors
 }
 
-// find returns the plugins in a directory. It leaves out programs that every user of the machine can change, and returns an error that
-// names them.
+// find returns the plugins in a directory. It skips world-writable programs and returns an error that names them.
 func find(dir string) (paths []string, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return nil, err
@@ -127,12 +129,12 @@ func find(dir string) (paths []string, err error) {
 func checkWritable(path string) error {
 	info, err := os.Stat(path)
 	if err == nil && info.Mode()&0o002 != 0 {
-		return fmt.Errorf("every user of this machine can change %s; run chmod o-w %[1]s", path)
+		return fmt.Errorf("%s is world-writable; run chmod o-w %[1]s", path)
 	}
 	return err
 }
 
-// program is an executable with connectors.
+// program is an executable that provides connectors.
 type program struct {
 	path      string
 	logger    *slog.Logger
@@ -157,14 +159,14 @@ func (p *program) ask(ctx context.Context, request *message, secrets []string) (
 	return answer, err
 }
 
-// connectors returns the connectors of the program.
+// connectors returns the program's connectors.
 func (p *program) connectors(ctx context.Context) (all []*connect.Plugin, err error) {
 	answer, err := p.ask(ctx, &message{Request: describe}, nil)
 	if err != nil {
 		return nil, err
 	}
 	if answer.Protocol != protocol {
-		return nil, fmt.Errorf("it has version %d of the protocol, but this worker has version %d", answer.Protocol, protocol)
+		return nil, fmt.Errorf("it uses protocol version %d, but this worker uses version %d", answer.Protocol, protocol)
 	}
 	for _, d := range answer.Connectors {
 		c, err := p.connector(d)
@@ -179,13 +181,13 @@ func (p *program) connectors(ctx context.Context) (all []*connect.Plugin, err er
 // connector returns a connector whose functions start processes.
 func (p *program) connector(d description) (*connect.Plugin, error) {
 	if d.Class == "" || d.Type != "source" && d.Type != "sink" {
-		return nil, fmt.Errorf("a connector needs a class, and the type source or sink; the type is %q", d.Type)
+		return nil, fmt.Errorf("a connector needs a class and a type of source or sink (got type %q)", d.Type)
 	}
 	c := &connector{program: p, class: d.Class, kind: d.Type, supports: d.Supports}
 	plugin := &connect.Plugin{Class: d.Class, Version: d.Version}
 	for _, o := range d.Options {
 		if o.Name == "" || !slices.Contains(optionTypes, o.Type) {
-			return nil, fmt.Errorf("option %q has the unknown type %q", o.Name, o.Type)
+			return nil, fmt.Errorf("option %q has unknown type %q", o.Name, o.Type)
 		}
 		option := connect.Option{Name: o.Name, Type: o.Type, Default: o.Default, Required: o.Required, Importance: o.Importance, DisplayName: o.DisplayName,
 			Group: o.Group, Doc: o.Doc, Allowed: o.Allowed}

@@ -34,7 +34,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// The test binary can also run as a plugin, or as a node that uses the plugin. The name of the file decides.
+// The test binary can also run as a plugin, or as a node that uses the plugin. Its file name selects the mode.
 const (
 	pluginName = "gregor-connector-test"
 	nodeName   = "node"
@@ -68,7 +68,7 @@ func link(t *testing.T, name string) (dir string) {
 	return dir
 }
 
-// connectors returns connectors whose classes begin with a prefix. They run in the worker, and as a plugin.
+// connectors returns connectors whose classes begin with a prefix. They run both in the worker and as a plugin.
 func connectors(prefix string) []*connect.Plugin {
 	return []*connect.Plugin{
 		{Class: prefix + "Source", Version: "1.2", Source: newNumbers, Tasks: divide, Check: func(_ context.Context, config connect.Config) (map[string]string, error) {
@@ -167,7 +167,7 @@ func appendTo(name, text string) error {
 	return errors.Join(err, f.Close())
 }
 
-// writer writes a text for each record to a file. It refuses the records with the key 3.
+// writer writes each record to a file as text. It rejects records with key 3.
 type writer struct{ name string }
 
 func newWriter(_ context.Context, config connect.Config) (connect.Sink, error) {
@@ -194,7 +194,7 @@ func (w *writer) Close() error { return nil }
 // stdout is the standard output of the process. In a plugin, Main replaces os.Stdout.
 var stdout = os.Stdout
 
-// breakDown does what plugins must not do.
+// breakDown misbehaves in the way that its configuration selects.
 func breakDown(_ context.Context, config connect.Config) (connect.Sink, error) {
 	switch config["how"] {
 	case "hang":
@@ -265,7 +265,7 @@ func (r rest) call(method, path, body string) string {
 	return fmt.Sprintf("%d %s", response.StatusCode, text)
 }
 
-// until repeats a GET request until the response contains a text, and returns it.
+// until repeats a GET request until the response contains want, and returns that response.
 func (r rest) until(path, want string) (got string) {
 	r.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
@@ -311,7 +311,7 @@ func TestPluginsAreLikeNativeConnectors(t *testing.T) {
 			add(kind, api.call("PUT", "/connectors/"+id+"/config", source(until)))
 			add(kind, api.call("PUT", "/connector-plugins/"+kind+"Source/config/validate", source(until)))
 		}
-		for _, until := range []string{"4", "11"} { // the second task continues where the first one has stopped
+		for _, until := range []string{"4", "11"} { // the second task resumes where the first one stopped
 			add(kind, api.call("PUT", "/connectors/"+id+"/config", source(until)))
 			api.until("/connectors/"+id+"/offsets", `"next":`+until)
 		}
@@ -368,7 +368,7 @@ func TestPluginsAreLikeNativeConnectors(t *testing.T) {
 	}
 }
 
-// problemsIn returns the errors in the answer to a request for a validation.
+// problemsIn returns the errors in a validation response.
 func problemsIn(t *testing.T, answer string) (problems []string) {
 	t.Helper()
 	var validation struct {
@@ -404,7 +404,7 @@ func consume(t *testing.T, broker, topic string, n int) (records []*kgo.Record) 
 	return records
 }
 
-// log is an io.Writer that keeps the text.
+// log is an io.Writer that records its input.
 type log struct {
 	mu   sync.Mutex
 	text bytes.Buffer
@@ -422,8 +422,8 @@ func (l *log) String() string {
 	return l.text.String()
 }
 
-// TestBrokenPlugins checks that a task fails with a clear error when its plugin does what it must not do, that other tasks
-// continue, and that no secrets appear.
+// TestBrokenPlugins checks that a task fails with a clear error when its plugin misbehaves, that other tasks keep
+// running, and that no secrets leak.
 func TestBrokenPlugins(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "of the node")
 	broker, logged := gregortest.Start(t), &log{}
@@ -437,11 +437,11 @@ func TestBrokenPlugins(t *testing.T) {
 	api.call("PUT", "/connectors/good/config", config("connector.class", "ForeignSource", "topic", "numbers", "until", "1"))
 	for how, want := range map[string]string{
 		"hang":        `plugin gregor-connector-test did not answer the request \"start\" within 3s`,
-		"exit":        `plugin gregor-connector-test has ended (exit status 3); its last output was:\ncannot log in:\nthe password [hidden] is wrong, and \"[hidden]\\n[hidden]\\n\" too`,
+		"exit":        `plugin gregor-connector-test exited (exit status 3); its last output was:\ncannot log in:\nthe password [hidden] is wrong, and \"[hidden]\\n[hidden]\\n\" too`,
 		"print":       `Hello, my password is [hidden]`,
-		"large":       "sent no valid frame: its header would have 4294967295 bytes",
+		"large":       "sent an invalid frame: it declares 4294967295 bytes of header",
 		"json":        "sent an invalid header: unexpected EOF",
-		"close":       "plugin gregor-connector-test has ended (signal: killed)",
+		"close":       "plugin gregor-connector-test exited (signal: killed)",
 		"child":       `plugin gregor-connector-test did not answer the request \"start\" within 3s`,
 		"environment": "the environment is ",
 		"noise":       "plugin gregor-connector-test rejected record 7 of a batch with 1 records",
@@ -463,8 +463,8 @@ func TestBrokenPlugins(t *testing.T) {
 	api.until("/connectors/good/offsets", `"next":3`)
 }
 
-// TestOnlyAdministratorsChoosePrograms creates one valid plugin, and programs that the worker must not start. It checks that
-// requests can neither start a program by its name nor write to the directories of plugins.
+// TestOnlyAdministratorsChoosePrograms creates one valid plugin, and programs that the worker must not start. It checks
+// that requests can neither start a program by its name nor write to the plugin directories.
 func TestOnlyAdministratorsChoosePrograms(t *testing.T) {
 	dir, writable := t.TempDir(), t.TempDir()
 	started := filepath.Join(t.TempDir(), "started")

@@ -22,30 +22,31 @@ import (
 )
 
 const (
-	// stopTimeout is how long a process may take to end when its task ends.
+	// stopTimeout is how long a process may take to exit when its task stops.
 	stopTimeout = 5 * time.Second
-	// maxProcesses limits the processes of a worker, so that a connector with very many tasks does not stop the node.
+	// maxProcesses limits the number of plugin processes per worker, so that a connector with a huge number of tasks
+	// cannot bring down the node.
 	maxProcesses = 500
-	// maxLine is the length of the longest line of standard error that is logged. If the process fails, the error contains
-	// the last lastLines lines.
+	// maxLine is the length of the longest line of standard error that is logged. If the process fails, the error
+	// contains the last lastLines lines.
 	maxLine, lastLines = 2000, 10
 )
 
-// environment are the variables that plugins get. Other variables can contain secrets of the node.
+// environment lists the variables that are passed to plugins. Other variables may contain the node's secrets.
 var environment = []string{"PATH", "HOME", "TMPDIR", "LANG", "TZ"}
 
-// process is a running plugin. It answers one request after the other.
+// process is a running plugin. It answers one request at a time.
 type process struct {
 	name     string
 	command  *exec.Cmd
 	in       io.WriteCloser
 	out      *bufio.Reader
-	kill     func() // ends the process and its children; must be called before command.Wait
+	kill     func() // kills the process and its children; must be called before command.Wait
 	ended    func() // allows the worker to start another process
 	timeout  time.Duration
 	position func(source map[string]any) map[string]any // nil if the plugin has no positions
 	output   *output
-	failure  error // why the process has ended; nil while it runs
+	failure  error // why the process exited; nil while it runs
 }
 
 // start starts a process, which has to answer requests within a timeout.
@@ -53,7 +54,7 @@ func (p *program) start(logger *slog.Logger, secrets []string, timeout time.Dura
 	select {
 	case p.processes <- struct{}{}:
 	default:
-		return nil, fmt.Errorf("this worker already runs %d processes of plugins; use fewer tasks or more workers", maxProcesses)
+		return nil, fmt.Errorf("this worker is already running %d plugin processes; use fewer tasks or more workers", maxProcesses)
 	}
 	defer func() {
 		if err != nil {
@@ -90,7 +91,7 @@ func (p *program) start(logger *slog.Logger, secrets []string, timeout time.Dura
 }
 
 // call sends a request, and returns the answer. It kills the process if the plugin does not answer in time, or within
-// stopTimeout after the end of the context. A *connect.RetryError comes from the plugin itself.
+// stopTimeout of the context being canceled. A *connect.RetryError comes from the plugin itself.
 func (p *process) call(ctx context.Context, request *message, data []byte) (*message, []byte, error) {
 	if p.failure != nil {
 		return nil, nil, p.failure
@@ -135,16 +136,16 @@ func (p *process) exchange(m *message, data []byte) (*message, []byte, error) {
 	return read(p.out, maxHeader, maxData)
 }
 
-// fail ends the process, and returns an error that says why. If cause is nil, the error contains the exit status.
+// fail kills the process, and returns an error that says why. If cause is nil, the error contains the exit status.
 func (p *process) fail(cause error) error {
 	p.kill()
 	_ = p.command.Wait()
 	p.ended()
 	rest, _ := p.out.Peek(p.out.Buffered())
-	if printed, _, _ := bytes.Cut(rest, []byte{0}); utf8.Valid(printed) { // text that the plugin has printed by mistake
+	if printed, _, _ := bytes.Cut(rest, []byte{0}); utf8.Valid(printed) { // stray output
 		_, _ = p.output.Write(printed)
 	}
-	text := fmt.Sprintf("has ended (%v)", p.command.ProcessState)
+	text := fmt.Sprintf("exited (%v)", p.command.ProcessState)
 	if cause != nil {
 		text = p.output.hide.Replace(cause.Error())
 	}
@@ -155,7 +156,7 @@ func (p *process) fail(cause error) error {
 	return p.failure
 }
 
-// Close ends the process. Before that, it gives the plugin time to close its files and connections.
+// Close stops the process, after giving the plugin time to close its files and connections.
 func (p *process) Close() error {
 	if p.failure != nil {
 		return nil // the task has already failed with this error
@@ -193,15 +194,15 @@ func (o *output) Write(b []byte) (int, error) {
 func (o *output) endLine() {
 	line := strings.TrimRight(string(o.line), "\r\n")
 	o.line = o.line[:0]
-	if len(line) > maxLine { // hide does not recognize a secret that is cut off
+	if len(line) > maxLine { // hide does not recognize a truncated secret
 		line = "(a long line)"
 	}
 	line = o.hide.Replace(line)
-	o.logger.Debug("output of a plugin", "line", line)
+	o.logger.Debug("plugin output", "line", line)
 	o.last = append(o.last[max(0, len(o.last)+1-lastLines):], line)
 }
 
-// end returns the last lines. The process must have ended.
+// end returns the last lines. The process must have exited.
 func (o *output) end() string {
 	if len(o.line) > 0 {
 		o.endLine()

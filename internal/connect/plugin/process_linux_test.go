@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestPluginEndsWithKilledNode kills a node whose plugin hangs. The connection of the plugin ends together with its process.
+// TestPluginEndsWithKilledNode kills a node whose plugin hangs. The plugin's connection closes when its process exits.
 func TestPluginEndsWithKilledNode(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -29,6 +29,6 @@ func TestPluginEndsWithKilledNode(t *testing.T) {
 	}
 	_ = node.Wait()
 	if _, err := plugin.Read(make([]byte, 1)); err != io.EOF {
-		t.Errorf("got %v, want the end of the connection", err)
+		t.Errorf("got %v, want EOF", err)
 	}
 }

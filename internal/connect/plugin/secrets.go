@@ -11,8 +11,8 @@ import (
 
 type secretsKey struct{}
 
-// WithSecrets returns a context for the functions of a plugin. The secrets are parts of the plugin's configuration that must not
-// appear in logs and errors.
+// WithSecrets returns a context for calling a plugin's functions. The secrets are parts of the plugin's configuration
+// that must not appear in logs and errors.
 func WithSecrets(ctx context.Context, secrets []string) context.Context {
 	return context.WithValue(ctx, secretsKey{}, secrets)
 }
@@ -22,7 +22,7 @@ func secretsOf(ctx context.Context) []string {
 	return secrets
 }
 
-// newHider returns a replacer that hides secrets, also where they are quoted or a part of a URL. Programs often print long
+// newHider returns a replacer that hides secrets, even when they are quoted or URL-escaped. Programs often print long
 // secrets line by line, so it hides each line of a secret.
 func newHider(secrets []string) *strings.Replacer {
 	var texts []string
@@ -34,7 +34,7 @@ func newHider(secrets []string) *strings.Replacer {
 			}
 		}
 	}
-	slices.SortFunc(texts, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // longest first: one can be a part of another
+	slices.SortFunc(texts, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // one may contain another
 	var pairs []string
 	for _, text := range texts {
 		pairs = append(pairs, text, "[hidden]")

@@ -18,8 +18,8 @@ import (
 // pollWait limits how long a worker waits for a source that has no records.
 const pollWait = time.Second
 
-// Serve is the plugin's side of the protocol, for connectors written in Go. It answers the requests of a worker until it
-// reaches the end of in.
+// Serve is the plugin's side of the protocol, for connectors written in Go. It answers a worker's requests until its
+// input reaches EOF.
 func Serve(in io.Reader, out io.Writer, connectors []*connect.Plugin) error {
 	s := &server{in: bufio.NewReader(in), out: out, connectors: connectors, values: convert.NewValues(), questions: make(chan question)}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -52,8 +52,8 @@ type server struct {
 	source     connect.Source
 	sink       connect.Sink
 	questions  chan question
-	polled     chan polled // the result of a Poll that has not ended yet; nil if there is none
-	cancel     func()      // ends Poll
+	polled     chan polled // the result of the Poll in progress; nil if there is none
+	cancel     func()      // cancels Poll
 }
 
 type question struct {
@@ -165,8 +165,8 @@ func (s *server) start(ctx context.Context, c *connect.Plugin, config connect.Co
 	return err
 }
 
-// position asks the worker for a position. The worker only gets the question while it waits for the source to start or for the result of
-// a Poll. So a source must not call position in Commit or Close, which would wait forever.
+// position asks the worker for a position. The worker only receives the question while it is waiting for the source to
+// start or for Poll to return, so a source must not call position from Commit or Close: the call would block forever.
 func (s *server) position(source map[string]any) map[string]any {
 	q := question{source, make(chan map[string]any, 1)}
 	s.questions <- q
@@ -184,7 +184,7 @@ func wait[T any](s *server, result <-chan T, timeout <-chan time.Time) (value T,
 		case q := <-s.questions:
 			reply := &message{}
 			if write(s.out, &message{PositionOf: q.source}, nil) == nil {
-				if m, _, err := read(s.in, math.MaxUint32, math.MaxUint32); err == nil { // otherwise, the worker has ended
+				if m, _, err := read(s.in, math.MaxUint32, math.MaxUint32); err == nil { // fails if the worker exited
 					reply = m
 				}
 			}
@@ -194,7 +194,7 @@ func wait[T any](s *server, result <-chan T, timeout <-chan time.Time) (value T,
 	}
 }
 
-// poll adds the next records to the answer. If there are none in time, a later request gets them.
+// poll adds the next records to the answer. If none arrive in time, a later request picks them up.
 func (s *server) poll(ctx context.Context, answer *batch) error {
 	if s.source == nil {
 		return errors.New("the source has not started")

@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// originFields are the fields that only this connector has in the field "source" of its records.
+// originFields are the connector-specific fields in a record's "source" field.
 var originFields = []connect.Field{
 	debezium.Field("schema", connect.TypeString), debezium.Field("table", connect.TypeString), debezium.Optional("txId", connect.TypeInt64),
 	debezium.Optional("lsn", connect.TypeInt64), debezium.Optional("xmin", connect.TypeInt64), debezium.Optional("origin", connect.TypeString),
@@ -27,7 +27,7 @@ type moment struct {
 	previous string // the LSN of the previous commit, or ""
 }
 
-// origin returns the field "source" of a record.
+// origin returns a record's "source" field.
 func (s *source) origin(t *table, m moment) *connect.Struct {
 	previous := "null"
 	if m.previous != "" {

@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/postgres"
 )
 
-// database is a PostgreSQL server of the test.
+// database is a PostgreSQL server started by the test.
 type database struct {
 	*connecttest.Postgres
 	t *testing.T
@@ -76,7 +76,7 @@ func TestNoChangeIsLostOrRepeated(t *testing.T) {
 	}
 	insert(20)
 	d.follow(url, map[string]string{"max.batch.size": "7"}) // so that transactions are split
-	d.waitFor(streaming)                                    // a crash before the end of the first copy would repeat it
+	d.waitFor(streaming)                                    // a crash during the snapshot would restart it
 	insert(20)
 	d.Kill()
 	d.Start()
@@ -94,9 +94,9 @@ func TestNoChangeIsLostOrRepeated(t *testing.T) {
 	connecttest.ExpectRows(t, broker.Addr(), "p.public.t", inserted)
 }
 
-// TestNoDataKeepsItsPlace changes a table while a connector is stopped. The connector has not written any record
-// before.
-func TestNoDataKeepsItsPlace(t *testing.T) {
+// TestNoDataKeepsItsPosition changes a table while a connector is stopped. The connector has not yet written any
+// records.
+func TestNoDataKeepsItsPosition(t *testing.T) {
 	d := startDatabase(t)
 	d.Run("CREATE TABLE t (n int)")
 	broker := gregortest.Start(t)
@@ -109,7 +109,8 @@ func TestNoDataKeepsItsPlace(t *testing.T) {
 	connecttest.ExpectRows(t, broker.Addr(), "p.public.t", 2)
 }
 
-// TestInitialOnlyLeavesNoSlot checks that the database can delete its log after a connector has only copied the rows.
+// TestInitialOnlyLeavesNoSlot checks that the database can delete its log after a connector has taken a snapshot
+// without streaming.
 func TestInitialOnlyLeavesNoSlot(t *testing.T) {
 	d := startDatabase(t)
 	d.Run("CREATE TABLE t (n int);\nINSERT INTO t VALUES (0), (1)")
@@ -120,7 +121,7 @@ func TestInitialOnlyLeavesNoSlot(t *testing.T) {
 	d.waitFor("SELECT 1 WHERE NOT EXISTS (SELECT FROM pg_replication_slots)")
 }
 
-// TestIdleSessionTimeout changes a table after a pause that is longer than the database allows by default.
+// TestIdleSessionTimeout changes a table after a pause longer than the user's idle_session_timeout.
 func TestIdleSessionTimeout(t *testing.T) {
 	d := startDatabase(t)
 	d.Run("ALTER USER postgres SET idle_session_timeout = 200") // milliseconds
@@ -133,7 +134,7 @@ func TestIdleSessionTimeout(t *testing.T) {
 	connecttest.ExpectRows(t, broker.Addr(), "p.public.t", 1)
 }
 
-// TestFilteredPublicationGrows changes the filter of a connector so that it follows another table.
+// TestFilteredPublicationGrows changes a connector's filter so that it follows another table.
 func TestFilteredPublicationGrows(t *testing.T) {
 	d := startDatabase(t)
 	d.Run("CREATE TABLE t (n int);\nCREATE TABLE u (n int)")

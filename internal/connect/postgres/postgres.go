@@ -1,8 +1,8 @@
 // Package postgres implements a connector that copies the changes of a PostgreSQL database to topics.
 //
-// It understands the configuration of Debezium's connector, and writes the same records. First it copies all rows, and
-// then it follows the database's write-ahead log (WAL) with logical replication. A replication slot makes the database keep
-// the part of the log that the connector has not read yet.
+// It accepts the same configuration as Debezium's connector and writes the same records. It first copies all rows, and
+// then follows the database's write-ahead log (WAL) with logical replication. A replication slot makes the database
+// keep the part of the log that the connector has not read yet.
 package postgres
 
 import (
@@ -36,19 +36,19 @@ func Plugin() *connect.Plugin {
 		Options: append([]connect.Option{
 			{Name: "database.hostname", Required: true, Importance: "HIGH", Group: database, Doc: "The address of the database server."},
 			{Name: "database.port", Type: connect.IntOption, Default: "5432", Importance: "HIGH", Group: database, Doc: "The port of the database server."},
-			{Name: "database.user", Required: true, Importance: "HIGH", Group: database, Doc: "A user with the attribute REPLICATION, who may read the tables."},
-			{Name: "database.password", Type: connect.PasswordOption, Importance: "HIGH", Group: database, Doc: "The password of the user."},
+			{Name: "database.user", Required: true, Importance: "HIGH", Group: database, Doc: "A user with the REPLICATION attribute and permission to read the tables."},
+			{Name: "database.password", Type: connect.PasswordOption, Importance: "HIGH", Group: database, Doc: "The user's password."},
 			{Name: "database.dbname", Required: true, Importance: "HIGH", Group: database, Doc: "The name of the database."},
 			option("database.sslmode", "prefer", "Whether to use TLS.", "disable", "allow", "prefer", "require", "verify-ca", "verify-full"),
-			file("database.sslrootcert", "A file with the certificates of the authorities that the connector trusts."),
+			file("database.sslrootcert", "A file with the CA certificates that the connector trusts."),
 			file("database.sslcert", "A file with the connector's certificate."),
 			file("database.sslkey", "A file with the private key for the connector's certificate."),
-			option("plugin.name", "pgoutput", "The output plug-in of the database.", "pgoutput"),
+			option("plugin.name", "pgoutput", "The logical decoding output plug-in.", "pgoutput"),
 			option("slot.name", "debezium", "The name of the replication slot. Each connector needs its own."),
 			option("publication.name", "dbz_publication", "The name of the publication."),
-			option("publication.autocreate.mode", "all_tables", "Which tables a new publication has. \"all_tables\" needs a superuser, and \"filtered\" the owner of the tables. With \"filtered\", the connector also adds missing tables to an existing publication when it starts.", "all_tables", "filtered", "disabled"),
-			option("snapshot.mode", "initial", "When to copy the rows that exist already: at the first start (initial), at each start (always), once, without following changes afterwards (initial_only), or never (no_data).", "initial", "always", "initial_only", "no_data"),
-			option("unavailable.value.placeholder", "__debezium_unavailable_value", "Stands for a large value that an update has not changed, because the database does not send it."),
+			option("publication.autocreate.mode", "all_tables", "Which tables a new publication includes. \"all_tables\" requires a superuser, and \"filtered\" requires the user to own the tables. With \"filtered\", the connector also adds missing tables to an existing publication when it starts.", "all_tables", "filtered", "disabled"),
+			option("snapshot.mode", "initial", "When to copy existing rows: at the first start (initial), at each start (always), once, without following changes afterwards (initial_only), or never (no_data).", "initial", "always", "initial_only", "no_data"),
+			option("unavailable.value.placeholder", "__debezium_unavailable_value", "The placeholder for a large value that an update left unchanged. The database does not send such values."),
 		}, debezium.Options("schema", "public.orders")...),
 	}
 }
@@ -62,10 +62,10 @@ type source struct {
 	catalog      *catalog
 	replication  *pgconn.PgConn
 	batch        *debezium.Batch
-	snapshot     *snapshot // nil when it has ended
+	snapshot     *snapshot // nil once the snapshot is complete
 	stream       *stream   // nil during the snapshot
 	snapshotOnly bool
-	slotPosition pglogrepl.LSN // the place in the log at which the snapshot was taken
+	slotPosition pglogrepl.LSN // the LSN at which the snapshot was taken
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
@@ -84,7 +84,8 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	return s, nil
 }
 
-// connect opens the connections for queries and for replication. Then it starts the snapshot, or continues with the log.
+// connect opens the connections for queries and for replication. Then it starts the snapshot, or resumes reading the
+// log.
 func (s *source) connect(ctx context.Context, position map[string]any) error {
 	conn, err := s.dial(ctx, nil)
 	if err != nil {
@@ -119,7 +120,7 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 		return err
 	case len(slots) > 0 && slots[0][0] != s.database:
 		return fmt.Errorf("the replication slot %s belongs to the database %q; set slot.name to another name", name, slots[0][0])
-	case len(slots) > 0 && slots[0][1] == "t": // the task that ran before may still use it
+	case len(slots) > 0 && slots[0][1] == "t": // the previous task may still be using it
 		return &connect.RetryError{Err: fmt.Errorf("the replication slot %s is in use; each connector needs its own slot.name", name)}
 	case len(slots) == 0 && resuming:
 		return fmt.Errorf("the replication slot %s no longer exists, so some changes are lost; to copy all rows again, reset the connector's offsets", name)
@@ -135,9 +136,9 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 	return s.startSnapshot(ctx)
 }
 
-// startSnapshot begins to copy all rows. Only a new slot can export a snapshot that belongs to an exact place in the log, and
-// the permanent slot may be left over from an interrupted start. So startSnapshot exports the snapshot with a temporary slot,
-// and the connector later skips the transactions before this place.
+// startSnapshot starts copying all rows. Only a new slot can export a snapshot that corresponds to an exact LSN, and
+// the permanent slot may be left over from an interrupted start. So startSnapshot exports the snapshot with a temporary
+// slot, and the connector later skips the transactions before that LSN.
 func (s *source) startSnapshot(ctx context.Context) error {
 	name := fmt.Sprintf("gregor_snapshot_%d", s.replication.PID())
 	slot, err := pglogrepl.CreateReplicationSlot(ctx, s.replication, name, "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: true, SnapshotAction: "EXPORT_SNAPSHOT"})
@@ -153,7 +154,7 @@ func (s *source) startSnapshot(ctx context.Context) error {
 	return pglogrepl.DropReplicationSlot(ctx, s.replication, name, pglogrepl.DropReplicationSlotOptions{})
 }
 
-// dial connects to the database. It turns off timeouts that would close the connection, or end a query.
+// dial connects to the database. It turns off timeouts that would close the connection or cancel a query.
 func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgconn.PgConn, error) {
 	options := url.Values{"sslmode": {s.config["database.sslmode"]}, "connect_timeout": {"10"}, "application_name": {"gregor " + s.config["topic.prefix"]}}
 	for _, name := range []string{"sslrootcert", "sslcert", "sslkey"} {
@@ -169,7 +170,7 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	if err != nil {
 		return nil, err
 	}
-	// All values come as text, so their form must not depend on the database's settings.
+	// All values arrive as text, so their format must not depend on the database's settings.
 	for name, value := range map[string]string{
 		"DateStyle": "ISO, YMD", "IntervalStyle": "iso_8601", "TimeZone": "UTC", "bytea_output": "hex", "extra_float_digits": "3", "lc_monetary": "C",
 	} {
@@ -182,7 +183,8 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	if err != nil {
 		return nil, err
 	}
-	// The copy of a large table takes long, and so do pauses between changes. Not all versions have each of these settings.
+	// Copying a large table can take a long time, and there can be long pauses between changes. Not every PostgreSQL
+	// version has all of these settings.
 	if _, err := query(ctx, conn, `SELECT set_config(name, '0', false) FROM pg_settings
 		WHERE name IN ('statement_timeout', 'transaction_timeout', 'idle_session_timeout', 'idle_in_transaction_session_timeout')`); err != nil {
 		_ = conn.Close(ctx)
@@ -191,12 +193,13 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	return conn, nil
 }
 
-// createPublication creates the publication if it does not exist. A publication selects the tables whose changes the database
-// sends. With publication.autocreate.mode=filtered, createPublication adds missing tables to an existing publication, because the
-// filters of the connector may have changed.
+// createPublication creates the publication if it does not exist. A publication selects the tables whose changes the
+// database sends. With publication.autocreate.mode=filtered, createPublication adds missing tables to an existing
+// publication, because the connector's filters may have changed.
 func (s *source) createPublication(ctx context.Context) error {
 	name, mode := s.config["publication.name"], s.config["publication.autocreate.mode"]
-	// A publication with publish_via_partition_root (from PostgreSQL 13) names partitioned tables instead of their partitions.
+	// A publication with publish_via_partition_root (PostgreSQL 13 and later) lists partitioned tables instead of their
+	// partitions.
 	found, err := query(ctx, s.catalog.conn, `SELECT puballtables OR COALESCE((to_jsonb(p) ->> 'pubviaroot')::boolean, false)
 		FROM pg_publication p WHERE pubname = `+literal(name))
 	if err != nil || len(found) > 0 && (mode != "filtered" || found[0][0] == "t") {
@@ -224,7 +227,7 @@ func (s *source) createPublication(ctx context.Context) error {
 		tables = "TABLE " + strings.Join(names, ", ")
 		switch {
 		case len(names) == 0 && len(found) == 0:
-			return errors.New("no table matches the filters of the connector")
+			return errors.New("no table matches the connector's filters")
 		case len(names) == 0:
 			return nil
 		case len(found) > 0:
@@ -235,7 +238,7 @@ func (s *source) createPublication(ctx context.Context) error {
 	_, err = query(ctx, s.catalog.conn, "CREATE PUBLICATION "+identifier(name)+" FOR "+tables)
 	var refused *pgconn.PgError
 	if errors.As(err, &refused) && refused.Code == "42501" && mode == "all_tables" {
-		return fmt.Errorf("%w; set publication.autocreate.mode=filtered, for which the user only has to own the tables", err)
+		return fmt.Errorf("%w; set publication.autocreate.mode=filtered, which only requires the user to own the tables", err)
 	}
 	return err
 }
@@ -303,8 +306,8 @@ func (s *source) Close() error {
 	return errors.Join(errs...)
 }
 
-// explain returns a *connect.RetryError for errors that go away when the database is available again. It returns other errors
-// unchanged.
+// explain returns a *connect.RetryError for errors that go away when the database is available again. It returns other
+// errors unchanged.
 func explain(err error) error {
 	if err == nil {
 		return nil
@@ -312,7 +315,7 @@ func explain(err error) error {
 	var answered *pgconn.PgError
 	if errors.As(err, &answered) {
 		switch answered.Code {
-		case "55006": // the slot is still in use by the task that ran before
+		case "55006": // the slot is still in use by the previous task
 		case "57P01", "57P02", "57P03", "53300": // shut down, crashed, starting; too many connections
 		default:
 			return err

@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// snapshot reads all rows as they were at one moment.
+// snapshot reads all rows as of a single point in time.
 type snapshot struct {
 	source *source
 	moment moment
@@ -47,7 +47,7 @@ func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error
 		if err != nil {
 			return nil, err
 		}
-		for i := range t.columns { // the query has only these columns
+		for i := range t.columns { // the query selects only these columns
 			t.columns[i].index = i
 		}
 		if len(t.columns) > 0 {
@@ -100,8 +100,8 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	return s.batch.Take(), nil
 }
 
-// restart returns a *connect.RetryError if a table or a column no longer exists. It was dropped or renamed after the snapshot began, so a new
-// snapshot does not have this problem.
+// restart returns a *connect.RetryError if a table or a column no longer exists. It was dropped or renamed after the
+// snapshot began, so a new snapshot does not have this problem.
 func restart(err error) error {
 	var refused *pgconn.PgError
 	if errors.As(err, &refused) && (refused.Code == "42P01" || refused.Code == "42703") {
@@ -110,8 +110,8 @@ func restart(err error) error {
 	return err
 }
 
-// position returns the position for a record of the snapshot. last says whether it is the last record. Until that one is written, the
-// snapshot begins again after a restart.
+// position returns the position for a record of the snapshot. last is true for the final record. Until that record is
+// written, a restart makes the snapshot start over.
 func (n *snapshot) position(last bool) map[string]any {
 	return map[string]any{
 		"snapshot": "INITIAL", "snapshot_completed": last, "last_snapshot_record": last, "lsn": int64(n.moment.lsn), "txId": int64(n.moment.xid), "ts_usec": n.moment.time.UnixMicro(),

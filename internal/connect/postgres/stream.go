@@ -16,16 +16,16 @@ import (
 
 // Positions in the log
 //
-// The database sends a transaction when it is committed. So changes do not arrive in the order in which they are in the log,
-// and a single number cannot say which ones the connector has written. Commits do arrive in order. The position therefore
-// contains the LSN of the last commit. If the connector has written only a part of the next transaction, the position
-// also contains the id of the transaction, the LSN of the last written change, and the number of written changes at
-// that LSN: one entry of the log can contain many rows.
+// The database sends a transaction when it commits, so changes do not arrive in log order, and a single number cannot
+// identify which of them the connector has written. Commits do arrive in order, so the position contains the LSN of the
+// last commit. If the connector has written only part of the next transaction, the position also contains the
+// transaction ID, the LSN of the last change written, and the number of changes written at that LSN, since one log
+// entry can contain many rows.
 
 // progress is a position in the log.
 type progress struct {
 	commit pglogrepl.LSN // the connector has written all transactions up to this commit
-	xid    uint32        // the next transaction, if the connector has written a part of it
+	xid    uint32        // the next transaction, if the connector has written part of it
 	change pglogrepl.LSN // the LSN of the last written change of this transaction
 	count  int64         // the number of written changes at this LSN
 }
@@ -48,7 +48,7 @@ func (p progress) position(messageType string, at time.Time) map[string]any {
 // stream follows the log.
 type stream struct {
 	source  *source
-	resume  progress // the stored position at which the connector has started
+	resume  progress // the stored position from which the connector resumed
 	now     progress // the position of the current change
 	reached progress // what the connector has written; ahead of s.now while the database resends changes
 	tables  map[uint32]*table
@@ -56,15 +56,16 @@ type stream struct {
 	transaction *pglogrepl.BeginMessage // nil between two transactions
 	done        bool                    // whether the connector wrote the transaction before its last restart
 
-	// The database can delete the log up to confirmed. Everything up to returned is in Kafka when read is called again.
+	// The database may delete the log up to s.confirmed. Everything up to s.returned has been written to Kafka by the
+	// next call to read.
 	confirmed, returned pglogrepl.LSN
 	reported            time.Time
 }
 
-// reportInterval is the time between two messages that report the connector's progress to the database.
+// reportInterval is how often the connector reports its progress to the database.
 const reportInterval = 5 * time.Second
 
-// follow begins to read the log.
+// follow starts reading the log.
 func (s *source) follow(ctx context.Context, position map[string]any) error {
 	s.stream = &stream{source: s, resume: progressOf(position), tables: map[uint32]*table{}}
 	s.stream.now, s.stream.reached = s.stream.resume, s.stream.resume
@@ -183,14 +184,15 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 	return nil
 }
 
-// define updates the definition of a table. The database sends the columns before the first change of a row, and again when the columns
-// have changed.
+// define updates the definition of a table. The database sends the columns before the first change of a row, and again
+// when the columns have changed.
 func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error {
 	delete(s.tables, m.RelationID)
 	if !s.source.follows(m.Namespace, m.RelationName) {
 		return nil
 	}
-	// The message lacks defaults, and whether a column allows NULL. The catalog has both, but it may be newer than the message.
+	// The message includes neither defaults nor nullability. The catalog has both, but it may be newer than the
+	// message.
 	present, key, err := s.source.catalog.columns(ctx, m.RelationID)
 	if err != nil {
 		return err
@@ -206,7 +208,7 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 			}
 		}
 	}
-	if len(present) == 0 && m.ReplicaIdentity == 'd' { // the table was dropped since; the message marks the primary key
+	if len(present) == 0 && m.ReplicaIdentity == 'd' { // the table has since been dropped; the message flags the key
 		for i, c := range m.Columns {
 			if columns[i].notNull = c.Flags == 1; columns[i].notNull {
 				key = append(key, c.Name)
@@ -315,7 +317,7 @@ func tuple(row *pglogrepl.TupleData) func(int) ([]byte, bool) {
 	}
 }
 
-// unavailable returns the value for a column that the database has not sent: that of the old row, or a placeholder.
+// unavailable returns the value for a column that the database did not send: the old row's value, or a placeholder.
 func (s *stream) unavailable(c column, before *connect.Struct) any {
 	if before != nil {
 		if i := before.Schema.Field(c.name); i >= 0 && before.Values[i] != nil { // not the default
@@ -341,8 +343,8 @@ func (s *stream) unavailable(c column, before *connect.Struct) any {
 	return debezium.Zero(c.schema)
 }
 
-// fillMissing completes an old row of which the database has only sent the key. It sets the other columns to a value such as 0 if they do
-// not allow NULL.
+// fillMissing completes an old row for which the database sent only the key. It sets the remaining NOT NULL columns to
+// a zero value.
 func fillMissing(t *table, row *connect.Struct) {
 	for i, c := range t.columns {
 		if row.Values[i] == nil && !c.schema.Optional {

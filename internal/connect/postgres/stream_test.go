@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// pipe returns a connection, and the other end of it.
+// pipe returns a connection and its server end.
 func pipe(t *testing.T) (*pgconn.PgConn, net.Conn) {
 	t.Helper()
 	config, err := pgconn.ParseConfig("postgres://localhost/shop?sslmode=disable")
@@ -43,7 +43,8 @@ func newTestSource(t *testing.T, conn *pgconn.PgConn) *source {
 	}
 }
 
-// TestReportDuringFirstTransaction checks that the connector answers the database before it has read a whole transaction.
+// TestReportDuringFirstTransaction checks that the connector answers the database before it has read a whole
+// transaction.
 func TestReportDuringFirstTransaction(t *testing.T) {
 	conn, server := pipe(t)
 	answer := make(chan pgproto3.FrontendMessage)
@@ -62,11 +63,11 @@ func TestReportDuringFirstTransaction(t *testing.T) {
 	}
 	conn.Conn().Close()
 	if m, ok := (<-answer).(*pgproto3.CopyData); !ok || m.Data[0] != pglogrepl.StandbyStatusUpdateByteID {
-		t.Error("the connector does not answer")
+		t.Error("the connector did not answer")
 	}
 }
 
-// TestNullBeforeNotNull reads a row with NULL from before its column was changed to NOT NULL.
+// TestNullBeforeNotNull reads a row with a NULL that was written before the column became NOT NULL.
 func TestNullBeforeNotNull(t *testing.T) {
 	from := newTestSource(t, nil)
 	orders, err := from.newTable(t.Context(), "public", "orders", []definition{{name: "id", typeID: 23, notNull: true}, {name: "price", typeID: 23, notNull: true}}, []string{"id"})
@@ -87,7 +88,7 @@ func TestNullBeforeNotNull(t *testing.T) {
 	}
 }
 
-// TestDroppedTableHasKey reads the definition of a table that the catalog no longer has.
+// TestDroppedTableHasKey reads the definition of a table that is no longer in the catalog.
 func TestDroppedTableHasKey(t *testing.T) {
 	conn, server := pipe(t)
 	go func() { // answers each query with no rows

@@ -20,8 +20,8 @@ type catalog struct {
 	decimals string // decimal.handling.mode
 }
 
-// query returns the rows of a query as texts. Numbers and booleans are never NULL in the queries of this package, and for
-// other columns, NULL is the same as an empty text.
+// query runs a query and returns its rows as strings. Numbers and booleans are never NULL in this package's queries; in
+// other columns, NULL becomes the empty string.
 func query(ctx context.Context, conn *pgconn.PgConn, sql string) ([][]string, error) {
 	results, err := conn.Exec(ctx, sql).ReadAll()
 	if err != nil {
@@ -40,7 +40,7 @@ func query(ctx context.Context, conn *pgconn.PgConn, sql string) ([][]string, er
 	return rows, nil
 }
 
-// literal quotes a text for SQL.
+// literal quotes a string for SQL.
 func literal(s string) string {
 	return "E'" + strings.NewReplacer(`\`, `\\`, "'", `\'`).Replace(s) + "'"
 }
@@ -58,7 +58,7 @@ func (c *catalog) typeByID(ctx context.Context, id uint32, modifier int32) (data
 		if err != nil {
 			return dataType{}, err
 		}
-		if len(rows) > 0 { // the type may have been dropped since
+		if len(rows) > 0 { // the type may have since been dropped
 			r := rows[0]
 			t = pgType{name: r[0], kind: r[1][0], base: uint32(number(r[2])), modifier: int32(number(r[3])), element: uint32(number(r[4])), isArray: r[5] == "A", labels: r[6]}
 		}
@@ -83,7 +83,7 @@ type definition struct {
 	ifUnset  string // the expression for the default
 }
 
-// columns returns the current columns of a table, and the names of those in its primary key.
+// columns returns the current columns of a table, and the names of its primary key columns.
 func (c *catalog) columns(ctx context.Context, table uint32) (all []definition, key []string, err error) {
 	rows, err := query(ctx, c.conn, fmt.Sprintf(`SELECT attname, atttypid, atttypmod, attnotnull, pg_get_expr(adbin, adrelid) FROM pg_attribute
 		LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE attrelid = %d AND attnum > 0 AND NOT attisdropped ORDER BY attnum`, table))
@@ -114,10 +114,10 @@ type table struct {
 type column struct {
 	dataType
 	name  string
-	index int // the position in rows
+	index int // the column's index in a row
 }
 
-// newTable returns a table with those of the given columns that the filter allows.
+// newTable returns a table containing the given columns, minus any that the filter excludes.
 func (s *source) newTable(ctx context.Context, schema, name string, definitions []definition, key []string) (*table, error) {
 	t := &table{schema: schema, name: name, definitions: definitions, primaryKey: key}
 	var fields []connect.Field
@@ -141,11 +141,11 @@ func (s *source) newTable(ctx context.Context, schema, name string, definitions 
 	return t, err
 }
 
-// constant matches a default that is the same for all rows: a number, or a text in quotation marks, with an optional cast.
+// constant matches a default that is the same for all rows: a number or a quoted string, with an optional cast.
 var constant = regexp.MustCompile(`^\(?(?:'((?:[^']|'')*)'|(-?[0-9.]+)|(true|false))\)?(?:::[a-z0-9 ()",\[\]]+)?$`)
 
-// defaultOf returns the default of a column if it is a constant. For another expression, it returns nil, or like Debezium a value
-// such as 0 if the column does not allow NULL.
+// defaultOf returns a column's default if it is a constant. For any other expression it returns nil or, like Debezium,
+// a zero value if the column is NOT NULL.
 func defaultOf(d definition, t dataType) any {
 	parts := constant.FindStringSubmatch(d.ifUnset)
 	switch {
@@ -166,8 +166,8 @@ func defaultOf(d definition, t dataType) any {
 	return nil
 }
 
-// row converts a row. The function value returns the text of a column; set is false if the database has not sent it. For such a
-// column, the function missing returns the value.
+// row converts a row. The value callback returns a column as text, with set false if the database did not send the
+// column. In that case, the missing callback supplies the value.
 func (t *table) row(value func(index int) (text []byte, set bool), missing func(c column) any) (*connect.Struct, error) {
 	s := connect.NewStruct(t.Row)
 	for i, c := range t.columns {

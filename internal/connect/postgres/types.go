@@ -18,7 +18,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// dataType defines how records contain the values of a PostgreSQL type. The connector gets all values as text.
+// dataType defines how the values of a PostgreSQL type are represented in records. The connector receives all values as
+// text.
 type dataType struct {
 	schema *connect.Schema
 	decode func(text string) (any, error)
@@ -46,7 +47,8 @@ func named(t connect.Type, name string, decode func(string) (any, error)) dataTy
 
 func asText(s string) (any, error) { return s, nil }
 
-// typeOf returns the dataType for a base type. The modifier is that of the column. Values of unknown types become strings.
+// typeOf returns the dataType for a base type. modifier is the column's type modifier. Values of unknown types become
+// strings.
 func typeOf(t pgType, modifier int32, decimals string) dataType {
 	precision := int(modifier) // of times; -1 means 6 digits
 	switch t.name {
@@ -151,7 +153,7 @@ func withoutCurrency(s string) string {
 	}, s)
 }
 
-// withoutZeros removes the zeros at the end of the fraction.
+// withoutZeros removes trailing zeros from the fraction.
 func withoutZeros(d connect.Decimal) connect.Decimal {
 	ten := big.NewInt(10)
 	for d.Scale > 0 {
@@ -241,7 +243,7 @@ func decodeZonedTime(s string) (any, error) {
 	return t.UTC().Format("15:04:05.999999Z"), err
 }
 
-// intervalPattern matches an interval in the form of ISO 8601, which the connector asks for.
+// intervalPattern matches an interval in ISO 8601 format, which the connector asks for.
 var intervalPattern = regexp.MustCompile(`^P(?:(-?\d+)Y)?(?:(-?\d+)M)?(?:(-?\d+)D)?(?:T(?:(-?\d+)H)?(?:(-?\d+)M)?(?:(-?[\d.]+)S)?)?$`)
 
 // decodeInterval returns microseconds. Like Debezium, it counts a month as a twelfth of 365.25 days.
@@ -307,7 +309,7 @@ func decodeHstore(s string) (any, error) {
 	return string(b), err
 }
 
-var errNested = errors.New("arrays with several dimensions are not supported; exclude the column with column.exclude.list")
+var errNested = errors.New("multidimensional arrays are not supported; exclude the column with column.exclude.list")
 
 // arrayOf returns the type for an array.
 func arrayOf(element dataType) dataType {

@@ -1,5 +1,5 @@
-// Package recorded reads what Java's Kafka Connect returned for many inputs, for the tests of the converters and
-// transformations.
+// Package recorded reads the recorded results of running Java's Kafka Connect on many inputs. The converter and
+// transformation tests use them.
 package recorded
 
 import (
@@ -203,7 +203,7 @@ func Record(t *testing.T, text json.RawMessage) *connect.Record {
 	return r
 }
 
-// Text returns a text that is equal for equal values with equal schemas.
+// Text returns a canonical string for a value and its schema, for use in comparisons.
 func Text(schema *connect.Schema, value any) string {
 	s, err := convert.AppendSchema(nil, schema)
 	if err != nil {
@@ -243,7 +243,7 @@ func valueText(value any) string {
 	return fmt.Sprintf("%T{%s}", value, strings.Join(items, ", "))
 }
 
-// RecordText returns a text that is equal for equal records.
+// RecordText returns a canonical string for a record, for use in comparisons.
 func RecordText(r *connect.Record) string {
 	if r == nil {
 		return "no record"

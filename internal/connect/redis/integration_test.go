@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/redis"
 )
 
-// open starts the sink with the given options, and with the defaults of the others.
+// open starts the sink with the given options and defaults for the rest.
 func open(t *testing.T, server *connecttest.Redis, options map[string]string) connect.Sink {
 	t.Helper()
 	plugin, config := redis.Plugin("1"), connect.Config{"redis.uri": fmt.Sprintf("redis://127.0.0.1:%d", server.Port)}
@@ -37,7 +37,7 @@ func open(t *testing.T, server *connecttest.Redis, options map[string]string) co
 	return sink
 }
 
-// TestCommands writes a record with each command, and reads it with the client of the server.
+// TestCommands writes a record with each command, and reads it back with the server's command-line client.
 func TestCommands(t *testing.T) {
 	server := connecttest.StartRedis(t)
 	object := map[string]any{"a": int64(1), "b": map[string]any{"c": "d"}}
@@ -71,7 +71,7 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// TestRefusedRecords writes to a key that has another type.
+// TestRefusedRecords writes to a key that holds a different type.
 func TestRefusedRecords(t *testing.T) {
 	server := connecttest.StartRedis(t)
 	server.Query("SET", "t:bad", "x")
@@ -84,8 +84,8 @@ func TestRefusedRecords(t *testing.T) {
 	}
 }
 
-// TestMissingPermissionStopsTask checks that Put fails if the user may not write. If Put rejected the records instead, they would
-// be lost with errors.tolerance=all.
+// TestMissingPermissionStopsTask checks that Put fails if the user lacks write permission. If Put rejected the records
+// instead, they would be lost with errors.tolerance=all.
 func TestMissingPermissionStopsTask(t *testing.T) {
 	server := connecttest.StartRedis(t)
 	server.Query("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+get")
@@ -97,7 +97,7 @@ func TestMissingPermissionStopsTask(t *testing.T) {
 	}
 }
 
-// TestServerCrashes kills the server while records are written.
+// TestServerCrashes kills the server while records are being written.
 func TestServerCrashes(t *testing.T) {
 	const count = 20_000
 	server, broker := connecttest.StartRedis(t), gregortest.Start(t)
@@ -120,7 +120,7 @@ func TestServerCrashes(t *testing.T) {
 	connecttest.Create(t, url, "r", map[string]string{
 		"connector.class": "RedisSinkConnector", "topics": "t", "redis.uri": fmt.Sprintf("redis://127.0.0.1:%d", server.Port), "key.converter": "StringConverter", "value.converter": "StringConverter",
 	})
-	connecttest.Eventually(t, func() bool { return server.Query("DBSIZE") != "0" }, "no record arrives")
+	connecttest.Eventually(t, func() bool { return server.Query("DBSIZE") != "0" }, "no records arrived")
 	server.Kill()
 	write(count/2, count)
 	server.Start()

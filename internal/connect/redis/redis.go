@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// commands contains the commands that write a record. The value says whether each record has a key of its own in Redis.
+// commands contains the commands that write a record. The map value is true if each record gets its own Redis key.
 var commands = map[string]bool{
 	"SET": true, "HSET": true, "JSON.SET": true, "XADD": false, "LPUSH": false, "RPUSH": false, "SADD": false, "ZADD": false, "PUBLISH": false,
 }
@@ -29,8 +29,8 @@ func Plugin(version string) *connect.Plugin {
 		Options: []connect.Option{
 			{Name: "redis.uri", Required: true, Importance: "HIGH", Doc: "The address of the server, such as redis://user:password@localhost:6379/0, or rediss:// for TLS.", Check: checkURI},
 			{Name: "redis.command", Default: "SET", Allowed: []string{"SET", "HSET", "JSON.SET", "XADD", "LPUSH", "RPUSH", "SADD", "ZADD", "PUBLISH"}, Importance: "HIGH", Doc: "The command for each record."},
-			{Name: "redis.key", Importance: "HIGH", Doc: "The key in Redis. ${topic} and ${key} stand for the topic and the key of a record. By default, it is ${topic}:${key} for SET, HSET and JSON.SET, and otherwise ${topic}."},
-			{Name: "redis.ttl", Type: connect.LongOption, Default: "0", Doc: "After how many seconds Redis deletes a key that SET, HSET or JSON.SET has written. 0 means never."},
+			{Name: "redis.key", Importance: "HIGH", Doc: "The key in Redis. ${topic} and ${key} are replaced with the record's topic and key. Defaults to ${topic}:${key} for SET, HSET and JSON.SET, and to ${topic} otherwise."},
+			{Name: "redis.ttl", Type: connect.LongOption, Default: "0", Doc: "The time to live, in seconds, of keys written by SET, HSET or JSON.SET. 0 means that keys never expire."},
 		},
 	}
 }
@@ -65,7 +65,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	return s, s.connect(ctx)
 }
 
-// connect connects to the server, unless there is a connection.
+// connect connects to the server if the sink is not already connected.
 func (s *sink) connect(ctx context.Context) (err error) {
 	if s.conn == nil {
 		s.conn, err = redis.DialURLContext(ctx, s.uri, redis.DialConnectTimeout(timeout), redis.DialReadTimeout(timeout), redis.DialWriteTimeout(timeout))
@@ -89,10 +89,10 @@ func (s *sink) Close() error {
 // These are the codes at the beginning of Redis errors.
 var (
 	temporary = []string{"LOADING", "OOM", "READONLY", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "BUSY", "NOREPLICAS", "MISCONF"}
-	general   = []string{"NOAUTH", "NOPERM", "MOVED"} // the cause is not the record
+	general   = []string{"NOAUTH", "NOPERM", "MOVED"} // not caused by the record
 )
 
-// hasCode reports whether the server has refused a command with one of the codes.
+// hasCode reports whether err is a Redis error with one of the given codes.
 func hasCode(err error, codes []string) bool {
 	var refused redis.Error
 	if !errors.As(err, &refused) {
@@ -102,7 +102,7 @@ func hasCode(err error, codes []string) bool {
 	return slices.Contains(codes, code)
 }
 
-// explain returns a *connect.RetryError unless the server has refused a command permanently.
+// explain returns a *connect.RetryError unless the server rejected a command with a permanent error.
 func explain(err error) error {
 	var refused redis.Error
 	if errors.As(err, &refused) && !hasCode(err, temporary) {
@@ -111,8 +111,9 @@ func explain(err error) error {
 	return &connect.RetryError{Err: err}
 }
 
-// Put sends the commands for all records together. After a temporary error, the worker calls Put again with the same records, and
-// Put repeats all commands. If it repeated only the commands that failed, an old value could replace a newer one with the same key.
+// Put pipelines the commands for all records. After a temporary error, the worker calls Put again with the same
+// records, and Put resends all commands. If it resent only the commands that failed, an old value could replace a newer
+// one with the same key.
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	if err := s.connect(ctx); err != nil {
 		return err
@@ -229,7 +230,7 @@ func (s *sink) fields(key string, value any) ([][]any, error) {
 			}
 		}
 	default:
-		return nil, fmt.Errorf("%s needs a value with fields, and not one of type %T; use a converter for objects, such as JsonConverter", s.command, value)
+		return nil, fmt.Errorf("%s needs a value with fields (got %T); use a converter that produces objects, such as JsonConverter", s.command, value)
 	}
 	var all [][]any
 	if len(write) > empty {

@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// avroBlock is the size at which a block is complete. Each block is compressed as a whole.
+// avroBlock is how many bytes fill a block. Each block is compressed as a whole.
 const avroBlock = 64 << 10
 
 // avroEncoder writes an Avro object container file: a header with the schema, and blocks of records.
@@ -34,13 +34,13 @@ func newAvro(w io.Writer, schema *connect.Schema, config connect.Config, mixed b
 		return nil, err
 	}
 	required := *schema
-	required.Optional = false // there is no record without a value
+	required.Optional = false // records never have a null value
 	text, encode, err := convert.Avro(config, &required)
 	if err != nil {
 		return nil, err
 	}
 	hash := sha256.Sum256([]byte(text))
-	// The marker is not random, so that the same records give the same file.
+	// The marker is not random, so that the same records produce the same file.
 	e := &avroEncoder{columns: c, w: w, encode: encode, codec: config["avro.codec"], marker: hash[:16]}
 	header := binary.AppendVarint([]byte("Obj\x01"), 2)
 	for _, s := range []string{"avro.codec", e.codec, "avro.schema", text} {

@@ -9,21 +9,21 @@ import (
 )
 
 const (
-	// ReadAt reads a file in pieces of pieceSize bytes, and caches maxPieces of them. The decoder of a Parquet file reads all
-	// columns at the same time, and each column is in a different place.
+	// ReadAt reads a file in pieces of pieceSize bytes, and caches maxPieces of them. The Parquet decoder reads all
+	// columns at once, each from a different part of the file.
 	pieceSize, maxPieces = 1 << 20, 64
 )
 
-// body reads the content of a file in the store. Either Read or ReadAt can be used.
+// body reads the content of a file in the store. Callers use either Read or ReadAt.
 type body struct {
 	ctx    context.Context
 	store  *store
 	file   string
-	failed error // the last error of the store or the network; an error in the content does not count
+	failed error // the last store or network error; decoding errors do not count
 
 	stream io.ReadCloser // used by Read
-	etag   string        // of the file from which ReadAt reads
-	pieces []piece       // used by ReadAt; the piece that was used last comes last
+	etag   string        // identifies the version of the file that ReadAt reads
+	pieces []piece       // used by ReadAt; least recently used first
 }
 
 type piece struct {
@@ -31,7 +31,7 @@ type piece struct {
 	data   []byte
 }
 
-// get returns a part of the file, or all of it if length is 0.
+// get returns a range of the file, or all of it if length is 0.
 func (b *body) get(offset, length int64) (io.ReadCloser, minio.ObjectInfo, error) {
 	var options minio.GetObjectOptions
 	if length > 0 {
@@ -65,7 +65,7 @@ func (b *body) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// length returns the size of the file. ReadAt then only reads this version of it.
+// length returns the size of the file. It also pins ReadAt to the file's current version.
 func (b *body) length() (int64, error) {
 	info, err := b.store.client.StatObject(b.ctx, b.store.bucket, b.file, minio.StatObjectOptions{})
 	if err != nil {

@@ -21,12 +21,12 @@ import (
 // maxContent limits the size of a record, or of a block of records. Brokers do not accept larger records.
 const maxContent = 64 << 20
 
-// decoder reads the records of a file. It returns io.EOF after the last one. The size is that of the record without compression.
+// decoder reads the records of a file. It returns io.EOF after the last one. size is the record's uncompressed size.
 type decoder interface {
 	next() (schema *connect.Schema, value any, size int, err error)
 }
 
-// newDecoder returns the decoder for a file. The ending of its name says which format it has.
+// newDecoder returns the decoder for a file. The file extension determines the format.
 func newDecoder(b *body, config connect.Config) (decoder, error) {
 	name, plain := b.file, io.Reader(b)
 	if uncompressed, ok := strings.CutSuffix(name, ".gz"); ok {
@@ -62,7 +62,7 @@ type invalid struct{ error }
 
 func (i invalid) next() (*connect.Schema, any, int, error) { return nil, nil, 0, i.error }
 
-// lineDecoder reads a file in which a separator follows each record.
+// lineDecoder reads a file in which each record is followed by a separator.
 type lineDecoder struct {
 	*bufio.Scanner
 	decode func([]byte) (*connect.Schema, any, error)
@@ -160,10 +160,10 @@ func (d *avroDecoder) text() ([]byte, error) {
 	return d.take(size)
 }
 
-// take reads bytes. It does not allocate memory for bytes that never arrive.
+// take reads size bytes. It does not allocate memory for bytes that never arrive.
 func (d *avroDecoder) take(size int64) ([]byte, error) {
 	if size < 0 || size > maxContent {
-		return nil, fmt.Errorf("a part of it would have %d bytes", size)
+		return nil, fmt.Errorf("invalid length %d", size)
 	}
 	data, err := io.ReadAll(io.LimitReader(d.r, size))
 	if err == nil && int64(len(data)) < size {
@@ -205,19 +205,19 @@ func (d *avroDecoder) nextBlock() error {
 		return err
 	}
 	if records < 0 || !bytes.Equal(marker, d.marker) {
-		return errors.New("it is damaged")
+		return errors.New("it is corrupt")
 	}
 	if d.block, err = unpack(d.codec, data); err != nil {
 		return err
 	}
 	if records > maxContent {
-		return fmt.Errorf("it would have %d records", records)
+		return fmt.Errorf("invalid record count %d", records)
 	}
 	d.left = records
 	return nil
 }
 
-// unpack returns the content of a block of an Avro file.
+// unpack returns the decompressed content of an Avro block.
 func unpack(codec string, data []byte) ([]byte, error) {
 	switch codec {
 	case "null":
@@ -234,13 +234,13 @@ func unpack(codec string, data []byte) ([]byte, error) {
 		}
 		data, sum := data[:len(data)-4], binary.BigEndian.Uint32(data[len(data)-4:])
 		if size, err := s2.DecodedLen(data); err != nil || size > maxContent {
-			return nil, errors.Join(errors.New("it is too large or damaged"), err)
+			return nil, errors.Join(errors.New("it is too large or corrupt"), err)
 		}
 		content, err := s2.Decode(nil, data)
 		if err == nil && crc32.ChecksumIEEE(content) != sum {
-			err = errors.New("its checksum is wrong")
+			err = errors.New("checksum mismatch")
 		}
 		return content, err
 	}
-	return nil, fmt.Errorf("the codec %s is not supported; use null, deflate or snappy", codec)
+	return nil, fmt.Errorf("codec %s is not supported; use null, deflate or snappy", codec)
 }

@@ -24,7 +24,7 @@ type encoder interface {
 	accepts(*connect.Schema) bool
 	// write does not change the file if it returns an error.
 	write(schema *connect.Schema, value any) error
-	// buffered returns about how many bytes of memory the encoder uses for values that are not written yet.
+	// buffered returns the approximate memory, in bytes, used by values that have not been written yet.
 	buffered() int
 	close() error
 }
@@ -42,7 +42,7 @@ func newFormat(config connect.Config) (*format, error) {
 		return lines(config, config["format.bytearray.extension"], separator, func(_ *connect.Schema, value any) ([]byte, error) {
 			b, ok := value.([]byte)
 			if !ok {
-				return nil, errors.New("ByteArrayFormat needs values of the type bytes; use ByteArrayConverter as value.converter")
+				return nil, errors.New("ByteArrayFormat needs values of type bytes; use ByteArrayConverter as value.converter")
 			}
 			return b, nil
 		}), nil
@@ -89,7 +89,7 @@ func (l *lineEncoder) write(schema *connect.Schema, value any) error {
 	return err
 }
 
-// gzipMemory is about how much memory a gzip.Writer needs.
+// gzipMemory is roughly how much memory a gzip.Writer needs.
 const gzipMemory = 1 << 20
 
 func (l *lineEncoder) buffered() int {
@@ -108,21 +108,21 @@ func (l *lineEncoder) close() error {
 
 var errNoSchema = errors.New("the record has no schema, which this format needs; use a converter with schemas, for example JsonConverter with value.converter.schemas.enable=true")
 
-// columns contains the schema of a file, and finds the values of its fields in records that have other schemas.
+// columns holds a file's schema and maps its fields to those of records with other schemas.
 type columns struct {
 	schema *connect.Schema
-	mixed  bool                         // records can have other schemas
-	known  map[*connect.Schema]bool     // the schemas of records that the file can contain
-	places map[[2]*connect.Schema][]int // by the schemas of the file and of a struct: where the struct has each field of the file, or -1
+	mixed  bool                         // whether records may have other schemas
+	known  map[*connect.Schema]bool     // caches whether the file accepts a schema
+	places map[[2]*connect.Schema][]int // by file and struct schema: each file field's struct index, or -1
 }
 
-// newColumns returns an error if the schema is not that of a struct.
+// newColumns returns an error if the schema is not a struct schema.
 func newColumns(schema *connect.Schema, mixed bool) (*columns, error) {
 	if schema == nil {
 		return nil, errNoSchema
 	}
 	if schema.Type != connect.TypeStruct {
-		return nil, errors.New("the record has no fields, which this format needs; the transformation HoistField puts a value into a field")
+		return nil, errors.New("the record has no fields, which this format needs; use the HoistField transformation to wrap the value in a field")
 	}
 	return &columns{schema, mixed, map[*connect.Schema]bool{schema: true}, map[[2]*connect.Schema][]int{}}, nil
 }
@@ -136,7 +136,7 @@ func (c *columns) accepts(schema *connect.Schema) bool {
 	return fits
 }
 
-// values returns the values of a struct in the order of a schema of the file.
+// values returns a struct's values in the field order of schema, which is the file's schema or one nested in it.
 func (c *columns) values(schema *connect.Schema, value any) ([]any, error) {
 	s, ok := value.(*connect.Struct)
 	if !ok {
@@ -162,25 +162,26 @@ func (c *columns) values(schema *connect.Schema, value any) ([]any, error) {
 	return values, nil
 }
 
-// orDefault returns the value, or the default of its schema if the value is nil and the schema is not optional.
+// orDefault returns the value, or the schema's default if the value is nil and the schema is not optional.
 func orDefault(schema *connect.Schema, value any) (any, error) {
 	if value == nil && !schema.Optional {
 		if schema.Default == nil {
-			return nil, errors.New("a value is missing, although the schema is not optional")
+			return nil, errors.New("a required value is missing")
 		}
 		return schema.Default, nil
 	}
 	return value, nil
 }
 
-// widths orders the types of numbers in two groups: below 10 are integers, and above 10 are floating-point numbers. A type can
+// widths ranks the numeric types in two groups: integers are below 10 and floating-point types are above 10. A type can
 // hold the values of the smaller types in its group.
 var widths = map[connect.Type]int{
 	connect.TypeInt8: 1, connect.TypeInt16: 2, connect.TypeInt32: 3, connect.TypeInt64: 4, connect.TypeFloat32: 11, connect.TypeFloat64: 12,
 }
 
-// fitsInto reports whether a file with the schema "to" can also contain values with the schema "from". If mixed is false, the
-// schemas have to be the same. Otherwise, they may differ if the file can hold each value without losing data.
+// fitsInto reports whether a file with the schema "to" can also contain values with the schema "from". If mixed is
+// false, the schemas have to be the same. Otherwise, they may differ if the file can hold each value without losing
+// data.
 func fitsInto(to, from *connect.Schema, mixed bool) bool {
 	if to == from || to == nil || from == nil {
 		return to == from

@@ -29,9 +29,9 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/s3"
 )
 
-// The tests run in parallel, because a new store accepts its second file only after 17 seconds.
+// The tests run in parallel, because a new store takes 17 seconds to accept its second file.
 
-// bucket is a bucket of a real S3-compatible server.
+// bucket is a bucket on a real S3-compatible server.
 type bucket struct {
 	t      testing.TB
 	port   int
@@ -45,7 +45,7 @@ func startStore(t testing.TB) *bucket {
 	if err != nil {
 		t.Fatal(err)
 	}
-	connecttest.Eventually(t, func() bool { return client.MakeBucket(t.Context(), "files", minio.MakeBucketOptions{}) == nil }, "the store does not start")
+	connecttest.Eventually(t, func() bool { return client.MakeBucket(t.Context(), "files", minio.MakeBucketOptions{}) == nil }, "the store did not start")
 	return &bucket{t, port, client}
 }
 
@@ -81,8 +81,8 @@ func (b *bucket) files() map[string][]byte {
 	return files
 }
 
-// produce writes the records with the numbers from "from" to "to"-1 to partition 0 of the topic orders. The records from the
-// number "wider" on have an additional field. The timestamps begin yesterday at midnight, and are one minute apart.
+// produce writes the records with numbers in [from, to) to partition 0 of the orders topic. Records with a number >=
+// wider have an additional field. The timestamps start at midnight yesterday and are one minute apart.
 func produce(t testing.TB, broker string, from, to, wider int) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -108,7 +108,7 @@ func produce(t testing.TB, broker string, from, to, wider int) {
 	}
 }
 
-// duckdb runs a query with DuckDB. The table "files" has the rows of all Parquet files.
+// duckdb runs a query with DuckDB. The "files" table contains the rows of all Parquet files.
 func duckdb(t testing.TB, files map[string][]byte, query string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -130,7 +130,7 @@ func duckdb(t testing.TB, files map[string][]byte, query string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// startProcess starts a worker in a process of its own, and returns the address of its REST API.
+// startProcess starts a worker in a separate process, and returns the address of its REST API.
 func startProcess(t testing.TB, program, broker string) (url string, process *exec.Cmd) {
 	t.Helper()
 	address := fmt.Sprintf("127.0.0.1:%d", connecttest.FreePort(t))
@@ -156,12 +156,12 @@ func startProcess(t testing.TB, program, broker string) (url string, process *ex
 		}
 		response.Body.Close()
 		return response.StatusCode == http.StatusOK
-	}, "the worker does not start")
+	}, "the worker did not start")
 	return url, process
 }
 
-// TestFilesAreTheSameAfterCrashes compares the files of a connector whose worker is killed in the middle of files with those
-// of one that runs undisturbed. Records have a new field from the number 550 on.
+// TestFilesAreTheSameAfterCrashes compares the files of a connector whose worker is killed mid-file with those of a
+// connector that runs uninterrupted. Records 550 and later have a new field.
 func TestFilesAreTheSameAfterCrashes(t *testing.T) {
 	t.Parallel()
 	const records = 1050
@@ -178,22 +178,22 @@ func TestFilesAreTheSameAfterCrashes(t *testing.T) {
 		for from := 0; from < records; from += 70 {
 			produce(t, broker.Addr(), from, from+70, 550)
 			if crashes && (from == 210 || from == 630) {
-				connecttest.Eventually(t, func() bool { return len(store.files()) >= from/100*3 }, "the files do not arrive")
+				connecttest.Eventually(t, func() bool { return len(store.files()) >= from/100*3 }, "the files did not arrive")
 				if err := process.Process.Kill(); err != nil {
 					t.Fatal(err)
 				}
 				_, process = startProcess(t, program, broker.Addr())
 			}
 		}
-		// The connector writes a file for each of the 3 countries after every 100 records. It does so 5 times, then after 50
-		// records because of the new field, and then 5 times again.
-		connecttest.Eventually(t, func() bool { return len(store.files()) == 33 }, "the files do not arrive")
+		// The connector writes a file for each of the 3 countries after every 100 records. It does so 5 times, once
+		// more after 50 records because of the new field, and then another 5 times.
+		connecttest.Eventually(t, func() bool { return len(store.files()) == 33 }, "the files did not arrive")
 		got := store.files()
 		if !crashes {
 			want = got
 			rows := duckdb(t, got, "SELECT count(*), count(DISTINCT id), min(id), max(id), count(note), count(DISTINCT country) FROM files")
 			if rows != fmt.Sprintf("[(%d, %d, 0, %d, 500, 3)]", records, records, records-1) {
-				t.Errorf("DuckDB reads %s", rows)
+				t.Errorf("DuckDB returned %s", rows)
 			}
 			continue
 		}
@@ -205,7 +205,7 @@ func TestFilesAreTheSameAfterCrashes(t *testing.T) {
 	}
 }
 
-// TestRestore writes the files of a topic back to another cluster. The worker restarts in the middle of a file.
+// TestRestore restores a topic's files to another cluster. The worker restarts in the middle of a file.
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	const records = 2500
@@ -216,7 +216,7 @@ func TestRestore(t *testing.T) {
 	for name, format := range formats {
 		connecttest.Create(t, url, name, store.config(map[string]string{"format.class": format, "topics.dir": name, "flush.size": "500", "partitioner.class": "FieldPartitioner", "partition.field.name": "country"}))
 	}
-	connecttest.Eventually(t, func() bool { return len(store.files()) == 5*3*len(formats) }, "the files do not arrive")
+	connecttest.Eventually(t, func() bool { return len(store.files()) == 5*3*len(formats) }, "the files did not arrive")
 	stop()
 	for name := range formats {
 		target := gregortest.Start(t)
@@ -246,13 +246,13 @@ func TestRestore(t *testing.T) {
 		read(records)
 		for i := range records {
 			if found[strconv.Itoa(i)] != 1 {
-				t.Errorf("%s: the record %d arrived %d times", name, i, found[strconv.Itoa(i)])
+				t.Errorf("%s: record %d arrived %d times", name, i, found[strconv.Itoa(i)])
 			}
 		}
 	}
 }
 
-// TestMistakesAreExplained checks the errors for a mistyped name of the bucket, and for a wrong secret.
+// TestMistakesAreExplained checks the errors for a mistyped bucket name and a wrong secret key.
 func TestMistakesAreExplained(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
@@ -260,7 +260,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	url, _ := connecttest.StartWorker(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
 	for name, c := range map[string]struct{ option, value, want string }{
 		"bucket": {"s3.bucket.name", "fils", "the bucket fils does not exist"},
-		"secret": {"aws.secret.access.key", "wrong-secret", "the store refuses the access key"},
+		"secret": {"aws.secret.access.key", "wrong-secret", "the store rejected the access key"},
 	} {
 		connecttest.Create(t, url, name, store.config(map[string]string{c.option: c.value}))
 		connecttest.Eventually(t, func() bool {
@@ -274,12 +274,12 @@ func TestMistakesAreExplained(t *testing.T) {
 			}
 			err = json.NewDecoder(response.Body).Decode(&status)
 			return err == nil && len(status.Tasks) == 1 && status.Tasks[0].State == "FAILED" && strings.Contains(status.Tasks[0].Trace, c.want)
-		}, "the status does not say: "+c.want)
+		}, "the status does not contain: "+c.want)
 	}
 }
 
-// TestRotation checks that files also arrive if they have fewer than flush.size records: either because newer records follow,
-// or because of the clock.
+// TestRotation checks that files with fewer than flush.size records are uploaded too, either because newer records
+// arrive or on a wall-clock schedule.
 func TestRotation(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
@@ -307,11 +307,11 @@ func TestRotation(t *testing.T) {
 			}
 		}
 		return lines == 150 && full == 2
-	}, "the files do not arrive")
+	}, "the files did not arrive")
 }
 
-// TestShortMemory checks that files arrive before they have flush.size records if there is no memory for them.
-func TestShortMemory(t *testing.T) {
+// TestLowMemory checks that files are uploaded before they reach flush.size records when memory runs out.
+func TestLowMemory(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
 	url, _ := connecttest.StartWorker(t, broker.Addr(), s3.Plugins("1", 1000)...)
@@ -324,7 +324,7 @@ func TestShortMemory(t *testing.T) {
 				lines += bytes.Count(content, []byte("\n"))
 			}
 			return lines == n
-		}, "the files do not arrive")
+		}, "the files did not arrive")
 	}
 }
 
@@ -343,7 +343,7 @@ func TestFormats(t *testing.T) {
 		more["topics.dir"] = name
 		connecttest.Create(t, url, name, store.config(more))
 	}
-	connecttest.Eventually(t, func() bool { return len(store.files()) == 8 }, "the files do not arrive")
+	connecttest.Eventually(t, func() bool { return len(store.files()) == 8 }, "the files did not arrive")
 	const program = `import sys, gzip, json, fastavro
 for name in sys.argv[1:]:
     if name.endswith(".avro"):

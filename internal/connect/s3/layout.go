@@ -15,8 +15,8 @@ import (
 // layout decides which folder a record belongs to, and how files are named.
 type layout struct {
 	config   connect.Config
-	fields   []string      // of the FieldPartitioner
-	path     []pathPart    // of the partitioners by time
+	fields   []string      // for the FieldPartitioner
+	path     []pathPart    // for the time-based partitioners
 	duration time.Duration // times are rounded down to a multiple of it
 	zone     *time.Location
 	offset   string // the format of the offset in a file's name
@@ -48,7 +48,7 @@ func newLayout(config connect.Config, zone *time.Location) (*layout, error) {
 	return l, err
 }
 
-// clock reports whether the time of a record is the time at which the connector writes it.
+// clock reports whether a record's time is the wall-clock time at which the connector writes it.
 func (l *layout) clock() bool { return l.config["timestamp.extractor"] == "Wallclock" }
 
 // time returns the time of a record according to timestamp.extractor.
@@ -74,7 +74,7 @@ func (l *layout) time(r *connect.Record) (time.Time, error) {
 				return t, nil
 			}
 		}
-		return time.Time{}, fmt.Errorf("the value %v of the field %s is not a time; use a timestamp, a number of milliseconds, or a text such as 2026-01-02T03:04:05Z", value, name)
+		return time.Time{}, fmt.Errorf("value %v of field %s is not a time; use a timestamp, a number of milliseconds, or a string such as 2026-01-02T03:04:05Z", value, name)
 	default:
 		return time.Now(), nil
 	}
@@ -119,7 +119,7 @@ func (l *layout) folder(r *connect.Record, t time.Time) (string, error) {
 		case string, bool, int8, int16, int32, int64:
 			text = escape(convert.FormatText(nil, value))
 		default:
-			return "", fmt.Errorf("the field %s has the type %T, but only texts, whole numbers and booleans can name a folder", name, value)
+			return "", fmt.Errorf("field %s has type %T, but folder names can only use strings, integers and booleans", name, value)
 		}
 		folders = append(folders, name+"="+text)
 	}
@@ -139,21 +139,22 @@ func escape(s string) string {
 	return b.String()
 }
 
-// name returns the path of a file without the extension. id and offset are those of the file's first record. A transformation can
-// write the records of several topics to one topic, so the file's name contains the original topic from id.
+// name returns the path of a file without the extension. id and offset are those of the file's first record. A
+// transformation can write the records of several topics to one topic, so the file's name uses the original topic,
+// id.Topic.
 func (l *layout) name(topic, folder string, id connect.Partition, offset int64) string {
 	file := strings.Join([]string{id.Topic, strconv.Itoa(int(id.Number)), fmt.Sprintf(l.offset, offset)}, l.config["file.delim"])
 	return strings.Join([]string{l.config["topics.dir"], topic, folder, file}, l.config["directory.delim"])
 }
 
-// pathPart is a text, or a letter of Joda-Time that stands for a part of the time.
+// pathPart is either literal text or a Joda-Time pattern letter.
 type pathPart struct {
 	text   string
-	letter byte // 0 for a text
+	letter byte // 0 for literal text
 	width  int
 }
 
-// pathToken matches a text in quotation marks, a letter that can be repeated, or another character.
+// pathToken matches quoted text, a run of one pattern letter, or any other character.
 var pathToken = regexp.MustCompile(`'((?:[^']|'')*)'|y+|Y+|M+|d+|D+|H+|m+|s+|[^a-zA-Z']`)
 
 // parsePath parses a pattern such as 'year'=YYYY/'month'=MM. As in Joda-Time, YYYY and yyyy are the same.
@@ -162,7 +163,7 @@ func parsePath(pattern string) ([]pathPart, error) {
 	for rest := pattern; rest != ""; {
 		found := pathToken.FindStringSubmatchIndex(rest)
 		if found == nil || found[0] != 0 {
-			return nil, fmt.Errorf("%q is not supported in a path; use y, M, d, D, H, m and s, and put texts into quotation marks", rest)
+			return nil, fmt.Errorf("%q is not supported in a path; use y, M, d, D, H, m and s, and put literal text in single quotes", rest)
 		}
 		token := rest[:found[1]]
 		rest = rest[found[1]:]

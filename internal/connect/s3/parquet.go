@@ -18,16 +18,16 @@ import (
 const (
 	// rowGroup is how many bytes of values fill a row group. Until it is full, they stay in memory, compressed.
 	rowGroup = 16 << 20
-	// columnBatch is the number of records whose values are given to the library together.
+	// columnBatch is the number of records whose values are passed to the library at once.
 	columnBatch = 64
-	// decimalWidth is the number of bytes of a decimal number. They are enough for 38 digits. Most programs cannot read longer
+	// decimalWidth is the size of a decimal in bytes, which is enough for 38 digits. Most programs cannot read longer
 	// numbers.
 	decimalWidth, decimalDigits = 16, 38
-	// pageMemory is the memory for the pages that an open file is about to write. All columns share it. The library allocates
-	// it with the first records, so it must be small enough for maxFiles files.
+	// pageMemory is the memory for the pages that an open file is about to write. All columns share it. The library
+	// allocates it with the first records, so it must be small enough for maxFiles files.
 	pageMemory, minPage, maxPage = 256 << 10, 4 << 10, 64 << 10
-	// fileMemory and columnMemory are how many bytes the library needs for a file with few records, and for each of its columns.
-	// They were measured.
+	// fileMemory and columnMemory are the library's measured overhead, in bytes, for a file with few records and for
+	// each of its columns.
 	fileMemory, columnMemory = 32 << 10, 20 << 10
 )
 
@@ -44,28 +44,28 @@ func parquetCodec(name string) (string, compress.Codec) {
 	return ".parquet", &parquet.Uncompressed
 }
 
-// parquetEncoder writes a Parquet file. It divides records among the columns itself, because the library can only do that
-// for Go's types.
+// parquetEncoder writes a Parquet file. It splits records into columns itself, because the library can only do that for
+// Go types.
 //
-// A column contains the values of one field in all records. Two levels say where a value belongs. The definition level is
-// the number of optional fields and lists above the value that are present. The repetition level is 0 for the first value of
-// a record. For other values, it says which of the lists above the value continues.
+// A column contains the values of one field in all records. Two levels say where a value belongs. The definition level
+// is the number of optional fields and lists above the value that are present. The repetition level is 0 for the first
+// value of a record. For other values, it identifies which of the enclosing lists the value continues.
 type parquetEncoder struct {
 	*columns
 	writer *parquet.GenericWriter[any]
 	root   []*parquetNode
 	values [][]parquet.Value // by column
-	before []int             // the lengths of values before the current record
-	rows   int               // the number of records in values
+	before []int             // the length of each column in e.values before the current record
+	rows   int               // the number of records in e.values
 	size   int               // of the values in the row group
 }
 
-// parquetNode is a field of records.
+// parquetNode describes a record field.
 type parquetNode struct {
 	schema        *connect.Schema
-	column, width int            // the first of its columns, and their number
-	children      []*parquetNode // the fields of a struct, the element of an array, or the key and the value of a map
-	lists         int            // the number of lists above
+	column, width int            // its first column and its number of columns
+	children      []*parquetNode // a struct's fields, an array's element, or a map's key and value
+	lists         int            // the number of enclosing lists
 	leaf          func(value any) (parquet.Value, error)
 }
 
@@ -75,7 +75,7 @@ func newParquet(w io.Writer, schema *connect.Schema, codec compress.Codec, mixed
 		return nil, err
 	}
 	required := *schema
-	required.Optional = false // there is no record without a value
+	required.Optional = false // records never have a null value
 	node, root, err := newNode(&required, 0, 0)
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func newParquet(w io.Writer, schema *connect.Schema, codec compress.Codec, mixed
 	}, nil
 }
 
-// group is a node of the library whose fields keep their order.
+// group is a parquet.Node whose fields keep their order.
 type group struct {
 	parquet.Group
 	fields []parquet.Field
@@ -109,11 +109,11 @@ type groupField struct {
 func (f *groupField) Name() string                        { return f.name }
 func (f *groupField) Value(v reflect.Value) reflect.Value { return v.MapIndex(reflect.ValueOf(f.name)) }
 
-// newNode returns two nodes for a schema: the library's and the encoder's. column is the index of their first column, and lists is
-// the number of lists above them.
+// newNode returns two nodes for a schema: the library's and the encoder's. column is the index of their first column,
+// and lists is the number of enclosing lists.
 func newNode(schema *connect.Schema, column, lists int) (parquet.Node, *parquetNode, error) {
 	if schema == nil {
-		return nil, nil, errors.New("the type of a value is not known")
+		return nil, nil, errors.New("a value has no known type")
 	}
 	n := &parquetNode{schema: schema, column: column, lists: lists}
 	var node parquet.Node
@@ -350,7 +350,7 @@ func entriesOf(schema *connect.Schema, value any) ([][2]any, error) {
 	return entries, nil
 }
 
-// flush passes the values of the last records to the library.
+// flush passes the values of the buffered records to the library.
 func (e *parquetEncoder) flush() error {
 	e.rows = 0
 	for i, writer := range e.writer.ColumnWriters() {
@@ -364,7 +364,7 @@ func (e *parquetEncoder) flush() error {
 	return nil
 }
 
-// sizeOf returns about how much memory values need.
+// sizeOf returns the approximate memory used by values.
 func sizeOf(values []parquet.Value) (size int) {
 	for _, v := range values {
 		size += 8

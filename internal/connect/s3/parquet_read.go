@@ -16,36 +16,36 @@ import (
 )
 
 const (
-	// maxFooter limits the size of the part of a Parquet file that describes its columns.
+	// maxFooter limits the size of a Parquet file's footer, which describes its columns.
 	maxFooter = 16 << 20
-	// rowBatch is the number of records that are read together.
+	// rowBatch is the number of records that are read at once.
 	rowBatch = 64
 )
 
-// parquetDecoder reads a Parquet file. See parquetEncoder for the levels of values.
+// parquetDecoder reads a Parquet file. See parquetEncoder for an explanation of definition and repetition levels.
 type parquetDecoder struct {
 	root   *parquetField
 	groups []parquet.RowGroup // the groups that are not open yet
 	rows   parquet.Rows       // nil if no group is open
 	buffer []parquet.Row
-	filled []parquet.Row     // the records in buffer that are not returned yet
+	filled []parquet.Row     // the records in buffer that have not been returned yet
 	values [][]parquet.Value // of the current record, by column
 }
 
-// parquetField is a field of records.
+// parquetField describes a record field.
 type parquetField struct {
 	schema   *connect.Schema
-	column   int             // the first of its columns
-	children []*parquetField // the fields of a struct, the element of an array, or the key and the value of a map
+	column   int             // its first column
+	children []*parquetField // a struct's fields, an array's element, or a map's key and value
 	present  int             // the definition level of a value that is not null
 	repeated int             // the repetition level of the elements of an array or a map
 	leaf     func(parquet.Value) any
 }
 
-// guard turns a panic of the library, which a damaged file can cause, into an error.
+// guard turns a panic in the library, which a corrupt file can cause, into an error.
 func guard(err *error) {
 	if problem := recover(); problem != nil {
-		*err = fmt.Errorf("it is damaged: %v", problem)
+		*err = fmt.Errorf("it is corrupt: %v", problem)
 	}
 }
 
@@ -59,7 +59,7 @@ func openParquet(r io.ReaderAt, size int64) (_ decoder, err error) {
 		return nil, err
 	}
 	if footer := binary.LittleEndian.Uint32(end[:]); footer > maxFooter {
-		return nil, fmt.Errorf("the description of its columns would have %d bytes", footer)
+		return nil, fmt.Errorf("its footer is too large (%d bytes)", footer)
 	}
 	file, err := parquet.OpenFile(r, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
 	if err != nil {
@@ -100,7 +100,7 @@ func (d *parquetDecoder) next() (schema *connect.Schema, value any, size int, er
 	return d.root.schema, value, size, err
 }
 
-// newField returns the field for a column of the library, which can be a group.
+// newField returns the field for a parquet.Column, which may be a group.
 func newField(c *parquet.Column) (*parquetField, error) {
 	f := &parquetField{present: c.MaxDefinitionLevel()}
 	if c.Leaf() {
@@ -124,13 +124,13 @@ func newField(c *parquet.Column) (*parquetField, error) {
 	}
 	if f.schema.Type != connect.TypeStruct {
 		if len(columns) != 1 || !columns[0].Repeated() || len(columns[0].Columns()) != map[connect.Type]int{connect.TypeArray: 1, connect.TypeMap: 2}[f.schema.Type] {
-			return nil, errors.New("a list or a map has an old form that is not supported")
+			return nil, errors.New("a list or a map uses an unsupported legacy layout")
 		}
 		f.repeated, columns = columns[0].MaxRepetitionLevel(), columns[0].Columns()
 	}
 	for _, column := range columns {
 		if column.Repeated() {
-			return nil, fmt.Errorf("%s: fields that are repeated without a list are not supported", column.Name())
+			return nil, fmt.Errorf("%s: repeated fields outside a list are not supported", column.Name())
 		}
 		child, err := newField(column)
 		if err != nil {
@@ -152,10 +152,10 @@ func newField(c *parquet.Column) (*parquetField, error) {
 	return f, nil
 }
 
-// read takes the values of a field from the columns of a record.
+// read consumes the field's values from a record's columns.
 func (f *parquetField) read(values [][]parquet.Value) (any, error) {
 	if len(values[f.column]) == 0 {
-		return nil, errors.New("it is damaged: a value is missing")
+		return nil, errors.New("it is corrupt: a value is missing")
 	}
 	first := values[f.column][0]
 	if first.DefinitionLevel() < f.present {
@@ -208,7 +208,7 @@ func (f *parquetField) read(values [][]parquet.Value) (any, error) {
 	return entries, nil
 }
 
-// skip takes one value from each column of the field.
+// skip consumes one value from each column of the field.
 func (f *parquetField) skip(values [][]parquet.Value) {
 	for _, child := range f.children {
 		child.skip(values)
@@ -218,7 +218,7 @@ func (f *parquetField) skip(values [][]parquet.Value) {
 	}
 }
 
-// readLeaf returns the schema for single values, and a function that converts them. It does the opposite of newLeaf.
+// readLeaf returns the schema for single values, and a function that converts them. It is the inverse of newLeaf.
 func readLeaf(t parquet.Type) (schema *connect.Schema, read func(parquet.Value) any, err error) {
 	of := func(t connect.Type) *connect.Schema { return &connect.Schema{Type: t} }
 	readInt64 := func(v parquet.Value) any { return v.Int64() }
@@ -269,7 +269,7 @@ func readLeaf(t parquet.Type) (schema *connect.Schema, read func(parquet.Value) 
 	case parquet.ByteArray, parquet.FixedLenByteArray:
 		return of(connect.TypeBytes), func(v parquet.Value) any { return append([]byte{}, v.ByteArray()...) }, nil
 	}
-	return nil, nil, fmt.Errorf("the type %s is not supported", t)
+	return nil, nil, fmt.Errorf("type %s is not supported", t)
 }
 
 // bigEndian returns the unscaled integer of a decimal number as big-endian bytes.
@@ -283,7 +283,7 @@ func bigEndian(v parquet.Value) []byte {
 	return v.ByteArray()
 }
 
-// unitName returns how the names of Debezium's types spell a unit of time.
+// unitName returns a time unit as it is spelled in Debezium's type names.
 func unitName(u logical.TimeUnit) string {
 	if _, ok := u.Value.(*logical.NanoSeconds); ok {
 		return "Nano"

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// maxBuffered is the size of the data that a partition with several files keeps in memory. If there is more, the
-	// connector completes the files.
+	// maxBuffered is how much data a partition with several open files may keep in memory. Beyond that, the connector
+	// completes the files.
 	maxBuffered = 64 << 20
-	// maxFiles limits the number of open files of a partition, because each one needs some memory of its own.
+	// maxFiles limits the number of open files per partition, because each has some memory overhead.
 	maxFiles = 200
 )
 
@@ -29,13 +29,13 @@ type partition struct {
 	id    connect.Partition
 	files map[string]*file // by folder
 
-	// These belong to the open files.
+	// These fields describe the open files.
 	records int
 	first   int64     // the offset of the first record
 	began   time.Time // the time of the first record
-	due     time.Time // when the files are complete according to the clock
-	size    int       // the memory for the files
-	full    bool      // the files are complete, but not all of them are uploaded
+	due     time.Time // the wall-clock deadline for completing the files
+	size    int       // the memory that the files use
+	full    bool      // the files are complete, but not all have been uploaded
 }
 
 // file is an open file.
@@ -44,8 +44,8 @@ type file struct {
 	encoder encoder // nil when the file is complete
 }
 
-// memory returns about how much memory the file needs. It only depends on the records, and not on which parts are uploaded already, because
-// it can decide when the files are complete.
+// memory returns the file's approximate memory use. The result can determine when files are completed, so it depends
+// only on the records and not on which parts have already been uploaded.
 func (f *file) memory() int {
 	return min(f.object.size, f.object.store.partSize) + f.encoder.buffered()
 }
@@ -111,14 +111,14 @@ func (p *partition) grow(size int) {
 func (p *partition) open(r *connect.Record, folder string) (*file, error) {
 	f := &file{object: &object{store: p.sink.store, name: p.sink.layout.name(r.Topic, folder, p.id, *r.Offset) + p.sink.format.extension}}
 	if len(f.object.name) > maxName {
-		return nil, fmt.Errorf("the name of the file would have %d bytes, but a store only accepts %d", len(f.object.name), maxName)
+		return nil, fmt.Errorf("the file name would be %d bytes long, but the store allows at most %d", len(f.object.name), maxName)
 	}
 	var err error
 	f.encoder, err = p.sink.format.open(f.object, r.ValueSchema)
 	return f, err
 }
 
-// clear forgets the open files.
+// clear drops the open files.
 func (p *partition) clear() {
 	p.grow(-p.size)
 	clear(p.files)

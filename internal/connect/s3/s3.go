@@ -1,13 +1,15 @@
-// Package s3 implements a connector that writes records to files in an S3-compatible store, and one that reads them back.
+// Package s3 implements a connector that writes records to files in an S3-compatible store, and one that reads them
+// back.
 //
-// They understand the configuration of Confluent's connectors. The names of files are the same. A file's name contains the
+// They accept the same configuration as Confluent's connectors and use the same file names. A file's name contains the
 // offset of its first record. When one file of a partition is complete, the connector completes all open files of the
-// partition. Only then does the worker commit the offsets of their records. After a crash, the connector continues after the
-// last commit. It writes files with the same names as before, and so replaces those whose records were not committed.
+// partition. Only then does the worker commit the offsets of their records. After a crash, the connector resumes from
+// the last commit. It writes files with the same names as before, and so replaces those whose records were not
+// committed.
 //
-// This only works if the connector also begins the files after that with the same records as before the crash. So between two
-// commits, only the records themselves may decide when files are complete. If the clock or a lack of memory requires it, the
-// connector completes files in sink.Kept, because the worker commits right after that.
+// This only works if later files also start with the same records as they did before the crash, so between two commits,
+// file boundaries must depend on the records alone. When the clock or memory pressure requires files to be completed,
+// the connector does so in sink.Kept, because the worker commits right afterwards.
 package s3
 
 import (
@@ -21,7 +23,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-	_ "time/tzdata" // for machines without a database of time zones
+	_ "time/tzdata" // for machines without a time zone database
 
 	"golang.org/x/sync/errgroup"
 
@@ -54,45 +56,45 @@ func sinkPlugin(version string, limit int64) *connect.Plugin {
 			{Name: "s3.part.size", Type: connect.IntOption, Default: "5242880", Importance: "LOW", Group: store, Doc: "Larger files are uploaded in parts of at least this size. Each open file needs this much memory.", Check: atLeast(minPart)},
 
 			{Name: "format.class", Type: connect.ClassOption, Required: true, Importance: "HIGH", Group: files, Doc: "The format of the files.", Check: known(formats, "json.JsonFormat", "avro.AvroFormat", "parquet.ParquetFormat", "bytearray.ByteArrayFormat")},
-			{Name: "flush.size", Type: connect.IntOption, Default: "1000000", Importance: "HIGH", Group: files, Doc: "The files of a partition are complete when they have this many records.", Check: atLeast(1)},
-			{Name: "rotate.interval.ms", Type: connect.LongOption, Default: "-1", Importance: "HIGH", Group: files, Doc: "The files of a partition are also complete when a record is this much newer than their first one. timestamp.extractor says which time counts."},
-			{Name: "rotate.schedule.interval.ms", Type: connect.LongOption, Default: "-1", Group: files, Doc: "The connector also completes all files at regular times, even if there are no new records."},
-			{Name: "schema.compatibility", Default: "NONE", Allowed: []string{"NONE", "BACKWARD", "FORWARD", "FULL"}, Importance: "HIGH", Group: files, Doc: "With NONE, each change of the schema begins a new file. Otherwise, a file also takes records with another schema if it can hold all their fields."},
+			{Name: "flush.size", Type: connect.IntOption, Default: "1000000", Importance: "HIGH", Group: files, Doc: "A partition's files are completed once they hold this many records.", Check: atLeast(1)},
+			{Name: "rotate.interval.ms", Type: connect.LongOption, Default: "-1", Importance: "HIGH", Group: files, Doc: "A partition's files are also completed when a record is this much newer than their first record. timestamp.extractor selects the timestamp to use."},
+			{Name: "rotate.schedule.interval.ms", Type: connect.LongOption, Default: "-1", Group: files, Doc: "The connector also completes all files at this interval, even if there are no new records."},
+			{Name: "schema.compatibility", Default: "NONE", Allowed: []string{"NONE", "BACKWARD", "FORWARD", "FULL"}, Importance: "HIGH", Group: files, Doc: "With NONE, every schema change starts a new file. Otherwise, a file also accepts records with a different schema if it can hold all their fields."},
 			{Name: "behavior.on.null.values", Default: "fail", Allowed: []string{"fail", "ignore"}, Group: files, Doc: "What to do with records that have no value."},
-			{Name: "s3.compression.type", Default: "none", Allowed: []string{"none", "gzip"}, Importance: "LOW", Group: files, Doc: "The compression of the files of JsonFormat and ByteArrayFormat."},
-			{Name: "avro.codec", Default: "null", Allowed: []string{"null", "deflate", "snappy"}, Importance: "LOW", Group: files, Doc: "The compression of Avro files."},
-			{Name: "connect.meta.data", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: files, Doc: "Whether the schema in Avro files has additional properties for what Avro cannot express."},
-			{Name: "enhanced.avro.schema.support", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: files, Doc: "Whether Avro files have enums instead of texts, if the records had them."},
-			{Name: "scrub.invalid.names", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: files, Doc: "Whether to replace characters that Avro does not allow in names. Without it, such records are errors."},
-			{Name: "parquet.codec", Default: "snappy", Allowed: []string{"none", "uncompressed", "snappy", "gzip", "zstd"}, Importance: "LOW", Group: files, Doc: "The compression of Parquet files."},
-			{Name: "json.decimal.format", Default: "BASE64", Allowed: []string{"BASE64", "NUMERIC"}, Importance: "LOW", Group: files, Doc: "The form of decimal numbers in JSON files."},
-			{Name: "format.bytearray.extension", Default: ".bin", Importance: "LOW", Group: files, Doc: "The ending of the names of ByteArrayFormat files."},
-			{Name: "format.bytearray.separator", Default: "\n", Importance: "LOW", Group: files, Doc: "The text after each record in ByteArrayFormat files."},
+			{Name: "s3.compression.type", Default: "none", Allowed: []string{"none", "gzip"}, Importance: "LOW", Group: files, Doc: "The compression type for JsonFormat and ByteArrayFormat files."},
+			{Name: "avro.codec", Default: "null", Allowed: []string{"null", "deflate", "snappy"}, Importance: "LOW", Group: files, Doc: "The compression codec for Avro files."},
+			{Name: "connect.meta.data", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: files, Doc: "Whether the schema in Avro files includes extra properties for information that Avro cannot express."},
+			{Name: "enhanced.avro.schema.support", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: files, Doc: "Whether Avro files preserve enums instead of writing them as strings."},
+			{Name: "scrub.invalid.names", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: files, Doc: "Whether to replace characters that Avro does not allow in names. If false, records with such names cause an error."},
+			{Name: "parquet.codec", Default: "snappy", Allowed: []string{"none", "uncompressed", "snappy", "gzip", "zstd"}, Importance: "LOW", Group: files, Doc: "The compression codec for Parquet files."},
+			{Name: "json.decimal.format", Default: "BASE64", Allowed: []string{"BASE64", "NUMERIC"}, Importance: "LOW", Group: files, Doc: "The format of decimal numbers in JSON files."},
+			{Name: "format.bytearray.extension", Default: ".bin", Importance: "LOW", Group: files, Doc: "The file extension for ByteArrayFormat files."},
+			{Name: "format.bytearray.separator", Default: "\n", Importance: "LOW", Group: files, Doc: "The separator that follows each record in ByteArrayFormat files."},
 
 			{Name: "topics.dir", Default: "topics", Importance: "HIGH", Group: folders, Doc: "The folder for all files."},
 			{Name: "partitioner.class", Type: connect.ClassOption, Default: "DefaultPartitioner", Importance: "HIGH", Group: folders, Doc: "Divides the records of a topic among folders.", Check: known(partitioners, "DefaultPartitioner", "FieldPartitioner", "TimeBasedPartitioner", "HourlyPartitioner", "DailyPartitioner")},
-			{Name: "partition.field.name", Type: connect.ListOption, Group: folders, Doc: "The fields whose values name the folders of the FieldPartitioner."},
-			{Name: "path.format", Group: folders, Doc: "The folders of the TimeBasedPartitioner, such as 'year'=YYYY/'month'=MM/'day'=dd.", Check: func(s string) error { _, err := parsePath(s); return err }},
+			{Name: "partition.field.name", Type: connect.ListOption, Group: folders, Doc: "The fields whose values the FieldPartitioner uses as folder names."},
+			{Name: "path.format", Group: folders, Doc: "The folder pattern for the TimeBasedPartitioner, such as 'year'=YYYY/'month'=MM/'day'=dd.", Check: func(s string) error { _, err := parsePath(s); return err }},
 			{Name: "partition.duration.ms", Type: connect.LongOption, Group: folders, Doc: "The TimeBasedPartitioner rounds times down to a multiple of this duration."},
-			{Name: "timezone", Default: "UTC", Group: folders, Doc: "The time zone of folders and schedules, such as Europe/Paris.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},
-			{Name: "timestamp.extractor", Default: "Wallclock", Allowed: []string{"Wallclock", "Record", "RecordField"}, Group: folders, Doc: "The time of a record: the time of writing, the record's timestamp, or a field. If folders depend on the time of writing, a crash can leave some records in two of them."},
-			{Name: "timestamp.field", Default: "timestamp", Group: folders, Doc: "The field that has the time of a record. Dots separate the names of nested fields."},
-			{Name: "directory.delim", Default: "/", Importance: "LOW", Group: folders, Doc: "The text between the names of folders."},
-			{Name: "file.delim", Default: "+", Importance: "LOW", Group: folders, Doc: "The text between the parts of a file's name."},
+			{Name: "timezone", Default: "UTC", Group: folders, Doc: "The time zone for folder names and schedules, such as Europe/Paris.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},
+			{Name: "timestamp.extractor", Default: "Wallclock", Allowed: []string{"Wallclock", "Record", "RecordField"}, Group: folders, Doc: "Where a record's time comes from: the wall clock, the record's timestamp, or a field. If folders depend on the wall clock, a crash can leave some records in two folders."},
+			{Name: "timestamp.field", Default: "timestamp", Group: folders, Doc: "The field that contains the record's time. Dots separate the names of nested fields."},
+			{Name: "directory.delim", Default: "/", Importance: "LOW", Group: folders, Doc: "The separator between folder names."},
+			{Name: "file.delim", Default: "+", Importance: "LOW", Group: folders, Doc: "The separator between the parts of a file name."},
 			{Name: "filename.offset.zero.pad.width", Type: connect.IntOption, Default: "10", Importance: "LOW", Group: folders, Doc: "The number of digits for the offset in a file's name.", Check: atLeast(1)},
 		}),
 	}
 }
 
-// storeOptions are the options of all connectors for the connection to the store.
+// storeOptions are the connection options that the sink and the source share.
 var storeOptions = []connect.Option{
-	{Name: "s3.bucket.name", Required: true, Importance: "HIGH", Group: "S3", Doc: "The bucket for the files. It has to exist."},
+	{Name: "s3.bucket.name", Required: true, Importance: "HIGH", Group: "S3", Doc: "The bucket for the files. It must already exist."},
 	{Name: "s3.region", Default: "us-west-2", Importance: "HIGH", Group: "S3", Doc: "The region of the bucket."},
 	{Name: "store.url", Importance: "HIGH", Group: "S3", Doc: "The address of a store other than Amazon S3, such as http://minio:9000.", Check: checkURL},
-	{Name: "aws.access.key.id", Group: "S3", Doc: "The access key. Without it, the connector looks for one in the environment, in ~/.aws/credentials, and in the service for the machine's role."},
-	{Name: "aws.secret.access.key", Type: connect.PasswordOption, Group: "S3", Doc: "The secret that belongs to the access key."},
-	{Name: "s3.path.style.access.enabled", Type: connect.BoolOption, Importance: "LOW", Group: "S3", Doc: "Whether the name of the bucket is in the path of addresses, and not in the host name. By default, it is in the path, unless the store is Amazon S3."},
-	{Name: "s3.part.retries", Type: connect.IntOption, Default: "3", Importance: "LOW", Group: "S3", Doc: "How often to repeat a failed request before the connector waits."},
+	{Name: "aws.access.key.id", Group: "S3", Doc: "The access key. If unset, the connector looks for one in the environment, in ~/.aws/credentials, and in the machine's IAM role."},
+	{Name: "aws.secret.access.key", Type: connect.PasswordOption, Group: "S3", Doc: "The secret access key."},
+	{Name: "s3.path.style.access.enabled", Type: connect.BoolOption, Importance: "LOW", Group: "S3", Doc: "Whether the bucket name goes in the URL path instead of the host name. By default, it goes in the path unless the store is Amazon S3."},
+	{Name: "s3.part.retries", Type: connect.IntOption, Default: "3", Importance: "LOW", Group: "S3", Doc: "How many times to retry a failed request before the connector backs off."},
 }
 
 func checkURL(s string) error {
@@ -112,7 +114,7 @@ func atLeast(least int) func(string) error {
 	}
 }
 
-// known returns a check for the classes of a package. Their names are also valid without the package.
+// known returns a check that accepts the given classes, with or without their package name.
 func known(prefix string, classes ...string) func(string) error {
 	return func(name string) error {
 		var short []string
@@ -133,14 +135,15 @@ type sink struct {
 	format     *format
 	layout     *layout
 	partitions map[connect.Partition]*partition
-	// These belong to a batch. After an error, Put gets the same batch again, and continues where it stopped.
-	done     int // the number of records that are in files, or were rejected
+	// These fields track the current batch. After an error, Put is called with the same batch and resumes where it
+	// stopped.
+	done     int // the number of records written to files or rejected
 	rejected connect.Rejected
 
 	flushSize          int
 	interval, schedule time.Duration
 	zone               *time.Location
-	memory             *memory.Pool // of all sinks
+	memory             *memory.Pool // shared by all sinks
 }
 
 func newSink(ctx context.Context, config connect.Config, pool *memory.Pool) (connect.Sink, error) {
@@ -192,7 +195,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	return rejected
 }
 
-// complete uploads the files of all partitions that are full. After an error, it continues where it stopped.
+// complete uploads the files of all partitions that are full. After an error, the next call resumes where it stopped.
 func (s *sink) complete(ctx context.Context) error {
 	uploads, ctx := errgroup.WithContext(ctx)
 	uploads.SetLimit(maxUploads)
@@ -264,8 +267,8 @@ func (s *sink) Close() error {
 	return nil
 }
 
-// due returns when files that are opened now are complete according to the clock. A schedule counts from midnight in the time
-// zone.
+// due returns the wall-clock deadline for files that are opened now. Schedules count from midnight in the configured
+// time zone.
 func (s *sink) due(now time.Time) time.Time {
 	wait := time.Duration(math.MaxInt64)
 	if s.interval > 0 && s.layout.clock() {

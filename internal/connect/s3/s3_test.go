@@ -103,7 +103,7 @@ func TestParquetLevels(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := e.write(schema, connect.NewStruct(schema).Set("id", r.ID).Set("items", []any{"invalid"})); err == nil {
-			t.Fatal("a value of the wrong type is accepted")
+			t.Fatal("a value of the wrong type was accepted")
 		}
 	}
 	if err := e.close(); err != nil {
@@ -120,7 +120,7 @@ func TestParquetLevels(t *testing.T) {
 	}
 }
 
-// flat replaces pointers with what they point to, so that values can be compared as texts.
+// flat replaces pointers with what they point to, so that values can be compared as strings.
 func flat(v any) any {
 	r := reflect.ValueOf(v)
 	switch r.Kind() {
@@ -145,7 +145,7 @@ func flat(v any) any {
 	return v
 }
 
-// TestFilesAreReadBack writes files of all formats, and compares what the source reads.
+// TestFilesAreReadBack writes files of all formats, and checks that the source reads back the same records.
 func TestFilesAreReadBack(t *testing.T) {
 	inner := structOf(connect.Field{Name: "n", Schema: optional(of(connect.TypeInt16))}, connect.Field{Name: "tags", Schema: optional(&connect.Schema{Type: connect.TypeArray, Items: of(connect.TypeString)})})
 	schema := structOf(
@@ -183,7 +183,7 @@ func TestFilesAreReadBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		encoded, err := converter.Encode(schema, value)
-		var fields map[string]any // JSON files do not have the order of the fields
+		var fields map[string]any // JSON files do not preserve field order
 		if err == nil {
 			err = json.Unmarshal(encoded, &fields)
 		}
@@ -237,7 +237,7 @@ func TestFilesAreReadBack(t *testing.T) {
 		if _, _, _, err := d.next(); !errors.Is(err, io.EOF) {
 			t.Errorf("%s: got %v after the last record", name, err)
 		}
-		// A damaged file must cause an error, at its end if not earlier, and never a crash.
+		// A corrupt file must cause an error, at the latest when its end is reached, and never a crash.
 		for i := range 100 {
 			damaged := bytes.Clone(b.Bytes()[:b.Len()-i%2])
 			damaged[i*7919%len(damaged)] ^= byte(1 + i)
@@ -273,7 +273,7 @@ func TestBatchesHaveLimitedSize(t *testing.T) {
 	}
 }
 
-// interrupted is a decoder that cannot read its second record at the first attempt.
+// interrupted is a decoder whose first attempt to read the second record fails.
 type interrupted struct{ calls int }
 
 func (i *interrupted) next() (*connect.Schema, any, int, error) {
@@ -287,7 +287,7 @@ func TestNoRecordIsReadAfterAnInterruption(t *testing.T) {
 	f := &openFile{decoder: &interrupted{}}
 	f.skip(5)
 	if _, _, _, err := f.decoder.next(); !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("got the error %v", err)
+		t.Errorf("got error %v", err)
 	}
 }
 
@@ -307,12 +307,12 @@ func TestFirstFilesStayInFullList(t *testing.T) {
 	}
 }
 
-// TestRemovedFile checks that a task looks for files again if one was removed or replaced after the task had found it.
+// TestRemovedFile checks that a task lists the files again if one is removed or replaced after the task has found it.
 func TestRemovedFile(t *testing.T) {
 	for _, response := range []minio.ErrorResponse{{Code: "NoSuchKey", StatusCode: http.StatusNotFound}, {Code: "PreconditionFailed", StatusCode: http.StatusPreconditionFailed}} {
 		var retry *connect.RetryError
 		if err := (&store{}).explain(response); !errors.As(err, &retry) {
-			t.Errorf("%v ends the task", err)
+			t.Errorf("%v is not retried", err)
 		}
 	}
 }
@@ -320,7 +320,7 @@ func TestRemovedFile(t *testing.T) {
 func TestInternalTopicsAreNotRestored(t *testing.T) {
 	all, some := &source{}, &source{topics: []string{"orders"}}
 	if !all.restores("orders") || !all.restores("other") || all.restores("__consumer_offsets") || !some.restores("orders") || some.restores("other") {
-		t.Error("the source restores other topics")
+		t.Error("the source restores the wrong topics")
 	}
 }
 
@@ -397,7 +397,7 @@ func TestFolders(t *testing.T) {
 	}
 	for _, path := range []string{"'open", "zz", "year"} {
 		if _, err := parsePath(path); err == nil {
-			t.Errorf("%s is accepted", path)
+			t.Errorf("%s was accepted", path)
 		}
 	}
 }

@@ -21,9 +21,11 @@ import (
 )
 
 const (
-	// maxRead limits the uncompressed size of the records that a source returns together. The last record can exceed it.
+	// maxRead limits the uncompressed size of the records that a source returns in one batch. The last record can
+	// exceed it.
 	maxRead = 8 << 20
-	// maxPending limits the list of files that a source still has to read. It finds the others when it has read these.
+	// maxPending limits the list of files that a source still has to read. The source lists the remaining files once it
+	// has read those.
 	maxPending = 1 << 20
 	// topicTimeout limits how long a source waits for the cluster to create or describe a topic.
 	topicTimeout = 15 * time.Second
@@ -35,47 +37,48 @@ func sourcePlugin(version string) *connect.Plugin {
 	return &connect.Plugin{
 		Class: "io.confluent.connect.s3.source.S3SourceConnector", Version: version, Source: newSource, Tasks: worker.Numbered,
 		Options: slices.Concat(storeOptions, []connect.Option{
-			{Name: "topics", Type: connect.ListOption, Importance: "HIGH", Group: files, Doc: "The topics to restore. Without it, the connector restores all topics that have files."},
-			{Name: "s3.poll.interval.ms", Type: connect.LongOption, Default: "60000", Group: files, Doc: "The time after which the connector looks for new files.", Check: atLeast(1)},
-			{Name: "record.batch.max.size", Type: connect.IntOption, Default: "1000", Importance: "LOW", Group: files, Doc: "The largest number of records that are written together.", Check: atLeast(1)},
-			{Name: "behavior.on.error", Default: "fail", Allowed: []string{"fail", "ignore"}, Group: files, Doc: "What to do with files that the connector cannot read. With \"ignore\", it logs the error, and leaves out the rest of the file."},
-			{Name: "format.bytearray.extension", Default: ".bin", Importance: "LOW", Group: files, Doc: "The ending of the names of ByteArrayFormat files."},
-			{Name: "format.bytearray.separator", Default: "\n", Importance: "LOW", Group: files, Doc: "The text after each record in ByteArrayFormat files."},
-			{Name: "topics.dir", Default: "topics", Importance: "HIGH", Group: folders, Doc: "The folder with the files."},
-			{Name: "directory.delim", Default: "/", Importance: "LOW", Group: folders, Doc: "The text between the names of folders."},
-			{Name: "file.delim", Default: "+", Importance: "LOW", Group: folders, Doc: "The text between the parts of a file's name."},
+			{Name: "topics", Type: connect.ListOption, Importance: "HIGH", Group: files, Doc: "The topics to restore. If unset, the connector restores all topics that have files."},
+			{Name: "s3.poll.interval.ms", Type: connect.LongOption, Default: "60000", Group: files, Doc: "How often the connector looks for new files.", Check: atLeast(1)},
+			{Name: "record.batch.max.size", Type: connect.IntOption, Default: "1000", Importance: "LOW", Group: files, Doc: "The maximum number of records in a batch.", Check: atLeast(1)},
+			{Name: "behavior.on.error", Default: "fail", Allowed: []string{"fail", "ignore"}, Group: files, Doc: "What to do with files that the connector cannot read. With \"ignore\", it logs the error and skips the rest of the file."},
+			{Name: "format.bytearray.extension", Default: ".bin", Importance: "LOW", Group: files, Doc: "The file extension for ByteArrayFormat files."},
+			{Name: "format.bytearray.separator", Default: "\n", Importance: "LOW", Group: files, Doc: "The separator that follows each record in ByteArrayFormat files."},
+			{Name: "topics.dir", Default: "topics", Importance: "HIGH", Group: folders, Doc: "The folder that contains the files."},
+			{Name: "directory.delim", Default: "/", Importance: "LOW", Group: folders, Doc: "The separator between folder names."},
+			{Name: "file.delim", Default: "+", Importance: "LOW", Group: folders, Doc: "The separator between the parts of a file name."},
 		}),
 	}
 }
 
-// source reads the files of some partitions. The files that belong to the same partition and are in the same folder form a series.
-// A sink writes them in the order of their offsets, so the progress in a series is a file and a number of records.
+// source reads the files of some partitions. The files that belong to the same partition and are in the same folder
+// form a series. A sink writes them in offset order, so progress through a series can be expressed as a file and a
+// record count.
 type source struct {
 	config    connect.Config
 	store     *store
 	host      worker.Host
 	positions func(source map[string]any) map[string]any
 	topics    []string       // the topics that the user has chosen; empty for all
-	root      string         // the beginning of the names of all files
+	root      string         // the prefix of all file names
 	name      *regexp.Regexp // matches the name of a file without its folder
 	due       time.Time      // when to look for new files
 
 	pending  []found             // sorted in the order in which the source reads them
 	open     *openFile           // nil if no file is open
-	done     map[string]progress // by the prefix of a series
-	needed   map[string]int32    // by topic: the number of partitions that the names of its files require
+	done     map[string]progress // by series prefix
+	needed   map[string]int32    // by topic: the number of partitions that its file names imply
 	prepared map[string]int32    // by topic: the number of partitions that it is known to have
 }
 
-// series are files whose names only differ in the offset.
+// series is a set of files whose names differ only in the offset.
 type series struct {
 	topic          string
 	partition      int32
 	prefix, suffix string
-	digits         int // the smallest number of digits of the offset
+	digits         int // the width to which the offset is padded
 }
 
-// found is a file that is not read yet.
+// found is a file that has not been read yet.
 type found struct {
 	*series
 	offset int64 // of the first record
@@ -83,17 +86,18 @@ type found struct {
 
 func (f found) name() string { return fmt.Sprintf("%s%0*d%s", f.prefix, f.digits, f.offset, f.suffix) }
 
-// progress describes how much of a series was read: all files before an offset, and some records of the file at this offset.
+// progress describes how much of a series was read: all files before an offset, and some records of the file at this
+// offset.
 type progress struct {
 	offset, records int64
-	complete        bool // the file at this offset was read to its end, too
+	complete        bool // the file at this offset has also been read completely
 }
 
 func (p progress) includes(offset int64) bool {
 	return offset < p.offset || offset == p.offset && p.complete
 }
 
-// openFile is the file that the source reads.
+// openFile is the file that the source is reading.
 type openFile struct {
 	found
 	*body
@@ -148,7 +152,8 @@ func (s *source) Poll(ctx context.Context) (records []connect.SourceRecord, err 
 	return records, nil
 }
 
-// advance stores the progress in a file in s.done, and returns a record without a topic that stores it in Kafka.
+// advance updates s.done with the progress through f, and returns a position-only record that stores the progress in
+// Kafka.
 func (s *source) advance(f *openFile, complete bool) connect.SourceRecord {
 	s.done[f.prefix] = progress{f.offset, f.records, complete}
 	return connect.SourceRecord{Source: f.place(), Position: map[string]any{"offset": f.offset, "records": f.records, "complete": complete}}
@@ -172,8 +177,8 @@ func (s *source) progress(of *series) progress {
 	return p
 }
 
-// next opens the next file, and reports whether there is one. If there is none and wait is true, it waits until the source is due to look
-// for new files.
+// next opens the next file, and reports whether there is one. If there is none and wait is true, it waits until the
+// source is due to look for new files.
 func (s *source) next(ctx context.Context, wait bool) (more bool, err error) {
 	if len(s.pending) == 0 {
 		if !wait {
@@ -204,8 +209,8 @@ func (s *source) next(ctx context.Context, wait bool) (more bool, err error) {
 	return true, nil
 }
 
-// skip skips records that an earlier task has read. After an error, the decoder only returns this error. Otherwise, it could continue
-// with the next record, and the source would repeat records or leave some out.
+// skip skips records that an earlier task has read. After an error, the decoder keeps returning that error. Otherwise,
+// it might continue with the next record, and the source would duplicate or skip records.
 func (f *openFile) skip(records int64) {
 	for f.records < records {
 		if _, _, _, err := f.decoder.next(); err != nil {
@@ -216,10 +221,10 @@ func (f *openFile) skip(records int64) {
 	}
 }
 
-// find adds the files that are not read yet to s.pending.
+// find adds the files that have not been read yet to s.pending.
 func (s *source) find(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // ends the listing
+	defer cancel() // stops the listing
 	all, other := map[series]*series{}, ""
 	for object := range s.store.client.Client.ListObjects(ctx, s.store.bucket, minio.ListObjectsOptions{Prefix: s.root, Recursive: true}) {
 		if object.Err != nil {
@@ -243,20 +248,20 @@ func (s *source) find(ctx context.Context) error {
 		s.add(found{all[one], offset}, maxPending)
 	}
 	if other != "" {
-		s.host.Logger.Warn("ignoring files that do not have the names of an S3 sink", "file", other)
+		s.host.Logger.Warn("ignoring files whose names do not match the S3 sink's naming scheme", "file", other)
 	}
 	s.sort()
 	return nil
 }
 
-// restores reports whether the source restores a topic. It never restores the internal topics of the cluster and of the worker, which have
-// files if a sink has copied all topics.
+// restores reports whether the source restores a topic. It never restores the cluster's or the worker's internal
+// topics, which have files if a sink has copied all topics.
 func (s *source) restores(topic string) bool {
 	return (len(s.topics) == 0 || slices.Contains(s.topics, topic)) && !strings.HasPrefix(topic, "__") && !s.host.HasState(topic)
 }
 
-// add adds a pending file. most is how many files the list keeps: when it has more than twice as many, add drops the last ones in the
-// order of reading. The store lists files in another order, by name, so add cannot just ignore new files when the list is full.
+// add adds a pending file. When the list grows beyond 2*most files, add keeps only the first most files in read order.
+// The store lists files in a different order, by name, so add cannot simply ignore new files once the list is full.
 func (s *source) add(f found, most int) {
 	if s.pending = append(s.pending, f); len(s.pending) > 2*most {
 		s.sort()
@@ -272,8 +277,9 @@ func (s *source) sort() {
 	})
 }
 
-// prepare creates a topic with all partitions from which its files come. If the topic exists and has fewer, it returns an error. If there
-// are transformations, which may change the topic, or if the user has chosen the number of partitions, prepare does nothing.
+// prepare creates a topic with enough partitions for all of its files. If the topic exists with fewer partitions,
+// prepare returns an error. If there are transformations, which may change the topic, or if the user has chosen the
+// number of partitions, prepare does nothing.
 func (s *source) prepare(ctx context.Context, topic string) error {
 	needed := s.needed[topic]
 	if s.prepared[topic] >= needed || s.config["transforms"] != "" || s.config["topic.creation.default.partitions"] != "" {
@@ -289,7 +295,7 @@ func (s *source) prepare(ctx context.Context, topic string) error {
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		var existing []admin.Topic
 		if existing, err = target.Topics(ctx, topic); err == nil && len(existing[0].Partitions) < int(needed) {
-			return fmt.Errorf("the topic %s has %d partitions, but its files come from %d; add the missing ones", topic, len(existing[0].Partitions), needed)
+			return fmt.Errorf("topic %s has %d partitions, but its files require %d; add the missing partitions", topic, len(existing[0].Partitions), needed)
 		}
 	}
 	if err != nil {
@@ -307,7 +313,8 @@ func (s *source) Close() error {
 	return nil
 }
 
-// parse returns the series of a file and the offset in its name, or false if no S3 sink gives files such a name.
+// parse returns the series of a file and the offset in its name, or false if the name does not match the S3 sink's
+// naming scheme.
 func (s *source) parse(file string) (one series, offset int64, ok bool) {
 	folders := strings.Split(strings.TrimPrefix(file, s.root), s.config["directory.delim"])
 	parts := s.name.FindStringSubmatch(folders[len(folders)-1])

@@ -15,9 +15,9 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// Limits of S3.
+// S3 limits.
 const (
-	minPart  = 5 << 20 // the smallest size of a part; the last part of a file can be smaller
+	minPart  = 5 << 20 // the minimum part size; the last part of a file can be smaller
 	maxParts = 9000    // S3 allows 10,000, but a file grows a little when it is closed
 	maxName  = 1024
 )
@@ -61,8 +61,8 @@ func newStore(config connect.Config) (*store, error) {
 	return &store{client, config["s3.bucket.name"], config.Int("s3.part.size")}, nil
 }
 
-// check finds out whether the connector can log in, and whether the bucket exists. It also succeeds if the access key only allows
-// writing.
+// check verifies that the connector can log in and that the bucket exists. It also succeeds if the access key only
+// allows writing.
 func (s *store) check(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -73,7 +73,8 @@ func (s *store) check(ctx context.Context) error {
 	return s.explain(found.Err)
 }
 
-// explain returns a *connect.RetryError if the problem can go away by itself, and otherwise an error that the user has to resolve.
+// explain returns a *connect.RetryError if the problem can go away by itself, and otherwise an error that the user has
+// to resolve.
 func (s *store) explain(err error) error {
 	if err == nil {
 		return nil
@@ -82,24 +83,24 @@ func (s *store) explain(err error) error {
 	case response.Code == "NoSuchBucket":
 		return fmt.Errorf("the bucket %s does not exist; create it, or correct s3.bucket.name", s.bucket)
 	case slices.Contains([]string{"InvalidAccessKeyId", "SignatureDoesNotMatch"}, response.Code):
-		return fmt.Errorf("the store refuses the access key: %w; correct aws.access.key.id and aws.secret.access.key", err)
+		return fmt.Errorf("the store rejected the access key: %w; correct aws.access.key.id and aws.secret.access.key", err)
 	case response.Code == "AccessDenied":
-		return fmt.Errorf("the access key does not allow this in the bucket %s: %w", s.bucket, err)
+		return fmt.Errorf("the access key does not allow this operation on bucket %s: %w", s.bucket, err)
 	case response.Code == "NoSuchKey" || response.StatusCode == http.StatusPreconditionFailed:
-		return &connect.RetryError{Err: fmt.Errorf("a file in the bucket %s was removed or replaced: %w", s.bucket, err)}
+		return &connect.RetryError{Err: fmt.Errorf("a file in bucket %s was removed or replaced: %w", s.bucket, err)}
 	case response.StatusCode >= 400 && response.StatusCode < 500 && !slices.Contains([]int{http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests}, response.StatusCode):
-		return fmt.Errorf("access the bucket %s: %w", s.bucket, err)
+		return fmt.Errorf("access bucket %s: %w", s.bucket, err)
 	}
-	return &connect.RetryError{Err: fmt.Errorf("access the bucket %s: %w", s.bucket, err)}
+	return &connect.RetryError{Err: fmt.Errorf("access bucket %s: %w", s.bucket, err)}
 }
 
 // object is a file in the store. Other programs see it only when it is complete.
 type object struct {
 	store  *store
 	name   string
-	buffer bytes.Buffer // what is not uploaded yet
+	buffer bytes.Buffer // data that has not been uploaded yet
 	size   int          // of the whole file so far
-	upload string       // the id of an upload in parts, or ""
+	upload string       // the multipart upload ID, or ""
 	parts  []minio.CompletePart
 	done   bool
 }
@@ -155,7 +156,7 @@ func (o *object) complete(ctx context.Context) error {
 	return s.explain(err)
 }
 
-// discard deletes the uploaded parts of a file that is not complete.
+// discard deletes the uploaded parts of an incomplete file.
 func (o *object) discard(ctx context.Context) error {
 	if o.upload == "" || o.done {
 		return nil

@@ -10,10 +10,10 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// debezium is the prefix of the names of Debezium's types for dates and times. Their values are numbers.
+// debezium is the name prefix of Debezium's date and time types. Their values are numbers.
 const debezium = "io.debezium.time."
 
-// number converts a whole number, a date or a time to the integer that files contain.
+// number converts an integer, date or time to the integer that is stored in files.
 func number(schema *connect.Schema, value any) (int64, error) {
 	switch v := value.(type) {
 	case int8:
@@ -45,11 +45,11 @@ func float(value any) (float64, error) {
 	return 0, fmt.Errorf("a value of type %T does not match the schema", value)
 }
 
-// decimalSize returns the number of digits after the point, and of all digits.
+// decimalSize returns the scale and precision of a decimal schema.
 func decimalSize(schema *connect.Schema) (scale, digits int, err error) {
 	scale, err = strconv.Atoi(schema.Parameters[connect.ScaleParameter])
 	if err != nil || scale < 0 || scale > decimalDigits {
-		return 0, 0, fmt.Errorf("decimal numbers with the scale %q do not fit into the file", schema.Parameters[connect.ScaleParameter])
+		return 0, 0, fmt.Errorf("decimals with scale %q do not fit in the file", schema.Parameters[connect.ScaleParameter])
 	}
 	digits, err = strconv.Atoi(schema.Parameters["connect.decimal.precision"])
 	if err != nil || digits > decimalDigits || digits < max(scale, 1) {
@@ -66,7 +66,7 @@ func unscaled(value any, scale, digits int) (*big.Int, error) {
 	}
 	scaled, ok := convert.Rescale(d, scale)
 	if !ok {
-		return nil, fmt.Errorf("the number %s does not fit into a column with %d digits after the point", d, scale)
+		return nil, fmt.Errorf("the number %s does not fit into a column with %d decimal places", d, scale)
 	}
 	if limit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(digits)), nil); scaled.Unscaled.CmpAbs(limit) >= 0 {
 		return nil, fmt.Errorf("the number %s has more than %d digits", d, digits)

@@ -14,15 +14,15 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// action is a change of a document.
+// action is a change to a document.
 type action struct {
-	record  int // its position in the batch
+	record  int // index in the batch
 	index   string
-	mapping map[string]any // the types of the fields; nil if the server guesses them
-	lines   []byte         // the lines of the request for this action
+	mapping map[string]any // the field types; nil if the server infers them
+	lines   []byte         // this action's lines in the bulk request
 }
 
-// refusal is a response with an error.
+// refusal is an error response.
 type refusal struct {
 	status int
 	text   string
@@ -34,14 +34,15 @@ func (r *refusal) Error() string { return fmt.Sprintf("the server answered %d: %
 func temporary(status int) bool { return status == http.StatusTooManyRequests || status >= 500 }
 
 const (
-	// maxResponse limits what the connector reads. The response for a document has about 100 bytes, or 1 KB with an error.
+	// maxResponse limits what the connector reads. The response for a document is about 100 bytes, or 1 KB with an
+	// error.
 	maxResponse = 64 << 20
-	// longestPause is the longest time that the connector waits because a server asks for it.
+	// longestPause is the longest Retry-After delay that the connector honors.
 	longestPause = 30 * time.Second
 )
 
-// send sends a request. If a node does not answer, later requests go to the next one. After a temporary error, send first waits for as
-// long as the server asks, but at most longestPause, and then returns a *connect.RetryError.
+// send sends a request. If a node does not answer, later requests go to the next one. After a temporary error, send
+// first waits for as long as the server asks, but at most longestPause, and then returns a *connect.RetryError.
 func (s *sink) send(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, s.nodes[0]+path, bytes.NewReader(body))
 	if err != nil {
@@ -77,7 +78,7 @@ func (s *sink) send(ctx context.Context, method, path string, body []byte) ([]by
 	return nil, err
 }
 
-// hasStatus reports whether the server has refused a request with a status.
+// hasStatus reports whether the server rejected a request with the given status.
 func hasStatus(err error, status int) bool {
 	var r *refusal
 	return errors.As(err, &r) && r.status == status
@@ -92,11 +93,11 @@ func (s *sink) prepare(ctx context.Context, a *action) error {
 	if hasStatus(err, http.StatusNotFound) {
 		body, _ := json.Marshal(map[string]any{"mappings": a.mapping})
 		if _, err = s.send(ctx, "PUT", "/"+a.index, body); hasStatus(err, http.StatusBadRequest) && strings.Contains(err.Error(), "already_exists") {
-			err = nil // another task was faster
+			err = nil // another task created it first
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("create the index %s: %w", a.index, err)
+		return fmt.Errorf("create index %s: %w", a.index, err)
 	}
 	s.indexes[a.index] = true
 	return nil
@@ -145,11 +146,11 @@ func (s *sink) write(ctx context.Context) error {
 			case r.Status < 300 || operation == "delete" && r.Status == http.StatusNotFound:
 			case r.Status == http.StatusConflict && operation != "update": // the same document or a newer one exists
 			case temporary(r.Status) || r.Status == http.StatusConflict:
-				// Later updates of the same document have to come after this one, so they are repeated, too.
+				// Later updates of the same document have to come after this one, so they are resent too.
 				s.actions = s.actions[i:]
 				return &connect.RetryError{Err: fmt.Errorf("a document was not written: %s: %s", r.Error.Type, r.Error.Reason)}
 			case r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden: // the document is not the cause
-				return fmt.Errorf("the user cannot write to the index %s: %s: %s", s.actions[i].index, r.Error.Type, r.Error.Reason)
+				return fmt.Errorf("the user cannot write to index %s: %s: %s", s.actions[i].index, r.Error.Type, r.Error.Reason)
 			case !s.skip:
 				s.rejected[s.actions[i].record] = fmt.Errorf("%s: %s", r.Error.Type, r.Error.Reason)
 			}

@@ -40,7 +40,7 @@ func (s *sink) action(r *connect.Record) (*action, error) {
 	} else {
 		id, err := convert.KeyText(r.Key)
 		if err != nil {
-			return nil, fmt.Errorf("%w; key.ignore=true makes each record a document of its own", err)
+			return nil, fmt.Errorf("%w; key.ignore=true makes each record a separate document", err)
 		}
 		meta["_id"] = id
 	}
@@ -59,7 +59,7 @@ func (s *sink) action(r *connect.Record) (*action, error) {
 	}
 	document, ok := plain(schema, value).(map[string]any)
 	if !ok {
-		return nil, fmt.Errorf("a document needs fields, but the record has a value of type %T; use a converter for objects, such as JsonConverter", value)
+		return nil, fmt.Errorf("a document needs fields, but the record has a value of type %T; use a converter that produces objects, such as JsonConverter", value)
 	}
 	if schema != nil && !s.indexes[a.index] && !s.config.Bool("schema.ignore") && stream == "none" {
 		a.mapping = mapping(schema)
@@ -87,7 +87,7 @@ func (a *action) add(lines ...any) error {
 	return nil
 }
 
-// plain returns a value that encoding/json writes in the way that the server expects. Dates and times are texts.
+// plain returns a value that encoding/json writes in the way that the server expects. Dates and times become strings.
 func plain(schema *connect.Schema, value any) any {
 	if t, ok := debezium.Time(schemaOrNone(schema), value); ok {
 		switch debezium.Logical(schema) {
@@ -126,7 +126,7 @@ func plain(schema *connect.Schema, value any) any {
 		return list
 	case connect.Decimal:
 		return json.Number(v.String())
-	case float32: // with the digits of the shorter type
+	case float32: // formatted with float32 precision
 		return json.Number(strconv.FormatFloat(float64(v), 'g', -1, 32))
 	}
 	return value
@@ -143,7 +143,7 @@ func schemaOrNone(schema *connect.Schema) *connect.Schema {
 
 func itemsOf(schema *connect.Schema) *connect.Schema { return schemaOrNone(schema).Items }
 
-// fieldTypes contains the types of fields in an index.
+// fieldTypes maps Connect types to index field types.
 var fieldTypes = map[connect.Type]string{
 	connect.TypeInt8: "byte", connect.TypeInt16: "short", connect.TypeInt32: "integer", connect.TypeInt64: "long",
 	connect.TypeFloat32: "float", connect.TypeFloat64: "double", connect.TypeBoolean: "boolean", connect.TypeBytes: "binary",
@@ -168,7 +168,7 @@ func mapping(schema *connect.Schema) map[string]any {
 			}
 		}
 		return map[string]any{"properties": properties}
-	case connect.TypeArray: // the type is that of the elements
+	case connect.TypeArray: // an array is mapped as its element type
 		if schema.Items != nil {
 			return mapping(schema.Items)
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/search"
 )
 
-// get returns the result of a request.
+// get returns the response body of a GET request.
 func get(t *testing.T, server *connecttest.OpenSearch, path string) string {
 	t.Helper()
 	response, err := http.Get(server.URL() + path)
@@ -31,7 +31,7 @@ func get(t *testing.T, server *connecttest.OpenSearch, path string) string {
 	return string(text)
 }
 
-// open starts the sink with the given options, and with the defaults of the others.
+// open starts the sink with the given options and defaults for the rest.
 func open(t *testing.T, server *connecttest.OpenSearch, options map[string]string) connect.Sink {
 	t.Helper()
 	plugin, config := search.Plugins("1")[0], connect.Config{"connection.url": server.URL()}
@@ -127,7 +127,7 @@ func TestSink(t *testing.T) {
 	t.Run("a crash", func(t *testing.T) { testCrash(t, server) })
 }
 
-// testCrash kills the server while records are written.
+// testCrash kills the server while records are being written.
 func testCrash(t *testing.T, server *connecttest.OpenSearch) {
 	const count = 10_000
 	broker := gregortest.Start(t)
@@ -164,7 +164,7 @@ func testCrash(t *testing.T, server *connecttest.OpenSearch) {
 		}
 		return count1(""), count1(fmt.Sprintf("?q=n:>=%d", count-1000))
 	}
-	connecttest.Eventually(t, func() bool { documents, _ := newest(); return documents > 0 }, "no document arrives")
+	connecttest.Eventually(t, func() bool { documents, _ := newest(); return documents > 0 }, "no documents arrived")
 	server.Kill()
 	write(count/2, count)
 	server.Start()

@@ -1,7 +1,7 @@
 // Package search implements a connector that writes records to OpenSearch or Elasticsearch.
 //
-// It understands the configuration of Confluent's connector. The key of a record is the id of its document, and its offset the version.
-// So the server ignores old records that the connector writes again after newer ones.
+// It accepts the same configuration as Confluent's connector. A record's key becomes the document ID and its offset the
+// document version, so the server ignores old records that the connector resends after newer ones.
 package search
 
 import (
@@ -30,20 +30,20 @@ func plugin(class, version string) *connect.Plugin {
 		Options: []connect.Option{
 			{Name: "connection.url", Type: connect.ListOption, Required: true, Importance: "HIGH", Group: server, Doc: "The addresses of the nodes, such as https://search:9200.", Check: checkURLs},
 			{Name: "connection.username", Group: server, Doc: "The user to log in as."},
-			{Name: "connection.password", Type: connect.PasswordOption, Group: server, Doc: "The password of the user."},
-			{Name: "elastic.https.ssl.truststore.location", Group: server, Doc: "A file with the certificates of the authorities that the connector trusts, as PEM, PKCS#12 or JKS.", File: connect.FileName},
-			{Name: "elastic.https.ssl.truststore.password", Type: connect.PasswordOption, Group: server, Doc: "The password of the truststore."},
+			{Name: "connection.password", Type: connect.PasswordOption, Group: server, Doc: "The user's password."},
+			{Name: "elastic.https.ssl.truststore.location", Group: server, Doc: "A file with the CA certificates that the connector trusts, in PEM, PKCS#12 or JKS format.", File: connect.FileName},
+			{Name: "elastic.https.ssl.truststore.password", Type: connect.PasswordOption, Group: server, Doc: "The truststore password."},
 			{Name: "read.timeout.ms", Type: connect.IntOption, Default: "30000", Importance: "LOW", Group: server, Doc: "How long the connector waits for a response."},
-			{Name: "bulk.size.bytes", Type: connect.LongOption, Default: "5242880", Importance: "LOW", Group: server, Doc: "The size of a request, unless a single document is larger."},
+			{Name: "bulk.size.bytes", Type: connect.LongOption, Default: "5242880", Importance: "LOW", Group: server, Doc: "The maximum size of a request. A larger document is sent on its own."},
 
-			{Name: "write.method", Default: "INSERT", Allowed: []string{"INSERT", "UPSERT"}, Importance: "HIGH", Group: documents, Doc: "Whether a record replaces the document with its key, or only the fields that it has."},
-			{Name: "key.ignore", Type: connect.BoolOption, Default: "false", Importance: "HIGH", Group: documents, Doc: "Whether each record is a document of its own. Its id then consists of the topic, the partition and the offset."},
-			{Name: "schema.ignore", Type: connect.BoolOption, Default: "false", Group: documents, Doc: "Whether the server guesses the types of fields. Otherwise, new indexes get them from the schema of the first record."},
+			{Name: "write.method", Default: "INSERT", Allowed: []string{"INSERT", "UPSERT"}, Importance: "HIGH", Group: documents, Doc: "Whether a record replaces the whole document that has its key, or only the fields that the record contains."},
+			{Name: "key.ignore", Type: connect.BoolOption, Default: "false", Importance: "HIGH", Group: documents, Doc: "Whether each record becomes a separate document, with an ID made up of the topic, partition and offset."},
+			{Name: "schema.ignore", Type: connect.BoolOption, Default: "false", Group: documents, Doc: "Whether the server infers field types. If false, new indexes take their field types from the schema of the first record."},
 			{Name: "behavior.on.null.values", Default: "FAIL", Allowed: []string{"FAIL", "IGNORE", "DELETE", "fail", "ignore", "delete"}, Group: documents, Doc: "What to do with records that have no value. DELETE removes the document with their key."},
-			{Name: "behavior.on.malformed.documents", Default: "FAIL", Allowed: []string{"FAIL", "IGNORE", "WARN", "fail", "ignore", "warn"}, Group: documents, Doc: "What to do with documents that the server refuses. IGNORE and WARN skip them, and FAIL leaves the decision to errors.tolerance."},
+			{Name: "behavior.on.malformed.documents", Default: "FAIL", Allowed: []string{"FAIL", "IGNORE", "WARN", "fail", "ignore", "warn"}, Group: documents, Doc: "What to do with documents that the server rejects. IGNORE and WARN skip them, and FAIL leaves the decision to errors.tolerance."},
 			{Name: "data.stream.type", Default: "NONE", Allowed: []string{"NONE", "LOGS", "METRICS", "none", "logs", "metrics"}, Importance: "LOW", Group: documents, Doc: "The type of the data stream to write to, instead of an index."},
-			{Name: "data.stream.dataset", Default: "${topic}", Importance: "LOW", Group: documents, Doc: "The dataset of the data stream. ${topic} stands for the topic."},
-			{Name: "data.stream.namespace", Default: "${topic}", Importance: "LOW", Group: documents, Doc: "The namespace of the data stream. ${topic} stands for the topic."},
+			{Name: "data.stream.dataset", Default: "${topic}", Importance: "LOW", Group: documents, Doc: "The dataset of the data stream. ${topic} is replaced with the topic name."},
+			{Name: "data.stream.namespace", Default: "${topic}", Importance: "LOW", Group: documents, Doc: "The namespace of the data stream. ${topic} is replaced with the topic name."},
 		},
 	}
 }
@@ -68,9 +68,10 @@ type sink struct {
 	limit   int             // bulk.size.bytes
 	upsert  bool
 	nulls   string // behavior.on.null.values
-	skip    bool   // skip documents that the server refuses
+	skip    bool   // skip documents that the server rejects
 
-	// These belong to a batch. After an error, Put gets the same batch again, and continues where it stopped.
+	// These fields track the current batch. After an error, Put is called with the same batch and resumes where it
+	// stopped.
 	actions  []*action
 	rejected connect.Rejected
 }
@@ -90,7 +91,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	for _, address := range config.List("connection.url") {
 		s.nodes = append(s.nodes, strings.TrimSuffix(address, "/"))
 	}
-	_, err = s.send(ctx, "GET", "/", nil) // finds a wrong password immediately
+	_, err = s.send(ctx, "GET", "/", nil) // detects a wrong password early
 	return s, err
 }
 

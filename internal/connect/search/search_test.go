@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/search"
 )
 
-// TestMissingPermissionStopsTask checks that Put fails if the user may not write to an index. If Put skipped the documents instead,
-// they would be lost.
+// TestMissingPermissionStopsTask checks that Put fails if the user lacks write permission on an index. If Put skipped
+// the documents instead, they would be lost.
 func TestMissingPermissionStopsTask(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/_bulk" {

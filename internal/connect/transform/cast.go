@@ -20,8 +20,8 @@ var castTypes = map[string]connect.Type{
 	"float32": connect.TypeFloat32, "float64": connect.TypeFloat64, "boolean": connect.TypeBoolean, "string": connect.TypeString,
 }
 
-// newCast converts fields, or whole values, to another type. Like Java, it cuts off the upper bits of integers that are
-// too large.
+// newCast converts fields, or whole values, to another type. Like Java, it drops the high bits of integers that are too
+// large.
 func newCast(o *options, p part) function {
 	types := map[string]connect.Type{} // by field; the empty name stands for the whole value
 	for _, item := range o.requiredList("spec") {
@@ -107,7 +107,7 @@ func castSchema(s *connect.Schema, t connect.Type) (*connect.Schema, error) {
 	return &result, err
 }
 
-// cast converts a value to the type t. schema is the value's present schema, or nil.
+// cast converts a value to the type t. schema is the value's current schema, or nil.
 func cast(schema *connect.Schema, t connect.Type, value any) (any, error) {
 	switch v := value.(type) {
 	case nil:
@@ -195,8 +195,8 @@ func toFloat(value any) float64 {
 	return float64(toInteger(value, 64))
 }
 
-// toInteger returns the integer part of a number. As in Java, an integer loses its upper bits, and a floating-point number
-// that is too large for the given number of bits becomes the largest integer.
+// toInteger returns the integer part of a number. As in Java, an integer loses its high bits, and a floating-point
+// number that is too large for the given number of bits is clamped to the integer range.
 func toInteger(value any, bits int) int64 {
 	switch v := value.(type) {
 	case bool:
@@ -227,7 +227,7 @@ func toInteger(value any, bits int) int64 {
 // integerPart returns the lowest 64 bits of the integer part.
 func integerPart(d connect.Decimal) int64 {
 	switch {
-	case d.Scale <= -64 || d.Scale > d.Unscaled.BitLen(): // a multiple of 10^64, which has 64 zero bits at the end, or a number below 1
+	case d.Scale <= -64 || d.Scale > d.Unscaled.BitLen(): // a multiple of 10^64 (low 64 bits zero), or less than 1
 		return 0
 	case d.Scale == 0:
 		return lowBits(d.Unscaled)

@@ -9,22 +9,22 @@ import (
 	"unicode/utf8"
 )
 
-// dateFormat is a pattern of Java's SimpleDateFormat, such as yyyy-MM-dd'T'HH:mm:ss. All times are in UTC.
+// dateFormat is a Java SimpleDateFormat pattern, such as yyyy-MM-dd'T'HH:mm:ss. All times are in UTC.
 type dateFormat struct {
 	pattern string
 	parts   []datePart
 }
 
-// datePart is a text, or a letter that stands for a part of the time.
+// datePart is either literal text or a pattern letter.
 type datePart struct {
 	text   string
-	letter byte // 0 for a text
-	width  int  // how often the pattern repeats the letter
+	letter byte // 0 for literal text
+	width  int  // how many times the pattern repeats the letter
 }
 
 const dateLetters = "yMdHkKhmsSaEDuwzZX"
 
-// quotedText matches a text in quotation marks, which stands for itself. Two quotation marks in it stand for one.
+// quotedText matches literal text in single quotes. Within it, two single quotes stand for one.
 var quotedText = regexp.MustCompile(`^'([^']|'')*'`)
 
 func parseDateFormat(pattern string) (*dateFormat, error) {
@@ -106,8 +106,7 @@ func (p datePart) format(t time.Time) string {
 	return fmt.Sprintf("%0*d", p.width, number)
 }
 
-// week returns the number of the week as in the United States: a week begins on Sunday, and the week of January 1 is the
-// first one.
+// week returns the US week number: weeks begin on Sunday, and the first week is the one that contains January 1.
 func week(t time.Time) int {
 	if saturday := t.AddDate(0, 0, int(time.Saturday-t.Weekday())); saturday.Year() > t.Year() {
 		return 1
@@ -155,8 +154,8 @@ func (p datePart) isNumber() bool {
 	return p.letter != 0 && strings.IndexByte("aEzZX", p.letter) < 0 && (p.letter != 'M' || p.width < 3)
 }
 
-// parse stores the part at the beginning of s in d, and returns the rest of s. adjacent says whether the next part is a number, too.
-// Then this one has exactly the width of the pattern.
+// parse stores the part at the beginning of s in d, and returns the rest of s. adjacent is true if the next part is
+// also a number, in which case this part consumes at most p.width digits.
 func (p datePart) parse(s string, adjacent bool, d *parsedDate) (rest string, ok bool) {
 	if p.letter == 0 {
 		return strings.CutPrefix(s, p.text)

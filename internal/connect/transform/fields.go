@@ -47,7 +47,7 @@ func newExtractField(o *options, p part) function {
 	}
 }
 
-// parsePath splits a path such as a.b. A name with dots is in backticks: a.`b.c`.
+// parsePath splits a path such as a.b. A name that contains dots is quoted in backticks: a.`b.c`.
 func parsePath(s string) ([]string, error) {
 	var path []string
 	for {
@@ -70,7 +70,7 @@ func parsePath(s string) ([]string, error) {
 	}
 }
 
-// newFlatten moves the fields of nested structs and maps to the outermost one.
+// newFlatten moves the fields of nested structs and maps to the top level.
 func newFlatten(o *options, p part) function {
 	delimiter := o.text("delimiter", ".")
 	schemas := derived{}
@@ -112,7 +112,8 @@ func flattenMap(flat map[string]any, prefix, delimiter string, m map[string]any)
 	}
 }
 
-// flattenFields appends the fields of a struct's schema to flat. optional says whether the struct can be missing, and ifNull is its default.
+// flattenFields appends the fields of a struct's schema to flat. optional says whether the struct can be missing, and
+// ifNull is its default.
 func flattenFields(flat []connect.Field, prefix, delimiter string, schema *connect.Schema, optional bool, ifNull any) ([]connect.Field, error) {
 	for _, f := range schema.Fields {
 		field := *f.Schema
@@ -155,7 +156,7 @@ func flattenValues(flat []any, schema *connect.Schema, s *connect.Struct) []any 
 func newHeaderFrom(o *options, p part) function {
 	names, headers := o.requiredList("fields"), o.requiredList("headers")
 	if len(names) != len(headers) {
-		o.invalid("headers", o.config["headers"], "it needs as many headers as there are fields")
+		o.invalid("headers", o.config["headers"], "specify one header per field")
 	}
 	if _, ok := o.config["operation"]; !ok {
 		o.required("operation")
@@ -254,7 +255,7 @@ func newInsertField(o *options, p part) function {
 			return nil, err
 		}
 		if fromSink && r.Offset == nil {
-			return nil, fmt.Errorf("offset.field needs a sink connector: the records of a source have no offset yet")
+			return nil, fmt.Errorf("offset.field needs a sink connector: source records do not have an offset yet")
 		}
 		if s == nil {
 			m = cloneMap(m)
@@ -327,7 +328,7 @@ func newMaskField(o *options, p part) function {
 	}
 }
 
-// mask returns an empty value or zero, of the same type as the value that it replaces.
+// mask returns the zero or empty value of the same type as value.
 func mask(value any) (any, error) {
 	switch v := value.(type) {
 	case string:
@@ -405,7 +406,7 @@ func newReplaceField(o *options, p part) function {
 // fieldChange removes and renames fields.
 type fieldChange struct {
 	only    []string          // if not empty, all other fields are removed
-	names   map[string]string // the new names of fields; "" removes a field
+	names   map[string]string // maps old field names to new ones; "" removes a field
 	schemas derived
 }
 

@@ -18,7 +18,7 @@ func (p part) get(r *connect.Record) (*connect.Schema, any) {
 	return r.ValueSchema, r.Value
 }
 
-// set returns a copy of the record with another key or value.
+// set returns a copy of the record with its key or value replaced.
 func (p part) set(r *connect.Record, schema *connect.Schema, value any) *connect.Record {
 	changed := *r
 	if p {
@@ -50,12 +50,12 @@ func describe(value any) string {
 	return fmt.Sprintf("a value of type %T", value)
 }
 
-// defaults is true if null becomes the default of the field (replace.null.with.default).
+// defaults reports whether null is replaced with the field's default (replace.null.with.default).
 type defaults bool
 
 func (o *options) defaults() defaults { return defaults(o.bool("replace.null.with.default", true)) }
 
-// value returns the value of a field by its position.
+// value returns the value of the field at index i.
 func (d defaults) value(s *connect.Struct, i int) any {
 	if s.Values[i] == nil && bool(d) {
 		return s.Schema.Fields[i].Schema.Default
@@ -63,8 +63,8 @@ func (d defaults) value(s *connect.Struct, i int) any {
 	return s.Values[i]
 }
 
-// copyStruct returns a struct with another schema and the values of s. If the schema has more fields than s, the caller has to append their
-// values.
+// copyStruct returns a struct with the given schema and the values of s. If the schema has more fields than s, the
+// caller has to append their values.
 func (d defaults) copyStruct(s *connect.Struct, schema *connect.Schema) *connect.Struct {
 	result := &connect.Struct{Schema: schema, Values: make([]any, len(s.Values), len(schema.Fields))}
 	for i := range s.Values {
@@ -73,8 +73,8 @@ func (d defaults) copyStruct(s *connect.Struct, schema *connect.Schema) *connect
 	return result
 }
 
-// field returns the value of a field, and its schema if there is one. ok is false if a struct has no such field. A map
-// has all fields; those that are missing are null.
+// field returns the value of a field, and its schema if there is one. ok is false if a struct has no such field. For a
+// map, ok is always true and a missing field is null.
 func (d defaults) field(s *connect.Struct, m map[string]any, name string) (schema *connect.Schema, value any, ok bool) {
 	if s == nil {
 		return nil, m[name], true
@@ -88,10 +88,10 @@ func (d defaults) field(s *connect.Struct, m map[string]any, name string) (schem
 
 func unknownField(name string) error { return fmt.Errorf("there is no field %q", name) }
 
-// maxSchemas is the number of schemas that a transformation keeps.
+// maxSchemas is the number of schemas that a transformation caches.
 const maxSchemas = 16
 
-// derived keeps the schema that a transformation derives from each schema of its input.
+// derived caches the output schema that a transformation derives from each input schema.
 type derived map[*connect.Schema]*connect.Schema
 
 func (d derived) get(schema *connect.Schema, derive func(*connect.Schema) (*connect.Schema, error)) (*connect.Schema, error) {
@@ -125,7 +125,7 @@ func withFields(schema *connect.Schema, fields []connect.Field) (*connect.Schema
 
 var errNoSchema = errors.New("a schema is required")
 
-// cloneMap returns a copy of a map that can be changed.
+// cloneMap returns a mutable copy of m, even if m is nil.
 func cloneMap(m map[string]any) map[string]any {
 	if m == nil {
 		return map[string]any{}

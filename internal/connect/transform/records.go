@@ -46,11 +46,11 @@ func newHasHeaderKey(o *options) predicate {
 	}
 }
 
-// matchTimeout limits how long the comparison of one topic name with a regular expression may take.
+// matchTimeout limits how long it may take to match one topic name against a regular expression.
 const matchTimeout = time.Second
 
-// wholeName compiles a regular expression that matches whole names. Java's expressions can look ahead and behind, which
-// package regexp does not support.
+// wholeName compiles a regular expression that matches whole names. Java's regular expressions allow lookahead and
+// lookbehind, which package regexp does not support.
 func wholeName(o *options, option string) *regexp2.Regexp {
 	expression := o.required(option)
 	if _, err := regexp2.Compile(expression, regexp2.None); err != nil { // an expression such as a)|(b is valid only inside the group below
@@ -75,7 +75,7 @@ func newTopicNameMatches(o *options) predicate {
 	}
 }
 
-// maxTopics is the number of topics for which a transformation keeps the result of a regular expression.
+// maxTopics is the number of topics for which a transformation caches the result of a regular expression.
 const maxTopics = 1000
 
 func remember[V any](results map[string]V, topic string, result V) {
@@ -113,10 +113,10 @@ func newRegexRouter(o *options) function {
 	}
 }
 
-// references matches the special parts of a replacement in Java: \x stands for x, $1 and ${name} for groups.
+// references matches the special sequences in a Java replacement string: \x stands for x, $1 and ${name} for groups.
 var references = regexp.MustCompile(`\\(.)|\$\{(\w+)\}|\$(\d+)|[\\$]`)
 
-// expand returns the replacement, in which the groups of the match have replaced the references to them.
+// expand returns the replacement string with its group references expanded from match.
 func expand(match *regexp2.Match, replacement string) (string, error) {
 	var err error
 	result := references.ReplaceAllStringFunc(replacement, func(reference string) string {

@@ -12,7 +12,7 @@ import (
 type timestampConverter struct {
 	target    string
 	format    *dateFormat   // nil if the option is not set
-	precision time.Duration // the unit of timestamps that are numbers
+	precision time.Duration // the unit of numeric timestamps
 }
 
 func newTimestampConverter(o *options, p part) function {
@@ -78,7 +78,7 @@ func newTimestampConverter(o *options, p part) function {
 	}
 }
 
-// schema returns the schema of the results for values with the schema old.
+// schema returns the output schema for the given input schema.
 func (c timestampConverter) schema(old *connect.Schema) *connect.Schema {
 	var s *connect.Schema
 	switch c.target {
@@ -134,7 +134,7 @@ func (c timestampConverter) parse(value any) (time.Time, error) {
 		return time.UnixMilli(v / int64(time.Millisecond/c.precision)).UTC(), nil
 	case string:
 		if c.format == nil {
-			return time.Time{}, errors.New(`the option "format" is needed to parse strings`)
+			return time.Time{}, errors.New(`the "format" option is required to parse strings`)
 		}
 		return c.format.parse(v)
 	}

@@ -1,5 +1,5 @@
-// Package transform implements the single message transformations of Kafka Connect, which change records one by one
-// between a connector and Kafka.
+// Package transform implements Kafka Connect's single message transformations, which modify records one at a time as
+// they pass between a connector and Kafka.
 package transform
 
 import (
@@ -20,7 +20,7 @@ type predicate func(*connect.Record) bool
 
 const javaPackage = "org.apache.kafka.connect.transforms."
 
-// functions contains the constructors of the transformations with a single class, by its name.
+// functions contains the constructors for transformations that have a single class, keyed by class name.
 var functions = map[string]func(*options) function{
 	"DropHeaders":     newDropHeaders,
 	"Filter":          newFilter,
@@ -30,7 +30,7 @@ var functions = map[string]func(*options) function{
 	"ValueToKey":      newValueToKey,
 }
 
-// partFunctions contains the constructors of the transformations that have one class for keys and one for values, such as
+// partFunctions contains the constructors for transformations that have one class for keys and one for values, such as
 // Cast$Key and Cast$Value.
 var partFunctions = map[string]func(*options, part) function{
 	"Cast":               newCast,
@@ -61,7 +61,7 @@ type step struct {
 	negate bool
 }
 
-// Error is an error of a transformation.
+// Error is an error returned by a transformation.
 type Error struct {
 	Class string // the Java class of the transformation
 	Err   error
@@ -70,7 +70,7 @@ type Error struct {
 func (e *Error) Error() string { return e.Class + ": " + e.Err.Error() }
 func (e *Error) Unwrap() error { return e.Err }
 
-// New returns the transformations that the configuration of a connector describes.
+// New returns the transformations that a connector's configuration describes.
 func New(config map[string]string) (Chain, error) {
 	conditions := map[string]predicate{}
 	var errs []error
@@ -132,7 +132,7 @@ func Classes() []string {
 }
 
 // Apply returns the changed record, or nil if a transformation dropped it. It does not modify its argument. All errors
-// have the type *Error.
+// are of type *Error.
 func (c Chain) Apply(r *connect.Record) (*connect.Record, error) {
 	for _, s := range c {
 		if s.only != nil && s.only(r) == s.negate {
@@ -149,7 +149,7 @@ func (c Chain) Apply(r *connect.Record) (*connect.Record, error) {
 	return r, nil
 }
 
-// options reads the configuration of a transformation, and collects errors.
+// options reads a transformation's configuration and collects errors.
 type options struct {
 	prefix string
 	config map[string]string // without the prefix
@@ -191,8 +191,8 @@ func (o *options) bool(name string, ifUnset bool) bool {
 	}
 }
 
-// oneOf returns the value of an option, or the first of the allowed values if the option is not set. It adds an error if the
-// value is not allowed.
+// oneOf returns the value of an option, or the first of the allowed values if the option is not set. It adds an error
+// if the value is not allowed.
 func (o *options) oneOf(name string, allowed ...string) string {
 	value, ok := o.config[name]
 	if !ok {

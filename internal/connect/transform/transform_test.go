@@ -37,7 +37,7 @@ func TestTransformationsMatchJava(t *testing.T) {
 		}
 		if line.Error != "" {
 			if err == nil {
-				t.Errorf("%s %v: accepts\n%s\nJava: %s", name, line.Config, before, line.Message)
+				t.Errorf("%s %v: accepted\n%s\nJava: %s", name, line.Config, before, line.Message)
 			}
 			continue
 		}
@@ -61,7 +61,7 @@ func differs(line recorded.Line) string {
 	case strings.HasPrefix(name, "SetSchemaMetadata$") && line.Message == "Cannot list fields on non-struct type":
 		return "Java changes only the schemas of structs"
 	case strings.HasPrefix(name, "Cast$") && !strings.Contains(line.Config["spec"], ":") && strings.Contains(string(line.Input), `{"schema":{"type":"int64","optional":false,"name":"org.apache.kafka.connect.data.Timestamp"`):
-		return "Java leaves the name of the logical type, although the type no longer matches it"
+		return "Java keeps the logical type's name even though the type no longer matches it"
 	}
 	return ""
 }

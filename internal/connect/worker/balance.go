@@ -8,13 +8,14 @@ import (
 
 // Balancing tasks
 //
-// The simple way to divide tasks among workers is to stop all tasks and assign them again. Each change would then interrupt
-// every connector. So a running task stays where it is, unless its worker has too many. In that case the worker stops it
-// first, and another worker gets it in a second round, because it must not run on both at the same time.
+// The simple way to divide tasks among workers is to stop all tasks and assign them again. Each change would then
+// interrupt every connector. Instead, a running task stays where it is, unless its worker has too many. In that case
+// the worker stops it first, and another worker gets it in a second round, because it must not run on both at the same
+// time.
 //
-// A worker that restarts is away only for a moment. If the other workers took over its tasks immediately, there would be
-// two interruptions instead of one. So the tasks of a worker that has disappeared wait for a while. If a worker stops
-// cleanly, its tasks do not wait: its status records show that they have stopped.
+// A restarting worker is only gone briefly. If the other workers took over its tasks immediately, there would be two
+// interruptions instead of one, so the reassignment of a missing worker's tasks is delayed. There is no delay if a
+// worker stops cleanly, because its status records show that its tasks have stopped.
 
 // taskID identifies a task of a connector.
 type taskID struct {
@@ -28,20 +29,20 @@ func (t taskID) compare(other taskID) int {
 
 // balancer divides the tasks among the members of a group. Only the leader of the group uses it.
 type balancer struct {
-	delay    time.Duration     // how long the tasks of a member that has disappeared wait
-	owners   map[taskID]string // the member of each task after the last round
-	deadline time.Time         // when other members get the tasks that wait; zero if no task waits
+	delay    time.Duration     // how long to delay reassigning a missing member's tasks
+	owners   map[taskID]string // the owner of each task after the last round
+	deadline time.Time         // when the delayed tasks are reassigned; zero if there are none
 }
 
-// share is the change to the tasks of one member in a round.
+// share is the change to one member's tasks in a rebalance round.
 type share struct {
-	Assigned []taskID      `json:"assigned"` // in addition to the tasks that the member has
-	Revoked  []taskID      `json:"revoked"`  // the member stops them, and joins again
-	Delay    time.Duration `json:"delay"`    // if not 0, the member joins again after this time
+	Assigned []taskID      `json:"assigned"` // in addition to the tasks that the member already has
+	Revoked  []taskID      `json:"revoked"`  // the member stops these tasks and rejoins
+	Delay    time.Duration `json:"delay"`    // if not 0, the member rejoins after this delay
 }
 
-// assign divides the tasks among the members. The map held contains the tasks that each member runs. The function released
-// reports whether the last owner of a task has stopped it cleanly.
+// assign divides the tasks among the members. The held map lists the tasks that each member is running. The released
+// callback reports whether a task's last owner stopped it cleanly.
 func (b *balancer) assign(now time.Time, tasks []taskID, held map[string][]taskID, released func(taskID) bool) map[string]*share {
 	shares := map[string]*share{}
 	holders := map[taskID]int{}
@@ -81,7 +82,7 @@ func (b *balancer) assign(now time.Time, tasks []taskID, held map[string][]taskI
 		for _, s := range shares {
 			s.Delay = b.deadline.Sub(now)
 		}
-		for t, owner := range b.owners { // the tasks that wait keep their owner
+		for t, owner := range b.owners { // delayed tasks keep their owner
 			if exists[t] && holders[t] == 0 && owners[t] == "" {
 				owners[t] = owner
 			}
@@ -91,8 +92,8 @@ func (b *balancer) assign(now time.Time, tasks []taskID, held map[string][]taskI
 	return shares
 }
 
-// unowned returns the tasks that no member runs and that can be assigned. waiting reports whether there are others, whose
-// owner has disappeared and may come back.
+// unowned returns the tasks that no member runs and that can be assigned. waiting reports whether any other tasks are
+// delayed because their owner has disappeared and may come back.
 func (b *balancer) unowned(now time.Time, tasks []taskID, holders map[taskID]int, members map[string]*share, released func(taskID) bool) (free []taskID, waiting bool) {
 	var lost []taskID
 	for _, t := range tasks {

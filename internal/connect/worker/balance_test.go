@@ -11,8 +11,9 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// TestBalanceConverges changes the members and the tasks of a group at random. After each change, the group must need only
-// a few rounds until each task runs exactly once and all members have about the same number.
+// TestBalanceConverges changes the members and the tasks of a group at random. After each change, the group must
+// converge within a few rounds, so that each task runs exactly once and all members have about the same number of
+// tasks.
 func TestBalanceConverges(t *testing.T) {
 	for seed := range uint64(2000) {
 		random := rand.New(rand.NewPCG(seed, 1))
@@ -58,7 +59,7 @@ func TestBalanceConverges(t *testing.T) {
 func balanceOnce(t *testing.T, b *balancer, now *time.Time, tasks []taskID, held map[string][]taskID, stopped map[taskID]bool) (again bool) {
 	shares := b.assign(*now, tasks, held, func(task taskID) bool { return stopped[task] })
 	running := map[taskID]bool{}
-	for member := range held { // also tasks that this round revokes: they run until their member has stopped them
+	for member := range held { // includes revoked tasks, which run until their member stops them
 		for _, task := range held[member] {
 			running[task] = true
 		}
@@ -66,7 +67,7 @@ func balanceOnce(t *testing.T, b *balancer, now *time.Time, tasks []taskID, held
 	for member, s := range shares {
 		for _, task := range s.Assigned {
 			if running[task] {
-				t.Fatalf("%v was assigned to %s while it still ran", task, member)
+				t.Fatalf("%v was assigned to %s while it was still running", task, member)
 			}
 			running[task] = true
 		}
@@ -92,7 +93,7 @@ func checkBalance(t *testing.T, seed uint64, tasks []taskID, held map[string][]t
 		least, most = min(least, len(list)), max(most, len(list))
 		for _, task := range list {
 			if !slices.Contains(tasks, task) {
-				t.Fatalf("seed %d: %v was deleted but still runs", seed, task)
+				t.Fatalf("seed %d: %v was deleted but is still running", seed, task)
 			}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/transform"
 )
 
-// Names of groups of options, as user interfaces show them.
+// Option group names, as shown in user interfaces.
 const (
 	commonGroup    = "Common"
 	transformGroup = "Transforms"
@@ -27,16 +27,16 @@ const (
 	topicGroup     = "Topic Creation"
 )
 
-// commonOptions are the options of all connectors.
+// commonOptions are the options that every connector has.
 var commonOptions = []connect.Option{
 	{Name: "name", Required: true, Importance: "HIGH", Group: commonGroup, DisplayName: "Connector name", Doc: "A name that is unique in the group of workers.", Check: checkName},
 	{Name: "connector.class", Type: connect.ClassOption, Required: true, Importance: "HIGH", Group: commonGroup, DisplayName: "Connector class", Doc: "The kind of connector."},
-	{Name: "tasks.max", Type: connect.IntOption, Default: "1", Importance: "HIGH", Group: commonGroup, DisplayName: "Tasks max", Doc: "The largest number of tasks for this connector.", Check: checkTasks},
-	{Name: "key.converter", Type: connect.ClassOption, Importance: "LOW", Group: commonGroup, DisplayName: "Key converter class", Doc: "Converts the keys of records. Without it, the worker's converter does."},
-	{Name: "value.converter", Type: connect.ClassOption, Importance: "LOW", Group: commonGroup, DisplayName: "Value converter class", Doc: "Converts the values of records. Without it, the worker's converter does."},
-	{Name: "header.converter", Type: connect.ClassOption, Importance: "LOW", Group: commonGroup, DisplayName: "Header converter class", Doc: "Converts the headers of records. Without it, the worker's converter does."},
-	{Name: "transforms", Type: connect.ListOption, Importance: "LOW", Group: transformGroup, DisplayName: "Transforms", Doc: "Names for the transformations of records, in the order in which they are applied."},
-	{Name: "predicates", Type: connect.ListOption, Importance: "LOW", Group: transformGroup, DisplayName: "Predicates", Doc: "Names for the predicates that decide which records are transformed."},
+	{Name: "tasks.max", Type: connect.IntOption, Default: "1", Importance: "HIGH", Group: commonGroup, DisplayName: "Tasks max", Doc: "The maximum number of tasks for this connector.", Check: checkTasks},
+	{Name: "key.converter", Type: connect.ClassOption, Importance: "LOW", Group: commonGroup, DisplayName: "Key converter class", Doc: "The converter for record keys. Defaults to the worker's converter."},
+	{Name: "value.converter", Type: connect.ClassOption, Importance: "LOW", Group: commonGroup, DisplayName: "Value converter class", Doc: "The converter for record values. Defaults to the worker's converter."},
+	{Name: "header.converter", Type: connect.ClassOption, Importance: "LOW", Group: commonGroup, DisplayName: "Header converter class", Doc: "The converter for record headers. Defaults to the worker's converter."},
+	{Name: "transforms", Type: connect.ListOption, Importance: "LOW", Group: transformGroup, DisplayName: "Transforms", Doc: "Aliases for the transformations to apply to records, in order."},
+	{Name: "predicates", Type: connect.ListOption, Importance: "LOW", Group: transformGroup, DisplayName: "Predicates", Doc: "Aliases for the predicates that decide which records are transformed."},
 	{Name: "errors.tolerance", Default: "none", Allowed: []string{"none", "all"}, Group: errorGroup, DisplayName: "Error tolerance", Doc: "With \"all\", a task skips records that it cannot process. With \"none\", it stops."},
 	{Name: "errors.log.enable", Type: connect.BoolOption, Default: "false", Group: errorGroup, DisplayName: "Log errors", Doc: "Whether to log each record that cannot be processed."},
 	{Name: "errors.log.include.messages", Type: connect.BoolOption, Default: "false", Group: errorGroup, DisplayName: "Log error details", Doc: "Whether the log contains the content of records that cannot be processed."},
@@ -45,13 +45,13 @@ var commonOptions = []connect.Option{
 var sinkOptions = []connect.Option{
 	{Name: "topics", Type: connect.ListOption, Importance: "HIGH", Group: commonGroup, DisplayName: "Topics", Doc: "The topics that the sink reads."},
 	{Name: "topics.regex", Importance: "HIGH", Group: commonGroup, DisplayName: "Topics regex", Doc: "The sink reads all topics whose whole name matches this regular expression.", Check: func(s string) error { _, err := regexp.Compile(s); return err }},
-	{Name: "errors.deadletterqueue.topic.name", Group: errorGroup, DisplayName: "Dead letter queue topic name", Doc: "A topic for the records that the sink cannot process. It needs errors.tolerance=all."},
-	{Name: "errors.deadletterqueue.topic.replication.factor", Type: connect.IntOption, Default: "-1", Group: errorGroup, DisplayName: "Dead letter queue topic replication factor", Doc: "The number of replicas if the worker creates the topic of the dead letter queue; -1 means the default of the cluster."},
-	{Name: "errors.deadletterqueue.context.headers.enable", Type: connect.BoolOption, Default: "false", Group: errorGroup, DisplayName: "Enable error context headers", Doc: "Whether the records in the dead letter queue get headers that say what went wrong."},
+	{Name: "errors.deadletterqueue.topic.name", Group: errorGroup, DisplayName: "Dead letter queue topic name", Doc: "A topic for the records that the sink cannot process. Requires errors.tolerance=all."},
+	{Name: "errors.deadletterqueue.topic.replication.factor", Type: connect.IntOption, Default: "-1", Group: errorGroup, DisplayName: "Dead letter queue topic replication factor", Doc: "The replication factor to use if the worker creates the dead letter queue topic; -1 means the cluster default."},
+	{Name: "errors.deadletterqueue.context.headers.enable", Type: connect.BoolOption, Default: "false", Group: errorGroup, DisplayName: "Enable error context headers", Doc: "Whether to add headers that describe the error to records in the dead letter queue."},
 }
 
 var sourceOptions = []connect.Option{
-	{Name: "topic.creation.groups", Type: connect.ListOption, Importance: "LOW", Group: topicGroup, DisplayName: "Topic creation groups", Doc: "Names for groups of topics that get settings of their own when the worker creates them."},
+	{Name: "topic.creation.groups", Type: connect.ListOption, Importance: "LOW", Group: topicGroup, DisplayName: "Topic creation groups", Doc: "Names for groups of topics that get their own settings when the worker creates them."},
 	{Name: "exactly.once.support", Default: "requested", Allowed: []string{"requested", "required"}, Group: "Exactly Once Support", DisplayName: "Exactly once support", Doc: "With \"required\", the connector does not start if the worker does not use transactions."},
 }
 
@@ -62,8 +62,8 @@ func checkName(name string) error {
 	return nil
 }
 
-// MaxTasks limits the tasks of a connector, each of which has connections and buffers. The leader plans all of them
-// together, so a mistyped number could otherwise take down one worker after the other.
+// MaxTasks limits the number of tasks per connector, because each task has its own connections and buffers. The leader
+// plans all of them together, so a mistyped number could otherwise take down one worker after another.
 const MaxTasks = 1000
 
 func checkTasks(text string) error {
@@ -73,8 +73,9 @@ func checkTasks(text string) error {
 	return nil
 }
 
-// plugin returns the plugin for a configuration. As in Kafka Connect, the value of connector.class can lack the package, and then
-// also the ending "Connector". A source and a sink can have the same class: a configuration with topics is for the sink.
+// plugin returns the plugin for a configuration. As in Kafka Connect, the value of connector.class may omit the
+// package, in which case it may also omit the "Connector" suffix. A source and a sink can have the same class: a
+// configuration that specifies topics selects the sink.
 func (o Options) plugin(config map[string]string) (found *connect.Plugin) {
 	class, isSink := config["connector.class"], config["topics"]+config["topics.regex"] != ""
 	for _, p := range o.Plugins {
@@ -90,8 +91,8 @@ func (o Options) plugin(config map[string]string) (found *connect.Plugin) {
 	return found
 }
 
-// options returns all options of a kind of connector: the common options, and its own, which replace common options with the
-// same name.
+// options returns all options of a plugin: the common options plus its own, which override common options of the same
+// name.
 func options(p *connect.Plugin) []connect.Option {
 	if p == nil {
 		return commonOptions
@@ -128,18 +129,18 @@ func (p problems) Error() string {
 	return fmt.Sprintf("Connector configuration is invalid and contains the following %d error(s):%s\nYou can also find the above list of errors at the endpoint `/connector-plugins/{connectorType}/config/validate`", count, lines.String())
 }
 
-// check returns the configuration of a connector with all defaults and without placeholders, and its errors. secrets contains
-// the values that have replaced the placeholders.
+// check returns a connector's configuration with defaults applied and placeholders resolved, along with any errors in
+// it. secrets contains the resolved placeholder values.
 func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *connect.Plugin, secrets []string, found problems) {
 	config, found = connect.Config{}, problems{}
 	for key, value := range w.options.Defaults {
-		// The options of the worker's converter do not apply to another converter.
+		// The options of the worker's converter do not apply to a different converter.
 		if converter, _, own := strings.Cut(key, ".converter."); own && raw[converter+".converter"] != "" {
 			continue
 		}
 		config[key] = value
 	}
-	provided := map[string]bool{} // whether the value of an option has placeholders
+	provided := map[string]bool{} // whether an option's value contains placeholders
 	for key, value := range raw {
 		resolved, hidden, err := w.provide(value)
 		secrets = append(secrets, hidden...)
@@ -148,11 +149,11 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 		}
 		config[key], provided[key] = resolved, resolved != value
 		if connectsToCluster(key) {
-			found[key] = append(found[key], fmt.Sprintf("Configuration %s is not supported: connectors use the connection of the worker. Remove it.", key))
+			found[key] = append(found[key], fmt.Sprintf("Configuration %s is not supported: connectors use the worker's connection. Remove it.", key))
 		}
 	}
-	// invalid adds a problem with an option, or with those that begin with its name. The text must not reveal what
-	// placeholders stand for.
+	// invalid records a problem with an option, or with the options that its name prefixes. The message must not reveal
+	// resolved placeholder values.
 	invalid := func(option, reason string) {
 		value := config[option]
 		for key := range provided {
@@ -172,7 +173,7 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 	}
 	for key := range w.options.Defaults {
 		if raw[key] == "" && plugin != nil && hasOption(plugin, key) {
-			delete(config, key) // the default of the connector applies
+			delete(config, key) // the connector's default applies
 		}
 	}
 	for _, option := range options(plugin) {
@@ -211,7 +212,8 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 	return config, plugin, secrets, found
 }
 
-// checkFully is like check, but also lets the connector check its configuration. The error says why it could not do that.
+// checkFully is like check, but also lets the connector check its configuration. It returns an error if the connector
+// could not run its check.
 func (w *Worker) checkFully(ctx context.Context, raw map[string]string) (problems, error) {
 	config, p, secrets, found := w.check(raw)
 	if p == nil || p.Check == nil || slices.ContainsFunc(p.Options, func(o connect.Option) bool { return found[o.Name] != nil }) {
@@ -222,7 +224,7 @@ func (w *Worker) checkFully(ctx context.Context, raw map[string]string) (problem
 		return nil, fmt.Errorf("check the configuration: %w", err)
 	}
 	for option, reason := range own {
-		if !hasOption(p, option) { // user interfaces show only errors of options that the connector has
+		if !hasOption(p, option) { // user interfaces only show errors for known options
 			option, reason = "connector.class", option+": "+reason
 		}
 		found.add(option, raw[option], reason)
@@ -230,8 +232,8 @@ func (w *Worker) checkFully(ctx context.Context, raw map[string]string) (problem
 	return found, nil
 }
 
-// connectsToCluster reports whether an option would give a connector its own connection to the cluster. Kafka Connect supports
-// that. In Gregor, connectors use the connection of the worker.
+// connectsToCluster reports whether an option would give a connector its own connection to the cluster. Kafka Connect
+// supports that. In Gregor, connectors use the worker's connection.
 func connectsToCluster(option string) bool {
 	client, key, _ := strings.Cut(option, ".override.")
 	return slices.Contains([]string{"producer", "consumer", "admin"}, client) &&
@@ -268,13 +270,13 @@ func checkOption(option connect.Option, value string) string {
 	return ""
 }
 
-// checkFile returns an error if connectors may not use a file. An empty name stands for no file, and is allowed.
+// checkFile returns an error if connectors may not use a file. An empty name means no file and is always allowed.
 func (o Options) checkFile(name string) error {
 	switch {
 	case name == "" || o.Files == string(filepath.Separator) && len(o.PluginPath) == 0:
 		return nil
 	case o.Files == "":
-		return errors.New("connectors may not use files of this node; put the files into a directory, and name it in the node's setting " + FilesSetting)
+		return errors.New("connectors may not use files on this node; put the files in a directory and specify it in the node setting " + FilesSetting)
 	}
 	// A symbolic link could lead to any file.
 	path, err := realPath(name)
@@ -299,7 +301,7 @@ func (o Options) checkFile(name string) error {
 	return nil
 }
 
-// realPath returns the absolute name of a file, without symbolic links.
+// realPath returns the absolute path of a file, with symbolic links resolved.
 func realPath(name string) (string, error) {
 	path, err := filepath.Abs(name)
 	if err != nil {
@@ -308,8 +310,8 @@ func realPath(name string) (string, error) {
 	return filepath.EvalSymlinks(path)
 }
 
-// resolve returns the complete configuration of a connector, or an error if it is not valid. The functions of the connector need
-// the context that it returns.
+// resolve returns the complete configuration of a connector, or an error if it is not valid. Callers must pass the
+// returned context to the connector's functions.
 func (w *Worker) resolve(ctx context.Context, raw map[string]string) (context.Context, connect.Config, *connect.Plugin, error) {
 	config, p, secrets, found := w.check(raw)
 	if len(found) > 0 {
@@ -321,7 +323,7 @@ func (w *Worker) resolve(ctx context.Context, raw map[string]string) (context.Co
 // placeholder matches ${provider:path:key} and ${provider:key}.
 var placeholder = regexp.MustCompile(`\$\{([^}:]+):(?:([^}]*):)?([^}:]*)\}`)
 
-// provide replaces the placeholders in a value. secrets contains the values that have replaced them.
+// provide replaces the placeholders in a value. secrets contains the resolved values.
 func (w *Worker) provide(value string) (result string, secrets []string, failure error) {
 	result = placeholder.ReplaceAllStringFunc(value, func(match string) string {
 		parts := placeholder.FindStringSubmatch(match)
@@ -342,8 +344,8 @@ func (w *Worker) provide(value string) (result string, secrets []string, failure
 	return result, secrets, failure
 }
 
-// Providers returns the functions that look up the values of placeholders, by the names in the worker's option
-// config.providers.
+// Providers returns the functions that look up the values of placeholders, keyed by the names in the worker's
+// config.providers option.
 func Providers(worker map[string]string) (map[string]func(path, key string) (string, error), error) {
 	providers := map[string]func(path, key string) (string, error){}
 	for _, name := range connect.Config(worker).List("config.providers") {
@@ -374,7 +376,7 @@ func Providers(worker map[string]string) (map[string]func(path, key string) (str
 	return providers, nil
 }
 
-// fromProperties returns a value of a properties file.
+// fromProperties returns a value from a properties file.
 func fromProperties(path, key string) (string, error) {
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -382,7 +384,7 @@ func fromProperties(path, key string) (string, error) {
 	}
 	parsed, err := properties.ParseProperties(string(b))
 	if err != nil {
-		return "", fmt.Errorf("%s is not a properties file", path) // err contains a part of the file, which may be a secret
+		return "", fmt.Errorf("%s is not a properties file", path) // err quotes the file, which may hold secrets
 	}
 	value, ok := parsed[key]
 	if !ok {
@@ -391,8 +393,9 @@ func fromProperties(path, key string) (string, error) {
 	return value, nil
 }
 
-// topicSettings returns the settings for a topic that a source creates: those of the first group that matches, or else those of
-// the group "default". Any group uses the numbers of partitions and replicas of "default" if it has none.
+// topicSettings returns the settings for a topic that a source creates: those of the first matching group, or else
+// those of the "default" group. A group that does not set a partition count or replication factor inherits it from
+// "default".
 func topicSettings(config connect.Config, topic string) newTopic {
 	settings := newTopic{partitions: -1, replication: -1, configs: map[string]*string{}}
 	for _, group := range append(config.List("topic.creation.groups"), "default") {

@@ -1,6 +1,7 @@
 package worker
 
-// Produce and NewPartitioner are for tests that need a node, which imports this package.
+// Produce and NewPartitioner are exported for tests that start a node. Those tests must be external, because the node
+// imports this package.
 var (
 	Produce        = produce
 	NewPartitioner = newPartitioner

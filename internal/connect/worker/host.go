@@ -21,17 +21,18 @@ type Host struct {
 
 type hostKey struct{}
 
-// HostOf returns the Host for a connector. The context is the one with which the worker calls the functions of a
-// connect.Plugin.
+// HostOf returns the Host for a connector. ctx must be the context that the worker passed to one of the connect.Plugin
+// functions.
 func HostOf(ctx context.Context) Host {
 	host, _ := ctx.Value(hostKey{}).(Host)
 	return host
 }
 
-// HasState reports whether a topic contains the state of the worker. Connectors must not write to it.
+// HasState reports whether a topic contains the worker's state. Connectors must not write to it.
 func (h Host) HasState(topic string) bool { return slices.Contains(h.topics, topic) }
 
-// contextFor returns a context for the functions of a connector. The secrets are what placeholders in its configuration stand for.
+// contextFor returns a context for calling a connector's functions. The secrets are the resolved values of the
+// placeholders in its configuration.
 func (w *Worker) contextFor(ctx context.Context, connector string, secrets []string) context.Context {
 	host := Host{Client: w.options.Client, Logger: w.logger.With("connector", connector)}
 	for _, t := range w.options.stateTopics() {
@@ -40,11 +41,11 @@ func (w *Worker) contextFor(ctx context.Context, connector string, secrets []str
 	return context.WithValue(plugin.WithSecrets(ctx, secrets), hostKey{}, host)
 }
 
-// TaskOption is the option with the number of a task that Numbered has planned.
+// TaskOption is the option in which Numbered stores each task's number.
 const TaskOption = "gregor.task"
 
-// Numbered is connect.Plugin.Tasks for connectors whose tasks divide the work by themselves. It plans as many tasks as the user
-// allows.
+// Numbered implements connect.Plugin.Tasks for connectors whose tasks divide the work among themselves. It plans as
+// many tasks as the user allows.
 func Numbered(_ context.Context, _ connect.Config, most int) ([]connect.Config, error) {
 	tasks := make([]connect.Config, most)
 	for i := range tasks {
@@ -53,8 +54,8 @@ func Numbered(_ context.Context, _ connect.Config, most int) ([]connect.Config, 
 	return tasks, nil
 }
 
-// Owns reports whether a partition belongs to a task that Numbered has planned. The partitions of a topic belong to different tasks, if
-// there are enough tasks.
+// Owns reports whether a partition belongs to the given task, which must have been planned by Numbered. A topic's
+// partitions are spread evenly across the tasks.
 func Owns(task connect.Config, topic string, partition int32) bool {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(topic))

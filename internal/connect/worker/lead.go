@@ -18,15 +18,15 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// plan is an attempt to divide the work of a connector into tasks.
+// plan is an attempt to divide a connector's work into tasks.
 type plan struct {
 	config map[string]string
 	cancel context.CancelFunc
 	err    error
 }
 
-// lead does the work of the leader: it plans the tasks of connectors whose configuration is new, and starts a rebalance when
-// the tasks of the group have changed. The caller holds the locks of the state and of the worker.
+// lead performs the leader's duties: it plans tasks for connectors with a new configuration, and starts a rebalance
+// when the group's tasks have changed. The caller holds w.state.mu and w.mu.
 func (w *Worker) lead() {
 	for name, p := range w.plans {
 		if c := w.state.connectors[name]; c == nil || c.config == nil || !maps.Equal(c.config, p.config) || c.target != started {
@@ -75,7 +75,7 @@ func (w *Worker) startPlan(name string, c *connector) {
 	})
 }
 
-// planTasks asks a connector for the configurations of its tasks, and writes them.
+// planTasks asks a connector for its task configurations and writes them.
 func (w *Worker) planTasks(ctx context.Context, name string, raw map[string]string) error {
 	ctx, config, plugin, err := w.resolve(ctx, raw)
 	if err != nil {
@@ -96,8 +96,8 @@ func (w *Worker) planTasks(ctx context.Context, name string, raw map[string]stri
 	default:
 		tasks = make([]connect.Config, most)
 	}
-	// The records contain only the options that the connector has set for each task. A task gets all other options from the
-	// connector's configuration. So the topic contains placeholders, and not the secrets that replace them.
+	// The records contain only the options that the connector has set for each task. A task inherits all other options
+	// from the connector's configuration, so the topic contains placeholders rather than the secrets they resolve to.
 	var records []*kgo.Record
 	for i, task := range tasks {
 		properties := map[string]string{"task.class": plugin.Class}
@@ -132,8 +132,8 @@ func (w *Worker) planTasks(ctx context.Context, name string, raw map[string]stri
 	})
 }
 
-// fence makes sure that the tasks of the previous configuration can no longer write. A worker that has not read the new one
-// yet may still run them.
+// fence makes sure that the tasks of the previous configuration can no longer write. A worker that has not read the new
+// configuration yet may still be running them.
 func (w *Worker) fence(ctx context.Context, connector string, tasks int) error {
 	if !w.options.ExactlyOnce {
 		return nil
@@ -158,7 +158,7 @@ func (w *Worker) initProducer(ctx context.Context, id string) error {
 		if !errors.Is(err, kerr.ConcurrentTransactions) {
 			return err
 		}
-		select { // until the coordinator has completed the transaction of the old task
+		select { // until the coordinator has completed the old task's transaction
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(20 * time.Millisecond):
@@ -179,19 +179,18 @@ func configRecord(key string, value any) (*kgo.Record, error) {
 	return r, err
 }
 
-// configWriter writes to the topic with the configuration of connectors. Its transactional id makes sure that a former
-// leader can no longer write.
+// configWriter writes to the config topic. Its transactional ID fences former leaders.
 type configWriter struct {
 	worker *Worker
 	mu     sync.Mutex
-	client *kgo.Client // nil if this worker does not lead, or after an error
+	client *kgo.Client // nil if this worker is not the leader, or after an error
 }
 
 // errNotLeading means that another worker has to carry out a change.
 var errNotLeading = errors.New("this worker no longer leads the group")
 
-// write writes the records that decide returns, and waits until the state includes them. Calls run one after the other, so decide
-// sees a state that includes all earlier changes.
+// write writes the records that decide returns, and waits until the state includes them. Calls are serialized, so
+// decide sees a state that includes all earlier changes.
 func (c *configWriter) write(ctx context.Context, decide func() ([]*kgo.Record, error)) (err error) {
 	w := c.worker
 	ctx, cancel := context.WithCancel(ctx)
@@ -238,7 +237,7 @@ func (c *configWriter) write(ctx context.Context, decide func() ([]*kgo.Record, 
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("write the configuration of connectors: %w", err)
+		return fmt.Errorf("write to the config topic: %w", err)
 	}
 	return w.topics.AwaitRecords(ctx, records)
 }

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// leaveTimeout limits how long a worker that stops tries to leave the group.
+	// leaveTimeout limits how long a stopping worker tries to leave the group.
 	leaveTimeout = 3 * time.Second
 
-	// protocol is the name of the assignment protocol. Workers of Kafka Connect use other protocols, so they and Gregor's
-	// workers cannot be in the same group by accident.
+	// protocol is the name of the assignment protocol. Kafka Connect workers use different protocols, so they cannot
+	// end up in the same group as Gregor's workers by accident.
 	protocol     = "gregor"
 	protocolType = "connect"
 )
@@ -26,12 +26,12 @@ const (
 type member struct {
 	client  *kgo.Client
 	options Options
-	rejoin  chan struct{} // a signal to join again, for example because the group's tasks have changed
+	rejoin  chan struct{} // a signal to rejoin, for example because the group's tasks have changed
 	balance *balancer
 
 	id         string
 	generation int32
-	held       []taskID // tasks that this worker has
+	held       []taskID // the tasks assigned to this worker
 }
 
 // joining is the metadata that a worker sends when it joins.
@@ -48,19 +48,19 @@ type round struct {
 	leading   bool
 }
 
-// decisions are the methods of a worker that its member calls.
+// decisions is the set of worker methods that a member calls.
 type decisions interface {
-	// allTasks reads the worker's topics to their ends, and returns all tasks that should run.
+	// allTasks reads the worker's topics to the end and returns all tasks that should run.
 	allTasks(ctx context.Context) ([]taskID, error)
-	// released reports whether the last owner of a task has stopped it cleanly.
+	// released reports whether a task's last owner stopped it cleanly.
 	released(taskID) bool
-	// joined applies a round. The result is closed when the revoked tasks have stopped.
+	// joined applies a round. The returned channel is closed when the revoked tasks have stopped.
 	joined(ctx context.Context, r round, held []taskID) (stopped <-chan struct{})
-	// lost stops all tasks, because another worker may have got them.
+	// lost stops all tasks, because they may have been reassigned to another worker.
 	lost(error)
 }
 
-// run keeps the worker in the group until the context ends.
+// run keeps the worker in the group until the context is canceled.
 func (m *member) run(ctx context.Context, d decisions) {
 	for ctx.Err() == nil {
 		again, err := m.round(ctx, d)
@@ -82,7 +82,7 @@ func (m *member) run(ctx context.Context, d decisions) {
 	}
 }
 
-// leave tells the group that the worker has stopped. Otherwise, the other workers wait until the session ends.
+// leave tells the group that the worker has stopped. Otherwise, the other workers wait until its session times out.
 func (m *member) leave() {
 	leave := kmsg.NewPtrLeaveGroupRequest()
 	leave.Group, leave.MemberID = m.options.Group, m.id
@@ -95,7 +95,7 @@ func (m *member) leave() {
 // atOnce is a closed channel.
 var atOnce = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// round joins the group. If the worker has to join again, the returned channel is closed when it can do so. Otherwise, the
+// round joins the group. If the worker has to rejoin, the returned channel is closed when it can do so. Otherwise, the
 // channel is nil.
 func (m *member) round(ctx context.Context, d decisions) (again <-chan struct{}, err error) {
 	metadata, err := json.Marshal(joining{m.options.URL, m.held})
@@ -104,7 +104,7 @@ func (m *member) round(ctx context.Context, d decisions) (again <-chan struct{},
 	}
 	join := kmsg.NewPtrJoinGroupRequest()
 	join.Group, join.MemberID, join.ProtocolType = m.options.Group, m.id, protocolType
-	// A worker joins without stopping its tasks, so it needs no more time for that than for a heartbeat.
+	// A worker joins without stopping its tasks, so the rebalance timeout need not exceed the session timeout.
 	join.SessionTimeoutMillis, join.RebalanceTimeoutMillis = int32(m.options.SessionTimeout.Milliseconds()), int32(m.options.SessionTimeout.Milliseconds())
 	join.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: protocol, Metadata: metadata}}
 	joined, err := join.RequestWith(ctx, m.client)
@@ -128,7 +128,7 @@ func (m *member) round(ctx context.Context, d decisions) (again <-chan struct{},
 			return nil, err
 		}
 	} else {
-		m.balance.owners = nil // it will be out of date when this worker leads again
+		m.balance.owners = nil // it will be stale by the time this worker leads again
 	}
 	synced, err := sync.RequestWith(ctx, m.client)
 	if err != nil {
@@ -177,7 +177,7 @@ func (m *member) lead(ctx context.Context, d decisions, members []kmsg.JoinGroup
 	return assignment, nil
 }
 
-// joinAgain makes the member join again, which starts a rebalance.
+// joinAgain makes the member rejoin, which starts a rebalance.
 func (m *member) joinAgain() {
 	select {
 	case m.rejoin <- struct{}{}:
@@ -185,7 +185,7 @@ func (m *member) joinAgain() {
 	}
 }
 
-// heartbeat sends heartbeats until the worker has to join again, or until the given channel is closed.
+// heartbeat sends heartbeats until the worker has to rejoin, or until the given channel is closed.
 func (m *member) heartbeat(ctx context.Context, again <-chan struct{}) error {
 	ticker := time.NewTicker(m.options.HeartbeatInterval)
 	defer ticker.Stop()

@@ -20,20 +20,20 @@ type TaskMetrics struct {
 	Task      int
 	Source    bool
 	State     string    // in lower case
-	Activity  *Activity // nil if the task does not run
+	Activity  *Activity // nil if the task is not running
 }
 
-// Activity counts what a task has done since it started. The task updates it once for each batch, not for each record, and for
-// each error.
+// Activity counts what a task has done since it started. The task updates it once per batch rather than per record, and
+// on every error.
 type Activity struct {
-	Read, Written                    atomic.Int64 // records: a source reads from the other system, and a sink from Kafka
+	Read, Written                    atomic.Int64 // records; sources read from the external system, sinks from Kafka
 	Active                           atomic.Int64 // records that a source has read, but not written yet
 	Errors, Skipped, Logged, Retries atomic.Int64
-	DeadLetters, LostDeadLetters     atomic.Int64 // records for the dead letter queue, and those of them that could not be written
-	LastError, LastCommit            atomic.Int64 // times in milliseconds since 1970; 0 for never
+	DeadLetters, LostDeadLetters     atomic.Int64 // dead letter queue writes: attempted and failed
+	LastError, LastCommit            atomic.Int64 // Unix milliseconds; 0 for never
 
 	Reads, Writes           Recent // records in each batch
-	Transfers, CommitDelays Recent // how long the task has waited for the other system, and for commits, in milliseconds
+	Transfers, CommitDelays Recent // milliseconds spent waiting for the external system and for commits
 }
 
 // read counts a batch that has arrived.
@@ -54,10 +54,10 @@ func (a *Activity) committed(started time.Time) {
 	a.LastCommit.Store(time.Now().UnixMilli())
 }
 
-// recentInterval is the length of an interval of a Recent. Like the metrics of Kafka Connect, a Recent covers up to 60 s.
+// recentInterval is the length of one Recent interval. Like Kafka Connect's metrics, a Recent covers up to 60 s.
 const recentInterval = 30 * time.Second
 
-// Recent sums up the values of the current interval and of the one before.
+// Recent aggregates the values of the current and previous intervals.
 type Recent struct {
 	mu               sync.Mutex
 	start            time.Time // of the current interval
@@ -87,7 +87,7 @@ func (r *Recent) add(value float64) {
 	r.current.count++
 }
 
-// since adds the time that has passed, in milliseconds.
+// since adds the elapsed time, in milliseconds.
 func (r *Recent) since(started time.Time) {
 	r.add(float64(time.Since(started)) / float64(time.Millisecond))
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// offsetEntry is a source partition with its source offset, or a Kafka partition with the committed offset of a sink. In
+// offsetEntry is a source partition with its source offset, or a Kafka partition with a sink's committed offset. In
 // requests, a null offset removes the entry.
 type offsetEntry struct {
 	Partition map[string]any `json:"partition"`
@@ -49,8 +49,8 @@ func (w *Worker) getOffsets(r *http.Request) (answer, error) {
 	return ok(map[string]any{"offsets": entries})
 }
 
-// stoppedKind returns the kind of a stopped connector: "source" or "sink". If the connector is not stopped, its offsets cannot
-// be changed, and stoppedKind returns an error.
+// stoppedKind returns the kind of a stopped connector: "source" or "sink". If the connector is not stopped, its offsets
+// cannot be changed, and stoppedKind returns an error.
 func (w *Worker) stoppedKind(r *http.Request) (kind string, err error) {
 	_, err = w.read(r, func(name string, c *connector) (answer, error) {
 		if c.target != stopped {
@@ -141,7 +141,7 @@ func (w *Worker) changeGroup(ctx context.Context, group string, entries []offset
 		topic, isText := e.Partition["kafka_topic"].(string)
 		partition, err := number(e.Partition["kafka_partition"])
 		if !isText || err != nil {
-			return refuse(http.StatusBadRequest, "the partition of a sink needs kafka_topic and kafka_partition")
+			return refuse(http.StatusBadRequest, "a sink partition must include kafka_topic and kafka_partition")
 		}
 		if e.Offset == nil {
 			remove.Add(topic, int32(partition))
@@ -149,7 +149,7 @@ func (w *Worker) changeGroup(ctx context.Context, group string, entries []offset
 		}
 		offset, err := number(e.Offset["kafka_offset"])
 		if err != nil {
-			return refuse(http.StatusBadRequest, "the offset of a sink needs kafka_offset")
+			return refuse(http.StatusBadRequest, "a sink offset must include kafka_offset")
 		}
 		set.AddOffset(topic, int32(partition), offset, -1)
 	}
@@ -171,7 +171,7 @@ func (w *Worker) changeGroup(ctx context.Context, group string, entries []offset
 	return nil
 }
 
-// number converts a value to an integer. It returns an error if the value is not a number, or has a fraction.
+// number converts a value to an integer. It returns an error if the value is not a number, or has a fractional part.
 func number(value any) (int64, error) {
 	switch n := value.(type) {
 	case float64:

@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/transform"
 )
 
-// The stages in which the processing of a record can fail, with the names that tools know from Kafka Connect.
+// The stages at which processing a record can fail. They use Kafka Connect's names, which tools recognize.
 const (
 	transforming     = "TRANSFORMATION"
 	convertingKey    = "KEY_CONVERTER"
@@ -39,7 +39,7 @@ func (e *recordError) Unwrap() error { return e.err }
 // pipeline converts and transforms the records of a task.
 type pipeline struct {
 	key, value, header    convert.Converter
-	classes               map[string]string // the classes of the converters, by stage
+	classes               map[string]string // the converter classes, by stage
 	chain                 transform.Chain
 	tolerant              bool // bad records are skipped
 	logErrors, logRecords bool
@@ -67,7 +67,7 @@ func newPipeline(config connect.Config, registry convert.Registry, logger *slog.
 	return p, err
 }
 
-// newConverter returns the converter that an option such as key.converter names. The options of the converter itself begin with
+// newConverter returns the converter that an option such as key.converter names. The converter's own options begin with
 // "key.converter.".
 func newConverter(config connect.Config, option string, registry convert.Registry) (convert.Converter, error) {
 	own := map[string]string{}
@@ -142,8 +142,8 @@ func (p *pipeline) failed(stage string, err error) error {
 	return &recordError{stage, p.classes[stage], err}
 }
 
-// tolerate counts and logs the error of a record, and reports whether the task can skip the record. After a
-// *connect.RetryError, it only returns false, because the record may be valid.
+// tolerate counts and logs a record's error, and reports whether the task can skip the record. For a
+// *connect.RetryError, it just returns false, because the record may be valid.
 func (p *pipeline) tolerate(err error, topic string, record any) bool {
 	var temporary *connect.RetryError
 	if errors.As(err, &temporary) {
@@ -177,13 +177,14 @@ func excerpt(record any) string {
 // anyPartition lets the partitioner choose the partition of a record.
 const anyPartition = -1
 
-// newPartitioner keeps the partition of records that have one. For all other records, it chooses a partition like Java clients.
+// newPartitioner keeps the partition of records that have one. For all other records, it chooses a partition the way
+// Java clients do.
 func newPartitioner() kgo.Partitioner {
 	return admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}
 }
 
-// deadLetter returns the record for the dead letter queue: a copy of the original one. If withContext is set, it has headers that
-// say what went wrong.
+// deadLetter returns the record for the dead letter queue: a copy of the original. If withContext is set, deadLetter
+// adds headers that describe the error.
 func deadLetter(r *kgo.Record, topic, connector string, task int, cause *recordError, withContext bool) *kgo.Record {
 	letter := &kgo.Record{Topic: topic, Partition: anyPartition, Key: r.Key, Value: r.Value, Headers: r.Headers[:len(r.Headers):len(r.Headers)], Timestamp: time.Now()}
 	if !withContext {

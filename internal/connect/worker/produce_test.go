@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// TestOnlyInvalidRecordsAreRejected writes records to a compacted topic, which accepts none without a key.
+// TestOnlyInvalidRecordsAreRejected writes records to a compacted topic, which rejects records without a key.
 func TestOnlyInvalidRecordsAreRejected(t *testing.T) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.RecordPartitioner(worker.NewPartitioner()))
 	if err != nil {

@@ -26,8 +26,8 @@ var settings = connect.Config{
 	"header.converter": "org.apache.kafka.connect.storage.SimpleHeaderConverter",
 }
 
-// ParseOptions returns the options that a properties file of Kafka Connect describes, and the address for the REST API. It
-// skips the keys for the connection to the cluster. ignored contains the keys that have no effect.
+// ParseOptions returns the options that a Kafka Connect properties file describes, and the REST API's listen address.
+// It skips the keys that configure the cluster connection. ignored contains the keys that have no effect.
 func ParseOptions(file map[string]string) (o Options, listen string, ignored []string, err error) {
 	config := maps.Clone(settings)
 	for _, converter := range []string{"key.converter", "value.converter"} {

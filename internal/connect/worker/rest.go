@@ -25,21 +25,22 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/transform"
 )
 
-// maxRequest is the size of the largest request body.
+// maxRequest is the maximum size of a request body.
 const maxRequest = 1 << 20
 
-// answer is the response to a request. A nil body is an empty one.
+// answer is the response to a request. A nil body produces an empty response body.
 type answer struct {
 	status int
 	body   any
 }
 
-// object is a body that is sent field by field, because the whole JSON object may be too large for memory.
+// object is a body that is sent field by field, because the whole JSON object may not fit in memory.
 type object iter.Seq2[string, any]
 
 func ok(body any) (answer, error) { return answer{status: http.StatusOK, body: body}, nil }
 
-// httpError is an error with its HTTP status. Some messages are the same as in Kafka Connect, because tools compare them.
+// httpError is an error with its HTTP status. Some messages are the same as in Kafka Connect, because tools compare
+// them.
 type httpError struct {
 	status int
 	text   string
@@ -51,23 +52,23 @@ func refuse(status int, format string, args ...any) error {
 	return &httpError{status, fmt.Sprintf(format, args...)}
 }
 
-// ServeHTTP serves the REST API of Kafka Connect.
+// ServeHTTP serves the Kafka Connect REST API.
 func (w *Worker) ServeHTTP(rw http.ResponseWriter, r *http.Request) { w.http.ServeHTTP(rw, r) }
 
-// describing are the requests for which clients of a node need the operation Describe on the cluster. All others need Alter,
+// describing lists the requests that require the Describe operation on the cluster. All other requests require Alter,
 // because connectors can use all topics, and their configurations can contain passwords.
 var describing = []string{"GET /{$}", "GET /health", "GET /connectors", "GET /connectors/{name}/status", "GET /connectors/{name}/tasks/{task}/status",
 	"GET /connectors/{name}/topics", "GET /connectors/{name}/offsets", "GET /connector-plugins", "GET /connector-plugins/{class}/config"}
 
-// Serve serves the REST API to a client with limited permissions. It calls the function "may" to check whether the client is
-// allowed to perform an operation on the cluster.
+// Serve serves the REST API to a client with limited permissions. It uses the may callback to check whether the client
+// is allowed to perform an operation on the cluster.
 func (w *Worker) Serve(rw http.ResponseWriter, r *http.Request, may func(auth.Operation) bool) {
 	needed := auth.Alter
 	if _, pattern := w.mux.Handler(r); slices.Contains(describing, pattern) && !slices.Contains(r.URL.Query()["expand"], "info") {
 		needed = auth.Describe
 	}
 	if !may(needed) {
-		writeError(rw, r, refuse(http.StatusForbidden, "the request needs permission for the operation %v on the cluster", needed))
+		writeError(rw, r, refuse(http.StatusForbidden, "the request requires the %v permission on the cluster", needed))
 		return
 	}
 	w.ServeHTTP(rw, r)
@@ -131,7 +132,7 @@ func (w *Worker) serve(rw http.ResponseWriter, r *http.Request, handle func(*htt
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
-		writeError(rw, r, refuse(http.StatusRequestEntityTooLarge, "the request has more than %d bytes", maxRequest))
+		writeError(rw, r, refuse(http.StatusRequestEntityTooLarge, "the request is larger than %d bytes", maxRequest))
 		return
 	case err != nil:
 		writeError(rw, r, refuse(http.StatusBadRequest, "cannot read the request: %v", err))
@@ -143,7 +144,7 @@ func (w *Worker) serve(rw http.ResponseWriter, r *http.Request, handle func(*htt
 		if w.options.Start != nil {
 			w.options.Start()
 		}
-		select { // the worker knows all connectors when it has joined its group, which can take some seconds
+		select { // the worker knows all connectors once it has joined its group, which can take a few seconds
 		case <-w.ready:
 		case <-time.After(brokerTimeout):
 		case <-r.Context().Done():
@@ -162,7 +163,7 @@ func (w *Worker) serve(rw http.ResponseWriter, r *http.Request, handle func(*htt
 	writeJSON(rw, r, a.status, a.body)
 }
 
-// idle reports whether the worker does not run because there are no connectors.
+// idle reports whether the worker is not running because there are no connectors.
 func (w *Worker) idle() bool { return w.options.Idle != nil && w.options.Idle() }
 
 func writeError(rw http.ResponseWriter, r *http.Request, err error) {
@@ -197,7 +198,7 @@ func writeJSON(rw http.ResponseWriter, r *http.Request, status int, body any) {
 func write(rw http.ResponseWriter, r *http.Request, status int, body []byte) {
 	var created connectorInfo
 	if status == http.StatusCreated && json.Unmarshal(body, &created) == nil {
-		directory := "connectors/" // relative to the address of the request
+		directory := "connectors/" // relative to the request URL
 		if r.PathValue("name") != "" {
 			directory = "../"
 		}
@@ -229,7 +230,7 @@ func writeObject(rw http.ResponseWriter, fields object) {
 	_, _ = io.WriteString(rw, strings.TrimSuffix(separator, ",")+"}")
 }
 
-// Forwarded is a header in requests that another worker has forwarded.
+// Forwarded is the header that marks a request as forwarded by another worker.
 const Forwarded = "X-Gregor-Forwarded"
 
 // forward sends a request to the worker that leads the group, and returns its response.
@@ -245,11 +246,11 @@ func (w *Worker) forward(rw http.ResponseWriter, r *http.Request, body []byte) {
 	defer cancel()
 	status, response, err := w.ask(ctx, leader, r, body)
 	if err != nil {
-		writeError(rw, r, fmt.Errorf("forward the request to the leader of the group: %w", err))
+		writeError(rw, r, fmt.Errorf("forward the request to the group leader: %w", err))
 		return
 	}
 	if err := w.topics.Sync(ctx); err != nil { // so that the client sees its change here too
-		w.logger.Warn("cannot read the state of connectors", "error", err)
+		w.logger.Warn("cannot read connector state", "error", err)
 	}
 	write(rw, r, status, response)
 }
@@ -272,7 +273,7 @@ func (w *Worker) ask(ctx context.Context, address string, r *http.Request, body 
 	return answered.StatusCode, response, err
 }
 
-// decodeBody decodes the body of a request. Where into has the type any, a number becomes a json.Number.
+// decodeBody decodes the body of a request. A number that is decoded into an interface value becomes a json.Number.
 func decodeBody(r *http.Request, into any) error {
 	d := json.NewDecoder(r.Body)
 	d.UseNumber()
@@ -282,14 +283,14 @@ func decodeBody(r *http.Request, into any) error {
 	return nil
 }
 
-// scalar is a value in the configuration of a connector. As in Java, clients can also send it as a JSON number or boolean.
+// scalar is a value in a connector's configuration. As in Java, clients can also send it as a JSON number or boolean.
 type scalar string
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (s *scalar) UnmarshalJSON(text []byte) error {
 	switch text[0] {
 	case '{', '[':
-		return errors.New("the values of a configuration must be strings")
+		return errors.New("configuration values must be strings")
 	case '"', 'n':
 		return json.Unmarshal(text, (*string)(s))
 	}
@@ -325,7 +326,7 @@ func (w *Worker) getHealth(*http.Request) (answer, error) {
 	return ok(map[string]any{"status": "healthy", "message": "Worker has completed startup and is ready to handle requests."})
 }
 
-// read calls f with the connector that the request's path names. It holds the lock of the state during the call.
+// read calls f with the connector that the request's path names. It holds w.state.mu during the call.
 func (w *Worker) read(r *http.Request, f func(name string, c *connector) (answer, error)) (answer, error) {
 	name := r.PathValue("name")
 	w.state.mu.Lock()
@@ -360,7 +361,8 @@ func (w *Worker) getConnectors(r *http.Request) (answer, error) {
 	}))
 }
 
-// expanded returns the status of a connector, its configuration, or both. It returns nil if the connector has been deleted.
+// expanded returns the status of a connector, its configuration, or both. It returns nil if the connector has been
+// deleted.
 func (w *Worker) expanded(name string, parts []string) map[string]any {
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
@@ -474,8 +476,8 @@ func (w *Worker) getTaskStatus(r *http.Request) (answer, error) {
 	return ok(s.reported(&task))
 }
 
-// change writes the records that decide returns for a connector. The function gets nil if the connector does not exist, and
-// must not keep the connector.
+// change writes the records that decide returns for a connector. decide receives nil if the connector does not exist,
+// and must not retain the connector.
 func (w *Worker) change(r *http.Request, name string, decide func(c *connector) ([]*kgo.Record, error)) error {
 	return w.configs.write(r.Context(), func() ([]*kgo.Record, error) {
 		w.state.mu.Lock()
@@ -488,7 +490,7 @@ func (w *Worker) change(r *http.Request, name string, decide func(c *connector) 
 	})
 }
 
-// records returns a record for each pair of a key and a value. It returns an error if a value cannot be encoded as JSON.
+// records returns a record for each key-value pair. It returns an error if a value cannot be encoded as JSON.
 func records(pairs ...any) (list []*kgo.Record, err error) {
 	for i := 0; i < len(pairs); i += 2 {
 		r, err := configRecord(pairs[i].(string), pairs[i+1])
@@ -531,13 +533,14 @@ func (w *Worker) postConnector(r *http.Request) (answer, error) {
 
 func targetState(target string) map[string]string {
 	old := target
-	if target == stopped { // Kafka Connect before version 3.5 does not know this state
+	if target == stopped { // Kafka Connect before version 3.5 does not support this state
 		old = paused
 	}
 	return map[string]string{"state": old, "state.v2": target}
 }
 
-// putConnector writes the configuration of a connector. In the topic, the records that the function "before" returns come first.
+// putConnector writes the configuration of a connector. The records that the before callback returns are written ahead
+// of it.
 func (w *Worker) putConnector(r *http.Request, name string, config map[string]string, before func(*connector) ([]*kgo.Record, error)) (answer, error) {
 	if config == nil {
 		return answer{}, refuse(http.StatusBadRequest, "the request has no configuration")
