@@ -14,24 +14,24 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 )
 
-// consumerKey identifies a consumer. It contains the principal, so users cannot use the consumers of other users.
+// consumerKey identifies a consumer. It contains the principal, so users cannot access each other's consumers.
 type consumerKey struct{ principal, group, name string }
 
-// consumer reads records for a client of the v2 API, from one request to the next. The client either subscribes to topics, as a
-// member of its group, or chooses partitions.
+// consumer reads records on behalf of a v2 API client, and persists across requests. The client either subscribes to
+// topics as a member of its group, or assigns partitions manually.
 //
-// One request at a time uses a consumer: the one that has taken the token from the channel turn.
+// Only one request uses a consumer at a time: the one that holds the token from the turn channel.
 type consumer struct {
 	gateway *Gateway
 	key     consumerKey
-	client  Client // that has created the consumer; its permissions apply
+	client  Client // the consumer's creator; its permissions apply
 	options consumerOptions
 
 	turn    chan struct{}
 	closed  bool
 	used    time.Time   // when the last request ended
 	idle    *time.Timer // calls expire while no request uses the consumer
-	kafka   *kgo.Client // nil while the client has neither a subscription nor chosen partitions
+	kafka   *kgo.Client // nil while the client has neither a subscription nor assigned partitions
 	member  bool        // whether the client subscribes to topics
 	topics  []string    // of the subscription; nil for a pattern
 	decoder browse.Decoder
@@ -46,22 +46,22 @@ type consumerOptions struct {
 	reset      string // where to start without a committed offset: earliest, latest or none
 	autoCommit bool
 	minBytes   int
-	wait       time.Duration // for records
+	wait       time.Duration // how long to wait for records
 }
 
 const (
-	// consumerTimeout is how long a consumer exists without a request.
+	// consumerTimeout is how long a consumer may go without a request before it is closed.
 	consumerTimeout = 5 * time.Minute
 	// checkInterval is how often expire checks an unused consumer.
 	checkInterval = 15 * time.Second
-	// maxConsumers limits the consumers of a node, and maxClientConsumers those of one user.
+	// maxConsumers limits the number of consumers per node, and maxClientConsumers the number per user.
 	maxConsumers       = 1000
 	maxClientConsumers = 100
-	// maxNames limits the total length of the names of a group and a consumer, in bytes.
+	// maxNames limits the combined length of the group and consumer names, in bytes.
 	maxNames = 1000
 	// commitInterval is the time between automatic commits.
 	commitInterval = 5 * time.Second
-	// leaveTimeout limits how long a consumer that closes waits for its group.
+	// leaveTimeout limits how long a closing consumer waits for its group.
 	leaveTimeout = 5 * time.Second
 )
 
@@ -87,8 +87,9 @@ func (s *consumer) unlock() {
 	s.turn <- struct{}{}
 }
 
-// expire closes the consumer if no request has used it for too long, or if its group now belongs to another node. The client no longer
-// reaches such a consumer, but the consumer would keep its partitions from the other members of the group.
+// expire closes the consumer if no request has used it for too long, or if its group now belongs to another node. The
+// client can no longer reach such a consumer, but the consumer would hold on to partitions that other group members
+// could read.
 func (s *consumer) expire() {
 	if s.lock(context.Background()) == nil {
 		if time.Since(s.used) >= consumerTimeout || s.gateway.Elsewhere(s.key.group, Session{}) != nil {
@@ -107,7 +108,8 @@ func (s *consumer) close() {
 	s.gateway.mu.Unlock()
 }
 
-// closeConsumers closes the consumers of a node that stops. It leaves out those that a request still uses after leaveTimeout.
+// closeConsumers closes consumers when the node shuts down. It skips any that a request is still using after
+// leaveTimeout.
 func closeConsumers(all []*consumer) {
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
@@ -123,8 +125,8 @@ func closeConsumers(all []*consumer) {
 	closing.Wait()
 }
 
-// start begins to read records with a new Kafka client. The consumer must not have one yet. member is whether the client joins the
-// consumer's group.
+// start begins reading records with a new Kafka client. The consumer must not have one yet. If member is true, the
+// Kafka client joins the consumer's group.
 func (s *consumer) start(member bool, options ...kgo.Opt) error {
 	if err := s.gateway.enter(s.client); err != nil {
 		return err
@@ -138,7 +140,7 @@ func (s *consumer) start(member bool, options ...kgo.Opt) error {
 	return nil
 }
 
-// stop leaves the group. If the consumer commits automatically, it does so for the last time.
+// stop leaves the group. If auto-commit is enabled, it commits one last time.
 func (s *consumer) stop() {
 	if s.kafka == nil {
 		return
@@ -146,10 +148,10 @@ func (s *consumer) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 	defer cancel()
 	if s.options.autoCommit {
-		_ = s.commit(ctx, s.at.uncommitted()) // if this fails, another consumer gets some records again
+		_ = s.commit(ctx, s.at.uncommitted()) // if this fails, some records are redelivered
 	}
 	_ = s.kafka.LeaveGroupContext(ctx)
-	go s.kafka.Close() // can take longer
+	go s.kafka.Close() // can outlast leaveTimeout
 	s.gateway.leave(s.client)
 	s.kafka, s.member, s.topics, s.at = nil, false, nil, newPositions()
 }
@@ -157,7 +159,7 @@ func (s *consumer) stop() {
 // subscribe makes the consumer a member of its group.
 func (s *consumer) subscribe(topics []string, pattern bool) error {
 	s.stop()
-	at := s.at                // the old Kafka client may still use its positions when the consumer has new ones
+	at := s.at                // the old Kafka client may keep using these positions after s.at is replaced
 	var brokers *admin.Client // set by OnPartitionsAssigned, which runs before AdjustFetchOffsetsFn
 	options := []kgo.Opt{kgo.ConsumerGroup(s.key.group), kgo.ConsumeTopics(topics...), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.OnPartitionsAssigned(func(_ context.Context, kafka *kgo.Client, _ map[string][]int32) { brokers = admin.New(kafka, timeout) }),
@@ -207,7 +209,7 @@ func (s *consumer) assign(ctx context.Context, brokers *admin.Client, partitions
 	return err
 }
 
-// seek sets the offsets of the next records.
+// seek sets the offsets from which the consumer reads next.
 func (s *consumer) seek(to map[admin.TopicPartition]int64) error {
 	if err := s.at.set(to); err != nil {
 		return err
@@ -223,7 +225,7 @@ func (s *consumer) seek(to map[admin.TopicPartition]int64) error {
 	return nil
 }
 
-// saveProgress commits the offsets of the records that earlier requests got, if the consumer does that automatically.
+// saveProgress commits the offsets of the records that earlier requests returned, if auto-commit is enabled.
 func (s *consumer) saveProgress(ctx context.Context) {
 	if s.options.autoCommit && time.Since(s.saved) >= commitInterval {
 		s.saved = time.Now()

@@ -17,16 +17,17 @@ import (
 const (
 	// maxPolled limits how many records a consumer gets from its Kafka client in one call.
 	maxPolled = 500
-	// maxRecords limits the records in a response. A few more are possible.
+	// maxRecords is a soft limit on the number of records in a response.
 	maxRecords = 10_000
-	// maxAnswer limits the JSON of a response, unless a single record is larger. With a schema, a few bytes can become megabytes.
+	// maxAnswer limits the size of a JSON response, unless a single record is larger. With a schema, a few bytes can
+	// decode to megabytes.
 	maxAnswer = 2 * maxResponse
 	// gatherTime is how long a consumer that has records waits for more.
 	gatherTime = 50 * time.Millisecond
 )
 
-// read returns records with at most maxBytes, but at least one if there are any. It waits for records with at least
-// options.minBytes, for at most the time wait.
+// read returns records totaling at most maxBytes, but at least one record if any are available. It waits up to the
+// given duration for options.minBytes of records to arrive.
 func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) ([]*kgo.Record, error) {
 	deadline := time.Now().Add(wait)
 	var records []*kgo.Record
@@ -62,8 +63,9 @@ func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) (
 	}
 }
 
-// encode returns records as a JSON array, and the records that are in the array. The next request gets the records that do not fit into
-// maxAnswer bytes. If a record cannot be decoded, the array ends before it, and the next request gets an error.
+// encode encodes records as a JSON array, and also returns the records that it included. Records that do not fit in
+// maxAnswer bytes are left for the next request. If a record cannot be decoded, the array ends before it, and the next
+// request returns an error.
 func (s *consumer) encode(ctx context.Context, records []*kgo.Record) ([]byte, []*kgo.Record, error) {
 	answer := []byte{'['}
 	for i, r := range records {
@@ -84,7 +86,7 @@ func (s *consumer) encode(ctx context.Context, records []*kgo.Record) ([]byte, [
 	return append(answer, ']', '\n'), records, nil
 }
 
-// recordV2 is a record in a response of the v2 API.
+// recordV2 is a record in a v2 API response.
 type recordV2 struct {
 	Topic     string     `json:"topic"`
 	Key       any        `json:"key"`
@@ -101,7 +103,7 @@ func (s *consumer) encodeRecord(ctx context.Context, r *kgo.Record) ([]byte, err
 		v.Value, err = s.decode(ctx, r.Value)
 	}
 	if errors.Is(err, errUndecodable) {
-		err = &Error{codeUndecodable, fmt.Sprintf("the record at offset %d of %s-%d does not have the format %s: continue after it with POST …/positions", r.Offset, r.Topic, r.Partition, s.options.format)}
+		err = &Error{codeUndecodable, fmt.Sprintf("the record at offset %d of %s-%d is not in %s format: skip it with POST …/positions", r.Offset, r.Topic, r.Partition, s.options.format)}
 	}
 	if err != nil {
 		return nil, err
@@ -112,9 +114,9 @@ func (s *consumer) encodeRecord(ctx context.Context, r *kgo.Record) ([]byte, err
 	return json.Marshal(v)
 }
 
-var errUndecodable = errors.New("the data has another format")
+var errUndecodable = errors.New("the data is in a different format")
 
-// decode returns a key or value for JSON.
+// decode returns a key or value in a form that can be marshaled as JSON.
 func (s *consumer) decode(ctx context.Context, data []byte) (any, error) {
 	switch {
 	case data == nil:

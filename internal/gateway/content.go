@@ -46,7 +46,7 @@ type stored struct {
 	Size    int    `json:"size"` // -1 for null
 }
 
-// The codes for problems with schemas.
+// Error codes for schema problems.
 const (
 	codeNoKeySchema   = 42201
 	codeNoValueSchema = 42202
@@ -55,8 +55,8 @@ const (
 	codeNoRecord      = 42206
 )
 
-// encode returns the bytes for a key or value of a topic, and a description for the response. The bytes are nil if the data is null in
-// JSON, or if v is nil.
+// encode returns the bytes for a key or value of a topic, and a description for the response. The bytes are nil if the
+// data is JSON null or if v is nil.
 func (c *call) encode(topic string, key bool, v *content) ([]byte, *stored, error) {
 	if v == nil {
 		return nil, nil, nil
@@ -78,7 +78,7 @@ func (c *call) encode(topic string, key bool, v *content) ([]byte, *stored, erro
 		}
 		data, err = c.encodeWith(found, v.Data)
 	case v.Subject+v.Strategy+v.Schema != "" || v.ID != 0 || v.Version != 0:
-		return nil, nil, invalid(fmt.Errorf("the type %s has no schema: leave out either the type or the schema", v.Type))
+		return nil, nil, invalid(fmt.Errorf("type %s does not take a schema: omit either the type or the schema", v.Type))
 	default:
 		data, err = encodePlain(v.Type, v.Data)
 	}
@@ -108,19 +108,19 @@ func encodePlain(contentType string, data json.RawMessage) ([]byte, error) {
 		if contentType == textContent && data[0] != '{' && data[0] != '[' { // a number or a boolean
 			return data, nil
 		}
-		return nil, invalid(fmt.Errorf("invalid data %.40s: the type %s needs a string", data, contentType))
+		return nil, invalid(fmt.Errorf("invalid data %.40s: type %s requires a string", data, contentType))
 	}
 	if contentType == textContent {
 		return []byte(text), nil
 	}
 	decoded, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
-		return nil, invalid(fmt.Errorf("invalid data %.40q: the type BINARY needs base64", text))
+		return nil, invalid(fmt.Errorf("invalid data %.40q: type BINARY requires base64", text))
 	}
 	return decoded, nil
 }
 
-// encodeWith returns the bytes that a serializer with a schema registry writes.
+// encodeWith encodes data the way a Schema Registry serializer does.
 func (c *call) encodeWith(r *registered, data json.RawMessage) ([]byte, error) {
 	if isNull(data) {
 		return nil, nil
@@ -139,11 +139,11 @@ func (c *call) encodeWith(r *registered, data json.RawMessage) ([]byte, error) {
 const (
 	// largeData is the size in bytes above which keys, values and schemas are processed one at a time.
 	largeData = 64 << 10
-	// maxSchemaBytes limits the text of the schemas that a gateway remembers.
+	// maxSchemaBytes limits the total size of the schemas that a gateway caches.
 	maxSchemaBytes = 1 << 20
 )
 
-// registered is a schema of the registry, with its version in a subject.
+// registered is a schema in the registry, with its version in a subject.
 type registered struct {
 	Subject string `json:"subject"`
 	Version int    `json:"version"`
@@ -153,7 +153,7 @@ type registered struct {
 	parsed *schema.Schema
 }
 
-// schemaCache remembers parsed schemas by their GUID.
+// schemaCache caches parsed schemas by GUID.
 type schemaCache struct {
 	large sync.Mutex    // held while large data is encoded, or a large schema is parsed
 	work  chan struct{} // limits how many schemas and values are processed at the same time
@@ -163,8 +163,8 @@ type schemaCache struct {
 	size  int
 }
 
-// limit waits until the caller may parse or encode a text of the given size. That can take a second, and 50 times as much memory as the
-// text. The caller must call done afterwards.
+// limit waits until the caller may parse or encode input of the given size. That can take a second and use 50 times the
+// input's size in memory. The caller must call done afterwards.
 func (s *schemaCache) limit(size int) (done func()) {
 	if size > largeData {
 		s.large.Lock()
@@ -178,7 +178,8 @@ func (s *schemaCache) limit(size int) (done func()) {
 	}
 }
 
-// parse sets r.parsed. It calls read if the cache does not have the schema. The registry has already allowed the client to read it.
+// parse sets r.parsed. It calls read on a cache miss. The registry has already authorized the client to read the
+// schema.
 func (s *schemaCache) parse(r *registered, read func() (*schema.Schema, error)) (err error) {
 	s.mu.Lock()
 	r.parsed = s.known[r.GUID]
@@ -199,7 +200,7 @@ func (s *schemaCache) parse(r *registered, read func() (*schema.Schema, error)) 
 	return nil
 }
 
-// findSchema returns the schema for a key or value. If the request contains a new schema, it registers that.
+// findSchema returns the schema for a key or value. If the request contains a new schema, findSchema registers it.
 func (c *call) findSchema(topic string, key bool, v *content) (*registered, error) {
 	if v.ID != 0 && (v.Version != 0 || v.Schema+v.Type != "") || v.Version != 0 && v.Schema+v.Type != "" {
 		return nil, invalid(errors.New("use only one of schema_id, schema_version, and schema with a type"))
@@ -231,7 +232,7 @@ func (c *call) findSchema(topic string, key bool, v *content) (*registered, erro
 		return nil, err
 	}
 	if format := schemaTypes[v.Type]; format != "" && format != found.parsed.Format() {
-		return nil, &Error{codeInvalidSchema, fmt.Sprintf("the schema of subject %s has the type %s, not %s", found.Subject, found.parsed.Format(), v.Type)}
+		return nil, &Error{codeInvalidSchema, fmt.Sprintf("the schema of subject %s has type %s, not %s", found.Subject, found.parsed.Format(), v.Type)}
 	}
 	return found, nil
 }
@@ -239,7 +240,7 @@ func (c *call) findSchema(topic string, key bool, v *content) (*registered, erro
 func (c *call) schemaWithID(id int) (*schema.Schema, error) {
 	s, err := c.gateway.Schema(c.r.Context(), c.Client, id)
 	if err == nil && s == nil {
-		err = &Error{codeInvalidSchema, fmt.Sprintf("there is no schema with the id %d", id)}
+		err = &Error{codeInvalidSchema, fmt.Sprintf("there is no schema with ID %d", id)}
 	}
 	return s, err
 }
@@ -271,7 +272,7 @@ func (c *call) subject(topic string, key bool, v *content) (string, error) {
 	case v.ID != 0:
 		named, err = c.schemaWithID(v.ID)
 	default:
-		err = invalid(fmt.Errorf("the strategy %s needs a schema or schema_id", v.Strategy))
+		err = invalid(fmt.Errorf("strategy %s requires a schema or schema_id", v.Strategy))
 	}
 	if err != nil {
 		return "", err
@@ -279,7 +280,7 @@ func (c *call) subject(topic string, key bool, v *content) (string, error) {
 	return strategy.Subject(topic, key, named.TypeName()), nil
 }
 
-// register returns the version of a subject that has the schema in the request, and adds it if there is none.
+// register returns the subject's version that matches the schema in the request, registering the schema if necessary.
 func (c *call) register(subject string, v *content) (*registered, error) {
 	body, err := json.Marshal(map[string]any{"schema": v.Schema, "schemaType": schemaTypes[v.Type]})
 	if err != nil {
@@ -300,7 +301,7 @@ func (c *call) version(subject, version string) (*registered, error) {
 	return found, err
 }
 
-// versionWithID returns the version of a subject that has the schema with an id.
+// versionWithID returns the subject's version that has the given schema ID.
 func (c *call) versionWithID(subject string, id int) (*registered, error) {
 	var all []registered
 	if _, err := c.askRegistry(http.MethodGet, fmt.Sprintf("/schemas/ids/%d/versions", id), nil, &all); err != nil {
@@ -311,7 +312,7 @@ func (c *call) versionWithID(subject string, id int) (*registered, error) {
 			return c.version(subject, strconv.Itoa(one.Version))
 		}
 	}
-	return nil, &Error{codeInvalidSchema, fmt.Sprintf("subject %s does not have the schema with the id %d: name the right one in \"subject\"", subject, id)}
+	return nil, &Error{codeInvalidSchema, fmt.Sprintf("subject %s has no schema with ID %d: specify the correct subject in \"subject\"", subject, id)}
 }
 
 // askRegistry sends a request to the schema registry, and decodes the response. It also returns the HTTP status.
@@ -327,5 +328,5 @@ func (c *call) askRegistry(method, path string, body []byte, into any) (int, err
 	if status == http.StatusForbidden || status >= http.StatusInternalServerError {
 		return status, refused
 	}
-	return status, &Error{codeInvalidSchema, "the schema registry refuses the request: " + refused.Message}
+	return status, &Error{codeInvalidSchema, "the schema registry rejected the request: " + refused.Message}
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// decompressor limits the memory for the decompressed batches of a stream. Without it, the Kafka client decompresses all
-// batches of a fetch at once, and a batch of a few bytes can contain megabytes.
+// decompressor limits the memory that a stream's decompressed batches use. Without it, the Kafka client decompresses
+// all batches of a fetch at once, and a batch of a few bytes can expand to megabytes.
 type decompressor struct{ used atomic.Int64 }
 
 // errLater makes the Kafka client fetch a batch again. It counts as a timeout, which browse.FetchError ignores.
 var errLater = fmt.Errorf("the stream has to send other records first: %w", context.DeadlineExceeded)
 
-// Decompress implements kgo.Decompressor. It accepts batches until they have maxBatch bytes in total.
+// Decompress implements kgo.Decompressor. It accepts batches until they total maxBatch bytes.
 func (d *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	if codec == kgo.CodecNone {
 		return src, nil
@@ -34,5 +34,5 @@ func (d *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([
 	return out, err
 }
 
-// sent allows the next batches, because the stream no longer needs the earlier ones.
+// sent resets the budget once the stream no longer needs the earlier batches.
 func (d *decompressor) sent() { d.used.Store(0) }

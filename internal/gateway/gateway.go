@@ -1,9 +1,9 @@
-// Package gateway lets programs read and write records over HTTP. It has an API of its own (v1), which also streams records, and
-// the APIs v2 and v3 of Confluent's REST proxy.
+// Package gateway lets programs read and write records over HTTP. It serves its own API (v1), which also streams
+// records, as well as the v2 and v3 APIs of Confluent's REST proxy.
 //
-// Each request acts as the client that has sent it: the gateway uses Kafka clients that have the permissions of that client
-// and no others. It connects only when it gets a request. Streams hold memory for the records of a few fetches, so their
-// number is limited, and a stream reads on only when its client has received what was sent.
+// Each request runs on behalf of the client that sent it: the gateway uses Kafka clients with exactly that client's
+// permissions. It connects lazily, when a request arrives. Each stream buffers a few fetches' worth of records, so the
+// number of streams is limited, and a stream only reads more once its client has received what was already sent.
 package gateway
 
 import (
@@ -32,18 +32,18 @@ import (
 const (
 	// timeout limits how long the cluster may take to answer a request.
 	timeout = 30 * time.Second
-	// idleTimeout is how long the connections of a client stay open after its last request.
+	// idleTimeout is how long a client's connections stay open after its last request.
 	idleTimeout = 30 * time.Second
 	// endTimeout limits how long Close waits for clients to receive the end of their streams.
 	endTimeout = time.Second
 	// maxClients limits how many clients have open connections.
 	maxClients = 256
-	// maxClientStreams limits the streams of one client. Consumers that read records count as streams.
+	// maxClientStreams limits the number of streams per client. Consumers that read records count as streams.
 	maxClientStreams = 16
-	// maxBody is the size of the largest request of the API v1. By default, brokers only accept records that are a little smaller.
+	// maxBody is the maximum size of a v1 API request. It is slightly above the brokers' default limit on record size.
 	maxBody = 1 << 20
-	// maxJSON is the size of the largest request of the other APIs, in which a record can be in base64. In a stream of records, it
-	// limits each of them.
+	// maxJSON is the maximum size of a request to the other APIs, in which records may be base64-encoded. In a stream
+	// of records, the limit applies to each record.
 	maxJSON = 2 << 20
 )
 
@@ -55,18 +55,18 @@ type Client struct {
 
 // Options configures a gateway.
 type Options struct {
-	// Connect returns a function for Kafka clients that have the permissions of a client.
+	// Connect returns a function that creates Kafka clients with the given client's permissions.
 	Connect func(Client) admin.Connect
-	// MayRead reports whether a client may read a topic. Brokers check this, too, but only when a stream has begun.
+	// MayRead reports whether a client may read a topic. Brokers check this, too, but only after a stream has begun.
 	MayRead func(c Client, topic string) bool
-	// Schema returns the schema with an id, or nil if there is none that the client may know about.
+	// Schema returns the schema with the given ID, or nil if it does not exist or the client may not see it.
 	Schema func(ctx context.Context, c Client, id int) (*schema.Schema, error)
-	// Registry sends a request to the REST API of the schema registry, and returns the HTTP status and the response.
+	// Registry sends a request to the schema registry's REST API, and returns the HTTP status and the response.
 	Registry func(ctx context.Context, c Client, method, path string, body []byte) (int, []byte)
-	// ClusterID returns the id of the Kafka cluster.
+	// ClusterID returns the Kafka cluster ID.
 	ClusterID func() string
-	// Elsewhere returns the connection to the node that has the consumers of a group, or nil if this node has them. One node
-	// has all consumers that clients of the API v2 have created in a group.
+	// Elsewhere returns a connection to the node that hosts a group's consumers, or nil if this node hosts them. All v2
+	// API consumers in a group are hosted by the same node.
 	Elsewhere func(group string, s Session) http.RoundTripper
 	// MaxStreams limits how many streams and consumers read records at the same time.
 	MaxStreams int
@@ -75,9 +75,9 @@ type Options struct {
 // Session is what the node knows about the sender of a request.
 type Session struct {
 	Client
-	Valid func() bool // whether the login of the client is still valid
+	Valid func() bool // whether the client's login is still valid
 	URL   string      // the address at which the client reaches the gateway
-	// Forwarded means that another node has received the request from the client.
+	// Forwarded means that the client sent the request to another node, which forwarded it.
 	Forwarded bool
 }
 
@@ -86,9 +86,9 @@ type Gateway struct {
 	Options
 	mux      *http.ServeMux
 	methods  map[string][]string // the methods for each path
-	bodies   *server.Bodies      // reads requests of the API v1, whose body is a record
-	requests *server.Bodies      // reads requests of the other APIs, whose body is JSON
-	closing  context.Context     // ends when Close is called
+	bodies   *server.Bodies      // reads v1 API requests, whose body is a record
+	requests *server.Bodies      // reads requests to the other APIs, whose body is JSON
+	closing  context.Context     // canceled by Close
 	stop     context.CancelFunc
 	schemas  schemaCache
 
@@ -96,7 +96,7 @@ type Gateway struct {
 	clients   map[Client]*connected
 	consumers map[consumerKey]*consumer
 	streams   map[Client]int
-	total     int           // the number of all streams
+	total     int           // the total number of streams
 	ended     chan struct{} // closed after Close, when there are no more streams
 }
 
@@ -113,7 +113,7 @@ func New(o Options) *Gateway {
 	g := &Gateway{Options: o, mux: http.NewServeMux(), methods: map[string][]string{}, bodies: server.NewBodies(maxBody), requests: server.NewBodies(maxJSON),
 		clients: map[Client]*connected{}, consumers: map[consumerKey]*consumer{}, streams: map[Client]int{}, ended: make(chan struct{})}
 	g.closing, g.stop = context.WithCancel(context.Background())
-	g.schemas.work = make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)) // leaves processor time for the broker
+	g.schemas.work = make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)) // leaves CPU time for the broker
 	g.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		reply(w, http.StatusNotFound, jsonType, &Error{http.StatusNotFound, "HTTP 404 Not Found"})
 	})
@@ -137,7 +137,7 @@ type call struct {
 
 type callKey struct{}
 
-// Serve answers a request of a client. A stream ends when the login of the client is no longer valid.
+// Serve handles a client's request. A stream ends when the client's login is no longer valid.
 func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, s Session) {
 	handler := http.Handler(g.mux)
 	if strings.HasPrefix(r.URL.Path, "/kafka/v3/") { // as in Confluent Server
@@ -147,8 +147,8 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, s Session) {
 	handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callKey{}, &call{Session: s, gateway: g})))
 }
 
-// handle answers the requests that match a pattern, which has a method and a path. Requests with other methods for the same path
-// get an error.
+// handle registers a handler for a pattern, which consists of a method and a path. Requests with other methods for the
+// same path get an error.
 func (g *Gateway) handle(pattern string, answer func(*call) error) {
 	method, path, _ := strings.Cut(pattern, " ")
 	if g.methods[path] == nil {
@@ -194,7 +194,7 @@ func (g *Gateway) acquire(c Client) (*connected, error) {
 	own := g.clients[c]
 	if own == nil {
 		if len(g.clients) >= maxClients {
-			return nil, &Error{42901, "too many clients use this node at the moment"}
+			return nil, &Error{42901, "too many clients are using this node"}
 		}
 		kafka, err := g.Connect(c)(kgo.RecordPartitioner(admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
 			kgo.ProducerLinger(0), kgo.UnknownTopicRetries(1), kgo.MaxBufferedBytes(4*maxBody))
@@ -237,8 +237,8 @@ func (g *Gateway) release(own *connected) {
 	own.idle = idle
 }
 
-// discard makes the next request of a client use new connections. A Kafka client that was not allowed to write never tries
-// again.
+// discard makes a client's next request use new connections. This is needed because a Kafka client that was denied
+// write access never tries again.
 func (g *Gateway) discard(own *connected) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -247,7 +247,7 @@ func (g *Gateway) discard(own *connected) {
 	}
 }
 
-// Close closes all connections. Requests that are being answered fail. Streams end, and their clients learn why.
+// Close closes all connections. In-flight requests fail. Streams end with an error that tells their clients why.
 func (g *Gateway) Close() {
 	g.mu.Lock()
 	g.stop()
@@ -262,7 +262,7 @@ func (g *Gateway) Close() {
 	closeConsumers(consumers)
 	select {
 	case <-g.ended:
-	case <-time.After(endTimeout): // some clients do not read
+	case <-time.After(endTimeout): // some clients are not reading
 	}
 }
 
@@ -283,7 +283,7 @@ func (e *Error) status() int {
 
 func invalid(err error) error { return &Error{http.StatusBadRequest, err.Error()} }
 
-// explain returns an error with the codes of Confluent's REST API.
+// explain converts an error to an Error with one of Confluent's REST API error codes.
 func explain(err error) *Error {
 	var e *Error
 	var missing *admin.NotFoundError
@@ -306,7 +306,7 @@ func explain(err error) *Error {
 	case errors.As(err, &refused) && refused.Retriable:
 		code = 50003
 	case errors.As(err, &refused) && refused != kerr.UnknownServerError:
-		code = 40002 // the cluster refuses the request
+		code = 40002 // the cluster rejected the request
 	}
 	return &Error{code, admin.Explain(err, "").Error()}
 }
@@ -357,11 +357,11 @@ func explainJSON(err error) error {
 	return &Error{http.StatusBadRequest, "invalid JSON: " + strings.TrimPrefix(err.Error(), "json: ")}
 }
 
-// items is an array in a request. It limits the number of elements, because each of them can need a hundred times as much memory as its
-// text.
+// items is an array in a request. It limits the number of elements, because each can take a hundred times as much
+// memory as its JSON text.
 type items[T any] []T
 
-// maxItems is the length of the longest array.
+// maxItems is the maximum length of an array.
 const maxItems = 10_000
 
 // UnmarshalJSON implements json.Unmarshaler.

@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// newTestGateway returns a gateway that does not reach its cluster.
+// newTestGateway returns a gateway that cannot reach its cluster.
 func newTestGateway(t *testing.T) *Gateway {
 	g := New(Options{
 		Connect: func(Client) admin.Connect {
@@ -57,7 +57,7 @@ func TestConsumersOfOneUserAreLimited(t *testing.T) {
 	}
 }
 
-// TestConsumerEndsWhenItsGroupMoves changes which node has the consumers of a group, as when a node joins the cluster.
+// TestConsumerEndsWhenItsGroupMoves changes which node hosts a group's consumers, as when a node joins the cluster.
 func TestConsumerEndsWhenItsGroupMoves(t *testing.T) {
 	g := newTestGateway(t)
 	if w := send(g, "ann", "POST", "/consumers/g", `{"name":"one"}`); w.Code != http.StatusOK {
@@ -66,7 +66,7 @@ func TestConsumerEndsWhenItsGroupMoves(t *testing.T) {
 	s := g.consumers[consumerKey{"User:ann", "g", "one"}]
 	s.expire()
 	if len(g.consumers) != 1 {
-		t.Fatal("the consumer has ended too early")
+		t.Fatal("the consumer expired too early")
 	}
 	g.Elsewhere = func(string, Session) http.RoundTripper { return http.DefaultTransport }
 	s.expire()
@@ -89,7 +89,7 @@ func TestCommitFailsWithoutBroker(t *testing.T) {
 	}
 }
 
-// TestWrittenRecordsNeedNoMemory checks that results which wait for a slow client do not contain the records.
+// TestWrittenRecordsNeedNoMemory checks that results waiting for a slow client do not retain the record data.
 func TestWrittenRecordsNeedNoMemory(t *testing.T) {
 	g := newTestGateway(t)
 	own, err := g.acquire(Client{})
@@ -157,8 +157,9 @@ func TestListsInRequestsAreLimited(t *testing.T) {
 	}
 }
 
-// TestPanicGivesMemoryBack sends more large requests than may be in memory to a handler that panics, as net/http allows.
-func TestPanicGivesMemoryBack(t *testing.T) {
+// TestPanicReleasesMemory sends large requests to a handler that panics, as net/http allows. Together, they exceed the
+// memory limit.
+func TestPanicReleasesMemory(t *testing.T) {
 	g := newTestGateway(t)
 	g.handle("POST /panic", func(c *call) error {
 		_ = c.decode(new(any))

@@ -14,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 )
 
-// positions are the partitions that a consumer reads, and how far it has read them. Requests use them, and so does the Kafka
-// client during rebalances.
+// positions tracks the partitions that a consumer reads and its position in each. Requests use it, and so does the
+// Kafka client during rebalances.
 type positions struct {
 	mu sync.Mutex // guards the fields below
 	// next contains the offset of the next record for the client, or -1 if the client has to choose one first.
@@ -32,8 +32,8 @@ func partitionOf(r *kgo.Record) admin.TopicPartition {
 	return admin.TopicPartition{Topic: r.Topic, Partition: r.Partition}
 }
 
-// begin adds partitions. offsets contains the offsets that the group has committed. For a partition without one, begin adds the
-// offset at which the consumer starts, according to reset (see consumerOptions).
+// begin adds partitions. offsets contains the offsets that the group has committed. For a partition without one, begin
+// adds the offset at which the consumer starts, according to reset (see consumerOptions).
 func (at *positions) begin(ctx context.Context, brokers *admin.Client, offsets map[string]map[int32]kgo.Offset, reset string) error {
 	list := brokers.StartOffsets
 	if reset == "latest" {
@@ -65,7 +65,7 @@ func (at *positions) begin(ctx context.Context, brokers *admin.Client, offsets m
 	return nil
 }
 
-// forget removes partitions that other members of the group may have now.
+// forget removes partitions that other members of the group may now own.
 func (at *positions) forget(lost map[string][]int32) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -86,7 +86,7 @@ func (at *positions) ours(records []*kgo.Record) []*kgo.Record {
 	})
 }
 
-// set sets the offsets of the next records, or returns an error if the consumer does not read one of the partitions.
+// set sets the offsets to read from next, or returns an error if the consumer does not read one of the partitions.
 func (at *positions) set(to map[admin.TopicPartition]int64) error {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -124,7 +124,7 @@ func (at *positions) check() error {
 	return nil
 }
 
-// uncommitted returns the offsets that are not committed yet.
+// uncommitted returns the offsets that have not been committed yet.
 func (at *positions) uncommitted() map[admin.TopicPartition]admin.Commit {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -153,8 +153,8 @@ func (at *positions) add(records []*kgo.Record) {
 	at.fetched = append(at.fetched, records...)
 }
 
-// take returns fetched records and adds their sizes to *size, as long as *size does not exceed maxBytes. If *size is 0, take returns the
-// first record even if it is larger. full means that no more records fit.
+// take returns fetched records and adds their sizes to *size, as long as *size does not exceed maxBytes. If *size is 0,
+// take returns the first record even if it is larger. full means that no more records fit.
 func (at *positions) take(size *int, maxBytes int) (taken []*kgo.Record, full bool) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -174,7 +174,7 @@ func (at *positions) take(size *int, maxBytes int) (taken []*kgo.Record, full bo
 	return taken, *size >= maxBytes
 }
 
-// giveBack makes the next request get records that the client has not received.
+// giveBack requeues records that the client has not received, so that the next request returns them.
 func (at *positions) giveBack(records []*kgo.Record) {
 	at.mu.Lock()
 	defer at.mu.Unlock()

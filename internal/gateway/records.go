@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 )
 
-// headerPrefix marks the HTTP headers that become headers of a record.
+// headerPrefix marks the HTTP headers that become record headers.
 const headerPrefix = "Kafka-Header-"
 
 // produced describes where a record was written.
@@ -27,7 +27,7 @@ type produced struct {
 	Timestamp int64  `json:"timestamp"`
 }
 
-// produce writes the body of the request as the value of a record.
+// produce writes the request body as a record's value.
 func (c *call) produce() error {
 	query := c.r.URL.Query()
 	record := &kgo.Record{Topic: c.r.PathValue("topic"), Partition: -1}
@@ -69,25 +69,27 @@ func (c *call) produce() error {
 type writer struct {
 	*call
 	topic string
-	// found and missing are the result of the last look-up of the topic.
+	// found and missing are the result of the last topic lookup.
 	found    admin.Topic
 	missing  error
 	lookedUp time.Time
 }
 
-// lookupInterval is the time between look-ups of a topic, for clients that write many records to partitions that do not exist.
+// lookupInterval is the minimum time between topic lookups, for clients that write many records to partitions that do
+// not exist.
 const lookupInterval = time.Second
 
 func (c *call) writer(topic string) *writer { return &writer{call: c, topic: topic} }
 
-// write begins to write a record. If its partition is -1, the key decides. The returned function waits until the cluster has
-// confirmed the record, or returns the reason why it has not. After an attempt to send the record, write removes its key, value and headers.
+// write starts writing a record. If its partition is -1, the key determines the partition. The returned function waits
+// until the cluster has acknowledged the record, or returns an error. Once the attempt to send the record has finished,
+// write clears its key, value and headers.
 func (w *writer) write(record *kgo.Record) (wait func() error) {
 	if err := w.checkPartition(record.Partition); err != nil {
 		return func() error { return err }
 	}
 	written := make(chan error, 1)
-	ctx, cancel := context.WithTimeout(w.r.Context(), timeout) // the limit of the Kafka client counts from the record's timestamp
+	ctx, cancel := context.WithTimeout(w.r.Context(), timeout) // kgo's own timeout counts from the record's timestamp
 	w.own.kafka.Produce(ctx, record, func(_ *kgo.Record, err error) {
 		cancel()
 		record.Key, record.Value, record.Headers = nil, nil, nil // frees memory, because the client may read the response much later
@@ -96,7 +98,8 @@ func (w *writer) write(record *kgo.Record) (wait func() error) {
 	return func() error { return w.cleanUp(<-written) }
 }
 
-// checkPartition returns an error if the partition does not exist. Without this check, the Kafka client would wait until it exists.
+// checkPartition returns an error if the partition does not exist. Without this check, the Kafka client would wait
+// until it exists.
 func (w *writer) checkPartition(partition int32) error {
 	if partition < int32(len(w.found.Partitions)) {
 		return nil

@@ -22,16 +22,17 @@ import (
 )
 
 const (
-	// stallTimeout is how long a client may read nothing while records wait for it.
+	// stallTimeout is how long a client may go without reading while records are waiting for it.
 	stallTimeout = time.Minute
-	// aliveInterval is how often a stream without records shows that it is alive, and checks the client's login.
+	// aliveInterval is how often a stream sends a keepalive and checks the client's login.
 	aliveInterval = 15 * time.Second
-	// maxFetch and maxBatch limit the memory of a stream: what a broker returns in one response, and the size of a batch
-	// after its decompression.
+	// maxFetch and maxBatch limit a stream's memory use: the size of a fetch response, and the size of a decompressed
+	// batch.
 	maxFetch = 256 << 10
 	maxBatch = 16 << 20
-	// maxIDPartitions is the number of partitions up to which each event has an id, which says where to resume. If a stream has more
-	// partitions, only the last event of each fetch has an id, because the ids would be larger than the records.
+	// maxIDPartitions is the maximum number of partitions for which every event carries an ID, which says where to
+	// resume. If a stream has more partitions, only the last event of each fetch carries an ID, because the IDs would
+	// be larger than the records.
 	maxIDPartitions = 32
 )
 
@@ -61,7 +62,7 @@ func (c *call) stream() error {
 	limit := int64(-1)
 	if text := values.Get("limit"); text != "" {
 		if limit, err = strconv.ParseInt(text, 10, 64); err != nil || limit < 1 {
-			return invalid(fmt.Errorf("invalid limit %q: use a number above 0", text))
+			return invalid(fmt.Errorf("invalid limit %q: use a number greater than 0", text))
 		}
 	}
 	switch isolation := values.Get("isolation"); isolation {
@@ -83,7 +84,7 @@ func (c *call) stream() error {
 	}
 
 	if !c.gateway.MayRead(c.Client, topic) {
-		return &Error{40301, fmt.Sprintf("the request needs permission for the operation Read on the topic %q", topic)}
+		return &Error{40301, fmt.Sprintf("the request requires the Read permission on topic %q", topic)}
 	}
 	if err := c.gateway.enter(c.Client); err != nil {
 		return err
@@ -96,7 +97,7 @@ func (c *call) stream() error {
 		return err
 	}
 	if q.Resume != nil && reader.Finished() {
-		c.w.WriteHeader(http.StatusNoContent) // tells browsers not to connect again
+		c.w.WriteHeader(http.StatusNoContent) // tells browsers not to reconnect
 		return nil
 	}
 	next := map[int32]int64{}
@@ -105,7 +106,7 @@ func (c *call) stream() error {
 	}
 	out, ctx, err := c.open(next)
 	if err != nil {
-		return nil // the client has already got an answer, or has gone
+		return nil // the client has already received a response or has disconnected
 	}
 	ctx, cancel = context.WithCancel(ctx)
 	defer cancel()
@@ -118,7 +119,8 @@ func (c *call) stream() error {
 	return nil
 }
 
-// enter counts a new stream of a client, or a consumer that begins to read records. It returns an error if there are too many.
+// enter counts a client's new stream, or a consumer that starts reading records. It returns an error if there are too
+// many.
 func (g *Gateway) enter(c Client) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -147,7 +149,8 @@ func (g *Gateway) leave(c Client) {
 	}
 }
 
-// send sends records until the end of the query. The error is nil if the client has received everything that it asked for.
+// send sends records until the end of the query. The error is nil if the client has received everything that it asked
+// for.
 func (c *call) send(ctx context.Context, reader *browse.Reader, decoder *browse.Decoder, limit int64, next map[int32]int64, out output) error {
 	if reader.Finished() {
 		return nil
@@ -206,19 +209,20 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, decoder *browse.
 	}
 }
 
-// output sends records in one of the formats. The line of a record ends with a newline. resumable means that a client which loses the
-// connection after this record must be able to continue with the next one, if the format supports that.
+// output sends records in one of the formats. Each record's line ends with a newline. resumable means that a client
+// which loses the connection after this record must be able to resume from the next one, if the format supports that.
 type output interface {
 	record(line []byte, resumable bool) error
-	alive() error // shows an idle client that the stream works
+	alive() error // sends a keepalive to an idle client
 	flush() error
 	end(err error) // sends the error, which may be nil
 }
 
-// open begins the answer in the format that the client wants. The returned context ends when the client disconnects.
+// open starts the response in the format that the client requested. The returned context is canceled when the client
+// disconnects.
 func (c *call) open(next map[int32]int64) (output, context.Context, error) {
 	if strings.EqualFold(c.r.Header.Get("Upgrade"), "websocket") { // other upgrades, such as those to HTTP/2, are optional
-		conn, err := websocket.Accept(c.w, c.r, nil) // refuses pages of other sites
+		conn, err := websocket.Accept(c.w, c.r, nil) // rejects cross-origin requests
 		if err != nil {
 			return nil, nil, err
 		}
@@ -242,7 +246,7 @@ func (c *call) open(next map[int32]int64) (output, context.Context, error) {
 	return e, c.r.Context(), e.flush()
 }
 
-// deadlineWriter sets a new deadline for each write, so that the length of a stream has no limit.
+// deadlineWriter sets a new deadline for each write, so that a stream can run indefinitely.
 type deadlineWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
@@ -282,12 +286,12 @@ func (l *lines) end(err error) {
 }
 
 func errorText(err error) []byte {
-	text, _ := json.Marshal(explain(err)) // cannot fail: the error is a number and a text
+	text, _ := json.Marshal(explain(err)) // cannot fail: the error is a number and a string
 	return text
 }
 
-// events sends each record as a server-sent event. The id of an event contains the next offset of each partition, so that a
-// browser that connects again gets the records that it has missed.
+// events sends each record as a server-sent event. The event ID contains the next offset of each partition, so that a
+// browser that reconnects receives the records it missed.
 type events struct {
 	*lines
 	next map[int32]int64
@@ -327,7 +331,7 @@ func formatID(next map[int32]int64) string {
 	return string(b)
 }
 
-var errID = errors.New("invalid Last-Event-ID: use the id of an event of this topic")
+var errID = errors.New("invalid Last-Event-ID: use the ID of an event from this topic")
 
 func parseID(id string) (map[int32]int64, error) {
 	next := map[int32]int64{}

@@ -15,11 +15,11 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// v2Type is the content type of requests and responses without records. Those with records also name their format, such as
-// application/vnd.kafka.json.v2+json.
+// v2Type is the content type of requests and responses without records. Those with records also name their format, such
+// as application/vnd.kafka.json.v2+json.
 const v2Type = "application/vnd.kafka.v2+json"
 
-// formats maps the formats that v2 content types name to the names of the same formats in v3 requests.
+// formats maps the format names in v2 content types to their equivalents in v3 requests.
 var formats = map[string]string{"binary": binaryContent, "json": jsonContent, "avro": "AVRO", "jsonschema": "JSONSCHEMA", "protobuf": "PROTOBUF"}
 
 func (g *Gateway) handleV2() {
@@ -57,7 +57,7 @@ func (g *Gateway) handleV2() {
 	}
 }
 
-// explainV2 replaces an error for which v2 has another code than v3. It returns all other errors, and nil, unchanged.
+// explainV2 translates errors whose code differs between v2 and v3. It returns all other errors, and nil, unchanged.
 func explainV2(err error) error {
 	var missing *admin.NotFoundError
 	switch {
@@ -76,7 +76,8 @@ func (c *call) replyV2(answer any) error {
 	return nil
 }
 
-// accepts reports whether the client accepts a content type. All types of the v2 API are JSON, so only the format of records matters.
+// accepts reports whether the client accepts a content type. All v2 content types are JSON, so only the record format
+// matters.
 func (c *call) accepts(contentType string) bool {
 	accept := c.r.Header.Get("Accept")
 	if accept == "" {
@@ -217,7 +218,7 @@ type produceRequestV2 struct {
 	ValueSchemaID int    `json:"value_schema_id"`
 }
 
-// headerV2 is a header of a record, as in Strimzi's bridge.
+// headerV2 is a record header, as in Strimzi's bridge.
 type headerV2 struct {
 	Key   string `json:"key"`
 	Value []byte `json:"value"`
@@ -299,7 +300,7 @@ func (c *call) produceV2() error {
 	return c.replyProduced(records, pending, key, value)
 }
 
-// replyProduced sends the results of records when they are known.
+// replyProduced waits for the result of each record and sends the response.
 func (c *call) replyProduced(records []*kgo.Record, pending []func() error, key, value *registered) error {
 	status, offsets := http.StatusOK, make([]offsetV2, len(records))
 	for i, wait := range pending {
@@ -333,7 +334,7 @@ func (c *call) schemaV2(format string, key bool, text string, id int) (*register
 	switch {
 	case schemaTypes[format] == "" || text == "" && id == 0:
 		return nil, nil
-	case id != 0: // the id is enough, even if the request has the text, too
+	case id != 0: // the ID takes precedence over the schema text
 		return c.findSchema(c.r.PathValue("topic"), key, &content{ID: id})
 	}
 	return c.findSchema(c.r.PathValue("topic"), key, &content{Type: format, Schema: text})

@@ -22,7 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// The codes for problems with consumers.
+// Error codes for consumer problems.
 const (
 	codeNoConsumer     = 40403
 	codeOtherFormat    = 40601
@@ -34,8 +34,8 @@ const (
 
 var errNoConsumer = &Error{codeNoConsumer, "Consumer instance not found."}
 
-// handleGroup is like handle, for requests about the consumers of a group. One node has all consumers of a group, and the
-// other nodes forward such requests to it. So clients can use any node.
+// handleGroup is like handle, for requests that concern a group's consumers. One node hosts all consumers in a group,
+// and the other nodes forward such requests to it, so clients can use any node.
 func (g *Gateway) handleGroup(pattern string, answer func(*call) error) {
 	g.handle(pattern, func(c *call) error {
 		if !c.Forwarded {
@@ -64,7 +64,7 @@ func (c *call) forward(to http.RoundTripper) error {
 	}
 	response, err := to.RoundTrip(request)
 	if err != nil {
-		return &Error{http.StatusBadGateway, "cannot forward the request to the node that has the consumers of this group: " + err.Error()}
+		return &Error{http.StatusBadGateway, "cannot forward the request to the node that hosts this group's consumers: " + err.Error()}
 	}
 	defer response.Body.Close()
 	c.w.Header().Set("Content-Type", response.Header.Get("Content-Type"))
@@ -150,7 +150,7 @@ func (c *call) createConsumer() error {
 		name = "rest-consumer-" + rand.Text()
 	}
 	if len(c.r.PathValue("group"))+len(name) > maxNames {
-		return &Error{codeInvalidConfig, fmt.Sprintf("Invalid consumer configuration: the names of the group and the consumer together have more than %d bytes", maxNames)}
+		return &Error{codeInvalidConfig, fmt.Sprintf("Invalid consumer configuration: the group and consumer names together exceed %d bytes", maxNames)}
 	}
 	if err := c.addConsumer(name, o); err != nil {
 		return err
@@ -197,7 +197,7 @@ func (c *call) deleteConsumer(s *consumer) error {
 	return c.noContent()
 }
 
-// errMixed is the error for clients that both subscribe to topics and choose partitions.
+// errMixed is the error for clients that both subscribe to topics and assign partitions.
 var errMixed = &Error{codeIllegalState, "Illegal state: Subscription to topics, partitions and pattern are mutually exclusive"}
 
 func (c *call) subscribe(s *consumer) error {
@@ -444,8 +444,8 @@ func (c *call) readRecords(s *consumer) error {
 	return nil
 }
 
-// mayRead reports whether the client may read the topics of its consumer. The consumer has the permissions of the address from which it
-// was created, and the client may have another address now.
+// mayRead reports whether the client may read its consumer's topics. The consumer has the permissions of the address
+// from which it was created, and the client's address may have changed since.
 func (c *call) mayRead(s *consumer) bool {
 	return c.Client == s.client || !slices.ContainsFunc(s.at.partitions(), func(p admin.TopicPartition) bool { return !c.gateway.MayRead(c.Client, p.Topic) })
 }

@@ -57,8 +57,8 @@ func (g *Gateway) handleV3() {
 	}
 }
 
-// handleCluster is like handle, but pattern contains only the part of the path that follows cluster. Requests with the id of another
-// cluster get an error.
+// handleCluster is like handle, but pattern contains only the part of the path that follows the cluster prefix.
+// Requests for a different cluster ID get an error.
 func (g *Gateway) handleCluster(cluster, pattern string, answer func(*call) error) {
 	method, path, _ := strings.Cut(pattern, " ")
 	g.handle(method+" "+cluster+path, func(c *call) error {
@@ -72,7 +72,7 @@ func (g *Gateway) handleCluster(cluster, pattern string, answer func(*call) erro
 // object is a JSON object.
 type object map[string]any
 
-// address returns the URL of a resource in the cluster. For path, see the method resource.
+// address returns the URL of a resource in the cluster. See call.resource for the format of path.
 func (c *call) address(path ...string) string {
 	address := c.URL + "/v3/clusters/" + url.PathEscape(c.gateway.ClusterID())
 	for _, part := range path {
@@ -83,7 +83,8 @@ func (c *call) address(path ...string) string {
 
 func (c *call) link(path ...string) object { return object{"related": c.address(path...)} }
 
-// resource adds the common fields of all resources to an object. In the path, each name follows its collection: "topics", "orders".
+// resource adds the fields that all resources share to an object. In the path, each name follows its collection:
+// "topics", "orders".
 func (c *call) resource(kind string, o object, path ...string) object {
 	name := "crn:///kafka=" + c.gateway.ClusterID()
 	for pair := range slices.Chunk(path, 2) {
@@ -97,7 +98,7 @@ func (c *call) resource(kind string, o object, path ...string) object {
 	return o
 }
 
-// list sends resources. It creates one at a time, because all of them may be too large for memory.
+// list sends resources. It builds them one at a time, because the whole list may not fit in memory.
 func (c *call) list(kind string, all iter.Seq[object]) error {
 	c.w.Header().Set("Content-Type", jsonType)
 	out := bufio.NewWriter(&deadlineWriter{c.w, http.NewResponseController(c.w)})
@@ -117,7 +118,7 @@ func (c *call) list(kind string, all iter.Seq[object]) error {
 	return nil
 }
 
-// each returns an iterator that converts the elements of all to resources, for the method list.
+// each returns an iterator that converts a slice's elements to resources, for use with call.list.
 func each[T any](all []T, resource func(T) object) iter.Seq[object] {
 	return func(yield func(object) bool) {
 		for _, one := range all {
@@ -133,7 +134,7 @@ func (c *call) number(name string) (int32, error) {
 	text := c.r.PathValue(name)
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || n < 0 {
-		return 0, &Error{http.StatusNotFound, fmt.Sprintf("invalid %s %q: use a number of at least 0", name, text)}
+		return 0, &Error{http.StatusNotFound, fmt.Sprintf("invalid %s %q: use 0 or more", name, text)}
 	}
 	return int32(n), nil
 }

@@ -28,7 +28,7 @@ type acl struct {
 	permission kmsg.ACLPermissionType
 }
 
-// parse converts Resource, Pattern, Operation and Permission to their types in the protocol. An empty name stands for ANY.
+// parse converts Resource, Pattern, Operation and Permission to their protocol types. An empty name stands for ANY.
 func (a *acl) parse() error {
 	for _, f := range []struct {
 		name string

@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// upper returns a name such as PreparingRebalance as PREPARING_REBALANCE.
+// upper converts a name such as PreparingRebalance to PREPARING_REBALANCE.
 func upper(name string) string {
 	var b strings.Builder
 	for i, r := range name {
@@ -44,7 +44,7 @@ func (c *call) listGroups() error {
 	}
 	var names []string
 	for _, g := range groups {
-		if g.Type == "consumer" || g.Type == "" { // others are for connectors, for example
+		if g.Type == "consumer" || g.Type == "" { // skip other types, such as Connect groups
 			names = append(names, g.Group)
 		}
 	}
@@ -90,7 +90,7 @@ func (c *call) listMembers() error {
 	return c.list("Consumer", each(g.Members, func(m admin.Member) object { return c.memberResource(g, m) }))
 }
 
-// member returns the group in the path and its member.
+// member returns the group and the member that the path names.
 func (c *call) member() (g admin.Group, m admin.Member, err error) {
 	if g, err = c.group(); err != nil {
 		return g, m, err
@@ -125,7 +125,7 @@ func (c *call) listAssignments() error {
 	}))
 }
 
-// instance returns the instance id of a group's member, or nil.
+// instance returns a group member's instance ID, or nil.
 func instance(g admin.Group, member string) *string {
 	for _, m := range g.Members {
 		if m.Member == member {
@@ -135,7 +135,7 @@ func instance(g admin.Group, member string) *string {
 	return nil
 }
 
-// lags returns the group in the path. Its offsets are only those whose lag is known.
+// lags returns the group in the path, with only those offsets whose lag is known.
 func (c *call) lags() (admin.Group, error) {
 	g, err := c.group()
 	g.Offsets = slices.DeleteFunc(g.Offsets, func(o admin.GroupOffset) bool { return o.Committed == nil || o.Lag == nil })

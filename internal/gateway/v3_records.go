@@ -15,11 +15,12 @@ import (
 )
 
 const (
-	// maxPending limits the records of a stream that are not confirmed yet.
+	// maxPending limits the number of unacknowledged records in a stream.
 	maxPending = 1000
-	// maxEntries limits the records of a batch.
+	// maxEntries limits the number of records in a batch.
 	maxEntries = 1000
-	// largePart is the size in bytes above which a record makes recordStream replace its decoder, to free the large buffer.
+	// largePart is the size in bytes above which a record makes recordStream replace its decoder, to free the large
+	// buffer.
 	largePart = 64 << 10
 )
 
@@ -50,7 +51,7 @@ type recordResponse struct {
 	Value     *stored   `json:"value,omitempty"`
 }
 
-// writeRequest begins to write a record. The returned function waits until the cluster has confirmed it.
+// writeRequest starts writing a record. The returned function waits until the cluster has acknowledged it.
 func (w *writer) writeRequest(r *recordRequest) func() (*recordResponse, error) {
 	response := &recordResponse{Cluster: w.gateway.ClusterID(), Topic: w.topic}
 	record, err := w.record(r, response)
@@ -66,7 +67,7 @@ func (w *writer) writeRequest(r *recordRequest) func() (*recordResponse, error) 
 	}
 }
 
-// record returns the record for a request, and adds its key and value to the response.
+// record returns the record for a request, and describes its key and value in the response.
 func (w *writer) record(r *recordRequest, response *recordResponse) (record *kgo.Record, err error) {
 	record = &kgo.Record{Topic: w.topic, Partition: -1}
 	if r.Partition != nil {
@@ -89,8 +90,8 @@ func (w *writer) record(r *recordRequest, response *recordResponse) (record *kgo
 	return record, nil
 }
 
-// produceStream writes records for as long as the client sends some, and sends a response for each of them in the same order. The
-// HTTP status is 200 even if records fail. With the parameter strict=true, it is the status of the first record.
+// produceStream writes records for as long as the client keeps sending them, and responds to each in order. The HTTP
+// status is 200 even if records fail. With the strict=true parameter, it is the status of the first record.
 func (c *call) produceStream() error {
 	parts := c.gateway.requests.Parts(c.w, c.r, stallTimeout)
 	defer parts.Next()
@@ -118,7 +119,7 @@ func (c *call) produceStream() error {
 		}
 		wait := w.writeRequest(request)
 		request = nil
-		stream.free() // before the next line, which may wait until the client reads earlier responses
+		stream.free() // before the send below, which may block until the client reads earlier responses
 		pending <- wait
 		request, err = stream.next()
 	}
@@ -130,7 +131,7 @@ func (c *call) produceStream() error {
 	return nil
 }
 
-// sendResponses sends the results of records when they are known.
+// sendResponses sends each record's result as soon as it is known.
 func (c *call) sendResponses(pending <-chan func() (*recordResponse, error)) {
 	control := http.NewResponseController(c.w)
 	out := json.NewEncoder(&deadlineWriter{c.w, control})
@@ -156,14 +157,14 @@ func (c *call) sendResponses(pending <-chan func() (*recordResponse, error)) {
 			}
 			c.w.WriteHeader(status)
 		}
-		_ = out.Encode(answer) // no check is needed: if the HTTP client has gone, its requests to Kafka end, too
+		_ = out.Encode(answer) // if the HTTP client has disconnected, its Kafka requests are canceled too
 		if len(pending) == 0 {
 			_ = control.Flush()
 		}
 	}
 }
 
-// recordStream reads the records in the body of a request, which are JSON objects one after the other.
+// recordStream reads the records in a request body, which is a sequence of JSON objects.
 type recordStream struct {
 	parts interface {
 		io.Reader
@@ -196,18 +197,18 @@ func (s *recordStream) next() (*recordRequest, error) {
 	case errors.As(err, &large):
 		return nil, err
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, &Error{http.StatusRequestTimeout, "the client has sent nothing for too long"}
+		return nil, &Error{http.StatusRequestTimeout, "timed out waiting for data from the client"}
 	}
 	return nil, explainJSON(err)
 }
 
-// entry is a record of a batch.
+// entry is a record in a batch.
 type entry struct {
 	ID string `json:"id"`
 	recordRequest
 }
 
-// failedEntry says why a record of a batch was not written.
+// failedEntry says why a record in a batch was not written.
 type failedEntry struct {
 	ID string `json:"id"`
 	*Error
@@ -222,7 +223,7 @@ func (c *call) produceBatch() error {
 		return err
 	}
 	if n := len(request.Entries); n == 0 || n > maxEntries {
-		return invalid(fmt.Errorf("a batch has 1 to %d entries, not %d", maxEntries, n))
+		return invalid(fmt.Errorf("a batch must have 1 to %d entries (got %d)", maxEntries, n))
 	}
 	seen := map[string]bool{}
 	for _, e := range request.Entries {

@@ -110,7 +110,7 @@ func (c *call) addPartitions() error {
 		return err
 	}
 	resource := c.topicResource(topic)
-	resource["partitions_count"] = request.Partitions // the broker that has described the topic may not know the new partitions yet
+	resource["partitions_count"] = request.Partitions // the describing broker may not see the new partitions yet
 	c.reply(http.StatusOK, resource)
 	return nil
 }
@@ -215,8 +215,8 @@ func (c *call) listReplicasOfBroker() error {
 	}))
 }
 
-// getReassignments returns the reassignments in progress, of one partition or of all. In the path, "-" stands for all topics or all
-// partitions.
+// getReassignments returns the reassignments in progress for one partition or for all of them. In the path, "-" stands
+// for all topics or all partitions.
 func (c *call) getReassignments() error {
 	moves, err := c.brokers.Reassignments(c.r.Context())
 	if err != nil {

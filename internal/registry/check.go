@@ -17,16 +17,15 @@ type Rules struct {
 	Key, Value *schema.Strategy // nil if the topic accepts any bytes
 }
 
-// checker checks the schema ids in records for brokers. A broker must not wait for the registry, so the checker uses
-// what this registry has in memory. If that is not enough, the producer has to send its records again, while the
-// checker finds out more in the background.
+// checker validates the schema IDs in records on behalf of brokers. A broker must not wait for the registry, so the
+// checker only uses what this registry has in memory. If that is not enough to decide, the producer has to retry while
+// the checker catches up in the background.
 type checker struct {
 	registry *Registry
 
 	mu sync.Mutex // guards the fields below
-	// asked has the ids that this registry did not know, with the time when it was first asked for each. An id is
-	// unknown if the registry still does not have it after it has read all schemas that were registered before that
-	// time.
+	// asked maps each ID that this registry did not know to the time it was first looked up. An ID counts as unknown if
+	// the registry still does not have it after reading all schemas that were registered before that time.
 	asked    map[int]time.Time
 	read     time.Time       // when the last complete read of the topic began
 	names    map[guid]string // the names of the types that schemas describe
@@ -34,13 +33,14 @@ type checker struct {
 }
 
 const (
-	// maxLearned limits the entries of asked and of names. A full map is emptied.
+	// maxLearned limits the size of the asked and names maps. A full map is cleared.
 	maxLearned = 10_000
-	// unknownTime is how long an id counts as unknown before the checker looks for it again.
+	// unknownTime is how long an ID counts as unknown before the checker looks for it again.
 	unknownTime = 10 * time.Second
 )
 
-// Checker returns a function that checks the records of a topic, for use as a record.Check. The function does not block.
+// Checker returns a function that checks the records of a topic, for use as a record.Check. The function does not
+// block.
 func (g *Registry) Checker(r Rules) func(key, value []byte) (reason string, undecided bool) {
 	return func(key, value []byte) (string, bool) {
 		reason, undecided := "", false
@@ -66,7 +66,7 @@ func (c *checker) check(topic string, isKey bool, strategy schema.Strategy, data
 		part = "key"
 	}
 	if len(data) < 5 || data[0] != 0 {
-		return fmt.Sprintf("the %s does not begin with the id of a schema: the producer must use a Schema Registry serializer", part), false
+		return fmt.Sprintf("the %s does not begin with a schema ID: the producer must use a Schema Registry serializer", part), false
 	}
 	id := int(int32(binary.BigEndian.Uint32(data[1:])))
 	valid, unnamed := false, []*version(nil)
@@ -92,7 +92,7 @@ func (c *checker) check(topic string, isKey bool, strategy schema.Strategy, data
 		c.learn(unnamed)
 		return "", true
 	}
-	return fmt.Sprintf("the %s has the schema id %d, which is not registered for topic %s (%s)", part, id, topic, strategy), false
+	return fmt.Sprintf("the %s has schema ID %d, which is not registered for topic %s (%s)", part, id, topic, strategy), false
 }
 
 func (c *checker) name(g guid) (string, bool) {
@@ -102,9 +102,9 @@ func (c *checker) name(g guid) (string, bool) {
 	return name, known
 }
 
-// unknown reports whether it is certain that the registry does not have an id. The first call for an id returns false
-// and notes the time. Later calls return true once the registry has read all schemas since then. After unknownTime,
-// this starts over, because a schema may have got the id in the meantime.
+// unknown reports whether the registry definitely does not have an ID. The first call for an ID returns false and
+// records the time. Later calls return true once the registry has caught up to that time. After unknownTime, the
+// process starts over, because the ID may have been assigned in the meantime.
 func (c *checker) unknown(id int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,8 +118,8 @@ func (c *checker) unknown(id int) bool {
 	return false
 }
 
-// learn starts a goroutine, unless one is running. The goroutine reads new schemas, and finds the names of the types that
-// the given schemas describe.
+// learn starts a goroutine, unless one is running. The goroutine reads new schemas, and finds the names of the types
+// that the given schemas describe.
 func (c *checker) learn(unnamed []*version) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -132,7 +132,7 @@ func (c *checker) learn(unnamed []*version) {
 		defer cancel()
 		names := map[guid]string{}
 		for _, v := range unnamed {
-			if name := c.registry.typeName(ctx, v); ctx.Err() == nil { // otherwise, the name may be missing only for now
+			if name := c.registry.typeName(ctx, v); ctx.Err() == nil { // otherwise, the failure may be temporary
 				names[v.guid] = name
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestNamesOfTypesAreReadAgain looks for the name of a type while the registry is closed, so the search is canceled. The
+// TestNamesOfTypesAreReadAgain looks up a type name after the registry is closed, so the lookup is canceled. The
 // checker must not conclude that the type has no name.
 func TestNamesOfTypesAreReadAgain(t *testing.T) {
 	g := New(Options{})

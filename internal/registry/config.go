@@ -13,8 +13,8 @@ import (
 const (
 	readWrite        = "READWRITE"
 	readOnly         = "READONLY"
-	readOnlyOverride = "READONLY_OVERRIDE" // read-only, whatever the modes of subjects are
-	importing        = "IMPORT"            // clients choose the ids and numbers of versions
+	readOnlyOverride = "READONLY_OVERRIDE" // read-only, regardless of per-subject modes
+	importing        = "IMPORT"            // clients choose schema IDs and version numbers
 )
 
 // checkWritable returns an error if a mode does not allow clients to register or delete versions.

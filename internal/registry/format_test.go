@@ -25,7 +25,7 @@ const written = `{"keytype":"SCHEMA","subject":"b","version":1,"magic":1}	{"subj
 {"keytype":"CONFIG","magic":0}	{"compatibilityLevel":"FULL"}
 `
 
-func TestRecordsHaveFormatOfConfluent(t *testing.T) {
+func TestRecordsMatchConfluentFormat(t *testing.T) {
 	broker := gregortest.Start(t)
 	run(t, start(t, broker, nil), []step{
 		{"POST /subjects/b/versions", `{"schemaType":"PROTOBUF","schema":"syntax = \"proto3\"; message B {}"}`, `200 …`},
@@ -65,7 +65,7 @@ func newClient(t *testing.T, broker *gregortest.Broker, options ...kgo.Opt) *kgo
 }
 
 // TestRecordsOfOtherRegistries reads records that other registries have written. Some registries order the fields
-// differently, omit some of them, or write additional types of records.
+// differently, omit some of them, or write additional record types.
 func TestRecordsOfOtherRegistries(t *testing.T) {
 	broker := gregortest.Start(t)
 	client := newClient(t, broker, kgo.DefaultProduceTopic("_schemas"))

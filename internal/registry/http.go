@@ -22,8 +22,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Message }
 
-// The error codes of Confluent Schema Registry. ForwardingFailed is exported because the function in Options.Forward
-// returns it.
+// The error codes of Confluent Schema Registry. ForwardingFailed is exported because Options.Forward returns it.
 const (
 	codeForbidden          = 40301
 	codeNoSubject          = 40401
@@ -71,10 +70,10 @@ func failure(err error) Response {
 	return Response{Status: status, Body: body}
 }
 
-// maxBody is the size of the largest request. In JSON, each character of a schema may take several bytes.
+// maxBody is the maximum size of a request. In JSON, each character of a schema may take several bytes.
 const maxBody = 4 * schema.MaxBytes
 
-// Serve answers an HTTP request for a path below the address of the registry. The parameter may is used as Request.May.
+// Serve answers an HTTP request for a path relative to the registry's base URL. The may callback becomes Request.May.
 func (g *Registry) Serve(w http.ResponseWriter, r *http.Request, path string, may func(auth.Operation, string, bool) bool) {
 	request := Request{Method: r.Method, Path: path, May: may}
 	if r.URL.RawQuery != "" {
@@ -112,7 +111,7 @@ func (g *Registry) Serve(w http.ResponseWriter, r *http.Request, path string, ma
 	_, _ = io.WriteString(w, strings.TrimSuffix(separator, ",")+"]")
 }
 
-// readBody reads the content of a request. The caller must call release when it no longer needs the content.
+// readBody reads a request body. The caller must call release when it no longer needs the body.
 func (g *Registry) readBody(w http.ResponseWriter, r *http.Request) (body []byte, release func(), err error) {
 	if r.Method != http.MethodPost && r.Method != http.MethodPut {
 		return nil, func() {}, nil
@@ -121,7 +120,7 @@ func (g *Registry) readBody(w http.ResponseWriter, r *http.Request) (body []byte
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
-		err = &Error{codeTooLarge, fmt.Sprintf("the request has more than %d bytes", maxBody)}
+		err = &Error{codeTooLarge, fmt.Sprintf("the request is larger than %d bytes", maxBody)}
 	case err != nil:
 		err = &Error{codeMalformed, "cannot read the request: " + err.Error()}
 	}
@@ -134,11 +133,11 @@ type call struct {
 	registry *Registry
 	ctx      context.Context
 	state    *state
-	context  string // the schema context: a namespace for subjects and ids
+	context  string // the schema context: a namespace for subjects and IDs
 	subject  string
-	rest     string // the other variable part of the path: a version, id or GUID
+	rest     string // the other variable part of the path: a version, ID or GUID
 	query    url.Values
-	working  bool // whether the request occupies a place in Registry.work
+	working  bool // whether the request holds a slot in Registry.work
 }
 
 // route defines which permission a request needs, and which function handles it.
@@ -248,18 +247,18 @@ func (c *call) authorize(r *route) error {
 
 func (c *call) forbidden(o auth.Operation, topic string) error {
 	if topic == "" {
-		return &Error{codeForbidden, fmt.Sprintf("the request needs permission for the operation %v on the cluster", o)}
+		return &Error{codeForbidden, fmt.Sprintf("the request requires the %v permission on the cluster", o)}
 	}
-	return &Error{codeForbidden, fmt.Sprintf("the request needs permission for the operation %v on the topic %s", o, topic)}
+	return &Error{codeForbidden, fmt.Sprintf("the request requires the %v permission on topic %s", o, topic)}
 }
 
-// sees reports whether the client may know about a subject.
+// sees reports whether the client is allowed to see a subject.
 func (c *call) sees(subject string) bool {
 	return c.May == nil || c.May(auth.Describe, topicOf(subject), true)
 }
 
-// topicOf returns the topic of a subject: TOPIC for the subjects TOPIC-key and TOPIC-value. Any other subject counts as a
-// topic of the same name.
+// topicOf returns the topic of a subject: TOPIC for the subjects TOPIC-key and TOPIC-value. Any other subject counts as
+// a topic of the same name.
 func topicOf(subject string) string {
 	_, name := splitSubject(subject)
 	for _, suffix := range []string{"-key", "-value"} {
@@ -270,14 +269,14 @@ func topicOf(subject string) string {
 	return name
 }
 
-// flag returns a boolean parameter of the query. It is false if the parameter is missing or invalid.
+// flag returns a boolean query parameter. It is false if the parameter is missing or invalid.
 func (c *call) flag(name string) bool {
 	on, _ := strconv.ParseBool(c.query.Get(name))
 	return on
 }
 
-// page returns the part of a list that the parameters offset and limit of the query select. It has at most the given
-// number of elements.
+// page returns the part of a list that the offset and limit query parameters select, capped at the given number of
+// elements.
 func (c *call) page(all list, most int) list {
 	offset, _ := strconv.Atoi(c.query.Get("offset"))
 	limit, err := strconv.Atoi(c.query.Get("limit"))

@@ -15,14 +15,15 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// topicLog reads the topic _schemas into memory, and writes to it.
+// topicLog reads the _schemas topic into memory, and writes to it.
 //
-// A change takes two steps, as in the coordinators of a broker: it first decides, on a copy of the state, which records to
-// write. When they are committed, the reader applies them like all other records. Changes that arrive in the meantime are
-// decided together and written in one transaction. Each is decided on a copy that includes the changes before it.
+// A change takes two steps, as in the broker's coordinators. First it decides which records to write, using a copy of
+// the state. Once they are committed, the reader applies them like all other records. Changes that arrive in the
+// meantime are decided together and written in one transaction. Each is decided on a copy that includes the changes
+// before it.
 //
-// The transactional id makes sure that only one node writes. When a node begins to write, it fences the node that wrote
-// before, and then reads what that node has committed.
+// The transactional ID ensures that only one node writes. When a node starts writing, it fences the previous writer and
+// then reads what that node committed.
 type topicLog struct {
 	Options
 
@@ -30,10 +31,10 @@ type topicLog struct {
 
 	mu      sync.Mutex    // guards reader and writing; also held while the state is copied and replaced
 	reader  *admin.Reader // nil until the first request
-	writing bool          // writeAll runs
+	writing bool          // whether writeAll is running
 
 	syncing sync.Mutex // held while a goroutine reads the topic up to its end
-	synced  time.Time  // when the last such read that succeeded began
+	synced  time.Time  // start time of the last successful read to the end
 
 	waiting chan *change
 	closed  context.Context
@@ -51,9 +52,9 @@ type change struct {
 const (
 	// timeout limits how long the registry waits for brokers.
 	timeout = 15 * time.Second
-	// maxRecord is the size of the largest record that brokers accept by default, without the header of a batch.
+	// maxRecord is the size of the largest record that brokers accept by default, excluding the batch header.
 	maxRecord = 1<<20 - 200
-	// maxTogether and maxTogetherBytes limit the changes and the bytes in one transaction.
+	// maxTogether and maxTogetherBytes limit the number of changes and bytes in one transaction.
 	maxTogether, maxTogetherBytes = 1000, 16 << 20
 	transactionalID               = "schema-registry"
 )
@@ -83,8 +84,8 @@ func (l *topicLog) update(f func(*state)) {
 	l.state.Store(next)
 }
 
-// sync reads the topic up to its end. It returns a state with everything that was committed when sync was called.
-// Without the topic, the state is empty.
+// sync reads the topic up to its end. It returns a state with everything that was committed when sync was called. If
+// the topic does not exist, the state is empty.
 func (l *topicLog) sync(ctx context.Context) (*state, error) {
 	called := time.Now()
 	l.syncing.Lock()
@@ -154,7 +155,7 @@ func (l *topicLog) apply(records []*kgo.Record) {
 	})
 }
 
-// write carries out a change, and returns when the state includes it. The function decide gets a state that it may change.
+// write makes a change and returns once the state includes it. The decide callback receives a state that it may modify.
 // It returns the records to write, if there are any, or an error for the client.
 func (l *topicLog) write(ctx context.Context, decide func(*state) ([]*record, error)) error {
 	if err := l.startWriting(); err != nil {
@@ -172,7 +173,7 @@ func (l *topicLog) write(ctx context.Context, decide func(*state) ([]*record, er
 	return c.err
 }
 
-// startWriting starts the goroutine that writes changes, unless it runs already.
+// startWriting starts the goroutine that writes changes, unless it is already running.
 func (l *topicLog) startWriting() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -183,7 +184,7 @@ func (l *topicLog) startWriting() error {
 	return l.closed.Err()
 }
 
-// writeAll writes the changes that wait, until the log is closed.
+// writeAll writes pending changes until the log is closed.
 func (l *topicLog) writeAll() {
 	var client *kgo.Client
 	defer func() {
@@ -221,7 +222,8 @@ func (l *topicLog) writeAll() {
 	}
 }
 
-// beginWriting creates the topic if it does not exist, fences the node that wrote before, and reads what it has committed.
+// beginWriting creates the topic if it does not exist, fences the previous writer, and reads what that writer
+// committed.
 func (l *topicLog) beginWriting(ctx context.Context) (*kgo.Client, error) {
 	client, err := l.Client(kgo.TransactionalID(transactionalID), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(1<<20),
 		kgo.ProducerLinger(0), kgo.TransactionTimeout(2*timeout), kgo.RecordDeliveryTimeout(timeout))
@@ -240,13 +242,13 @@ func (l *topicLog) beginWriting(ctx context.Context) (*kgo.Client, error) {
 	}
 	if err != nil {
 		client.Close()
-		return nil, fmt.Errorf("begin to write schemas: %w", err)
+		return nil, fmt.Errorf("start writing schemas: %w", err)
 	}
 	return client, nil
 }
 
-// commit decides the given changes and others that arrive now, and writes their records in one transaction. It returns
-// all these changes when the state includes them, or after an error.
+// commit decides the given changes and any others that arrive in the meantime, and writes their records in one
+// transaction. It returns all of these changes once the state includes them, or after an error.
 func (l *topicLog) commit(ctx context.Context, client *kgo.Client, together []*change) ([]*change, error) {
 	l.mu.Lock()
 	draft := l.current().copy()

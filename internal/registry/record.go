@@ -12,17 +12,18 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// Topic is the topic with all schemas. Its records have the format of Confluent Schema Registry, so both programs can read
-// each other's topics. Keys are compared byte by byte when the topic is compacted, so the order of their fields matters.
+// Topic is the topic that stores all schemas. Its records use Confluent Schema Registry's format, so both programs can
+// read each other's topics. Keys are compared byte by byte when the topic is compacted, so the order of their fields
+// matters.
 const Topic = "_schemas"
 
-// The types of records.
+// Record types.
 const (
 	schemaRecord  = "SCHEMA"
 	configRecord  = "CONFIG"
 	modeRecord    = "MODE"
 	deleteRecord  = "DELETE_SUBJECT" // marks all versions up to a given one as deleted
-	clearRecord   = "CLEAR_SUBJECT"  // removes a subject for good, before versions are imported into it
+	clearRecord   = "CLEAR_SUBJECT"  // permanently removes a subject before versions are imported into it
 	contextRecord = "CONTEXT"
 )
 
@@ -35,7 +36,7 @@ type key struct {
 	Magic   int    `json:"magic"`
 }
 
-// record is a record that is written or was read. The value is nil for a tombstone.
+// record is a decoded record of the topic. The value is nil for a tombstone.
 type record struct {
 	key   key
 	value any
@@ -54,7 +55,7 @@ type version struct {
 	Deleted    bool            `json:"deleted"`
 
 	guid    guid
-	written int64 // ms since 1970
+	written int64 // Unix milliseconds
 }
 
 // reference names a schema that another one needs.
@@ -80,15 +81,15 @@ type modeValue struct {
 	Mode    string `json:"mode"`
 }
 
-// settings are the rules for new versions: of a subject, of a context, or of the whole registry. Fields that are not set
-// come from the next larger scope.
+// settings are the rules for new versions in a subject, a context, or the whole registry. Unset fields are inherited
+// from the enclosing scope.
 type settings struct {
 	Subject             string       `json:"subject,omitempty"`
-	Alias               string       `json:"alias,omitempty"` // the subject from which requests read instead of this one
+	Alias               string       `json:"alias,omitempty"` // the subject to which reads are redirected
 	Normalize           *bool        `json:"normalize,omitempty"`
 	CompatibilityLevel  schema.Level `json:"compatibilityLevel,omitempty"`
 	CompatibilityPolicy string       `json:"compatibilityPolicy,omitempty"` // STRICT or LENIENT
-	CompatibilityGroup  string       `json:"compatibilityGroup,omitempty"`  // a key in the metadata of versions
+	CompatibilityGroup  string       `json:"compatibilityGroup,omitempty"`  // a key in the version metadata
 }
 
 // guid identifies a schema with its references, metadata and rules. It is the same in all registries.
@@ -130,8 +131,8 @@ func (v *version) property(key string) string {
 	return m.Properties[key]
 }
 
-// encode returns a value as compact JSON. Like other registries, and unlike json.Marshal, it does not escape characters for
-// HTML.
+// encode returns a value as compact JSON. Like other registries, and unlike json.Marshal, it does not escape characters
+// for HTML.
 func encode(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// errChanged says that a decision is based on a state that is no longer current.
+// errChanged means that a decision is based on a state that is no longer current.
 var errChanged = errors.New("the subject has changed")
 
 // register adds a version to a subject, unless the subject already has the schema.
@@ -44,10 +44,10 @@ func registered(v *version) *answer {
 // create checks a new version and writes it.
 func (c *call) create(sent *submission, v *candidate) (*version, error) {
 	if err := c.leads(); err != nil {
-		return nil, err // the registry that makes changes checks the version
+		return nil, err // the leader checks the version
 	}
 	if strings.TrimSpace(c.subject) == "" {
-		return nil, &Error{codeInvalidSubject, "the name of the subject is empty"}
+		return nil, &Error{codeInvalidSubject, "the subject name is empty"}
 	}
 	mode, rules, last := c.state.mode(c.subject), c.state.effective(c.subject), c.state.last(c.subject)
 	if err := c.checkWritable(mode); err != nil {
@@ -79,7 +79,7 @@ func (c *call) create(sent *submission, v *candidate) (*version, error) {
 	})
 }
 
-// assign gives a new version its number and id, and returns the records to write.
+// assign gives a new version its number and ID, and returns the records to write.
 func (s *state) assign(v *version, sent *submission) ([]*record, error) {
 	context, _ := splitSubject(v.Subject)
 	highest, known := s.maxIDs.Get(context)
@@ -105,7 +105,7 @@ func (s *state) assign(v *version, sent *submission) ([]*record, error) {
 			return false
 		})
 		if other != nil && other.guid != v.guid {
-			return nil, &Error{codeIDMismatch, fmt.Sprintf("the id %d belongs to another schema", v.ID)}
+			return nil, &Error{codeIDMismatch, fmt.Sprintf("ID %d belongs to another schema", v.ID)}
 		}
 	}
 	records := []*record{{key{Type: schemaRecord, Subject: v.Subject, Version: v.Version, Magic: 1}, v}}
@@ -116,8 +116,8 @@ func (s *state) assign(v *version, sent *submission) ([]*record, error) {
 	return records, nil
 }
 
-// check returns the reasons why a schema is incompatible with an earlier version, or nil. It stops at the latest version
-// that is incompatible.
+// check returns the reasons why a schema is incompatible with an earlier version, or nil. It stops at the latest
+// version that is incompatible.
 func (c *call) check(v *candidate, versions []*version, rules settings) ([]string, error) {
 	level := rules.CompatibilityLevel
 	if key := rules.CompatibilityGroup; key != "" {

@@ -1,8 +1,10 @@
-// Package registry is a schema registry with the REST API of Confluent Schema Registry. Its rules are in package schema.
+// Package registry is a schema registry that implements Confluent Schema Registry's REST API. Its rules are in package
+// schema.
 //
-// All schemas are in a topic and in memory. The package is an ordinary Kafka client, so it also works with Apache Kafka. It
-// connects when it gets its first request. In a cluster, each node has a registry. All of them serve reads. Only the one on
-// the node that leads the topic's partition makes changes, and the others forward requests for changes to it.
+// All schemas are stored in a topic and cached in memory. The package is an ordinary Kafka client, so it also works
+// with Apache Kafka. It connects on its first request. In a cluster, every node has a registry, and all of them serve
+// reads. Only the leader, the registry on the node that leads the topic's partition, makes changes; the others forward
+// write requests to it.
 package registry
 
 import (
@@ -26,54 +28,54 @@ import (
 
 // Options configures a registry.
 type Options struct {
-	// Client returns a client of the cluster. The client must see new topics at once.
+	// Client returns a client for the cluster. The client must see new topics immediately.
 	Client admin.Connect
 	Logger *slog.Logger
-	// Local reports whether this registry makes changes. Nil if there is only one registry.
+	// Local reports whether this registry is the leader. It is nil if there is only one registry.
 	Local func() bool
-	// Forward sends a request for a change to the registry that makes changes. It returns ErrNotLeader if no registry has
-	// handled the request.
+	// Forward sends a write request to the leader. It returns ErrNotLeader if no registry has handled the request.
 	Forward func(context.Context, Request) (Response, error)
-	// ClusterID returns the id of the Kafka cluster.
+	// ClusterID returns the Kafka cluster ID.
 	ClusterID func() string
 }
 
-// ErrNotLeader says that a request for a change has reached a registry that does not make changes, or no longer makes them.
-var ErrNotLeader = errors.New("this registry does not make changes")
+// ErrNotLeader means that a write request reached a registry that is not, or is no longer, the leader.
+var ErrNotLeader = errors.New("this registry is not the leader")
 
-// errForward says that another registry must handle a request.
-var errForward = errors.New("another registry makes changes")
+// errForward means that another registry must handle a request.
+var errForward = errors.New("another registry is the leader")
 
-// Request is a request of a client.
+// Request is a client's request.
 type Request struct {
 	Method string
 	Path   string // encoded as in a URL, with the query
 	Body   []byte
-	// Forwarded means that another registry has checked the permissions, and this one must not forward the request again.
+	// Forwarded means that another registry has checked the permissions, and this one must not forward the request
+	// again.
 	Forwarded bool
-	// May reports whether the client may do an operation on a topic, or on the cluster if the topic is "". Nil if
-	// clients may do everything. If quiet is true, a refusal is neither counted nor written to the audit log,
-	// because the client has not asked for this topic.
+	// May reports whether the client may perform an operation on a topic, or on the cluster if the topic is "". It is
+	// nil if clients may do everything. If quiet is true, a denial is neither counted nor written to the audit log,
+	// because the client did not ask for this topic.
 	May func(o auth.Operation, topic string, quiet bool) bool
 }
 
 // Response answers a request.
 type Response struct {
-	Status int // of HTTP; 0 if this registry does not make changes, and has not handled the forwarded request
+	Status int // HTTP status; 0 if this registry is not the leader and did not handle the forwarded request
 	Body   []byte
 
 	list list // instead of Body
 }
 
-// list contains the elements of an array that may be too large for memory.
+// list contains the elements of an array that may not fit in memory.
 type list iter.Seq[any]
 
 // Registry answers requests. It is safe for concurrent use.
 type Registry struct {
 	Options
 	log *topicLog
-	// work limits how many schemas are parsed and compared at the same time. That takes processor time, and much more memory
-	// than their text.
+	// work limits how many schemas are parsed and compared at the same time. Both are CPU-intensive and use much more
+	// memory than the schema text.
 	work    chan struct{}
 	bodies  *server.Bodies
 	checker checker
@@ -97,7 +99,7 @@ func (g *Registry) loaded(ctx context.Context) (*state, error) {
 	return g.log.sync(ctx)
 }
 
-// retryDelay is how long a request waits before it is tried again, if no registry could make the change.
+// retryDelay is how long a request waits before it is retried, if no registry could make the change.
 const retryDelay = 50 * time.Millisecond
 
 // Do answers a request.
@@ -139,8 +141,8 @@ func (g *Registry) Do(ctx context.Context, r Request) Response {
 	}
 }
 
-// Schema returns the schema with an id, or nil if there is none that the client may know about. The parameter may is used as
-// Request.May.
+// Schema returns the schema with the given ID, or nil if it does not exist or the client may not see it. The may
+// callback becomes Request.May.
 func (g *Registry) Schema(ctx context.Context, id int, may func(auth.Operation, string, bool) bool) (*schema.Schema, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -159,12 +161,12 @@ func (g *Registry) Schema(ctx context.Context, id int, may func(auth.Operation, 
 	return c.parse(all[0])
 }
 
-// isRetriable reports whether an error means that the request has changed nothing, because another registry makes changes.
+// isRetriable reports whether an error means that the request changed nothing because another registry is the leader.
 func isRetriable(err error) bool {
 	return errors.Is(err, ErrNotLeader) || errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
 }
 
-// forward lets another registry make a change, and waits until this one has it, too.
+// forward lets another registry make a change, and waits until this registry has applied it too.
 func (c *call) forward() (any, error) {
 	forwarded := c.Request
 	forwarded.Forwarded, forwarded.May = true, nil
@@ -178,7 +180,7 @@ func (c *call) forward() (any, error) {
 	return response, err
 }
 
-// leads returns an error if another registry makes changes.
+// leads returns an error if this registry is not the leader.
 func (c *call) leads() error {
 	switch g := c.registry; {
 	case g.Local == nil || g.Local():
@@ -220,7 +222,7 @@ func (c *call) release() {
 	}
 }
 
-// change makes a change if this registry is the one that makes changes. Otherwise, it returns an error. See topicLog.write.
+// change makes a change if this registry is the leader. Otherwise, it returns an error. See topicLog.write.
 func (c *call) change(decide func(*state) ([]*record, error)) error {
 	if err := c.leads(); err != nil {
 		return err

@@ -19,15 +19,15 @@ type state struct {
 	complete bool // whether the topic has been read to its end once
 
 	subjects *btree.BTreeG[*version] // by subject and version
-	ids      *btree.BTreeG[*version] // by context, id, subject and version
-	guids    *btree.BTreeG[*version] // by GUID, context, id, subject and version
+	ids      *btree.BTreeG[*version] // by context, ID, subject and version
+	guids    *btree.BTreeG[*version] // by GUID, context, ID, subject and version
 	uses     *btree.BTreeG[use]
-	maxIDs   btree.Map[string, int] // the highest id so far, by context
+	maxIDs   btree.Map[string, int] // the highest ID so far, by context
 	settings btree.Map[string, settings]
 	modes    btree.Map[string, string]
 }
 
-// use is a reference. The version by refers to the version with this subject and number.
+// use records that one version (by) refers to the version with the given subject and number.
 type use struct {
 	subject string
 	version int
@@ -63,7 +63,7 @@ func (s *state) copy() *state {
 	return &state{s.complete, s.subjects.Copy(), s.ids.Copy(), s.guids.Copy(), s.uses.Copy(), *s.maxIDs.Copy(), *s.settings.Copy(), *s.modes.Copy()}
 }
 
-// decode reads a record of the topic. It returns nil for types of records that the registry does not use.
+// decode reads a record from the topic. It returns nil for record types that the registry does not use.
 func decode(keyText, valueText []byte, written int64) (*record, error) {
 	r := new(record)
 	if err := json.Unmarshal(keyText, &r.key); err != nil {
@@ -168,7 +168,7 @@ func (s *state) version(subject string, number int) *version {
 	return v
 }
 
-// versions returns the versions of a subject in their order. If deleted is set, it includes the deleted ones.
+// versions returns a subject's versions in order. If deleted is set, it includes the deleted ones.
 func (s *state) versions(subject string, deleted bool) (all []*version) {
 	s.subjects.Ascend(&version{Subject: subject}, func(v *version) bool {
 		if v.Subject == subject && (deleted || !v.Deleted) {
@@ -201,7 +201,7 @@ func (s *state) last(subject string) (last *version) {
 	return last
 }
 
-// withID calls f for each version that has an id, until f returns false.
+// withID calls f for each version with the given ID, until f returns false.
 func (s *state) withID(context string, id int, f func(*version) bool) {
 	s.ids.Ascend(&version{Subject: joinSubject(context, ""), ID: id}, func(v *version) bool {
 		in, _ := splitSubject(v.Subject)
@@ -209,7 +209,7 @@ func (s *state) withID(context string, id int, f func(*version) bool) {
 	})
 }
 
-// withGUID calls f for each version that has a GUID, until f returns false.
+// withGUID calls f for each version with the given GUID, until f returns false.
 func (s *state) withGUID(g guid, f func(*version) bool) {
 	s.guids.Ascend(&version{guid: g}, func(v *version) bool { return v.guid == g && f(v) })
 }
@@ -228,8 +228,9 @@ func (s *state) usedBy(subject string, number int, deleted bool) (all []*version
 	return all
 }
 
-// eachSubject calls f for the last version that is not deleted of each subject with a prefix, until f returns false. It
-// skips subjects that have only deleted versions. If deleted is set, f gets the last of these instead.
+// eachSubject calls f with the latest non-deleted version of each subject that has the given prefix, until f returns
+// false. It skips subjects that only have deleted versions, unless deleted is set, in which case f receives the last
+// deleted version.
 func (s *state) eachSubject(prefix string, deleted bool, f func(last *version) bool) {
 	for next := prefix; ; {
 		var first *version

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// answer is a schema as clients get it.
+// answer is a schema as it is returned to clients.
 type answer struct {
 	Subject    string          `json:"subject,omitempty"`
 	Version    int             `json:"version,omitempty"`
@@ -61,10 +61,10 @@ func listSubjects(c *call) (any, error) {
 	}, maxSubjects), nil
 }
 
-// maxSubjects and maxSchemas limit lists, which clients can read in pages.
+// maxSubjects and maxSchemas limit the length of lists, which clients can read in pages.
 const maxSubjects, maxSchemas = 20_000, 1000
 
-// eachSubject calls f for the last version of each subject that the request selects and the client may know about.
+// eachSubject calls f for the last version of each subject that the request selects and the client is allowed to see.
 func (c *call) eachSubject(deleted bool, f func(last *version) bool) {
 	prefix := c.query.Get("subjectPrefix")
 	if rest, all := strings.CutPrefix(prefix, ":*:"); all || prefix == "" && c.context == defaultContext {
@@ -126,7 +126,7 @@ func (c *call) version(deleted bool) (*version, error) {
 	}
 	number, err := strconv.Atoi(c.rest)
 	if err != nil || number < 1 {
-		return nil, &Error{codeInvalidVersion, fmt.Sprintf("invalid version %q: use a number from 1, or \"latest\"", c.rest)}
+		return nil, &Error{codeInvalidVersion, fmt.Sprintf("invalid version %q: use a positive number or \"latest\"", c.rest)}
 	}
 	for range 2 {
 		if v := c.state.version(c.subject, number); v != nil && (deleted || !v.Deleted) {
@@ -199,11 +199,11 @@ func versionWithMetadata(c *call) (any, error) {
 	return nil, errNoSchema
 }
 
-// withID returns the versions with the id in the path that the client may know about.
+// withID returns the versions with the ID in the path, limited to those that the client is allowed to see.
 func (c *call) withID(deleted bool) ([]*version, error) {
 	id, err := strconv.Atoi(c.rest)
 	if err != nil {
-		return nil, &Error{codeNotFound, fmt.Sprintf("invalid id %q: use a number", c.rest)}
+		return nil, &Error{codeNotFound, fmt.Sprintf("invalid ID %q: use a number", c.rest)}
 	}
 	context := c.context
 	if subject := c.query.Get("subject"); subject != "" {
@@ -237,7 +237,7 @@ func schemaByID(c *call) (any, error) {
 		context, _ := splitSubject(all[0].Subject)
 		a.MaxID, _ = c.state.maxIDs.Get(context)
 	}
-	a.ID = 0 // the client has it
+	a.ID = 0 // the client already knows it
 	return a, err
 }
 
@@ -272,7 +272,7 @@ func versionsOfID(c *call) (any, error) {
 	return versions, err
 }
 
-// withGUID returns the versions with the GUID in the path that the client may know about.
+// withGUID returns the versions with the GUID in the path, limited to those that the client is allowed to see.
 func (c *call) withGUID() (all []*version, err error) {
 	var g guid
 	text, err := hex.DecodeString(strings.ReplaceAll(c.rest, "-", ""))
@@ -330,7 +330,7 @@ type submission struct {
 	Version    int             `json:"version"`
 }
 
-// unmarshal decodes the content of a request.
+// unmarshal decodes the request body.
 func (c *call) unmarshal(v any) error {
 	if err := json.Unmarshal(c.Body, v); err != nil {
 		return &Error{codeMalformed, "invalid JSON in the request: " + err.Error()}
@@ -413,7 +413,7 @@ func (c *call) parse(v *version) (*schema.Schema, error) {
 }
 
 const (
-	// maxReferences limits how many schemas a schema can refer to, directly or through others.
+	// maxReferences limits how many schemas a schema can refer to, directly or indirectly.
 	maxReferences = 500
 	// maxReferencedBytes limits the total size of these schemas.
 	maxReferencedBytes = 8 << 20

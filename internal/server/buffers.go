@@ -7,24 +7,24 @@ import (
 	"time"
 )
 
-// largeBuffers keeps the buffers of large requests for the next ones. A new buffer for each request would have to be
-// cleared, which takes up to 10 % of the time for large produce requests, and would make the garbage collector run often.
+// largeBuffers recycles the buffers of large requests. A new buffer for each request would have to be zeroed, which
+// accounts for up to 10% of the time spent on large produce requests, and would make the garbage collector run often.
 var largeBuffers freeBuffers
 
 const (
-	// maxFreeBytes limits the size of all buffers in a freeBuffers.
+	// maxFreeBytes limits the total size of the buffers in a freeBuffers.
 	maxFreeBytes = 16 << 20
 	// freeTimeout is how long an unused buffer is kept.
 	freeTimeout = 10 * time.Second
 )
 
-// freeBuffers is a list of buffers that nothing uses. Unlike a sync.Pool, it keeps no more buffers than were in use at
-// the same time, and finds those that are large enough.
+// freeBuffers is a list of unused buffers. Unlike a sync.Pool, it keeps no more buffers than were in use at the same
+// time, and it can find a buffer of a given size.
 type freeBuffers struct {
 	mu      sync.Mutex
-	buffers []freeBuffer // the one that was used last is at the end
-	bytes   int          // the size of all buffers
-	expires bool         // expire will be called
+	buffers []freeBuffer // least recently used first
+	bytes   int          // the total size of the buffers
+	expires bool         // a call to expire is scheduled
 }
 
 type freeBuffer struct {
@@ -32,8 +32,8 @@ type freeBuffer struct {
 	since time.Time
 }
 
-// take returns the smallest buffer that has at least the given size, or nil. The buffer has at most four times that size,
-// so that small requests do not use up the memory for requests.
+// take returns the smallest buffer of at least the given size, or nil. The buffer is at most four times that size, so
+// that small requests do not exhaust the request memory pool.
 func (f *freeBuffers) take(size int) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -83,7 +83,7 @@ func (f *freeBuffers) remove(from, to int) {
 	f.buffers = slices.Delete(f.buffers, from, to)
 }
 
-// expire removes the buffers that were not used for some time.
+// expire removes the buffers that have been unused for freeTimeout.
 func (f *freeBuffers) expire() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

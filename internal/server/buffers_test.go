@@ -52,7 +52,7 @@ func TestFreeBuffers(t *testing.T) {
 		}
 		time.Sleep(2 * freeTimeout)
 		if n := free(); n != 0 {
-			t.Errorf("%d bytes are never released", n)
+			t.Errorf("%d bytes were never released", n)
 		}
 	})
 }

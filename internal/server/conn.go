@@ -18,12 +18,12 @@ const (
 	// readBufferSize is the size of the buffer for one read. In measurements, 128 to 512 KiB had the lowest cost per
 	// byte.
 	readBufferSize = 256 << 10
-	// The server stops reading from a connection when maxOutstanding of its requests wait for a response, or when these
-	// requests and the unsent responses use more than maxPending bytes.
+	// The server stops reading from a connection when maxOutstanding of its requests are waiting for a response, or
+	// when these requests and the unsent responses use more than maxPending bytes.
 	maxOutstanding = 1024
 	maxPending     = 8 << 20
-	// yieldBytes is how much input a connection handles before it yields to other goroutines. If requests need a lot of
-	// work, it yields after yieldTime.
+	// yieldBytes is how much input a connection handles before it yields to other goroutines. If requests are
+	// expensive, it yields after yieldTime.
 	yieldBytes = 1 << 20
 	yieldTime  = 100 * time.Microsecond
 	// unknownSize is the assumed size of a request whose size prefix has not arrived.
@@ -46,7 +46,7 @@ type conn struct {
 
 	session Session
 	attempt *Attempt // nil if the client neither uses TLS nor logs in
-	login   Login    // nil if the listener has no logins
+	login   Login    // nil if the listener does not require a login
 
 	// buffer[from:to] has been read but not dispatched. Used by the reading goroutine only.
 	buffer   []byte
@@ -61,7 +61,7 @@ type conn struct {
 
 	opened     time.Time
 	responded  atomic.Bool  // a response has been sent
-	lastActive atomic.Int64 // ns since 1970
+	lastActive atomic.Int64 // Unix nanoseconds
 
 	mu          sync.Mutex // guards the fields below
 	progress    *sync.Cond // signaled when fewer responses are pending, memory is free, or the connection closes
@@ -71,7 +71,7 @@ type conn struct {
 	outstanding int
 	retained    int64 // bytes that requests use until their responses are sent
 	queued      int   // bytes of responses that are ready but not sent
-	paused      bool  // the reading goroutine waits for memory
+	paused      bool  // the reading goroutine is waiting for memory
 	draining    bool  // the reading goroutine is dispatching, and will send the responses
 	writing     bool  // a goroutine is sending
 	closed      bool
@@ -91,7 +91,7 @@ func newConn(s *Server, nc net.Conn, peer Peer) *conn {
 	return c
 }
 
-// serve handles the connection until it ends.
+// serve handles the connection until it is closed.
 func (c *conn) serve() {
 	err := c.authenticate()
 	if err == nil {
@@ -149,7 +149,7 @@ func (c *conn) drain() error {
 		if !more {
 			return c.compact()
 		}
-		c.holdPartial(int64(len(c.buffer))) // count the buffer, because the connection keeps it while it waits
+		c.holdPartial(int64(len(c.buffer))) // the connection keeps the buffer while it waits, so charge for it
 		if !c.awaitCapacity() {
 			return net.ErrClosed
 		}
@@ -184,7 +184,8 @@ func (c *conn) dispatch() (more bool, err error) {
 			return false, err
 		}
 		if time.Since(began) > yieldTime {
-			// Without this, the requests of other clients could wait until all requests of this client are dispatched.
+			// Without this, other clients' requests could be delayed until all of this client's requests have been
+			// dispatched.
 			runtime.Gosched()
 			began = time.Now()
 		}
@@ -194,7 +195,7 @@ func (c *conn) dispatch() (more bool, err error) {
 
 const (
 	// A request that arrives while the node is starting is retried every notReadyRetry, for up to notReadyTimeout.
-	// Closing the connection immediately would be worse: clients would report a wrong security protocol.
+	// Closing the connection immediately would be worse: clients would report a security protocol mismatch.
 	notReadyTimeout = 3 * time.Second
 	notReadyRetry   = 10 * time.Millisecond
 )
@@ -357,8 +358,8 @@ func (c *conn) read() error {
 			return err
 		}
 	case c.buffer == nil:
-		// With TLS, only Read can wait for input, and it needs a buffer. It gets the few bytes of c.first, so that an idle
-		// connection holds no large one.
+		// With TLS, only Read can wait for input, and it needs a buffer. Read into the tiny c.first, so that an idle
+		// connection does not hold a large buffer.
 		if c.readN, c.readErr = c.nc.Read(c.first[:]); c.readN > 0 {
 			c.takeBuffer()
 			copy(c.buffer, c.first[:c.readN])
@@ -401,8 +402,8 @@ func (c *conn) readOnce(fd uintptr) bool {
 	}
 }
 
-// holdRest counts the buffer while the connection waits for the rest of a request. If memory is short, the request gets
-// a smaller buffer.
+// holdRest charges the buffer to the memory pool while the connection waits for the rest of a request. If memory is
+// short, the request gets a smaller buffer.
 func (c *conn) holdRest() {
 	switch {
 	case c.held.partial != 0:

@@ -10,9 +10,9 @@ import (
 
 // Authenticator is a net.Conn with TLS, on which the client authenticates before its first request.
 type Authenticator interface {
-	// Authenticate returns the client's user name, or "" for an anonymous client. If the certificate identifies something
-	// other than a user, kind is the type of that principal, user is its name, and the client need not log in. The server
-	// sets a deadline on the connection before the call.
+	// Authenticate returns the client's user name, or "" for an anonymous client. If the certificate identifies
+	// something other than a user, kind is the type of that principal, user is its name, and the client need not log
+	// in. The server sets a deadline on the connection before the call.
 	Authenticate() (kind, user string, err error)
 }
 
@@ -23,13 +23,13 @@ type Attempt struct {
 	peer   Peer
 	opened time.Time
 	close  func()      // must not block
-	timer  *time.Timer // closes the connection if the client takes too long; nil if deadlines of the connection do that
+	timer  *time.Timer // closes the connection if the client takes too long; nil if deadlines handle that
 }
 
-// Clients can open connections and then do nothing, so the number of TLS handshakes and logins at the same time is
-// limited. At the limit, the server accepts no other connection until one of them ends. Once the oldest one has taken
-// minHandshakeTime, the server closes its connection, so that another client can begin. This way, many clients can
-// connect at once, and clients that do nothing cannot keep others out.
+// Clients can open connections and then do nothing, so the number of concurrent TLS handshakes and logins is limited.
+// At the limit, the server accepts no new connections until one of these attempts ends. Once the oldest attempt has
+// taken minHandshakeTime, the server closes its connection to make room for another client. This way, many clients can
+// connect at once, and idle clients cannot lock others out.
 const (
 	maxHandshakes    = 256
 	minHandshakeTime = time.Second
@@ -38,12 +38,12 @@ const (
 )
 
 var (
-	errHandshakeTimeout  = errors.New("the client has not completed the TLS handshake in time")
+	errHandshakeTimeout  = errors.New("the client did not complete the TLS handshake in time")
 	errTooManyHandshakes = errors.New("too many clients have not completed the TLS handshake or their login")
 )
 
-// authenticate waits for the TLS handshake and the login, if the listener needs them, and then opens the session. Until
-// then, the connection has no buffer.
+// authenticate waits for the TLS handshake and the login, if the listener requires them, and then opens the session.
+// Until then, the connection has no buffer.
 func (c *conn) authenticate() error {
 	nc, secure := c.nc.(Authenticator)
 	if !secure && c.login == nil {
@@ -73,8 +73,8 @@ func (c *conn) authenticate() error {
 	return c.nc.SetDeadline(time.Time{})
 }
 
-// NewAttempt starts an attempt for a connection that this package does not serve itself, such as one to the HTTP port. It
-// waits until another handshake may begin. If the client takes too long, the server closes the connection.
+// NewAttempt starts an attempt for a connection that this package does not serve itself, such as one to the HTTP port.
+// It waits until another handshake may begin. If the client takes too long, the server closes the connection.
 func (s *Server) NewAttempt(listener string, nc net.Conn) *Attempt {
 	s.awaitHandshakes()
 	a := &Attempt{server: s, peer: newPeer(listener, nc), opened: time.Now(), close: func() { _ = nc.Close() }}
@@ -93,8 +93,8 @@ func (s *Server) NewAttempt(listener string, nc net.Conn) *Attempt {
 // Peer returns the two ends of the connection.
 func (a *Attempt) Peer() Peer { return a.peer }
 
-// End ends the attempt, because the client has logged in or the connection is closed. It returns false if the attempt had
-// already ended.
+// End ends the attempt, because the client has logged in or the connection is closed. It returns false if the attempt
+// had already ended.
 func (a *Attempt) End() bool {
 	s := a.server
 	s.mu.Lock()
@@ -115,9 +115,9 @@ func (a *Attempt) Fail(reason error) {
 	a.server.protocolError(a.peer, reason)
 }
 
-// Refuse ends an attempt with a wrong password. It waits before it calls answer, which slows down clients that try out
-// passwords. The connection no longer counts as an attempt, so it does not keep other clients out while it waits. If too
-// many connections wait already, Refuse returns false, and the client must not get an answer.
+// Refuse ends an attempt that used a wrong password. It waits before calling answer, which slows down password
+// guessing. The connection no longer counts as an attempt, so it does not lock other clients out while it waits. If too
+// many connections are already waiting, Refuse returns false, and the client must not get an answer.
 func (a *Attempt) Refuse(answer func()) bool {
 	s := a.server
 	a.End()

@@ -86,7 +86,7 @@ func TestRequestsWithTLS(t *testing.T) {
 	if got := readFrame(t, r); len(got) != 50_000 {
 		t.Fatalf("got %d bytes", len(got))
 	}
-	// The last requests of a client are handled, even if it closes the connection immediately.
+	// A client's last requests are handled, even if it closes the connection immediately.
 	before := s.Stats.Requests.Load()
 	last := dialTLS(t, address)
 	_, _ = last.Write(frame([]byte("s")))
@@ -150,7 +150,7 @@ func TestClientsSeeWhyLoginFailed(t *testing.T) {
 	_ = c.Close()
 	for i, want := range []string{"read", "read", "write", "read", "close"} {
 		if got := <-calls; got != want {
-			t.Errorf("call %d: the server has called %s, want %s", i, got, want)
+			t.Errorf("call %d: the server called %s, want %s", i, got, want)
 		}
 	}
 }
@@ -172,6 +172,6 @@ func TestUnfinishedHandshakesDoNotBlockClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	if closed := s.Stats.ProtocolErrors.Load(); closed < 50 {
-		t.Errorf("the server has closed %d connections", closed)
+		t.Errorf("the server closed %d connections", closed)
 	}
 }

@@ -8,19 +8,20 @@ import (
 )
 
 const (
-	// maxHTTPConnections limits the connections of an HTTP server.
+	// maxHTTPConnections limits the number of connections to an HTTP server.
 	maxHTTPConnections = 256
-	// httpTimeout limits how long an answer may take, including the time in which the client reads it.
+	// httpTimeout limits how long a response may take, including the time the client takes to read it.
 	httpTimeout = 2 * time.Minute
 	// bodyTimeout limits how long a client may take to send the body of a request.
 	bodyTimeout = 20 * time.Second
-	// smallBody is the size up to which any number of bodies may be in memory. maxLargeBodies limits the others.
+	// Any number of bodies of up to smallBody bytes may be in memory at once. maxLargeBodies limits the number of
+	// larger bodies.
 	smallBody      = 32 << 10
 	maxLargeBodies = 4
 )
 
-// NewHTTP returns an HTTP server with limits for its clients. It rejects cross-origin requests that can change data,
-// because every web page in a user's browser can send requests to the user's own machine.
+// NewHTTP returns an HTTP server that enforces limits on its clients. It rejects cross-origin requests that can change
+// data, because any web page in a user's browser can send requests to the user's own machine.
 func NewHTTP(h http.Handler) *http.Server {
 	places := make(chan struct{}, maxHTTPConnections)
 	s := &http.Server{Handler: http.NewCrossOriginProtection().Handler(h), ReadHeaderTimeout: 10 * time.Second, WriteTimeout: httpTimeout,
@@ -48,7 +49,7 @@ type Bodies struct {
 	large chan struct{}
 }
 
-// NewBodies returns a reader for bodies with at most max bytes.
+// NewBodies returns a reader for bodies of at most max bytes.
 func NewBodies(max int64) *Bodies { return &Bodies{max, make(chan struct{}, maxLargeBodies)} }
 
 // Read reads the body of a request. The caller must call release when it no longer needs the body. The error is an
@@ -76,24 +77,24 @@ func (b *Bodies) Read(w http.ResponseWriter, r *http.Request) (body []byte, rele
 	return body, release, nil
 }
 
-// Parts is an io.Reader for a request body that is a stream of parts, such as records to produce. A client can send parts
-// for as long as it likes. Each part has the limits of a whole body.
+// Parts is an io.Reader for a request body that is a stream of parts, such as records to produce. A client can send
+// parts for as long as it likes. Each part is subject to the same limits as a whole body.
 type Parts struct {
 	bodies  *Bodies
 	r       *http.Request
 	control *http.ResponseController
 	idle    time.Duration
 	size    int64     // of the current part, or a little more
-	large   bool      // whether the part occupies a place in Bodies.large
-	end     time.Time // when the client must have sent a large part
+	large   bool      // whether the part holds a slot in Bodies.large
+	end     time.Time // the deadline for sending a large part
 }
 
-// maxPartRead limits the size of one read. A read can go beyond the end of the current part, and the caller then buffers
-// the first bytes of the next one.
+// maxPartRead limits the size of one read. A read can go beyond the end of the current part, and the caller then
+// buffers the first bytes of the next one.
 const maxPartRead = 32 << 10
 
 // Parts returns a reader for the body of a request. The reader returns an error if the client sends nothing for the
-// time idle. The caller must call Next when it no longer needs a part, and also at the end.
+// idle duration. The caller must call Next when it no longer needs a part, and also at the end.
 func (b *Bodies) Parts(w http.ResponseWriter, r *http.Request, idle time.Duration) *Parts {
 	return &Parts{bodies: b, r: r, control: http.NewResponseController(w), idle: idle}
 }

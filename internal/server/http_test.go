@@ -74,7 +74,7 @@ func TestHTTPRefusesOtherSites(t *testing.T) {
 	}
 }
 
-// TestBodies sends more large bodies at once than may be in memory.
+// TestBodies sends more large bodies at once than are allowed in memory.
 func TestBodies(t *testing.T) {
 	const most = 100_000
 	bodies := server.NewBodies(most)
@@ -115,7 +115,7 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// deadlines is an http.ResponseWriter that keeps the last deadline for the request.
+// deadlines is an http.ResponseWriter that records the request's most recent read deadline.
 type deadlines struct {
 	http.ResponseWriter
 	last time.Time

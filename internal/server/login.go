@@ -11,18 +11,18 @@ import (
 // LoginListener is a net.Listener on which clients log in before any other request.
 type LoginListener interface {
 	net.Listener
-	// NewLogin returns the login of a new connection.
+	// NewLogin returns the Login for a new connection.
 	NewLogin(peer Peer) Login
 }
 
-// Login handles the requests of a client until it has logged in. The server calls it from the connection's goroutine,
-// so it may block.
+// Login handles a client's requests until it has logged in. The server calls it from the connection's goroutine, so it
+// may block.
 type Login interface {
 	// Request returns the response to a request, with its size prefix, and reports whether the client has logged in. If
 	// it returns an error that wraps ErrNotReady, the server retries for a while. After any other error, the server
 	// sends the response, if there is one, and closes the connection.
 	Request(frame []byte) (response []byte, done bool, err error)
-	// Open starts the session of the client after the login.
+	// Open starts the client's session after it has logged in.
 	Open(peer Peer) Session
 	// Revoked reports whether the client has logged in with a password or token that is no longer valid. Any goroutine
 	// may call it.
@@ -30,22 +30,22 @@ type Login interface {
 }
 
 const (
-	// maxLoginRequest limits the size of a request before the client has logged in. Tokens of OAuth providers can have
-	// more than 10 KiB.
+	// maxLoginRequest limits the size of a request before the client has logged in. OAuth tokens can exceed 10 KiB.
 	maxLoginRequest = 32 << 10
 	loginTimeout    = 10 * time.Second
-	// maxFailedLogins limits the connections that stay open for a while after a failed login. At the limit, a client whose
-	// login fails gets no response: the server closes its connection immediately.
+	// maxFailedLogins limits the number of connections that stay open for a while after a failed login. At the limit, a
+	// client whose login fails gets no response: the server closes its connection immediately.
 	maxFailedLogins = 256
 )
 
 var (
-	errLoginTimeout = errors.New("the client has not logged in in time")
+	errLoginTimeout = errors.New("timed out waiting for the client to log in")
 	errLoginSize    = errors.New("the first requests are too large: the client does not use the Kafka protocol with SASL, or uses TLS on a listener without it")
 )
 
-// logIn handles requests until the client has logged in. A client without a password must not be able to use much memory.
-// So each request gets a buffer of exactly its size, and the next request is read only after the response was sent.
+// logIn handles requests until the client has logged in. An unauthenticated client must not be able to use much memory,
+// so each request gets a buffer of exactly its size, and the next request is read only after the response has been
+// sent.
 func (c *conn) logIn() error {
 	_ = c.nc.SetDeadline(time.Now().Add(loginTimeout))
 	for {
@@ -65,8 +65,9 @@ func (c *conn) logIn() error {
 				if len(response) > 0 {
 					_ = c.nc.SetDeadline(time.Now().Add(time.Second))
 					_, _ = c.nc.Write(response)
-					// Some clients, such as kafka-python, ignore a response if the server closes the connection right after
-					// it. So the server waits for the client to close the connection, until the deadline.
+					// Some clients, such as kafka-python, ignore a response if the server closes the connection right
+					// after sending it, so the server waits, up to the deadline, for the client to close the
+					// connection.
 					_, _ = c.nc.Read(make([]byte, 1))
 				}
 			})

@@ -7,28 +7,29 @@ import (
 	"time"
 )
 
-// A connection holds memory for three things: a request that has only partly arrived, requests that wait for their
-// responses, and responses that the client has not read. All connections share one pool. While the pool is over its
-// limit, the server does this:
+// A connection holds memory for three things: a request that has only partly arrived, requests that are waiting for
+// their responses, and responses that the client has not read. All connections share one pool. While the pool is over
+// its limit, the server behaves as follows:
 //
 //   - Connections that hold little memory are served as usual, so most clients notice nothing.
 //   - All others get no more memory, except for one of them, the favored connection. Without this exception, they would
 //     all wait for each other.
-//   - The server closes connections that hold a lot of memory and wait for their client, unless the client sends or
-//     receives enough. It also closes those whose requests take very long. The clients can reconnect.
+//   - The server closes connections that hold a lot of memory and wait on their client, unless the client sends or
+//     receives enough data. It also closes those whose requests take too long. The clients can reconnect.
 //
-// Connections of other nodes are exempt until twice the limit is in use, because the cluster depends on them.
+// Connections from other nodes are exempt until twice the limit is in use, because the cluster depends on them.
 const (
 	// A connection holds little memory if it holds at most smallHolding bytes.
 	smallHolding = 64 << 10
 	// reliefInterval is how often the server checks connections while memory is short.
 	reliefInterval = 100 * time.Millisecond
 	// In each interval, a client has to send or receive at least minProgress bytes, and at least 1/progressShare of the
-	// bytes that its connection holds. After maxStalls intervals in a row with less, the connection is closed.
+	// bytes that its connection holds. After maxStalls consecutive intervals with less progress, the connection is
+	// closed.
 	minProgress   = 16 << 10
 	progressShare = 100
 	maxStalls     = 3
-	// maxWaits is how many intervals in a row a connection may wait for this node before it is closed.
+	// maxWaits is how many consecutive intervals a connection may wait for this node before it is closed.
 	maxWaits = 300
 	// reserveTimeout is how long a request waits for memory.
 	reserveTimeout = 5 * time.Second
@@ -37,7 +38,7 @@ const (
 	countingStep = 16 << 10
 )
 
-// holding is the memory of one connection.
+// holding tracks the memory that one connection holds.
 type holding struct {
 	bytes  atomic.Int64 // as counted in the pool
 	moved  atomic.Int64 // bytes that were sent and received since the connection was opened
@@ -50,7 +51,7 @@ type holding struct {
 
 	// Guarded by Server.mu, and used while memory is short.
 	movedBefore   int64 // the value of moved at the last check
-	stalls, waits int   // the number of checks in a row that found the connection waiting for its client, or for this node
+	stalls, waits int   // consecutive checks that found it waiting for its client, or for this node
 }
 
 // holdPartial sets the number of bytes for the request that is being read.
@@ -99,8 +100,8 @@ func (c *conn) awaitMemory() bool {
 	return !c.closed
 }
 
-// reserve counts memory for a request or its response, and waits while memory is short. It reports false if that takes
-// too long. The caller must then reject the request.
+// reserve accounts for memory for a request or its response, and waits while memory is short. It reports false if that
+// takes too long. The caller must then reject the request.
 func (c *conn) reserve(s *slot, bytes int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,7 +118,7 @@ func (c *conn) reserve(s *slot, bytes int64) bool {
 		c.progress.Wait()
 	}
 	c.paused = false
-	// The favored connection may make the pool exceed its limit, but not by more than 100 %.
+	// The favored connection may make the pool exceed its limit, but not by more than 100%.
 	return c.mayGrow() && c.server.memory.Free() >= -c.server.memory.Limit()
 }
 
@@ -185,9 +186,8 @@ func (s *Server) checkConnections(first bool) {
 	}
 }
 
-// check counts how long the connection has waited. It reports whether the connection is paused. first is set in the
-// first check after memory has become short, when there is no earlier one to compare with. The caller holds
-// Server.mu.
+// check tracks how long the connection has waited. It reports whether the connection is paused. first is true for the
+// first check after memory becomes short, when there is no earlier check to compare with. The caller holds Server.mu.
 func (c *conn) check(first bool) (paused bool) {
 	h := &c.held
 	moved := h.moved.Load()

@@ -66,8 +66,8 @@ func TestClientsThatReadNothingAreClosedWhenMemoryIsShort(t *testing.T) {
 	ask(t, c, bytes.Repeat([]byte("n"), 900<<10))
 }
 
-// TestIncompleteRequestsHoldLittleMemory checks that many connections with a part of a small request do not use a whole
-// buffer each.
+// TestIncompleteRequestsHoldLittleMemory checks that many connections that have each sent part of a small request do
+// not each use a whole buffer.
 func TestIncompleteRequestsHoldLittleMemory(t *testing.T) {
 	const limit = 2 << 20
 	s, c := start(t, Config{Memory: memory.NewPool(limit)})
@@ -90,7 +90,7 @@ func TestIncompleteRequestsHoldLittleMemory(t *testing.T) {
 	}
 }
 
-// TestLargeRequestsTakeTurns checks that requests which do not fit into memory together are all served.
+// TestLargeRequestsTakeTurns checks that all requests are served even if they do not fit in memory at the same time.
 func TestLargeRequestsTakeTurns(t *testing.T) {
 	_, c := start(t, Config{Memory: memory.NewPool(4 << 20)})
 	request := bytes.Repeat([]byte("n"), 3<<20)

@@ -56,7 +56,7 @@ func (c *conn) write() {
 			return
 		}
 		c.mu.Unlock()
-		c.touch() // the idle time of the connection starts now
+		c.touch() // reset the connection's idle time
 		abort := false
 		for s := first; s != nil && !abort; s = s.next {
 			switch s.state {
@@ -103,7 +103,7 @@ func (s *sender) write(p []byte) {
 			return
 		}
 		if len(p) > sendBufferSize {
-			s.send(p, false) // nothing may follow, so the kernel must not wait
+			s.send(p, false) // this may be the last write, so the kernel must not wait for more
 			return
 		}
 		s.takeBuffer()

@@ -20,7 +20,7 @@ type transfer struct {
 	send  func(fd uintptr) bool
 
 	moved  func(bytes int) // called whenever bytes were sent
-	from   int             // the descriptor of the file for sendfile
+	from   int             // the file descriptor for sendfile
 	offset int64
 	left   int
 	file   func(fd uintptr) bool

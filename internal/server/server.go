@@ -2,8 +2,9 @@
 // protocol, but not the meaning of any request: that is the job of a Protocol, which package api implements.
 //
 // Each connection has one goroutine that reads, dispatches and responds. It handles all complete requests that have
-// arrived together: it dispatches them, calls Session.Drained, and then sends the responses that are ready with one write.
-// Responses that become ready later are sent by a second goroutine, which exists only while there is something to send.
+// arrived together: it dispatches them, calls Session.Drained, and then sends the responses that are ready with one
+// write. Responses that become ready later are sent by a second goroutine, which exists only while there is something
+// to send.
 //
 // The package guarantees that responses are sent in the order of their requests. It limits the memory that all
 // connections use together, and an idle connection holds no buffer. Invalid input closes only the connection that it
@@ -24,7 +25,7 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// Protocol handles the requests of connections.
+// Protocol handles the requests that arrive on connections.
 type Protocol interface {
 	// Open starts a session for a new connection.
 	Open(peer Peer) Session
@@ -36,7 +37,7 @@ type Session interface {
 	// returns. If Request returns an error that wraps ErrNotReady, the server retries for a while. Any other error
 	// closes the connection.
 	Request(frame []byte, slot Slot) error
-	// Drained is called after all complete requests that have arrived were passed to Request. The session must then
+	// Drained is called after all complete requests received so far have been passed to Request. The session must then
 	// start all work that it has batched up.
 	Drained()
 	// Closed ends the session. Responses to pending requests may still be sent to their slots; the server drops them.
@@ -47,19 +48,20 @@ type Session interface {
 // seconds and then closes the connection.
 var ErrNotReady = errors.New("not ready")
 
-// Slot receives the response to one request. Exactly one of Send, Skip and Abort must be called, once, from any goroutine.
+// Slot receives the response to one request. Exactly one of Send, Skip and Abort must be called, once, from any
+// goroutine.
 type Slot interface {
-	// Reserve counts memory that the request or its response will use. It may block while memory is short. So it must
-	// be called from Session.Request, where blocking delays only this connection. If it returns false, there is too
-	// little memory, and the request must be rejected.
+	// Reserve accounts for memory that the request or its response will use. It may block while memory is short, so it
+	// must be called from Session.Request, where blocking delays only this connection. If it returns false, there is
+	// too little memory, and the request must be rejected.
 	Reserve(bytes int64) bool
-	// Exempt marks the connection as one from another node. Such a connection gets memory until twice the limit is in
-	// use.
+	// Exempt marks the connection as coming from another node. Such a connection can obtain memory until twice the
+	// limit is in use.
 	Exempt()
 	// Buffer returns an empty buffer in which the response can be built.
 	Buffer() []byte
-	// Send sends a response frame, which begins with its size prefix. The splices name file ranges that the server inserts
-	// while it sends.
+	// Send sends a response frame, which begins with its size prefix. The splices name file ranges that the server
+	// inserts while it sends.
 	Send(frame []byte, splices []wire.Splice)
 	// Skip completes the request without a response, as for Produce with acks=0.
 	Skip()
@@ -76,20 +78,21 @@ type Peer struct {
 	RemotePort int
 	TLS        bool   // the connection is encrypted
 	User       string // the name from the login or the client's certificate; "" for none
-	Type       string // what the name in User identifies: "" for a user, or another type of principal, such as a node
+	Type       string // what the name in User identifies: "" for a user, or another principal type, such as a node
 }
 
-// Config limits the resources of connections.
+// Config limits the resources that connections use.
 type Config struct {
 	MaxRequestBytes     int32         // socket.request.max.bytes
 	MaxIdle             time.Duration // connections.max.idle.ms
 	MaxConnections      int           // max.connections
 	MaxConnectionsPerIP int           // max.connections.per.ip
 	FailedLoginDelay    time.Duration // connection.failed.authentication.delay.ms
-	// OnConnections is called with 1 after a client has connected, and with -1 after its connection has ended. It may be
-	// nil.
+	// OnConnections is called with 1 after a client has connected, and with -1 after its connection has ended. It may
+	// be nil.
 	OnConnections func(n int64)
-	// Memory is for requests and responses of all connections; nil for a pool of four times MaxRequestBytes.
+	// Memory is the pool for the requests and responses of all connections; nil means a pool of four times
+	// MaxRequestBytes.
 	Memory *memory.Pool
 	Logger *slog.Logger
 }
@@ -116,9 +119,9 @@ type Server struct {
 	favored  atomic.Pointer[conn] // the connection that may continue although memory is short; see memory.go
 	logLimit logLimit
 	done     chan struct{}  // closed by Close
-	running  sync.WaitGroup // goroutines of listeners and connections
+	running  sync.WaitGroup // listener and connection goroutines
 
-	failedLogins atomic.Int32 // connections that have not ended yet after a failed login
+	failedLogins atomic.Int32 // connections that are still open after a failed login
 
 	mu        sync.Mutex // guards the fields below
 	closed    bool
@@ -167,7 +170,7 @@ func (s *Server) StopAccepting() {
 	s.listeners = nil
 }
 
-// CloseConnections closes the open connections of a listener.
+// CloseConnections closes a listener's open connections.
 func (s *Server) CloseConnections(listener string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,7 +203,7 @@ func (s *Server) hasUnanswered(since time.Time) bool {
 	return false
 }
 
-// Close closes all listeners and connections, and waits until their goroutines have ended.
+// Close closes all listeners and connections, and waits until their goroutines have exited.
 func (s *Server) Close() {
 	s.StopAccepting()
 	s.mu.Lock()
@@ -329,8 +332,8 @@ func (s *Server) watch() {
 	}
 }
 
-// closeIdle closes connections that have been idle for connections.max.idle.ms. A connection whose client waits for
-// this node to process a request is not idle.
+// closeIdle closes connections that have been idle for connections.max.idle.ms. A connection whose client is waiting
+// for this node to process a request is not idle.
 func (s *Server) closeIdle(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -342,8 +345,8 @@ func (s *Server) closeIdle(now time.Time) {
 }
 
 // protocolError logs and counts a connection that is closed because of invalid input, a timeout within a request, or a
-// failed read or write. The log is rate limited, so that clients cannot fill it. It is not an error if the client closes
-// the connection.
+// failed read or write. The log is rate limited, so that clients cannot fill it. It is not an error if the client
+// closes the connection.
 func (s *Server) protocolError(peer Peer, reason error) {
 	if errors.Is(reason, io.EOF) || errors.Is(reason, net.ErrClosed) || isReset(reason) {
 		return

@@ -34,7 +34,7 @@ const holdTime = 200 * time.Millisecond
 
 type echoSession struct {
 	echo  *echo
-	early int // how often a request got ErrNotReady
+	early int // how many times a request got ErrNotReady
 }
 
 func (s *echoSession) Request(frame []byte, slot Slot) error {
@@ -58,7 +58,7 @@ func (s *echoSession) Request(frame []byte, slot Slot) error {
 			return fmt.Errorf("%w: attempt %d", ErrNotReady, s.early)
 		}
 		slot.Send(echoFrame(slot, frame), nil)
-	case 'p': // a request of another node
+	case 'p': // a request from another node
 		slot.Exempt()
 		slot.Send(echoFrame(slot, frame), nil)
 	case 's':
@@ -214,7 +214,7 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	s, c := start(t, Config{MaxIdle: 20 * time.Millisecond})
 	_, _ = c.Write(frame([]byte("held")))
 	if got := readFrame(t, c); string(got) != "held" {
-		t.Fatalf("got the response %q", got)
+		t.Fatalf("got response %q", got)
 	}
 	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
 		t.Fatalf("want EOF, got %v", err)
@@ -226,14 +226,14 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 	}
 }
 
-// TestRequestsWaitUntilReady checks that a request which arrives while the node starts, and those after it, are delayed
-// and not rejected.
+// TestRequestsWaitUntilReady checks that a request that arrives while the node is starting, and any that follow it, are
+// delayed rather than rejected.
 func TestRequestsWaitUntilReady(t *testing.T) {
 	s, c := start(t, Config{})
 	_, _ = c.Write(append(append(frame([]byte("x1")), frame([]byte("early"))...), frame([]byte("x2"))...))
 	for _, want := range []string{"x1", "early", "x2"} {
 		if got := readFrame(t, c); string(got) != want {
-			t.Fatalf("got the response %q, want %q", got, want)
+			t.Fatalf("got response %q, want %q", got, want)
 		}
 	}
 	if n := s.Stats.Requests.Load(); n != 3 {
@@ -242,7 +242,7 @@ func TestRequestsWaitUntilReady(t *testing.T) {
 }
 
 // TestShutdownAnswersNewConnections checks that a connection which was accepted just before the shutdown still gets a
-// response. Clients report a connection without any response as a wrong security protocol.
+// response. Clients interpret a connection that closes without any response as a security protocol mismatch.
 func TestShutdownAnswersNewConnections(t *testing.T) {
 	s, c := start(t, Config{})
 	_, _ = c.Write(frame([]byte("held")))
@@ -257,7 +257,7 @@ func TestShutdownAnswersNewConnections(t *testing.T) {
 	s.AwaitFirstResponses(time.Minute)
 	s.Close()
 	if got := readFrame(t, c); string(got) != "held" {
-		t.Fatalf("got the response %q", got)
+		t.Fatalf("got response %q", got)
 	}
 }
 
@@ -344,8 +344,8 @@ func TestClientThatDoesNotReadIsThrottled(t *testing.T) {
 	}
 }
 
-// TestAllRequestsAreAnsweredAfterPause sends small requests with large responses. The server reads many
-// requests at once. Their responses exceed maxPending, so it has to pause in between.
+// TestAllRequestsAreAnsweredAfterPause sends small requests with large responses. The server reads many requests at
+// once. Their responses exceed maxPending, so it has to pause partway through.
 func TestAllRequestsAreAnsweredAfterPause(t *testing.T) {
 	s, c := start(t, Config{})
 	const n = 3000

@@ -5,7 +5,7 @@ import "github.com/gregorhq/gregor/internal/wire"
 // maxSlotBuffer is the largest buffer that a slot keeps for its next response.
 const maxSlotBuffer = 8 << 10
 
-// maxSpare limits the buffers that the free slots of a connection keep.
+// maxSpare limits the total size of the buffers that a connection's free slots keep.
 const maxSpare = 64 << 10
 
 type slotState uint8
@@ -17,7 +17,7 @@ const (
 	slotAbort
 )
 
-// slot is a request's place in the response order of its connection. Slots are reused within the connection.
+// slot is a request's position in its connection's response queue. Slots are reused within the connection.
 type slot struct {
 	conn    *conn
 	next    *slot

@@ -37,9 +37,9 @@ func (a *Append) reject(code kafka.ErrorCode) {
 }
 
 // AppendAsLeader assigns offsets to batches and writes them in order. Each Append receives its own result. The returned
-// error concerns the whole log: KafkaStorageError, or NotLeaderOrFollower if the epoch is outdated. All batches that
-// were not written, and have no error of their own, then get the same error. The records are not durable until the
-// flusher has synced them; see Directory.Flush. The caller must hold the partition's mutex.
+// error concerns the whole log: KafkaStorageError, or NotLeaderOrFollower if the epoch is stale. All batches that were
+// not written, and have no error of their own, then get the same error. The records are not durable until the flusher
+// has synced them; see Directory.Flush. The caller must hold the partition's mutex.
 func (l *Log) AppendAsLeader(epoch int32, nowMs int64, appends []*Append) error {
 	err := l.usable()
 	if err == nil && epoch < l.LatestEpoch() {
@@ -119,9 +119,9 @@ func rejectAll(appends []*Append, err error) {
 }
 
 // AppendAsFollower writes batches with the offsets that the leader assigned. The caller must hold the partition's
-// mutex, and must have checked the CRC of each batch. There may be gaps before and between the batches, because compaction
-// has removed records from the leader's log. If an offset or epoch decreases, AppendAsFollower writes only the batches
-// before that one, and returns an error.
+// mutex, and must have checked the CRC of each batch. There may be gaps before and between the batches, because
+// compaction has removed records from the leader's log. If an offset or epoch decreases, AppendAsFollower writes only
+// the batches before that one, and returns an error.
 func (l *Log) AppendAsFollower(nowMs int64, batches []record.Batch) error {
 	if err := l.usable(); err != nil {
 		return err
@@ -265,21 +265,22 @@ func (w *appender) write() error {
 	l.publish(s, w.position, w.next)
 	if f := s.file.Load(); f == nil || f.File != file {
 		// closeIdle has released the file during this write, so the file may be closed when this function returns. It
-		// must be synced before that: a sync after reopening it might not report an error of this write.
+		// must be synced before that: a sync after reopening it might not report an error from this write.
 		if err := file.Sync(); err != nil {
 			l.dir.health.fail(err)
 			return kafka.KafkaStorageError
 		}
 	}
 	if err := s.maintain(file, w.position, w.options); err != nil {
-		// The batches are in the log, so the append succeeded. If the disk is broken, the next write or sync reports it.
+		// The batches are in the log, so the append succeeded. If the disk is broken, the next write or sync reports
+		// it.
 		l.dir.health.diskError(err)
 	}
 	return nil
 }
 
-// writeFailed handles the error of a failed write. If the disk is only full, it truncates the file to the size that it
-// had before the write, and the log stays usable.
+// writeFailed handles the error of a failed write. If the disk is merely full, it truncates the file to its size before
+// the write, and the log stays usable.
 func (l *Log) writeFailed(file vfs.File, size int64, err error) error {
 	if !errors.Is(err, vfs.ErrNoSpace) {
 		return l.dir.health.diskError(fmt.Errorf("write to %s: %w", file.Name(), err))

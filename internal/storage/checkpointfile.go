@@ -14,8 +14,9 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// Checkpoint files have Kafka's text format: a version, the number of entries, and one entry per line. Gregor adds a last
-// line with a checksum of everything before it. Files that Kafka wrote do not have that line and are accepted without it.
+// Checkpoint files use Kafka's text format: a version, the number of entries, and one entry per line. Gregor adds a
+// final line with a checksum of everything before it. Files that Kafka wrote do not have that line and are accepted
+// without it.
 //
 //	0
 //	2

@@ -13,7 +13,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// Four checkpoint files in the log directory hold one offset per partition each. Recovery after a crash starts from them:
+// Four checkpoint files in the log directory each hold one offset per partition. Recovery after a crash starts from
+// them:
 //
 //	recovery point   everything below it is in the log's synced files; only what lies above is read and checked
 //	log start        the first readable offset
@@ -21,7 +22,7 @@ import (
 //	cleaner offset   the first offset that compaction has not processed
 //
 // The files list all partitions, so each checkpoint rewrites them completely. For logs that this process has not opened
-// yet, it copies the offsets that the last process wrote.
+// yet, it copies the offsets that the previous process wrote.
 
 // checkpointOffsets is the content of the four files.
 type checkpointOffsets struct {
@@ -52,7 +53,7 @@ type checkpoints struct {
 	closed  bool       // no more checkpoints are written: another process may own the directory
 
 	mu       sync.Mutex        // guards the fields below
-	unopened checkpointOffsets // of logs that this process has not opened, as the last process wrote them
+	unopened checkpointOffsets // of logs that this process has not opened, as the previous process wrote them
 	// listed contains the partitions that the files on disk list. A new log with the name of a deleted one must not
 	// inherit its offsets, so the files are rewritten before such a log is created.
 	listed map[kafka.TopicPartition]bool
@@ -67,8 +68,9 @@ func createCheckpointFiles(fs vfs.FS, dir string) error {
 	return vfs.WriteFiles(fs, files)
 }
 
-// load reads the files that the last process wrote. A missing or damaged file counts as empty. Without a recovery
-// point, recovery reads and checks a log from its high watermark on, or from its start if that is lost, too.
+// load reads the files that the previous process wrote. A missing or damaged file counts as empty. Without a recovery
+// point, recovery reads and checks a log from its high watermark onward, or from its start if the high watermark is
+// lost too.
 func (c *checkpoints) load(logger *slog.Logger) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -107,7 +109,7 @@ func (c *checkpoints) forgetDeleted(directory string, names []string) {
 	}
 }
 
-// forget drops the offsets that the last process wrote for a partition.
+// forget drops the offsets that the previous process wrote for a partition.
 func (c *checkpoints) forget(tp kafka.TopicPartition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +129,7 @@ func (c *checkpoints) copyUnopened() checkpointOffsets {
 	return copied
 }
 
-// lastOffsets contains the offsets that the last process checkpointed for one log.
+// lastOffsets contains the offsets that the previous process checkpointed for one log.
 type lastOffsets struct {
 	recoveryPoint, logStart, highWatermark, cleanerOffset int64
 	hasRecoveryPoint                                      bool
@@ -181,7 +183,8 @@ func (d *Directory) Checkpoint() error {
 	return d.checkpoint()
 }
 
-// checkpoint is like Checkpoint, but the caller holds checkpoints.writing, and gets errClosed after close.
+// checkpoint is like Checkpoint, but the caller holds checkpoints.writing, and it returns errClosed once the directory
+// is closed.
 func (d *Directory) checkpoint() error {
 	switch {
 	case d.checkpoints.closed:
@@ -196,8 +199,8 @@ func (d *Directory) checkpoint() error {
 	logs := d.Logs()
 	synced := make([]int64, len(logs))
 	for i, l := range logs {
-		// The recovery point is read before the epochs are written. So the epoch file has every epoch that starts below
-		// it.
+		// The recovery point is read before the epochs are written, so the epoch file contains every epoch that starts
+		// below it.
 		synced[i] = l.synced.Load()
 	}
 	if err := d.writeEpochs(logs); err != nil {

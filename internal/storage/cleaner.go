@@ -17,13 +17,13 @@ import (
 
 // Compaction
 //
-// Compaction keeps only the last record of each key. Offsets never change, so it leaves gaps. The simple approach is a
-// map from every key in the log to its last offset, and then a copy of the log without the older records. The map would
-// grow with the log, and a crash during the copy must not lose anything.
+// Compaction keeps only the last record of each key. Offsets never change, so it leaves gaps. The simple approach is to
+// build a map from every key in the log to its last offset, and then copy the log without the older records. The map
+// would grow with the log, and a crash during the copy must not lose anything.
 //
 // The map therefore has a fixed size, and holds the keys of the part that compaction has not processed yet (the "dirty"
-// part). That is enough: in the part before it, each key occurs only once already. If the map is full, this run ends at
-// the offset that it has reached, and the next run continues there. Three steps follow:
+// part). That is enough: in the part before it, each key is already unique. If the map fills up, this run ends at the
+// offset that it has reached, and the next run continues from there. A run has three steps:
 //
 //  1. Read the keys of the dirty part into the map.
 //  2. Copy all segments up to the end of the part that was read, without the records whose key has a later offset in the
@@ -32,14 +32,15 @@ import (
 //     If the process crashes earlier, the old segments are still there. If it crashes later, the next start completes
 //     the replacement.
 //
-// Compaction also removes the records of aborted transactions. So it never goes beyond the last stable offset, and a
-// rewritten segment needs no index of aborted transactions. A marker stays as long as a batch of its transaction is left.
-// Then it stays for another delete.retention.ms, because consumers that have read such a batch still need the marker.
+// Compaction also removes the records of aborted transactions, so it never goes beyond the last stable offset, and a
+// rewritten segment needs no index of aborted transactions. A marker is kept as long as any batch of its transaction
+// remains, and then for another delete.retention.ms, because consumers that have read such a batch still need the
+// marker.
 //
 // Compaction works on sealed segments below an offset that the caller knows to be committed. It runs concurrently with
 // the writer and readers.
 
-// keyMapBytes is the largest size of the map. That is enough for 1.25 million keys.
+// keyMapBytes is the maximum size of the map. That is enough for 1.25 million keys.
 const keyMapBytes = 32 << 20
 
 // Compaction pauses after each piece of compactionPiece bytes. On average, it uses 1/compactionShare of all cores, but
@@ -61,8 +62,8 @@ type CleanerStats struct {
 	FirstDirtyOffset int64 // the first offset that has not been compacted
 }
 
-// CleanableRatio returns the share of dirty bytes among the bytes below upTo (the high watermark or last stable
-// offset). due reports whether the log should be compacted now: because the share has reached
+// CleanableRatio returns the fraction of dirty bytes among the bytes below upTo (the high watermark or last stable
+// offset). due reports whether the log should be compacted now: because the ratio has reached
 // min.cleanable.dirty.ratio, or because the first batch of a dirty segment is older than max.compaction.lag.ms.
 func (l *Log) CleanableRatio(nowMs, upTo int64) (ratio float64, due bool) {
 	o := l.Options()
@@ -162,9 +163,9 @@ type compaction struct {
 	nowMs   int64
 	options *Options
 	keys    *offsetMap
-	last    map[int64]int64 // by producer id: the last offset of the producer's last batch with records
-	// For transactions, by producer id: the offset of the last marker, the aborted transactions in the order of their
-	// markers, and whether the output has a batch of the current transaction.
+	last    map[int64]int64 // by producer ID: the last offset of the producer's last batch with records
+	// Transaction state, by producer ID: the offset of the last marker, the aborted transactions in marker order, and
+	// whether the output contains a batch from the current transaction.
 	lastMarker map[int64]int64
 	aborted    map[int64][]endedTransaction
 	kept       map[int64]bool
@@ -205,9 +206,9 @@ func (c *compaction) run() error {
 	return nil
 }
 
-// ensureRecoveryPoint makes sure that the recovery point on disk is at or above the end of the segments that this run can
-// rewrite. Above the recovery point, recovery interprets a gap between segments as data that never reached the disk, and
-// truncates the log there.
+// ensureRecoveryPoint makes sure that the recovery point on disk is at or above the end of the segments that this run
+// can rewrite. Above the recovery point, recovery interprets a gap between segments as data that never reached the
+// disk, and truncates the log there.
 func (c *compaction) ensureRecoveryPoint() error {
 	d := c.log.dir
 	d.checkpoints.writing.Lock() // wait for a checkpoint that is in progress
@@ -255,7 +256,7 @@ func (c *compaction) readKeys() error {
 }
 
 // eachBatch calls visit for each batch of a segment, and pauses regularly. Without the pauses, the latency of other
-// requests would be three times as long on a machine with two cores.
+// requests would triple on a machine with two cores.
 func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error {
 	c.at = s
 	file, err := s.acquire()
@@ -338,9 +339,9 @@ func (c *compaction) rewrite(group []*segment) error {
 	return nil
 }
 
-// writeRetained writes what remains of a batch: all of it, some of its records, only its header, or nothing. At or above
-// c.end, it removes only aborted records. These cannot stay, because the rewritten segment has no index of aborted
-// transactions, so consumers would see them.
+// writeRetained writes what remains of a batch: all of it, some of its records, only its header, or nothing. At or
+// above c.end, it removes only aborted records. These cannot stay, because the rewritten segment has no index of
+// aborted transactions, so consumers would see them.
 func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 	switch {
 	case !b.Control() && c.isAborted(b):
@@ -432,8 +433,8 @@ func (c *compaction) write(file vfs.File, b record.Batch) error {
 	return nil
 }
 
-// flush writes the output, and syncs it. A single sync at the end would keep the disk busy for so long that it delays
-// other requests.
+// flush writes the output, and syncs it. A single sync at the end would keep the disk busy long enough to delay other
+// requests.
 func (c *compaction) flush(file vfs.File) error {
 	if _, err := file.WriteAt(c.out, c.written); err != nil {
 		return err
@@ -446,7 +447,7 @@ func (c *compaction) flush(file vfs.File) error {
 	return nil
 }
 
-// swap replaces a group of segments with the segment fresh, which has been synced as <base>.log.cleaned. The rename to
+// swap replaces a group of segments with the fresh segment, which has been synced as <base>.log.cleaned. The rename to
 // <base>.log.swap commits the replacement; finishSwaps completes it after a crash.
 func (l *Log) swap(group []*segment, fresh *segment) error {
 	l.mu.Lock()
@@ -484,7 +485,7 @@ func (l *Log) swap(group []*segment, fresh *segment) error {
 		return kafka.KafkaStorageError
 	}
 	l.generation.Add(1)
-	// The old segments need no sync any more, because the copy has been synced.
+	// The old segments no longer need a sync, because the copy has been synced.
 	unsynced := l.unsynced[:0:0]
 	for _, u := range l.unsynced {
 		if !u.isRetired() {
@@ -531,7 +532,8 @@ func (l *Log) finishSwap(group []*segment, base int64) error {
 	return fs.SyncDir(l.path)
 }
 
-// finishSwaps completes compactions that a crash interrupted. It returns the names in the log's directory afterwards.
+// finishSwaps completes compactions that a crash interrupted. It returns the updated list of names in the log's
+// directory.
 func (l *Log) finishSwaps(names []string) ([]string, error) {
 	fs := l.dir.fs
 	changed := false

@@ -89,7 +89,7 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 	}
 }
 
-// Each run of compaction rewrites the whole log. So the map must use all of its memory before it ends a run.
+// Each compaction run rewrites the whole log, so a run must not end until the map has used all of its memory.
 func TestOffsetMapUsesAllOfItsMemory(t *testing.T) {
 	const slots = 1000
 	m, err := newOffsetMap(math.MaxInt64, slots*offsetSlotSize)
@@ -107,11 +107,11 @@ func TestOffsetMapUsesAllOfItsMemory(t *testing.T) {
 	}
 	for i := range keys {
 		if got := m.latest(key(i)); got != i {
-			t.Fatalf("key %d has the offset %d", i, got)
+			t.Fatalf("key %d has offset %d", i, got)
 		}
 	}
 	if got := m.latest(key(keys)); got != -1 {
-		t.Errorf("the key that did not fit has the offset %d", got)
+		t.Errorf("the key that did not fit has offset %d", got)
 	}
 }
 
@@ -134,8 +134,8 @@ func TestCompactionReportsBatchWithTooManyKeys(t *testing.T) {
 	}
 }
 
-// TestCompactionLag checks that max.compaction.lag.ms limits the age of the first record, not of the last one, and that the
-// active segment does not stay open for longer.
+// TestCompactionLag checks that max.compaction.lag.ms limits the age of the first record, not of the last one, and that
+// the active segment does not stay open any longer than that.
 func TestCompactionLag(t *testing.T) {
 	o := DefaultOptions()
 	o.Compact, o.Delete, o.MaxCompactionLagMs, o.MinCleanableDirtyRatio = true, false, 1000, 2

@@ -10,7 +10,7 @@ import (
 )
 
 // findAborted collects the aborted transactions that can have records in the part of the log that is being compacted.
-// Their markers may be after this part.
+// Their markers may lie beyond that part.
 func (c *compaction) findAborted() error {
 	c.aborted = map[int64][]endedTransaction{}
 	for _, s := range c.log.list() {
@@ -36,14 +36,14 @@ func (c *compaction) isAborted(b record.Batch) bool {
 	return next < len(all) && b.BaseOffset() >= all[next].first
 }
 
-// writeMarker writes a transaction marker to the compacted segment, or leaves it out. The first compaction that no
-// longer needs a marker stamps it with a delete horizon. Compactions after this horizon leave it out.
+// writeMarker writes a transaction marker to the compacted segment, or drops it. The first compaction that no longer
+// needs a marker stamps it with a delete horizon. Compactions after this horizon drop it.
 func (c *compaction) writeMarker(file vfs.File, b record.Batch) error {
 	id := b.Producer().ID
 	needed := c.kept[id]
 	delete(c.kept, id)
 	horizon, stamped := b.DeleteHorizon()
-	// The epoch in a producer's last marker keeps out batches of older epochs.
+	// The epoch in a producer's last marker fences batches from older epochs.
 	fences := c.lastMarker[id] == b.LastOffset() && c.nowMs-b.MaxTimestamp() < c.options.ProducerExpirationMs
 	switch {
 	case needed || fences || stamped && c.nowMs < horizon:

@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// powerCut is a file system after a power cut, with what the log must and may contain.
+// powerCut is a file system after a power cut, along with bounds on what the log must and may contain.
 type powerCut struct {
 	at      string // the change to the disk that did not happen
 	fs      *vfs.Memory
@@ -22,7 +22,7 @@ type powerCut struct {
 }
 
 // TestPowerCutBeforeEveryDiskChange runs a workload and simulates a power cut before each call that changes the disk.
-// After each of them, the reopened log must have all durable records, and no record that was not written.
+// After each power cut, the reopened log must have all durable records, and no record that was not written.
 func TestPowerCutBeforeEveryDiskChange(t *testing.T) {
 	for _, journal := range []bool{false, true} {
 		for seed := range uint64(12) {
@@ -245,7 +245,7 @@ func (f hookedFile) ReadAt(p []byte, offset int64) (int, error) {
 	return f.File.ReadAt(p, offset)
 }
 
-// TestRecoveryRestartsAfterStop stops the recovery of a log after the first read, after the second one, and so on. The
+// TestRecoveryRestartsAfterStop stops the recovery of a log after the first read, then after the second, and so on. The
 // next process must then recover the log as if the stopped process had never run.
 func TestRecoveryRestartsAfterStop(t *testing.T) {
 	o := smallSegments()
@@ -322,9 +322,9 @@ func TestCompactionNeedsDurableRecoveryPoint(t *testing.T) {
 	}
 }
 
-// TestCheckpointKeepsLogsOpenedDuringWrite opens a compacted log while a checkpoint is written, and then crashes. If
-// the checkpoint lost the log's recovery point, recovery would take the gaps of compaction for missing segments and
-// truncate the log.
+// TestCheckpointKeepsLogsOpenedDuringWrite opens a compacted log while a checkpoint is being written, and then crashes.
+// If the checkpoint lost the log's recovery point, recovery would mistake the gaps that compaction left for missing
+// segments and truncate the log.
 func TestCheckpointKeepsLogsOpenedDuringWrite(t *testing.T) {
 	o := smallSegments()
 	o.Compact = true

@@ -25,17 +25,17 @@ import (
 // deletions lists the files and directories that will be removed.
 //
 // Removing a directory can take minutes, because file systems are slow to free large files. During that time, other
-// logs must be able to delete and truncate files. So the mutex is not held, and cancel waits only for files whose names
+// logs must be able to delete and truncate files, so the mutex is not held, and cancel waits only for files whose names
 // it needs.
 type deletions struct {
 	fs     vfs.FS
 	health *health
 
 	mu       sync.Mutex // guards the fields below
-	finished sync.Cond  // signals that removing is empty again
+	finished sync.Cond  // signaled when a removal finishes
 	pending  []deletion
 	removing string // the file or directory that is being removed
-	closed   bool   // nothing more is removed: another process may own the directory
+	closed   bool   // no more removals: another process may own the directory
 }
 
 type deletion struct {
@@ -169,7 +169,7 @@ func (d *deletions) finish() {
 }
 
 // removeDirectory removes the files of a deleted log, and then its directory, unless the checkpoint files still list
-// the log. It stops when the log directory is closed; the next process continues.
+// the log. It stops when the log directory is closed; the next process finishes the job.
 func (d *deletions) removeDirectory(item deletion) error {
 	names, err := d.fs.List(item.name)
 	if err != nil {
@@ -203,7 +203,7 @@ func (d *deletions) close() {
 	d.wait("")
 }
 
-// RemoveDeleted removes the files and directories whose delay has passed. If the disk is almost full it ignores the
+// RemoveDeleted removes the files and directories whose delay has passed. If the disk is almost full, it ignores the
 // delay: readers keep the files that they have open, and the space is needed now.
 func (d *Directory) RemoveDeleted(nowMs int64) error {
 	if d.Failed() != nil {

@@ -24,7 +24,7 @@ const (
 
 // DirectoryConfig configures a log directory.
 type DirectoryConfig struct {
-	ClusterID string // must match the directory's cluster id; "" accepts any
+	ClusterID string // must match the directory's cluster ID; "" accepts any
 	NodeID    kafka.NodeID
 	Logger    *slog.Logger // nil disables logging
 	// OnFailed is called once if the directory fails. It runs on the directory's loop with no lock held.
@@ -38,14 +38,14 @@ type DirectoryConfig struct {
 }
 
 // StoredPartition is a partition that has a directory on disk. TopicID is zero if the process crashed before it had
-// written the id.
+// written the ID.
 type StoredPartition struct {
 	kafka.TopicPartition
 	TopicID kafka.TopicID
 }
 
-// Directory is one log directory (Kafka's log.dirs has a list of them). It opens and deletes logs, and connects the
-// parts that serve all logs: each part is a type with its own file and its own locks.
+// Directory is one log directory (one entry in Kafka's log.dirs). It opens and deletes logs, and connects the parts
+// that serve all logs: each part is a type with its own file and its own locks.
 //
 // Locks are taken in this order, and any of them may be skipped:
 //
@@ -61,7 +61,7 @@ type Directory struct {
 	// decompression limits the memory for compressed batches.
 	decompression *memory.Gate
 
-	identity    identity     // whose directory it is, and the lock that keeps other processes out
+	identity    identity     // who owns the directory, and the lock that keeps other processes out
 	checkpoints checkpoints  // recovery points, log start offsets, high watermarks, cleaner offsets
 	deletions   deletions    // files and directories that will be removed
 	health      health       // whether the disk is full or has failed
@@ -116,7 +116,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	return d, nil
 }
 
-// closeIdle closes files that have not been used for a while, until the function enough returns true.
+// closeIdle closes files that have not been used for a while, until the enough callback returns true.
 func (d *Directory) closeIdle(enough func() bool) {
 	var unsynced []*Log
 	for _, l := range d.Logs() {
@@ -166,7 +166,7 @@ func (d *Directory) open(config DirectoryConfig) error {
 	return nil
 }
 
-// load reads the checkpoints, and finds directories of deleted logs that the last process did not remove.
+// load reads the checkpoints, and finds directories of deleted logs that the previous process did not remove.
 func (d *Directory) load() error {
 	if err := d.checkpoints.load(d.logger); err != nil {
 		return err
@@ -190,20 +190,20 @@ func (d *Directory) Path() string { return d.path }
 // Meta returns the directory's identity.
 func (d *Directory) Meta() Meta { return d.identity.meta }
 
-// CleanStart reports whether the last process shut the directory down cleanly.
+// CleanStart reports whether the previous process shut the directory down cleanly.
 func (d *Directory) CleanStart() bool { return d.identity.cleanStart }
 
 // Usage returns the capacity of the directory's file system and the free space on it, in bytes.
 func (d *Directory) Usage() (total, free int64, err error) { return d.fs.Usage(d.path) }
 
-// Full reports whether the last write found no space. Appends are still tried, and Full returns false again after one
-// has succeeded.
+// Full reports whether the last write ran out of space. Appends are still attempted, and Full returns false again after
+// one has succeeded.
 func (d *Directory) Full() bool { return d.health.full.Load() }
 
 // Failed returns the error that took the directory offline, or nil.
 func (d *Directory) Failed() error { return d.health.err() }
 
-// Partitions lists the partitions that have a directory on disk, in the order of their names.
+// Partitions lists the partitions that have a directory on disk, sorted by name.
 func (d *Directory) Partitions() ([]StoredPartition, error) {
 	names, err := d.fs.List(d.path)
 	if err != nil {
@@ -261,7 +261,7 @@ func readTopicID(fs vfs.FS, directory string) (kafka.TopicID, error) {
 	return kafka.TopicID{}, fmt.Errorf("%s has no valid topic_id: %w", name, ErrTopicIDMismatch)
 }
 
-// Logs returns the open logs, in the order of their names.
+// Logs returns the open logs, sorted by name.
 func (d *Directory) Logs() []*Log {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -312,8 +312,8 @@ func (d *Directory) DeleteLog(l *Log) error {
 // OpenLog then returns ErrRecoveryStopped. The files of these logs stay as they are, and the next start recovers them.
 func (d *Directory) StopRecovery() { d.stopping.Store(true) }
 
-// Close flushes and closes all logs. If that succeeds, and no log still needs recovery, it writes Kafka's clean shutdown
-// file, which lets the next start skip recovery. No log may be in use.
+// Close flushes and closes all logs. If that succeeds, and no log still needs recovery, it writes Kafka's clean
+// shutdown file, which lets the next start skip recovery. No log may be in use.
 func (d *Directory) Close() error {
 	defer d.identity.lock.Close()
 	err := d.Failed()

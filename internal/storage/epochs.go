@@ -102,8 +102,8 @@ func (l *Log) truncateEpochs(end int64) {
 	}
 }
 
-// advanceEpochs adapts the list to a new log start offset. The epoch that the offset belongs to then starts there, and
-// older ones are dropped.
+// advanceEpochs adjusts the list for a new log start offset. The epoch that the offset belongs to then starts there,
+// and older ones are dropped.
 func (l *Log) advanceEpochs(start int64) {
 	list := l.epochList()
 	first := sort.Search(len(list), func(i int) bool { return list[i].start > start }) - 1
@@ -135,8 +135,8 @@ func (d *Directory) writeEpochs(logs []*Log) error {
 	return nil
 }
 
-// writeEpochsOf writes the leader-epoch-checkpoint files of a group of logs. Meanwhile, it holds the epochsFile locks
-// of all of them. Only one checkpoint runs at a time, so this cannot deadlock.
+// writeEpochsOf writes the leader-epoch-checkpoint files of a group of logs. It holds all of their epochsFile locks
+// while it does so. Only one checkpoint runs at a time, so this cannot deadlock.
 func (d *Directory) writeEpochsOf(logs []*Log) error {
 	var files []vfs.FileContent
 	var written []*Log

@@ -92,8 +92,8 @@ func TestAppendsResumeAfterFullDisk(t *testing.T) {
 	}
 }
 
-// TestDeletedLogsFreeSpaceOnFullDisk checks that the files of a deleted log are removed although the disk has no space
-// for a checkpoint.
+// TestDeletedLogsFreeSpaceOnFullDisk checks that the files of a deleted log are removed even though the disk has no
+// space for a checkpoint.
 func TestDeletedLogsFreeSpaceOnFullDisk(t *testing.T) {
 	rt, disk, d, l, failures := newFaultyLog(t)
 	mustAppend(t, l, 0, batch(1, kv{"a", "b"}))
@@ -144,8 +144,8 @@ func TestAppendsResumeAfterFullDiskDuringRoll(t *testing.T) {
 	}
 }
 
-// reopen opens the log from a copy of the disk, as after a kill. Before that, it calls change with the file of the
-// given name, unless change is nil.
+// reopen opens the log from a copy of the disk, as after a kill. If change is not nil, reopen first calls it with the
+// named file.
 func reopen(t *testing.T, fs *vfs.Memory, name string, change func(f vfs.File)) (*Log, RecoveryReport) {
 	t.Helper()
 	fs = fs.Clone()
@@ -231,7 +231,7 @@ func TestDamageBelowRecoveryPointTakesLogOffline(t *testing.T) {
 		d := l.Directory()
 		other, _, err := d.OpenLog(kafka.TopicPartition{Topic: "other"}, ordersA, smallSegments())
 		if err != nil || other.Offline() {
-			t.Errorf("%s: damage of one log affects another: %v", name, err)
+			t.Errorf("%s: damage to one log affects another: %v", name, err)
 		}
 		// The next start finds the damage again.
 		if err := d.Checkpoint(); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// TestMoreLogsThanFileDescriptors uses more logs than the process may have open files. It starts this test binary again
+// TestMoreLogsThanFileDescriptors uses more logs than the process's open file limit allows. It reruns this test binary
 // with a low limit.
 func TestMoreLogsThanFileDescriptors(t *testing.T) {
 	const child = "GREGOR_TEST_FEW_FILES"

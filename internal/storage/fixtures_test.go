@@ -14,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// manualRuntime is a runtime whose loops run in the test's goroutine, when the test calls run. So a seed determines
-// everything.
+// manualRuntime is a runtime whose loops run in the test's goroutine, when the test calls run, so the seed fully
+// determines the outcome.
 type manualRuntime struct {
 	mu    sync.Mutex
 	queue []func()
@@ -83,7 +83,7 @@ func openDirectory(t testing.TB, rt loop.Runtime, fs vfs.FS) *Directory {
 	return d
 }
 
-// openJournaled opens a directory that uses its journal from the first flush on. The journal's files are tiny.
+// openJournaled opens a directory that uses its journal starting with the first flush. The journal's files are tiny.
 func openJournaled(t testing.TB, rt loop.Runtime, fs vfs.FS) *Directory {
 	t.Helper()
 	d := openDirectory(t, rt, fs)

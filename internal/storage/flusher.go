@@ -20,7 +20,7 @@ import (
 // takes all logs that were appended to, syncs their files together, and then publishes how far each log is durable.
 //
 // If a log has little new data, the flusher writes this data to the directory's journal instead, which needs only one
-// sync for all logs. syncCosts decides from measured times up to which size that is cheaper.
+// sync for all logs. syncCosts uses measured sync times to find the size up to which that is cheaper.
 //
 // There is no flush interval to tune. Appends that arrive during a round are covered by the next round, so a slow disk
 // gets large groups and a fast one small groups.
@@ -53,7 +53,7 @@ type flusher struct {
 	journal   *journal
 	round     func() // f.run; stored, because each new method value allocates
 	lingerEnd func() // f.endLinger; stored for the same reason
-	maxLogs   int    // the most logs in one round, which keeps their files open
+	maxLogs   int    // the maximum number of logs per round, since a round keeps their files open
 
 	mu      sync.Mutex // guards the fields below
 	dirty   []*Log     // logs for the next round
@@ -65,7 +65,7 @@ type flusher struct {
 	lingering atomic.Bool
 
 	// Used by rounds only.
-	linger time.Duration // how long the next round lingers at most
+	linger time.Duration // the maximum time that the next round lingers
 	rounds int           // how many more rounds run without the journal
 	group  flushGroup
 	costs  syncCosts
@@ -82,7 +82,7 @@ type flushGroup struct {
 type flushJob struct {
 	log         *Log
 	end         int64  // everything below it is covered
-	generation  uint64 // of the log, to notice a truncation during the round
+	generation  uint64 // of the log, to detect a truncation during the round
 	active      int64  // base offset of the active segment; the job covers all segments before it
 	size        int64  // of the part of the active segment that is covered
 	filesMade   uint64 // how many files had been created in the log's directory
@@ -101,8 +101,8 @@ func (f *flusher) init(h *health, j *journal) {
 // that was set with Log.OnDurable.
 func (d *Directory) Flush(l *Log) { d.flusher.schedule(l, 1) }
 
-// FlushAppends is like Flush, for several appends whose clients each wait for a response. The flusher uses their number
-// to decide how long a round lingers.
+// FlushAppends is like Flush, for several appends whose clients each wait for a response. The flusher uses the count to
+// decide how long a round lingers.
 func (d *Directory) FlushAppends(l *Log, appends int) { d.flusher.schedule(l, appends) }
 
 func (f *flusher) schedule(l *Log, appends int) {
@@ -236,8 +236,8 @@ func (g *flushGroup) addAlways(l *Log, limit int) {
 		filesMade: l.filesMade, syncEntries: l.filesMade != l.filesSynced,
 	}
 	job.size = active.size.Load() // loaded after the end offset, so that it covers all records below that offset
-	// An append may have increased the size after the end offset was loaded. The journal entry would then have more records
-	// than its end offset says. So the length stays 0 in this case, and the log's own files are synced.
+	// An append may have increased the size after the end offset was loaded. The journal entry would then have more
+	// records than its end offset indicates, so the length stays 0 in this case, and the log's own files are synced.
 	if l.stable.base == active.base && l.stable.size >= 0 && l.nextEnd.Load() == job.end {
 		job.length = int(job.size - l.stable.size)
 	}
@@ -267,8 +267,8 @@ func (g *flushGroup) addAlways(l *Log, limit int) {
 	g.large = append(g.large, job)
 }
 
-// addAborted adds the segment's index of aborted transactions. If the index is not open, nothing was written to it since
-// the last sync.
+// addAborted adds the segment's index of aborted transactions. If the index is not open, nothing was written to it
+// since the last sync.
 func (g *flushGroup) addAborted(s *segment) {
 	if f := s.aborted.Load(); f != nil && f.Retain() {
 		g.files = append(g.files, f.File)
@@ -344,7 +344,7 @@ func (g *flushGroup) syncFiles(fs vfs.FS) error {
 		}
 	}
 	if err := fs.SyncDirs(directories); errors.Is(err, vfs.ErrNotExist) {
-		// A log has just been deleted. Sync one directory at a time, and ignore errors of closed logs.
+		// A log has just been deleted. Sync one directory at a time, and ignore errors for closed logs.
 		for i := range g.large {
 			if job := &g.large[i]; job.syncEntries {
 				if err := fs.SyncDir(job.log.path); err != nil && !job.log.isClosed() {
@@ -401,8 +401,8 @@ func (l *Log) flushed(job *flushJob, synced bool) {
 	}
 }
 
-// syncLogs syncs the logs' own files, in groups of the given size. left contains the logs that have to be tried again,
-// because they changed meanwhile.
+// syncLogs syncs the logs' own files, in groups of the given size. left contains the logs that must be retried because
+// they changed in the meantime.
 func (d *Directory) syncLogs(logs []*Log, groupSize int) (left []*Log, err error) {
 	var group flushGroup
 	ends := make([]int64, len(logs))
@@ -427,7 +427,7 @@ func (d *Directory) syncLogs(logs []*Log, groupSize int) (left []*Log, err error
 	return left, nil
 }
 
-// isSynced reports whether everything up to an offset is in the log's own files on disk, as far as it still exists.
+// isSynced reports whether all records that still exist below an offset are in the log's own files on disk.
 func (l *Log) isSynced(to int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -15,8 +15,8 @@ import (
 
 var record = flag.String("record", "", "write the responses of the Kafka Connect worker at this `URL` to testdata/rest.txt")
 
-// TestRESTMatchesKafkaConnect sends the requests of testdata/rest.txt, and compares the responses. To record them again,
-// start Kafka Connect with the file connectors and StringConverter, and use the flag -record.
+// TestRESTMatchesKafkaConnect sends the requests in testdata/rest.txt, and compares the responses. To record them
+// again, start Kafka Connect with the file connectors and StringConverter, and use the -record flag.
 func TestRESTMatchesKafkaConnect(t *testing.T) {
 	const name = "testdata/rest.txt"
 	text, err := os.ReadFile(name)
@@ -72,7 +72,7 @@ func sameResponse(got, want string) bool {
 		(gotBody == wantBody || json.Unmarshal([]byte(gotBody), &x) == nil && json.Unmarshal([]byte(wantBody), &y) == nil && reflect.DeepEqual(x, y))
 }
 
-// wait repeats a request until the response contains a text.
+// wait repeats a request until the response contains want.
 func (w *testWorker) wait(method, path, body, want string) (status int, response string) {
 	eventually(w.t, func() bool {
 		status, response = w.call(method, path, body)
@@ -81,7 +81,7 @@ func (w *testWorker) wait(method, path, body, want string) (status int, response
 	return status, response
 }
 
-// mask replaces what differs between two runs.
+// mask replaces the values that vary between runs.
 func mask(response string) string {
 	var body any
 	if json.Unmarshal([]byte(response), &body) != nil {

@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	// sinkBatch is the largest number of records in one call of Put.
+	// sinkBatch is the maximum number of records in one call to Put.
 	sinkBatch = 2000
-	// The pause before a sink gets the same records again grows from the first to the second of these values.
+	// minRetryPause and maxRetryPause bound the exponential backoff between retries of Put.
 	minRetryPause, maxRetryPause = 100 * time.Millisecond, 10 * time.Second
 )
 
-// sinkRun is the work of a sink's task.
+// sinkRun is the state of a running sink task.
 type sinkRun struct {
 	*task
 	config connect.Config
 	sink   connect.Sink
 	client *kgo.Client
 
-	mu   sync.Mutex                       // for the fields below; the client's callbacks use them when the task loses partitions
-	last map[string]map[int32]*kgo.Record // the last record of each partition that the sink has got, until its offset is committed
-	// flushError is set when Flush has failed. Then the sink may have lost records, so the task must not commit again.
+	mu   sync.Mutex                       // guards the fields below, which rebalance callbacks also use
+	last map[string]map[int32]*kgo.Record // each partition's last delivered record, until it is committed
+	// flushError is set when Flush has failed. The sink may then have lost records, so the task must not commit again.
 	flushError error
 }
 
-// sink copies records from Kafka to another system.
+// sink copies records from Kafka to an external system.
 func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.Plugin) error {
 	sink, err := plugin.Sink(ctx, config)
 	if err != nil {
@@ -51,15 +51,15 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	if pattern := config["topics.regex"]; pattern != "" {
 		topics = kgo.ConsumeTopics("^(?:" + pattern + ")$")
 	}
-	// After a crash, the task immediately takes the place of its predecessor in the group. Otherwise, nothing would read the
-	// partitions until the session of the predecessor ends.
+	// After a crash, the task immediately takes the place of its predecessor in the group. Otherwise, nothing would
+	// read the partitions until the predecessor's session times out.
 	group, instance := "connect-"+t.id.Connector, strconv.Itoa(t.id.Task)
 	options := []kgo.Opt{
 		kgo.ConsumerGroup(group), kgo.InstanceID(instance), topics, kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(newPartitioner()),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
 			if err := s.commit(ctx); err != nil {
-				t.logger.Warn("cannot commit the offsets of revoked partitions, so another task writes some records again", "error", err)
+				t.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again", "error", err)
 			}
 			s.forget(revoked)
 		}),
@@ -84,19 +84,19 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	return err
 }
 
-// leave makes the task leave its consumer group. A client with an instance id does not do that when it closes.
+// leave makes the task leave its consumer group. A client with an instance ID does not do that when it closes.
 func (t *task) leave(ctx context.Context, group, instance, member string) {
 	if member == "" {
-		return // the task has not joined; without a member id, the request could remove another worker that has this task now
+		return // never joined; without a member ID, the request could evict the task's current owner
 	}
 	leave := kmsg.NewPtrLeaveGroupRequest()
 	leave.Group, leave.Members = group, []kmsg.LeaveGroupRequestMember{{MemberID: member, InstanceID: &instance}}
 	if _, err := leave.RequestWith(ctx, t.worker.client); err != nil {
-		t.logger.Warn("cannot leave the consumer group, so other tasks get the partitions when the session ends", "group", group, "error", err)
+		t.logger.Warn("cannot leave the consumer group, so its partitions will not be reassigned until the session times out", "group", group, "error", err)
 	}
 }
 
-// forget makes sure that the task does not commit offsets of partitions that another task may have now.
+// forget makes sure that the task does not commit offsets for partitions that another task may now own.
 func (s *sinkRun) forget(partitions map[string][]int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,7 +112,7 @@ func (s *sinkRun) forget(partitions map[string][]int32) {
 	}
 }
 
-// copy writes records to the sink until the context ends.
+// copy writes records to the sink until the context is canceled.
 func (s *sinkRun) copy(ctx context.Context) error {
 	due := time.Now().Add(s.worker.options.CommitInterval)
 	keeper, _ := s.sink.(connect.Keeper)
@@ -150,13 +150,13 @@ func (s *sinkRun) copy(ctx context.Context) error {
 	return nil
 }
 
-// put converts records, and gives them to the sink until it has accepted them.
+// put converts records and passes them to the sink, retrying until the sink accepts them.
 func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
 	accepted := false
 	defer func() {
 		if _, ok := s.sink.(connect.Keeper); ok && !accepted {
-			// The sink may have written some of these records together with earlier ones, into the same file. If the next task
-			// began in the middle of such a file, it would write different files.
+			// The sink may have written some of these records together with earlier ones, into the same file. If the
+			// next task began in the middle of such a file, it would write different files.
 			s.mu.Lock()
 			clear(s.last)
 			s.mu.Unlock()
@@ -192,7 +192,7 @@ func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
 			return nil // the records are not committed
 		case errors.As(err, &retry):
 			s.activity.Retries.Add(1)
-			s.logger.Warn("the sink will get the same records again", "pause", pause, "error", err)
+			s.logger.Warn("retrying the sink's batch", "pause", pause, "error", err)
 			select {
 			case <-ctx.Done():
 				return nil
@@ -223,8 +223,8 @@ func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
 	return nil
 }
 
-// reject skips a record that cannot be written, and writes it to the dead letter queue if there is one. It returns an error if
-// the task has to stop.
+// reject skips a record that cannot be written, and writes it to the dead letter queue if there is one. It returns an
+// error if the task has to stop.
 func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 	if !s.pipeline.tolerate(err, r.Topic, r) {
 		return fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
@@ -250,8 +250,8 @@ func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 	return nil
 }
 
-// commit commits the offsets of all records that the sink has written. It does not commit those of records that the sink still
-// keeps (see connect.Keeper), or of any records after them.
+// commit commits the offsets of all records that the sink has written. It stops short of the first record that the sink
+// is still holding (see connect.Keeper).
 func (s *sinkRun) commit(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -275,7 +275,7 @@ func (s *sinkRun) commit(ctx context.Context) error {
 		return s.flushError
 	}
 	for i, r := range records {
-		if first, ok := kept[connect.Partition{Topic: r.Topic, Number: r.Partition}]; ok { // the next task begins with this one
+		if first, ok := kept[connect.Partition{Topic: r.Topic, Number: r.Partition}]; ok { // the next task starts here
 			records[i] = &kgo.Record{Topic: r.Topic, Partition: r.Partition, Offset: first - 1, LeaderEpoch: r.LeaderEpoch}
 		}
 	}

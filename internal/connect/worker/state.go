@@ -28,8 +28,8 @@ const (
 	started    = "STARTED" // only as a target
 )
 
-// state is the content of the worker's three topics: configurations, offsets and statuses. The records have the format of Kafka
-// Connect, so these workers can replace those of Kafka Connect, and the other way round.
+// state is the content of the worker's three topics: configurations, offsets and statuses. The records use Kafka
+// Connect's format, so Gregor's workers can replace Kafka Connect workers and vice versa.
 type state struct {
 	config Options
 	logger *slog.Logger
@@ -40,7 +40,7 @@ type state struct {
 	topics     map[string][]string                  // the topics that a connector has used
 	positions  map[string]map[string]sourcePosition // by connector and canonical(source)
 	restarts   []restart                            // commands that have not been carried out yet
-	live       bool                                 // whether the topics were read to their ends; earlier commands are ignored
+	live       bool                                 // caught up with the topics; earlier commands are ignored
 }
 
 // connector is the desired state of a connector.
@@ -48,11 +48,12 @@ type connector struct {
 	config map[string]string
 	target string              // started, paused or stopped
 	tasks  []map[string]string // nil if they are not known
-	// generation changes when the tasks have to start again. planned reports whether tasks were planned for the current config.
+	// generation changes when the tasks must restart. planned reports whether tasks were planned for the current
+	// config.
 	generation int
 	planned    bool
 
-	written map[int]map[string]string // configurations of tasks; they become valid when a commit record follows
+	written map[int]map[string]string // task configurations; they take effect with the next commit record
 	applied map[string]string         // the config for which tasks were planned
 }
 
@@ -64,9 +65,10 @@ type status struct {
 	Version    string  `json:"version,omitempty"`
 }
 
-// sourcePosition is a source offset in the terms of Kafka Connect, and its source partition (see connect.SourceRecord).
+// sourcePosition is what Kafka Connect calls a source offset, together with its source partition (see
+// connect.SourceRecord).
 type sourcePosition struct {
-	key      []byte // of the record in the topic; Java may have written the same fields in another order than Gregor would
+	key      []byte // the record's original key; Java may order the same fields differently than Gregor does
 	source   map[string]any
 	position map[string]any
 }
@@ -75,7 +77,7 @@ type restart struct {
 	Connector    string `json:"-"`
 	IncludeTasks bool   `json:"include-tasks"`
 	OnlyFailed   bool   `json:"only-failed"`
-	Task         *int   `json:"task,omitempty"` // restart only this task; Kafka Connect does not know this field
+	Task         *int   `json:"task,omitempty"` // restart only this task; a Gregor extension
 }
 
 func newState(config Options) *state {
@@ -83,7 +85,7 @@ func newState(config Options) *state {
 		positions: map[string]map[string]sourcePosition{}}
 }
 
-// apply applies a record of one of the three topics.
+// apply applies a record from one of the three topics.
 func (s *state) apply(r *kgo.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,8 +163,8 @@ func (s *state) applyConfig(key string, value []byte) error {
 	return nil
 }
 
-// connector returns the connector with a name. It creates a missing one, because the target state of a new connector comes before
-// its configuration.
+// connector returns the named connector. It creates the connector if necessary, because a new connector's target state
+// precedes its configuration.
 func (s *state) connector(name string) *connector {
 	c := s.connectors[name]
 	if c == nil {
@@ -172,7 +174,7 @@ func (s *state) connector(name string) *connector {
 	return c
 }
 
-// commit makes the configurations of the first n tasks valid, if all of them are in written.
+// commit puts the first n task configurations into effect, if c.written contains all of them.
 func (c *connector) commit(n int) {
 	tasks := make([]map[string]string, n)
 	for i := range tasks {
@@ -251,13 +253,13 @@ func parseNumbers(text []byte, into any) error {
 	return nil
 }
 
-// canonical returns a text that is equal for equal objects. json.Marshal sorts the fields.
+// canonical returns a string that is identical for equal objects. json.Marshal sorts the fields.
 func canonical(object map[string]any) string {
 	b, _ := json.Marshal(object)
 	return string(b)
 }
 
-// positionKey returns the key of the record with the position in a source.
+// positionKey returns the key of the record that stores the position for a source partition.
 func (s *state) positionKey(connector string, source map[string]any) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -267,7 +269,7 @@ func (s *state) positionKey(connector string, source map[string]any) ([]byte, er
 	return marshal([]any{connector, source})
 }
 
-// marshal returns JSON in the form of Kafka Connect, which does not escape &, < and >.
+// marshal encodes JSON the way Kafka Connect does, without escaping &, < and >.
 func marshal(value any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -276,7 +278,7 @@ func marshal(value any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
-// position returns where a connector continues in a source, or nil.
+// position returns the position at which a connector resumes reading a source, or nil.
 func (s *state) position(connector string, source map[string]any) map[string]any {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -33,13 +33,13 @@ type task struct {
 	limits   sync.Map        // by topic: max.message.bytes, as an int32
 }
 
-// kafkaError is an error that may go away when the task starts again.
+// kafkaError is an error that may go away when the task restarts.
 type kafkaError struct{ err error }
 
 func (e *kafkaError) Error() string { return e.err.Error() }
 func (e *kafkaError) Unwrap() error { return e.err }
 
-// run runs the task until the context ends, or until it fails.
+// run runs the task until it fails or the context is canceled.
 func (t *task) run(ctx context.Context) error {
 	merged := map[string]string{}
 	for _, properties := range []map[string]string{t.connector, t.config} {
@@ -67,12 +67,12 @@ func (t *task) run(ctx context.Context) error {
 			return err
 		}
 		t.activity.Retries.Add(1)
-		t.logger.Warn("starting the task again", "error", err)
+		t.logger.Warn("restarting the task", "error", err)
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(t.worker.options.HeartbeatInterval + time.Second):
-			// If another worker has got the task, this one has learned about it by now.
+			// If the task has been reassigned, this worker has found out by now.
 		}
 	}
 }
@@ -122,12 +122,12 @@ func createTopic(ctx context.Context, client *kgo.Client, name string, settings 
 	return explained
 }
 
-// defaultBatch is the size of the largest batch if the limit of the topic is not known. If the limit is higher than
-// largestBatch, the task uses largestBatch.
+// defaultBatch is the maximum batch size when the topic's limit is unknown. largestBatch caps the batch size even if
+// the topic allows more.
 const defaultBatch, largestBatch = 1_000_012, 64 << 20
 
-// readLimit reads the size of the largest batch that a topic accepts, and reports whether it has changed. A producer that does not
-// know this limit can put small records into a batch that is too large for the broker.
+// readLimit reads a topic's maximum batch size, and reports whether it has changed. A producer that does not know this
+// limit can put small records into a batch that is too large for the broker.
 func (t *task) readLimit(ctx context.Context, client *kgo.Client, topic string) (changed bool, err error) {
 	configs, err := admin.New(client, brokerTimeout).Configs(ctx, admin.TopicResource(topic))
 	var missing *admin.NotFoundError // Apache Kafka may not know the configs of a new topic yet
@@ -157,7 +157,7 @@ func (t *task) limit(topic string) int32 {
 	return defaultBatch
 }
 
-// source copies records from another system to Kafka.
+// source copies records from an external system to Kafka.
 func (t *task) source(ctx context.Context, config connect.Config, plugin *connect.Plugin) error {
 	w := t.worker
 	options := []kgo.Opt{kgo.RecordPartitioner(newPartitioner()), kgo.ProducerBatchCompression(compression(config)), kgo.ProducerBatchMaxBytesFn(t.limit)}
@@ -170,7 +170,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 	}
 	defer client.Close()
 	if w.options.ExactlyOnce {
-		if _, _, err := client.ProducerID(ctx); err != nil { // fences the previous task, which may still run on another worker
+		if _, _, err := client.ProducerID(ctx); err != nil { // fences any previous instance, even on another worker
 			return &kafkaError{err}
 		}
 	}
@@ -226,7 +226,7 @@ var errNoTopic = errors.New("the connector returned a record without a topic")
 // write writes a batch and its positions. With transactions, both become visible together.
 func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Config, polled []connect.SourceRecord) error {
 	var records []*kgo.Record
-	converted := make([]*kgo.Record, len(polled)) // nil for those that are not written
+	converted := make([]*kgo.Record, len(polled)) // nil for records that are not written
 	latest := map[string]connect.SourceRecord{}   // the last position in each source
 	read, written := 0, 0
 	for i := range polled {
@@ -285,7 +285,7 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 	return nil
 }
 
-// prepareTopic creates a topic that does not exist, before the task first writes to it.
+// prepareTopic creates a topic, if it does not exist, before the task first writes to it.
 func (t *task) prepareTopic(ctx context.Context, client *kgo.Client, config connect.Config, topic string) error {
 	if err := createTopic(ctx, client, topic, topicSettings(config, topic)); err != nil {
 		return err
@@ -299,7 +299,7 @@ func (t *task) prepareTopic(ctx context.Context, client *kgo.Client, config conn
 
 // withoutRejected returns the records that still have to be written after brokers have rejected some.
 func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records []*kgo.Record, rejected map[*kgo.Record]error) (again []*kgo.Record, err error) {
-	changed := map[string]bool{} // whether the limit of a topic has changed, so that its records may fit into smaller batches
+	changed := map[string]bool{} // topics whose limit changed; smaller batches may now succeed
 	for _, r := range records {
 		cause := rejected[r]
 		if cause == nil {
@@ -322,9 +322,9 @@ func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records 
 	return again, nil
 }
 
-// commit writes records and positions. It returns the records that brokers never accept, for example because they are too
-// large. If there are any, commit aborts the transaction. Without transactions, it has written the other records, but no
-// positions.
+// commit writes records and positions. It returns the records that brokers rejected permanently, for example because
+// they are too large. If there are any, commit aborts the transaction. Without transactions, the other records remain
+// written, but no positions are stored.
 func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Record, latest map[string]connect.SourceRecord) (rejected map[*kgo.Record]error, err error) {
 	transactional := t.worker.options.ExactlyOnce
 	if transactional {
@@ -357,8 +357,8 @@ func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Re
 	return rejected, nil
 }
 
-// produce writes records and waits for the answers. rejected contains the records that brokers never accept. err is any other
-// error.
+// produce writes records and waits for the responses. rejected contains the records that brokers rejected permanently.
+// err is any other error.
 func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (rejected map[*kgo.Record]error, err error) {
 	var mu sync.Mutex
 	var sent sync.WaitGroup
@@ -383,7 +383,8 @@ func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (re
 	if len(rejected) < 2 {
 		return rejected, err
 	}
-	// If a broker rejects a record, the client fails all records that wait for the same partition. So each is sent alone.
+	// If a broker rejects a record, the client fails all records that are queued for the same partition, so resend each
+	// one individually.
 	for _, r := range records {
 		if rejected[r] == nil || err != nil {
 			continue
@@ -396,7 +397,7 @@ func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (re
 	return rejected, err
 }
 
-// compression returns the codec of producer.override.compression.type.
+// compression returns the codec that producer.override.compression.type selects.
 func compression(config connect.Config) kgo.CompressionCodec {
 	switch strings.ToLower(config["producer.override.compression.type"]) {
 	case "gzip":

@@ -16,8 +16,8 @@ import (
 // brokerTimeout limits how long a worker waits for brokers.
 const brokerTimeout = 15 * time.Second
 
-// createStateTopics creates the worker's topics that do not exist. It returns an error if an existing topic is not compacted,
-// because Kafka would then delete the state of connectors after some days.
+// createStateTopics creates any of the worker's topics that are missing. It returns an error if an existing topic is
+// not compacted, because Kafka would then delete connector state after a few days.
 func createStateTopics(ctx context.Context, client *kgo.Client, config Options) error {
 	cluster := kadm.NewClient(client)
 	compact := "compact"
@@ -37,7 +37,7 @@ func createStateTopics(ctx context.Context, client *kgo.Client, config Options) 
 		}
 		for _, c := range configs {
 			if c.Key == "cleanup.policy" && c.Value != nil && *c.Value != "compact" {
-				return fmt.Errorf("topic %s has cleanup.policy=%s, so Kafka would delete the state of connectors; set it to compact", t.name, *c.Value)
+				return fmt.Errorf("topic %s has cleanup.policy=%s, so Kafka would delete connector state; set it to compact", t.name, *c.Value)
 			}
 		}
 	}

@@ -1,9 +1,9 @@
-// Package worker runs connectors. Like Kafka Connect, it keeps everything in three topics, and shares the tasks with the
-// other workers of its group.
+// Package worker runs connectors. Like Kafka Connect, it keeps everything in three topics, and shares the tasks with
+// the other workers of its group.
 //
-// One worker leads the group. Only the leader writes the configuration of connectors, and it asks them into which tasks
-// they divide their work. Each worker reads the topics, and starts and stops the tasks that the group has assigned to it
-// until they match what the topics say.
+// One worker leads the group. Only the leader writes connector configurations, and it asks each connector how to divide
+// its work into tasks. Every worker reads the topics, and starts and stops the tasks assigned to it until they match
+// the state in the topics.
 package worker
 
 import (
@@ -31,32 +31,32 @@ import (
 type Options struct {
 	Logger  *slog.Logger
 	Plugins []*connect.Plugin
-	// Client returns a client of the cluster.
+	// Client returns a client for the cluster.
 	Client admin.Connect
 	// URL is where the other workers of the group reach this one. Transport sends requests to them; nil for plain HTTP.
 	URL       string
 	Transport http.RoundTripper
-	// Idle reports whether there have never been connectors, so that the worker need not run. Start is called when a request
-	// needs the worker to run. Both are nil if it always runs.
+	// Idle reports whether no connector has ever been created, in which case the worker need not run. Start is called
+	// when a request needs the worker to run. Both are nil if the worker always runs.
 	Idle  func() bool
 	Start func()
 	// Registry is the schema registry for converters that do not name one.
 	Registry convert.Registry
 	// Files is the directory whose files connectors may use: "" for none, and "/" for all files.
 	Files string
-	// PluginPath are directories with more connectors, which are programs of their own. New adds them to Plugins.
+	// PluginPath lists directories that contain additional connectors as standalone programs. New adds them to Plugins.
 	PluginPath []string
-	// Version is what the REST API returns as the version of Kafka Connect.
+	// Version is the Kafka Connect version that the REST API reports.
 	Version string
 
 	Group                                 string
 	ConfigTopic, OffsetTopic, StatusTopic string
 	OffsetPartitions, StatusPartitions    int32
 	Replication                           int16             // of these topics; 0 means up to 3 replicas
-	Defaults                              map[string]string // options of connectors that do not set them, such as value.converter
-	ExactlyOnce                           bool              // write the records of sources in transactions, together with their positions
-	CommitInterval                        time.Duration     // between the commits of a sink's offsets
-	RebalanceDelay                        time.Duration     // how long the tasks of a worker that has disappeared wait for it
+	Defaults                              map[string]string // defaults for connector options, such as value.converter
+	ExactlyOnce                           bool              // write source records and positions in one transaction
+	CommitInterval                        time.Duration     // how often sinks commit offsets
+	RebalanceDelay                        time.Duration     // how long to delay reassigning a missing worker's tasks
 	SessionTimeout, HeartbeatInterval     time.Duration
 	Providers                             map[string]func(path, key string) (string, error) // by name: values for ${name:path:key}
 }
@@ -96,7 +96,7 @@ type Worker struct {
 	joinedOnce sync.Once
 	ready      chan struct{} // closed when the worker has joined its group for the first time
 
-	background context.Context // ends when the worker has left its group
+	background context.Context // canceled once the worker has left its group
 	end        context.CancelFunc
 
 	changed chan struct{} // a signal that the tasks may no longer match the state
@@ -113,7 +113,8 @@ type Worker struct {
 	statuses  map[int32]*kgo.Record // the last status that it has written to each partition
 }
 
-// run is a task that was started. It stays in Worker.running after it has failed, so that it does not start again by itself.
+// run is a task that was started. It stays in Worker.running after it has failed, so that it does not restart
+// automatically.
 type run struct {
 	generation int
 	cancel     context.CancelFunc
@@ -122,11 +123,11 @@ type run struct {
 	activity   *Activity
 }
 
-// FilesSetting is the setting of a node that becomes Options.Files.
+// FilesSetting is the node setting that supplies Options.Files.
 const FilesSetting = "connector.files.dir"
 
-// New returns a worker, which does nothing until it gets requests or runs. The caller must call Close after Run. The context limits
-// the time in which plugins start.
+// New returns a worker, which does nothing until it receives a request or Run is called. The caller must call Close
+// after Run. The context bounds the time spent loading plugins.
 func New(ctx context.Context, options Options) (*Worker, error) {
 	options.Plugins = plugin.Load(ctx, options.Logger, options.PluginPath, options.Plugins)
 	client, err := options.Client(kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
@@ -141,15 +142,15 @@ func New(ctx context.Context, options Options) (*Worker, error) {
 	w.configs.worker = w
 	w.background, w.end = context.WithCancel(context.Background())
 	w.member = &member{client: client, options: options, rejoin: make(chan struct{}, 1), balance: &balancer{delay: options.RebalanceDelay}}
-	// A web page of another site must not create connectors with the browser of a user.
+	// Prevent other sites from creating connectors through a user's browser (CSRF).
 	w.http = http.NewCrossOriginProtection().Handler(w.routes())
 	return w, nil
 }
 
-// Close releases the connections of a worker that does not run.
+// Close releases the connections of a worker that is not running.
 func (w *Worker) Close() { w.client.Close() }
 
-// apply applies records of the three topics.
+// apply applies records from the three topics.
 func (w *Worker) apply(records []*kgo.Record) {
 	for _, r := range records {
 		w.state.apply(r)
@@ -157,8 +158,8 @@ func (w *Worker) apply(records []*kgo.Record) {
 	w.wake()
 }
 
-// Run creates the topics of the group if they do not exist, and then runs connectors until the context ends. It stops all
-// tasks and leaves the group before it returns. After an error, it can be called again.
+// Run creates the group's topics if they do not exist, and then runs connectors until the context is canceled. It stops
+// all tasks and leaves the group before it returns. After an error, it can be called again.
 func (w *Worker) Run(ctx context.Context) (err error) {
 	if err = createStateTopics(ctx, w.client, w.options); err != nil {
 		return err
@@ -168,7 +169,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	}
 	w.topics.Follow(w.options.ConfigTopic, w.options.OffsetTopic, w.options.StatusTopic)
 	w.stopped.Go(func() {
-		w.topics.Run(w.background, func(err error) { w.logger.Warn("cannot read the state of connectors", "error", err) })
+		w.topics.Run(w.background, func(err error) { w.logger.Warn("cannot read connector state", "error", err) })
 	})
 	tasks := make(chan struct{})
 	go func() {
@@ -242,7 +243,7 @@ func (t taskID) statusKey() string { return fmt.Sprintf("task-%s-%d", t.Connecto
 func (w *Worker) joined(ctx context.Context, r round, held []taskID) <-chan struct{} {
 	w.mu.Lock()
 	if r.leading && !w.leading {
-		w.logger.Info("leading the group of workers", "group", w.options.Group)
+		w.logger.Info("became the leader of the worker group", "group", w.options.Group)
 	}
 	w.held, w.leading, w.leaderURL = held, r.leading, r.LeaderURL
 	var stopping []*run
@@ -277,14 +278,15 @@ func (s *state) goLive() {
 
 // lost implements decisions.
 func (w *Worker) lost(err error) {
-	w.logger.Warn("stopping all tasks, because the worker has lost its place in the group", "group", w.options.Group, "error", err)
+	w.logger.Warn("stopping all tasks, because the worker has lost its group membership", "group", w.options.Group, "error", err)
 	w.mu.Lock()
 	w.held, w.leading = nil, false
 	w.mu.Unlock()
 	w.wake()
 }
 
-// reconcileUntil keeps the tasks in line with the state until the context ends, and then waits for all tasks to stop.
+// reconcileUntil keeps the tasks in line with the state until the context is canceled, and then waits for all tasks to
+// stop.
 func (w *Worker) reconcileUntil(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
@@ -366,11 +368,11 @@ func (w *Worker) reportEnd(id taskID, c *connector) {
 	}
 }
 
-// restart carries out a command for the tasks of this worker.
+// restart applies a restart command to this worker's tasks.
 func (w *Worker) restart(r restart) {
 	for id, task := range w.running {
 		if id.Connector == r.Connector && (r.Task != nil && *r.Task == id.Task || r.Task == nil && r.IncludeTasks && (task.failed || !r.OnlyFailed)) {
-			task.generation = -1 // differs from the generation of the connector, so that the task starts again
+			task.generation = -1 // never matches the connector's generation, so the task restarts
 		}
 	}
 	if p := w.plans[r.Connector]; p != nil && r.Task == nil && (p.err != nil || !r.OnlyFailed) {
@@ -391,7 +393,7 @@ func (w *Worker) start(id taskID, c *connector) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if err == nil || ctx.Err() != nil {
-			r.generation = -1 // so that the task starts again if the worker has got it back in the meantime
+			r.generation = -1 // restart the task if it has since been reassigned to this worker
 			return
 		}
 		t.logger.Error("task failed", "error", err)
@@ -400,7 +402,7 @@ func (w *Worker) start(id taskID, c *connector) {
 	}()
 }
 
-// report writes the status of a task or connector, unless it is known already. The caller holds mu.
+// report writes the status of a task or connector, unless it is unchanged. The caller holds mu.
 func (w *Worker) report(key, state string, err error) {
 	s := status{State: state, WorkerID: w.ID(), Version: w.options.Version}
 	if err != nil {
@@ -416,7 +418,7 @@ func (w *Worker) report(key, state string, err error) {
 	w.produceStatus("status-"+key, value)
 }
 
-// correctStatus writes the status of a task again if the previous worker of the task has overwritten it.
+// correctStatus rewrites a task's status if the task's previous owner has overwritten it.
 func (w *Worker) correctStatus(key string) {
 	own, ok := w.reported[key]
 	if latest := w.state.statuses[key]; ok && latest.State == unassigned && latest.WorkerID != own.WorkerID {
@@ -433,7 +435,7 @@ func (w *Worker) deleteStatus(key string) {
 func (w *Worker) produceStatus(key string, value []byte) {
 	w.client.Produce(context.Background(), &kgo.Record{Topic: w.options.StatusTopic, Key: []byte(key), Value: value}, func(r *kgo.Record, err error) {
 		if err != nil {
-			w.logger.Warn("cannot write the status of a connector", "key", key, "error", err)
+			w.logger.Warn("cannot write connector status", "key", key, "error", err)
 			return
 		}
 		w.mu.Lock()
@@ -442,7 +444,7 @@ func (w *Worker) produceStatus(key string, value []byte) {
 	})
 }
 
-// trace returns an error with its causes, one in each line. Most errors already contain the text of their cause.
+// trace formats an error and its causes, one per line. Most errors already contain the text of their cause.
 func trace(err error) string {
 	lines := []string{err.Error()}
 	for err = errors.Unwrap(err); err != nil; err = errors.Unwrap(err) {

@@ -38,13 +38,13 @@ type testWorker struct {
 	stop func()
 }
 
-// startWorker starts a worker of the group "workers".
+// startWorker starts a worker in the "workers" group.
 func startWorker(t *testing.T, brokers ...string) *testWorker {
 	t.Helper()
 	return startWorkerWith(t, func(*worker.Options) {}, brokers...)
 }
 
-// startWorkerWith starts a worker with options that edit has changed.
+// startWorkerWith starts a worker after passing its options to the edit callback.
 func startWorkerWith(t *testing.T, edit func(*worker.Options), brokers ...string) *testWorker {
 	t.Helper()
 	var handler http.Handler
@@ -99,7 +99,7 @@ func (w *testWorker) call(method, path, body string) (int, string) {
 	return response.StatusCode, string(text)
 }
 
-// until repeats a request until its response contains a text.
+// until repeats a request until its response contains want.
 func (w *testWorker) until(method, path, body, want string) {
 	w.t.Helper()
 	var last string
@@ -294,8 +294,8 @@ func TestBadRecords(t *testing.T) {
 	}
 }
 
-// TestRecordsWaitForSchemaRegistry copies a file through a topic with Avro. A sink that skips bad records must not skip those that
-// it cannot read because the registry is not available.
+// TestRecordsWaitForSchemaRegistry copies a file through a topic with Avro. A sink that skips bad records must not skip
+// those that it cannot read because the registry is unavailable.
 func TestRecordsWaitForSchemaRegistry(t *testing.T) {
 	broker := gregortest.Start(t)
 	schemas := registry.New(registry.Options{Client: admin.Clients(broker.Addr(), nil), Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
@@ -339,8 +339,8 @@ func TestRecordsWaitForSchemaRegistry(t *testing.T) {
 	waitForFile(t, late, lines(0, 20))
 }
 
-// TestSecretsAreNotInResponses checks that the REST API returns placeholders, and not the values that they stand for. In
-// Kafka Connect, the configurations of tasks once contained the values (CVE-2019-12399).
+// TestSecretsAreNotInResponses checks that the REST API returns placeholders rather than their resolved values. In
+// Kafka Connect, task configurations once contained the resolved values (CVE-2019-12399).
 func TestSecretsAreNotInResponses(t *testing.T) {
 	w := startWorker(t, gregortest.Start(t).Addr())
 	dir := t.TempDir()
@@ -354,9 +354,9 @@ func TestSecretsAreNotInResponses(t *testing.T) {
 	}
 }
 
-// TestErrorsDoNotRevealSecrets sends configurations that are not valid because of a placeholder. In Kafka Connect, the endpoint
-// for validation returned the values that placeholders stand for (CVE-2026-116593), and clients reported the content of files
-// as an error (CVE-2025-27817).
+// TestErrorsDoNotRevealSecrets sends configurations that a placeholder makes invalid. In Kafka Connect, the validation
+// endpoint returned resolved placeholder values (CVE-2026-116593), and clients included file contents in error messages
+// (CVE-2025-27817).
 func TestErrorsDoNotRevealSecrets(t *testing.T) {
 	providers, err := worker.Providers(map[string]string{"config.providers": "file", "config.providers.file.class": "FileConfigProvider"})
 	if err != nil {
@@ -395,9 +395,9 @@ func TestErrorsDoNotRevealSecrets(t *testing.T) {
 	}
 }
 
-// TestConnectorsCannotChooseTheirConnection checks that a connector cannot have options for its own connection to the cluster. In
-// Kafka Connect, such options made login modules run the code of attackers (CVE-2023-25194), and token endpoints could be any file
-// or address (CVE-2025-27817).
+// TestConnectorsCannotChooseTheirConnection checks that a connector cannot configure its own connection to the cluster.
+// In Kafka Connect, such options let attackers run code through login modules (CVE-2023-25194), and token endpoints
+// could be any file or address (CVE-2025-27817).
 func TestConnectorsCannotChooseTheirConnection(t *testing.T) {
 	attacker, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -420,11 +420,11 @@ func TestConnectorsCannotChooseTheirConnection(t *testing.T) {
 	}
 	_ = attacker.(*net.TCPListener).SetDeadline(time.Now())
 	if c, err := attacker.Accept(); err == nil {
-		t.Errorf("the worker has connected to the address in an option: %v", c.RemoteAddr())
+		t.Errorf("the worker connected to the address in an option: %v", c.RemoteAddr())
 	}
 }
 
-// TestOtherSitesCannotCreateConnectors sends a request like the browser of a user who visits a web page.
+// TestOtherSitesCannotCreateConnectors sends the kind of request that a web page can make from a user's browser.
 func TestOtherSitesCannotCreateConnectors(t *testing.T) {
 	w := startWorker(t, gregortest.Start(t).Addr())
 	w.until("GET", "/health", "", "healthy")
@@ -481,7 +481,7 @@ func (s *bufferedSink) Flush(context.Context) error {
 
 func (s *bufferedSink) Close() error { return nil }
 
-// TestFailedFlush checks that a sink gets the records again if it has lost them in Flush.
+// TestFailedFlush checks that a sink receives the records again if it loses them in Flush.
 func TestFailedFlush(t *testing.T) {
 	broker := gregortest.Start(t)
 	w := startWorkerWith(t, func(o *worker.Options) { o.Plugins = append(o.Plugins, bufferedPlugin()) }, broker.Addr())
@@ -494,7 +494,8 @@ func TestFailedFlush(t *testing.T) {
 	waitForFile(t, out, lines(0, 10))
 }
 
-// keepingSink writes a file for every 7 records of a partition. The name has the partition and the offset of the first record.
+// keepingSink writes a file for every 7 records of a partition. The file name contains the partition and the offset of
+// the first record.
 type keepingSink struct {
 	dir   string
 	store *keepingStore
@@ -505,7 +506,7 @@ type keepingSink struct {
 // keepingStore contains what all tasks of a keepingSink share.
 type keepingStore struct {
 	away    atomic.Bool  // Put gets stuck after the next file
-	refused atomic.Int32 // how often Put has failed
+	refused atomic.Int32 // how many times Put has failed
 	crash   atomic.Bool  // the next task that keeps records fails, and loses them
 }
 
@@ -561,9 +562,9 @@ func (s *keepingSink) Forget(partitions []connect.Partition) {
 
 func (s *keepingSink) Close() error { return nil }
 
-// TestKeptRecords checks that the records that a sink has kept, but not written, are sent to the next task. Tasks fail,
-// partitions move to other tasks, and workers stop, also while the sink is in the middle of a batch. If the worker lost or
-// repeated a single record, the next files would begin with other records.
+// TestKeptRecords checks that records that a sink has buffered but not written are redelivered to the next task. Tasks
+// fail, partitions move to other tasks, and workers stop, sometimes while the sink is in the middle of a batch. If the
+// worker lost or duplicated even one record, later files would begin with different records.
 func TestKeptRecords(t *testing.T) {
 	const partitions, rounds, perRound = 3, 12, 10
 	broker, dir, store := gregortest.Start(t), t.TempDir(), &keepingStore{}
@@ -607,7 +608,7 @@ func TestKeptRecords(t *testing.T) {
 		case 1:
 			eventually(t, func() bool { return !store.crash.Load() }, func() string { return "no task has failed" })
 		case 3:
-			eventually(t, func() bool { return store.refused.Load() > refused }, func() string { return "the sink does not get stuck" })
+			eventually(t, func() bool { return store.refused.Load() > refused }, func() string { return "the sink did not get stuck" })
 			w.stop()
 			store.away.Store(false)
 			w = start()
@@ -620,8 +621,8 @@ func TestKeptRecords(t *testing.T) {
 	}
 }
 
-// TestStoppedTaskDoesNotRemoveItsSuccessor stops the task of a sink that has not reached its consumer group. Another worker has
-// already joined the group with the same task.
+// TestStoppedTaskDoesNotRemoveItsSuccessor stops a sink task that has not managed to join its consumer group. Another
+// worker has already joined the group with the same task.
 func TestStoppedTaskDoesNotRemoveItsSuccessor(t *testing.T) {
 	broker := gregortest.Start(t)
 	successor, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.ConsumerGroup("connect-sink"), kgo.InstanceID("0"), kgo.ConsumeTopics("lines"),
@@ -663,7 +664,7 @@ func TestStoppedTaskDoesNotRemoveItsSuccessor(t *testing.T) {
 	w.until("PUT", "/connectors/sink/pause", "", "202")
 	w.until("GET", "/connectors/sink/tasks/0/status", "", "PAUSED")
 	if after := members(); !slices.Equal(after, before) {
-		t.Errorf("the group has the members %v, want %v", after, before)
+		t.Errorf("the group has members %v, want %v", after, before)
 	}
 }
 
