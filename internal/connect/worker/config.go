@@ -191,7 +191,7 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 		}
 		if option.File != nil {
 			if err := w.options.checkFile(option.File(value)); err != nil {
-				found.add(option.Name, value, err.Error())
+				invalid(option.Name, err.Error())
 			}
 		}
 	}

@@ -364,8 +364,16 @@ func TestErrorsDoNotRevealSecrets(t *testing.T) {
 	}
 	password := filepath.Join(t.TempDir(), "password")
 	appendTo(t, password, []byte("hidden"))
-	w := startWorkerWith(t, func(o *worker.Options) { o.Providers["file"] = providers["file"] }, gregortest.Start(t).Addr())
+	here, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := startWorkerWith(t, func(o *worker.Options) { o.Providers["file"], o.Files = providers["file"], here }, gregortest.Start(t).Addr())
 	w.until("GET", "/health", "", "healthy")
+	forbidden := `{"connector.class": "FileStreamSink", "topics": "t", "file": "/${vault::x}"}`
+	if status, text := w.call("PUT", "/connectors/sink/config", forbidden); status != 400 || strings.Contains(text, "hidden") {
+		t.Errorf("a file outside the allowed directory: %d %s", status, text)
+	}
 	for option, value := range map[string]string{
 		"tasks.max": "${vault::x}", "topics.regex": "(${vault::x}", "connector.class": "${vault::x}", "value.converter": "${vault::x}", "transforms": "${vault::x}",
 		"transforms.a.type": "${vault::x}", "predicates.b.type": "${vault::x}", "file": "${file:" + password + ":x}",
