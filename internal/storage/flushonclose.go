@@ -13,10 +13,10 @@ import (
 
 const maxGroupSize = 256
 
-// groupSize returns how many logs are written together. This limits the number of files that are open at the same time.
+// groupSize returns how many logs are written together, which bounds the number of files open at once.
 func (d *Directory) groupSize() int { return min(maxGroupSize, d.flusher.maxLogs) }
 
-// logVersion identifies a state of a log's files. Two equal versions mean that nothing was written in between.
+// logVersion identifies the state of a log's files. Two equal versions mean that nothing was written in between.
 type logVersion struct {
 	known                 bool // false only in the zero value, which therefore differs from the version of any log
 	end                   int64
@@ -32,8 +32,8 @@ func (l *Log) version() logVersion {
 // isFlushed reports whether the log's files are unchanged since a clean shutdown or since the log was created.
 func (l *Log) isFlushed() bool { return l.flushedAt.known && l.flushedAt == l.version() }
 
-// flushOnClose writes everything that a clean shutdown leaves on disk. It syncs the data, but not the indexes and
-// producer snapshots, which can be rebuilt from the data.
+// flushOnClose writes everything that must be on disk after a clean shutdown. It syncs the data, but not the indexes
+// and producer snapshots, which can be rebuilt from the data.
 func (d *Directory) flushOnClose(logs []*Log) error {
 	var changed []*Log
 	for _, l := range logs {
@@ -75,7 +75,7 @@ func logPaths(logs []*Log) []string {
 	return paths
 }
 
-// syncNow makes everything in the logs durable in their own files before it returns.
+// syncNow synchronously makes the logs durable in their own files, so that they no longer depend on the journal.
 func (d *Directory) syncNow(logs []*Log) error {
 	left, err := d.syncLogs(logs, d.groupSize())
 	if err != nil {

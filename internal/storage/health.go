@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// fullLogInterval is the shortest time between two log lines about a full disk. Small writes may succeed where
-	// large ones do not, so a disk can become full many times a second.
+	// fullLogInterval is the minimum time between two log messages about a full disk. Small writes may succeed where
+	// large ones fail, so the disk can flip between full and not full many times a second.
 	fullLogInterval = 30 * time.Second
 	// The directory fails when maxUnreadableFiles files turn out to be unreadable within a minute.
 	maxUnreadableFiles = 3
@@ -23,10 +23,10 @@ const (
 
 // health decides what a disk error means for a log directory.
 //
-// A full disk is temporary: appends fail until there is space again. A lack of file descriptors is temporary, too. A
-// failed sync, and any other failed write, is final: the directory stays offline until the process restarts. Retrying
-// would be wrong, because the operating system may have dropped the pages that it could not write, and would report
-// success for the next sync.
+// A full disk is temporary: appends fail until there is space again. So is running out of file descriptors. A failed
+// sync or any other write error is permanent: the directory stays offline until the process restarts. Retrying would be
+// wrong, because the operating system may have dropped the pages that it could not write, and would report success for
+// the next sync.
 type health struct {
 	runtime  loop.Runtime
 	loop     loop.Loop
@@ -35,11 +35,11 @@ type health struct {
 	onFailed func(error) // may be nil
 
 	failure      atomic.Pointer[failure] // set once; nothing is written, synced or read after that
-	full         atomic.Bool             // the last write found no space
+	full         atomic.Bool             // the last write failed for lack of space
 	fullLoggedMs atomic.Int64            // when setFull last logged a full disk; 0 for never
 
 	mu         sync.Mutex       // guards the fields below
-	unreadable map[string]int64 // files that could not be read, and when (ms since 1970)
+	unreadable map[string]int64 // files that could not be read, and when (Unix ms)
 }
 
 type failure struct{ err error }
@@ -52,8 +52,9 @@ func (h *health) err() error {
 	return nil
 }
 
-// diskError handles an error from a disk operation and returns the error for the caller. It takes the directory offline
-// unless the error is temporary. Kafka error codes are passed through: they have been handled already.
+// diskError handles an error from a disk operation and returns the error to report to the caller. It takes the
+// directory offline unless the error is temporary. Kafka error codes are passed through: they have been handled
+// already.
 func (h *health) diskError(err error) error {
 	if errors.Is(err, vfs.ErrNoSpace) {
 		h.setFull(err)
@@ -78,8 +79,8 @@ func (h *health) setFull(err error) {
 	}
 }
 
-// fail takes the directory offline until the process restarts, whatever the error is. Callers use it after a failed
-// sync, and where an error left files half changed.
+// fail takes the directory offline until the process restarts, regardless of the error. Callers use it after a failed
+// sync, and when an error has left files partially modified.
 func (h *health) fail(err error) {
 	if !h.failure.CompareAndSwap(nil, &failure{err}) {
 		return
@@ -104,6 +105,6 @@ func (h *health) fileUnreadable(name string, err error) {
 	}
 	h.mu.Unlock()
 	if recent >= maxUnreadableFiles {
-		h.fail(fmt.Errorf("%d files could not be read within a minute, the last one %s: %w", recent, name, err))
+		h.fail(fmt.Errorf("%d files could not be read within a minute, most recently %s: %w", recent, name, err))
 	}
 }

@@ -25,7 +25,7 @@ type Meta struct {
 	ClusterID   string
 	NodeID      kafka.NodeID
 	DirectoryID kafka.TopicID // Kafka's directory.id, a UUID
-	BootSeq     int64         // counts starts; incremented and synced before OpenDirectory returns
+	BootSeq     int64         // number of starts; incremented and synced before OpenDirectory returns
 	Journal     bool          // the last process that used the directory supported the journal
 }
 
@@ -54,7 +54,7 @@ func (i *identity) open(fs vfs.FS, dir string, config DirectoryConfig, random *r
 	return err
 }
 
-// CheckUnlocked returns vfs.ErrLocked if another process uses a log directory.
+// CheckUnlocked returns vfs.ErrLocked if another process is using the log directory.
 func CheckUnlocked(fs vfs.FS, dir string) error {
 	lock, err := fs.Lock(path.Join(dir, lockFile))
 	if err != nil {
@@ -87,7 +87,7 @@ func (i *identity) loadMeta(fs vfs.FS, dir string, config DirectoryConfig, rando
 		return fmt.Errorf("it belongs to node %d, not %d", meta.NodeID, config.NodeID)
 	}
 	if exists && !meta.Journal {
-		// An older version has used the directory. Its changes may contradict what the journal contains.
+		// An older version has used the directory, so the journal may conflict with the changes that version made.
 		if err := removeJournal(fs, dir, ""); err != nil {
 			return err
 		}

@@ -12,15 +12,15 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// A segment's index has an entry for about every index.interval.bytes of the log. In memory it is one list. On disk it
-// is Kafka's two files, with big-endian integers and offsets relative to the segment's base offset:
+// A segment's index has roughly one entry per index.interval.bytes of log data. In memory it is a single list. On disk
+// it uses Kafka's two files, with big-endian integers and offsets relative to the segment's base offset:
 //
-//	.index      lastOffset int32, position int32           of the batch that the entry is for
+//	.index      lastOffset int32, position int32           of the indexed batch
 //	.timeindex  timestamp int64, offset int32              the largest timestamp so far, and its batch's last offset;
-//	                                                       only where it is larger than in the entry before
+//	                                                       written only when the timestamp increases
 //
 // The files are written when a segment is sealed and every few MiB before that, usually without a sync. After a crash
-// they may be stale. So an entry is only a hint: code that uses an entry checks that the batch at the entry's position
+// they may be stale, so an entry is only a hint: code that uses an entry checks that the batch at the entry's position
 // ends with the entry's offset.
 type indexEntry struct {
 	last     uint32 // last offset of the batch
@@ -61,14 +61,14 @@ func (x *index) at(i int64) *indexEntry { return &(*x.chunks.Load())[i/indexChun
 
 func (x *index) len() int64 { return x.count.Load() }
 
-// lastMatch returns the number of the last entry that matches, or -1. The function match must return true for a prefix
-// of the entries, and false for the rest.
+// lastMatch returns the index of the last entry for which match returns true, or -1. match must return true for a
+// prefix of the entries and false for the rest.
 func (x *index) lastMatch(match func(*indexEntry) bool) int64 {
 	n := int(x.len())
 	return int64(sort.Search(n, func(i int) bool { return !match(x.at(int64(i))) })) - 1
 }
 
-// prefix returns a copy of the entries for batches that start below a position.
+// prefix returns a copy of the entries for batches that start before the given position.
 func (x *index) prefix(position int64) *index {
 	p := &index{}
 	for i := range x.len() {
@@ -81,8 +81,8 @@ func (x *index) prefix(position int64) *index {
 	return p
 }
 
-// encode returns the content of both files. The parameter from is the number of the first entry to encode. The
-// parameter before is the largest timestamp of the earlier entries.
+// encode returns the contents of both index files for the entries x[from:]. The last argument is the largest timestamp
+// in the skipped entries, x[:from].
 func (x *index) encode(from, before int64) (offsets, times []byte) {
 	for i := from; i < x.len(); i++ {
 		e := x.at(i)
@@ -101,8 +101,8 @@ func appendTimeEntry(b []byte, ms int64, last uint32) []byte {
 	return binary.BigEndian.AppendUint32(b, last)
 }
 
-// decodeIndex decodes the two files. It stops at the first entry whose offset or position is not above that of the
-// entry before it, or whose position is not below size, the size of the .log file.
+// decodeIndex decodes the two index files. It stops at the first entry whose offset or position does not increase, or
+// whose position is outside the .log file, which is size bytes long.
 func decodeIndex(offsets, times []byte, size int64) *index {
 	x := &index{}
 	var before indexEntry
@@ -148,7 +148,7 @@ func readIndexFiles(fs vfs.FS, segment string, size int64) (*index, error) {
 	return decodeIndex(files[0], files[1], size), nil
 }
 
-// appendFile writes data at a position of a file, which it creates if necessary.
+// appendFile writes data to a file at the given position, creating the file if necessary.
 func appendFile(fs vfs.FS, name string, data []byte, position int64) error {
 	f, err := fs.Open(name)
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -166,13 +166,13 @@ func appendFile(fs vfs.FS, name string, data []byte, position int64) error {
 	return err
 }
 
-// indexCache limits the memory for the indexes of sealed segments, which can be read from disk again. If there is too
-// little memory, it drops indexes that have not been used since it last checked them.
+// indexCache limits the memory used by the indexes of sealed segments, which can be reloaded from disk. When memory is
+// low, it evicts the indexes that have not been used since it last checked them.
 type indexCache struct {
 	memory *memory.Pool
 
 	mu    sync.Mutex
-	queue list.List // of all *cachedIndex, in the order in which they are checked
+	queue list.List // of *cachedIndex, in the order they are considered for eviction
 }
 
 type cachedIndex struct {
@@ -181,7 +181,7 @@ type cachedIndex struct {
 	bytes   int64
 }
 
-// add adds a segment's index to the cache, and drops others if there is too little memory.
+// add adds a segment's index to the cache, evicting other indexes if memory is low.
 func (c *indexCache) add(s *segment, x *index) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -204,7 +204,7 @@ func (c *indexCache) add(s *segment, x *index) {
 	}
 }
 
-// remove forgets a segment that no longer belongs to its log. Its last readers can still use the index.
+// remove forgets a segment that no longer belongs to its log. Any remaining readers can still use the index.
 func (c *indexCache) remove(s *segment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -212,7 +212,7 @@ func (c *indexCache) remove(s *segment) {
 	c.forget(s)
 }
 
-// forget removes a segment's entry, if there is one. The caller holds mu.
+// forget removes a segment's entry, if there is one. The caller must hold mu.
 func (c *indexCache) forget(s *segment) {
 	if s.cached != nil {
 		entry := c.queue.Remove(s.cached).(*cachedIndex)

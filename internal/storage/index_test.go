@@ -11,9 +11,9 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// truncateAndRegrow returns the disk with a log whose first segment was sealed, truncated in the middle, and filled and
-// sealed again with batches of different sizes. stale holds the segment's index files from before the truncation, and
-// want holds the records of the log.
+// truncateAndRegrow returns a disk holding a log whose first segment was sealed, truncated in the middle, and then
+// refilled and sealed again with batches of different sizes. stale holds the segment's index files from before the
+// truncation, and want holds the records of the log.
 func truncateAndRegrow(t *testing.T) (fs *vfs.Memory, stale map[string][]byte, want []logRecord) {
 	t.Helper()
 	rt, fs, d, l := newLog(t, smallSegments())
@@ -82,7 +82,7 @@ func TestTruncatedIndexEntriesStayGoneAfterCrash(t *testing.T) {
 }
 
 // TestStaleIndexIsNotTrusted restores the index files from before a truncation. Lookups by time must still find the
-// records that the log has.
+// records in the log.
 func TestStaleIndexIsNotTrusted(t *testing.T) {
 	fs, stale, want := truncateAndRegrow(t)
 	fs = fs.Clone()

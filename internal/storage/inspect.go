@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// InspectLog calls visit for each batch of a .log file, with its position. It does not check the CRC of batches, but
-// returns an error at the first bytes that cannot be a batch. The batch is valid only during the call of visit.
+// InspectLog calls visit with each batch in a .log file and its position. It does not verify CRCs, but returns an error
+// as soon as it finds data that cannot be a batch. The batch is valid only until visit returns.
 func InspectLog(fs vfs.FS, name string, visit func(position int64, b record.Batch) error) error {
 	file, err := fs.Open(name)
 	if err != nil {
@@ -28,7 +28,7 @@ func InspectLog(fs vfs.FS, name string, visit func(position int64, b record.Batc
 	return w.each(visit)
 }
 
-// baseOfName returns the base offset in the name of a segment's file.
+// baseOfName returns the base offset encoded in a segment file name.
 func baseOfName(name string) (int64, error) {
 	if i := strings.LastIndexByte(name, '/'); i >= 0 {
 		name = name[i+1:]

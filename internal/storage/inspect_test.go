@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-func TestInspectReadsFilesOfSegment(t *testing.T) {
+func TestInspectReadsSegmentFiles(t *testing.T) {
 	rt, fs, d, l := newLog(t, smallSegments())
 	for i := range 20 {
 		mustAppend(t, l, 0, idempotentBatch(7, 0, int32(i), 1))

@@ -15,65 +15,65 @@ import (
 // The journal makes small appends to many logs durable with a single sync. DESIGN.md explains how, and which cases need
 // care.
 //
-// The journal has several files. Rounds of the flusher write to the current one. When it is full, the next spare file
-// becomes the current one, and a background task syncs the logs whose bytes the full one contains. After that, the full
-// file is a spare again. If there is no spare file, the flusher syncs the logs' own files until there is one.
+// The journal consists of several files. Each flush round writes to the current file. When that file is full, a spare
+// file takes its place, and a background task syncs the logs that have data in the full file, which then becomes a
+// spare again. While no spare is available, the flusher syncs the logs' own files instead.
 //
-// The journal grows with the load. It begins with a small file after the first rounds, and gets a larger one when files
-// are full within growInterval.
+// The journal grows with the load. It starts with a small file after the first few rounds, and adds a larger one
+// whenever a file fills up in less than growInterval.
 const (
-	// journalAfter is the number of rounds after which a directory gets a journal.
+	// journalAfter is the number of flush rounds after which a directory creates its journal.
 	journalAfter = 32
-	// firstFileSize is the size of the first two files. Each further one is fileGrowth times as large as the largest, up
-	// to maxFileSize.
+	// firstFileSize is the size of the first two files. Each subsequent file is fileGrowth times the size of the
+	// largest so far, up to maxFileSize.
 	firstFileSize = 256 << 10
 	fileGrowth    = 8
 	maxFileSize   = 64 << 20
-	// All files together take at most maxJournalSize bytes, and at most 1/diskShare of the disk.
+	// The journal's total size is limited to maxJournalSize bytes and to 1/diskShare of the disk.
 	maxJournalSize = 256 << 20
 	diskShare      = 50
 	// growInterval is how long it should take to fill a file.
 	growInterval = 2 * time.Second
-	// A new file is filled with zeros in pieces of fillPiece bytes. The pause after each piece is fillPause times as long as
-	// writing it took. If the journal runs out of space in the meantime, the next piece has urgentFillPiece bytes and no
-	// pause.
+	// A new file is zero-filled in chunks of fillPiece bytes. The pause after each chunk is fillPause times as long as
+	// the write took. If the journal runs out of space in the meantime, the next chunk is urgentFillPiece bytes and is
+	// not followed by a pause.
 	fillPiece       = 256 << 10
 	fillPause       = 3
 	urgentFillPiece = 4 << 20
-	// frameRecords is how many bytes of records a frame has at most, unless a single log has more.
+	// frameRecords is the maximum number of record bytes in a frame. A frame that covers a single log may exceed it.
 	frameRecords = 1 << 20
 	maxTopicName = 249
-	// maxFileEntries is how many entries a file has at most. Recovery keeps all entries in memory.
+	// maxFileEntries is the maximum number of entries in a file. Recovery keeps all entries in memory.
 	maxFileEntries = 100_000
-	// backgroundGroup is how many logs the background task syncs at the same time. With more, the disk would be busy with
-	// their records for so long that clients notice it.
+	// backgroundGroup is how many logs the background task syncs at once. Syncing more would keep the disk busy long
+	// enough for clients to notice.
 	backgroundGroup = 1
-	// retryInterval is the delay before the background task tries again to sync a log that is being truncated.
+	// retryInterval is the delay before the background task retries syncing a log that is being truncated.
 	retryInterval = 10 * time.Millisecond
 )
 
 // journal is the journal of a log directory. The mutex is held while a frame is written, but not during a sync.
 type journal struct {
 	directory *Directory
-	loop      loop.Loop // syncs the logs of full files
+	loop      loop.Loop // syncs the logs that have data in full files
 	growth    loop.Loop // creates files
-	firstSize int64     // of the first two files
+	firstSize int64     // size of the first two files
 
 	mu       sync.Mutex     // guards the fields below
-	previous uint64         // number of the last valid frame, to which the next one refers
-	last     uint64         // the largest frame number so far; above previous if recovery has ignored newer frames
-	first    uint64         // the field "first" of the last frame
-	needed   uint64         // the field "first" of the last synced frame: recovery needs no frame before this number
+	previous uint64         // number of the last valid frame; the next frame links to it
+	last     uint64         // highest frame number so far; exceeds previous if recovery ignored newer frames
+	first    uint64         // journalHeader.first of the last frame
+	needed   uint64         // journalHeader.first of the last synced frame; recovery needs no older frames
 	current  *journalFile   // nil while the journal has no file
-	full     []*journalFile // files whose logs have to be synced, oldest first
+	full     []*journalFile // files whose logs still need syncing, oldest first
 	spare    []*journalFile
-	made     int   // how many files have been created, for their names
-	size     int64 // of all files
+	made     int   // number of files created so far; used to name them
+	size     int64 // total size of all files
 	growing  bool  // a file is being created
-	short    bool  // a frame found no space; fillSlowly then hurries, and resets this
+	short    bool  // a frame did not fit; tells fillSlowly to speed up, which resets the flag
 	closed   bool
-	earlier  *earlierJournal // frames of the last process that are still needed, or nil
-	// deleted contains the partitions whose logs were deleted, with the last frame that may have their records.
+	earlier  *earlierJournal // frames from the previous process that are still needed, or nil
+	// deleted maps each partition whose log was deleted to the last frame that may contain its records.
 	deleted map[kafka.TopicPartition]uint64
 
 	buffer  []byte // for the next frame
@@ -85,10 +85,10 @@ type journalFile struct {
 	file        vfs.File
 	size        int64
 	used        int64
-	first, last uint64    // numbers of its frames; 0 if it has none
-	unsynced    uint64    // number of the first frame that has perhaps not been synced; 0 if all have
-	entries     int       // in its frames
-	logs        []*Log    // with records in this file
+	first, last uint64    // numbers of its first and last frames; 0 if it has none
+	unsynced    uint64    // number of the first frame that may be unsynced; 0 if all are synced
+	entries     int       // number of entries in its frames
+	logs        []*Log    // logs with records in this file
 	since       time.Time // when it became the current file
 }
 
@@ -98,7 +98,7 @@ func (f *journalFile) available(size int) bool {
 	return f.used+int64(size)+journalBlock <= f.size && f.entries < maxFileEntries
 }
 
-// Journal returns the size of the journal's files, and how many bytes of them are in use.
+// Journal returns the total size of the journal files and the number of bytes in use.
 func (d *Directory) Journal() (size, used int64) {
 	j := d.journal
 	j.mu.Lock()
@@ -109,7 +109,7 @@ func (d *Directory) Journal() (size, used int64) {
 	return j.size, used
 }
 
-// start creates the journal's first file, unless it has one.
+// start creates the journal's first file, unless it already exists.
 func (j *journal) start() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -118,7 +118,7 @@ func (j *journal) start() {
 	}
 }
 
-// commit writes the records of the jobs to the journal, and syncs it. ok is false if the journal has no space now.
+// commit writes the jobs' records to the journal and syncs it. ok is false if the journal is currently out of space.
 func (j *journal) commit(jobs []flushJob) (ok bool, err error) {
 	for len(jobs) > 0 {
 		count, bytes := 0, 0
@@ -128,7 +128,7 @@ func (j *journal) commit(jobs []flushJob) (ok bool, err error) {
 		}
 		ok, err := j.append(bytes+journalHeaderSize+count*(journalEntrySize+maxTopicName), func() error { return j.writeJobs(jobs[:count]) })
 		if errors.Is(err, vfs.ErrNoSpace) {
-			return false, nil // some file systems need space to overwrite a file
+			return false, nil // some file systems need free space even to overwrite a file
 		}
 		if !ok || err != nil {
 			return false, err
@@ -138,8 +138,8 @@ func (j *journal) commit(jobs []flushJob) (ok bool, err error) {
 	return true, j.sync()
 }
 
-// append calls write when the current file has space for a frame of up to size bytes. It holds mu during the call. It
-// returns false if there is no space now.
+// append makes space in the current file for a frame of up to size bytes, then calls write with mu held. It returns
+// false if the journal is currently out of space.
 func (j *journal) append(size int, write func() error) (ok bool, err error) {
 	for {
 		j.mu.Lock()
@@ -157,12 +157,12 @@ func (j *journal) append(size int, write func() error) (ok bool, err error) {
 	}
 }
 
-// makeSpace makes sure that the current file has space for a frame, and replaces it with a spare one if it is full. ok
-// is false if there is no space now. If retry is set, the caller must sync the journal and try again. The caller holds
-// mu.
+// makeSpace ensures that the current file has space for a frame, switching to a spare file if it is full. ok is false
+// if the journal is currently out of space. If retry is true, the caller must sync the journal and try again. The
+// caller must hold mu.
 //
-// A spare file can have frames that recovery would still look for, because the last synced frame refers to them. Then
-// makeSpace first writes an empty frame that does not refer to them, in the last block of the full file.
+// A spare file may still contain frames that recovery would look for, because the last synced frame refers to them. In
+// that case, makeSpace first writes an empty frame that does not refer to them, using the last block of the full file.
 func (j *journal) makeSpace(size int) (ok, retry bool, err error) {
 	if j.current == nil || j.closed {
 		return false, false, nil
@@ -204,7 +204,7 @@ func (j *journal) makeSpace(size int) (ok, retry bool, err error) {
 	return true, false, nil
 }
 
-// writeJobs writes one frame with the records of the jobs. It leaves out logs that were truncated or compacted since
+// writeJobs writes one frame with the jobs' records. It skips logs that were truncated or compacted since
 // the round began.
 func (j *journal) writeJobs(jobs []flushJob) error {
 	j.entries = j.entries[:0]
@@ -221,7 +221,7 @@ func (j *journal) writeJobs(jobs []flushJob) error {
 	for i := range jobs {
 		job := &jobs[i]
 		if next == len(j.entries) || j.entries[next].TopicPartition != job.log.tp {
-			continue // left out
+			continue // skipped above
 		}
 		next++
 		at := len(j.buffer)
@@ -246,8 +246,8 @@ func extend(b []byte, n int) []byte {
 	return b[:len(b)+n]
 }
 
-// write completes the frame in the buffer and writes it to the current file. The parameter records is the position in
-// the buffer at which the frame's records start. The caller has made sure that there is space.
+// write completes the frame in j.buffer, whose record data starts at j.buffer[records], and writes it to the current
+// file. The caller must ensure that there is space.
 func (j *journal) write(records int) error {
 	f := j.current
 	h := journalHeader{number: j.last + 1, previous: j.previous, synced: j.synced()}
@@ -274,7 +274,7 @@ func (j *journal) writeEntries(entries ...journalEntry) error {
 	return j.write(len(j.buffer))
 }
 
-// oldest returns the number of the oldest frame that recovery needs. next is the number of the frame to be written.
+// oldest returns the number of the oldest frame that recovery needs, given the number of the next frame.
 func (j *journal) oldest(next uint64) uint64 {
 	switch {
 	case j.earlier != nil:
@@ -287,7 +287,7 @@ func (j *journal) oldest(next uint64) uint64 {
 	return next
 }
 
-// synced returns the number up to which all frames have been synced.
+// synced returns the highest frame number up to which all frames are synced.
 func (j *journal) synced() uint64 {
 	for _, f := range j.files() {
 		if f.unsynced > 0 {
@@ -297,7 +297,7 @@ func (j *journal) synced() uint64 {
 	return j.previous
 }
 
-// files returns the files with frames of this process that may be needed, oldest first.
+// files returns the files that this process has written and that recovery may still need, oldest first.
 func (j *journal) files() []*journalFile {
 	if j.current == nil {
 		return nil
@@ -340,14 +340,14 @@ func (j *journal) sync() error {
 	return nil
 }
 
-// forget makes recovery ignore the records of a partition in all frames up to the number upTo.
+// forget makes recovery ignore a partition's records in all frames numbered upTo or lower.
 func (j *journal) forget(tp kafka.TopicPartition, upTo uint64) error {
 	return j.appendNow(func() error {
 		return j.writeEntries(journalEntry{TopicPartition: tp, position: forgottenEntry, end: int64(upTo)})
 	})
 }
 
-// appendNow calls write like append, and syncs the journal. If the journal has no space, it gets another file.
+// appendNow is like append, but also syncs the journal, and adds a file if the journal is out of space.
 func (j *journal) appendNow(write func() error) error {
 	for {
 		ok, err := j.append(journalBlock, write)
@@ -373,7 +373,7 @@ func (j *journal) lastFrame() (number uint64, used bool) {
 	return j.last, (j.current != nil || j.earlier != nil) && !j.closed
 }
 
-// logDeleted remembers that the journal may have records of a deleted log.
+// logDeleted remembers that the journal may contain records from a deleted log.
 func (j *journal) logDeleted(l *Log) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -403,7 +403,7 @@ func (j *journal) logCreated(tp kafka.TopicPartition) error {
 // Callers use it before they change bytes that the journal may contain.
 func (l *Log) leaveJournal() error {
 	l.mu.Lock()
-	l.generation.Add(1) // so that a round that has read the log's state writes no frame for it after this point
+	l.generation.Add(1) // keeps a flush round that is already in progress from writing a frame for this log
 	l.mu.Unlock()
 	last, used := l.dir.journal.lastFrame()
 	if !used {

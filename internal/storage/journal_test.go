@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// journalFiles returns the names of the journal's files.
+// journalFiles returns the names of the journal files.
 func journalFiles(t testing.TB, fs vfs.FS) (names []string) {
 	t.Helper()
 	all, err := fs.List("/data")
@@ -49,13 +49,13 @@ func TestCleanShutdownRemovesJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 	if names := journalFiles(t, j.fs); len(names) > 0 {
-		t.Fatalf("the journal still has the files %v", names)
+		t.Fatalf("journal files remain: %v", names)
 	}
 	j.fs = j.fs.Clone()
 	j.start()
 }
 
-// withoutUnsynced returns the disk after a power cut that lost as much as possible of the log in /data/many-0.
+// withoutUnsynced returns the disk after a power cut that lost as much of the log in /data/many-0 as possible.
 func withoutUnsynced(fs *vfs.Memory) (worst *vfs.Memory) {
 	smallest := int64(1 << 30)
 	for seed := range uint64(200) {
@@ -68,7 +68,7 @@ func withoutUnsynced(fs *vfs.Memory) (worst *vfs.Memory) {
 }
 
 // TestDamageToJournalIsNoticed flips a bit in every 97th byte of a journal, one at a time. The records are only in the
-// journal. If some are lost, the directory must not open, or the log must be offline.
+// journal. If any are lost, either the directory must fail to open or the log must be offline.
 func TestDamageToJournalIsNoticed(t *testing.T) {
 	j := newUsedJournal(t)
 	lost := withoutUnsynced(j.fs)
@@ -110,12 +110,13 @@ func TestDamageToJournalIsNoticed(t *testing.T) {
 		}
 	}
 	if refused == 0 || offline == 0 || whole == 0 {
-		t.Fatalf("the directory was refused %d times, the log was damaged %d times and complete %d times, want all three", refused, offline, whole)
+		t.Fatalf("got %d failed opens, %d damaged logs and %d complete logs, want at least one of each",
+			refused, offline, whole)
 	}
 }
 
-// TestOlderVersionInvalidatesJournal simulates that an older version of Gregor, which ignores the journal, ran between
-// a crash and the next start. The journal must not overwrite the records that the older version has written.
+// TestOlderVersionInvalidatesJournal simulates an older version of Gregor, which ignores the journal, running between a
+// crash and the next start. The journal must not overwrite the records written by the older version.
 func TestOlderVersionInvalidatesJournal(t *testing.T) {
 	j := newUsedJournal(t)
 	fs := withoutUnsynced(j.fs)
@@ -129,10 +130,10 @@ func TestOlderVersionInvalidatesJournal(t *testing.T) {
 	}
 	l, report, err := openDirectory(t, j.rt, fs).OpenLog(partitionNumber(0), ordersA, smallSegments())
 	if err != nil || report.Damaged || l.End() == 8 {
-		t.Fatalf("the log ends at %d (%+v, %v), want an end without the records of the journal", l.End(), report, err)
+		t.Fatalf("the log ends at %d (%+v, %v), want the journaled records to be missing", l.End(), report, err)
 	}
 	if names := journalFiles(t, fs); len(names) > 0 {
-		t.Fatalf("the journal still has the files %v", names)
+		t.Fatalf("journal files remain: %v", names)
 	}
 }
 
@@ -152,7 +153,7 @@ func TestAppendsBecomeDurableWithoutJournal(t *testing.T) {
 	}
 }
 
-// TestLargeFirstRoundSurvivesPowerCut appends more in each round than the first files of the journal can hold.
+// TestLargeFirstRoundSurvivesPowerCut appends more in each round than the first journal files can hold.
 func TestLargeFirstRoundSurvivesPowerCut(t *testing.T) {
 	j := newJournaledLogs(t, 5)
 	j.options.SegmentBytes = 1 << 20
@@ -170,7 +171,7 @@ func TestLargeFirstRoundSurvivesPowerCut(t *testing.T) {
 	j.checkCuts()
 }
 
-// TestTopicNamedJournal checks that the directory of a topic named "journal" is not mistaken for a file of the journal.
+// TestTopicNamedJournal checks that the directory of a topic named "journal" is not mistaken for a journal file.
 func TestTopicNamedJournal(t *testing.T) {
 	rt, fs := newManualRuntime(1), vfs.NewMemory()
 	d := openJournaled(t, rt, fs)
@@ -220,14 +221,13 @@ func TestUncleanStartOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustAppend(t, l, 0, batch(1, kv{"a", "b"}))
-	rt.runSome(50) // run would not end, because the journal tries again and again to create a file
+	rt.runSome(50) // run would never return, because the journal keeps trying to create a file
 	if l.Durable() != 9 || d.Failed() != nil {
 		t.Fatal(l.Durable(), d.Failed())
 	}
 }
 
-// TestKillsDoNotGrowJournal kills the process many times before it can release the journal files of the previous
-// process.
+// TestKillsDoNotGrowJournal kills the process many times before it can release the previous process's journal files.
 func TestKillsDoNotGrowJournal(t *testing.T) {
 	j := newUsedJournal(t)
 	before := len(journalFiles(t, j.fs))
@@ -242,7 +242,7 @@ func TestKillsDoNotGrowJournal(t *testing.T) {
 	}
 }
 
-// TestTruncationAfterUncleanStartSurvivesPowerCut truncates a log after a crash. At that time, the new process has
+// TestTruncationAfterUncleanStartSurvivesPowerCut truncates a log after a crash. At that point, the new process has
 // synced all logs, but has not written to the journal yet.
 func TestTruncationAfterUncleanStartSurvivesPowerCut(t *testing.T) {
 	j := newUsedJournal(t)
@@ -263,8 +263,8 @@ func TestTruncationAfterUncleanStartSurvivesPowerCut(t *testing.T) {
 	j.checkCuts()
 }
 
-// TestFailedJournalSyncTakesDirectoryOffline also covers a full disk: a file system that allocates space late reports
-// the lack of space when a file is synced, and may have dropped the data.
+// TestFailedJournalSyncTakesDirectoryOffline also covers a full disk: a file system with delayed allocation reports the
+// lack of space only when a file is synced, and may have dropped the data.
 func TestFailedJournalSyncTakesDirectoryOffline(t *testing.T) {
 	for _, failure := range []error{syscall.EIO, vfs.ErrNoSpace} {
 		rt, disk, d, l, _ := newFaultyLog(t)
@@ -275,7 +275,7 @@ func TestFailedJournalSyncTakesDirectoryOffline(t *testing.T) {
 		}
 		disk.Add(vfs.Rule{Op: "sync", Name: "*.journal", Err: failure, Times: 1})
 		if _, err := l.Truncate(3); err == nil || !errors.Is(d.Failed(), failure) {
-			t.Fatalf("%v: Truncate returned %v, and the directory has the error %v", failure, err, d.Failed())
+			t.Fatalf("%v: Truncate returned %v, and Failed returned %v", failure, err, d.Failed())
 		}
 	}
 }
@@ -310,7 +310,7 @@ func TestFullTruncationAfterRetentionSurvivesPowerCut(t *testing.T) {
 }
 
 // FuzzJournal opens a directory with an arbitrary journal. Opening must not panic. If the directory opens, the
-// log must have its durable record or be reported as damaged.
+// log must still contain its durable record or be reported as damaged.
 func FuzzJournal(f *testing.F) {
 	entries := []journalEntry{
 		{TopicPartition: orders, id: ordersA, position: 0, length: 3, end: 4},

@@ -26,7 +26,7 @@ type journaledLogs struct {
 	expected []expectedLog
 	appends  int
 	cuts     []*journaledLogs // the state after each simulated power cut
-	at       string           // when the previous process ended, for messages
+	at       string           // the point at which the previous process ended, for failure messages
 }
 
 // expectedLog is what a log must contain.
@@ -36,21 +36,21 @@ type expectedLog struct {
 	durable int64 // everything below it was durable in an earlier process
 	cleaned int64 // records below it may have been compacted, and are never truncated
 	epoch   int32 // leader epoch of the next record; it never decreases
-	deleted bool  // the log is being deleted and created again, so it may have any of its records
+	deleted bool  // the log is being deleted and recreated, so any of its records may survive
 }
 
 func partitionNumber(i int) kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: "many", Partition: int32(i)}
 }
 
-// newJournaledLogs returns logs on an empty disk. The caller starts a process that uses them.
+// newJournaledLogs returns logs on an empty disk. The caller must call start to open them.
 func newJournaledLogs(t testing.TB, count int) *journaledLogs {
 	j := &journaledLogs{t: t, fs: vfs.NewMemory(), options: smallSegments(), expected: make([]expectedLog, count)}
 	j.options.RetentionMs = -1
 	return j
 }
 
-// start starts a process that uses the disk, and checks all logs.
+// start simulates a process starting on the disk: it opens and checks all logs.
 func (j *journaledLogs) start() {
 	j.t.Helper()
 	j.rt = newManualRuntime(1)
@@ -142,7 +142,7 @@ func (j *journaledLogs) step(random *rand.Rand, sizes []int) (err error) {
 	i := random.IntN(len(j.logs))
 	l, x := j.logs[i], &j.expected[i]
 	start := l.LogStart()
-	j.rt.now = j.rt.now.Add(growInterval / 4) // otherwise, the journal would get larger and larger files
+	j.rt.now = j.rt.now.Add(growInterval / 4) // otherwise the journal would keep adding larger files
 	switch n := random.IntN(60); {
 	case n < 36:
 		j.append(i, sizes[random.IntN(len(sizes))])
@@ -183,8 +183,8 @@ func (j *journaledLogs) crash(random *rand.Rand, at string) *journaledLogs {
 	return &next
 }
 
-// cutPower simulates a power cut before one in n changes to the disk, and before more of the changes to the journal.
-// The process continues, and checkCuts checks the state after each power cut.
+// cutPower simulates a power cut before one in n disk changes, and more often before changes to the journal. The
+// process keeps running; checkCuts later checks the state that each power cut would have left.
 func (j *journaledLogs) cutPower(random *rand.Rand, n int) {
 	j.fs.BeforeChange(func(c vfs.Change) {
 		if random.IntN(n) == 0 || isJournal(c.Name) && random.IntN(n) < 20 {
@@ -193,7 +193,7 @@ func (j *journaledLogs) cutPower(random *rand.Rand, n int) {
 	})
 }
 
-// checkCuts starts a process on the disk that each simulated power cut has left, and checks its logs.
+// checkCuts starts a process on the disk left by each simulated power cut, and checks its logs.
 func (j *journaledLogs) checkCuts() {
 	j.t.Helper()
 	j.fs.BeforeChange(nil)
@@ -202,7 +202,7 @@ func (j *journaledLogs) checkCuts() {
 	}
 }
 
-// runWithCrashes runs several processes one after the other. Each uses the disk that the previous one has left after a
+// runWithCrashes runs several processes in sequence. Each uses the disk that its predecessor left after a
 // power cut, a kill or a clean shutdown. runWithCrashes returns a description of the first failure, or "".
 func runWithCrashes(t testing.TB, seed uint64, bug *journalBug) (failure string) {
 	defer func() {
@@ -268,9 +268,9 @@ func (failureRecorder) Fatalf(format string, args ...any) {
 // TestPlantedJournalBugsAreFound checks that runWithCrashes fails if the journal has one of these bugs.
 func TestPlantedJournalBugsAreFound(t *testing.T) {
 	for name, bug := range map[string]*journalBug{ // any order
-		"files are reused before the logs are synced": {skipSync: true},
-		"records that were truncated are replayed":    {keepTruncated: true},
-		"a new log gets the records of a deleted one": {keepDeleted: true},
+		"files are reused before the logs are synced":     {skipSync: true},
+		"records that were truncated are replayed":        {keepTruncated: true},
+		"a new log inherits the records of a deleted one": {keepDeleted: true},
 	} {
 		seed, failure := uint64(0), ""
 		for ; seed < 200 && failure == ""; seed++ {
@@ -286,11 +286,11 @@ func TestPlantedJournalBugsAreFound(t *testing.T) {
 // journalBug is a bug that journalBugFS plants.
 type journalBug struct{ skipSync, keepTruncated, keepDeleted bool }
 
-// journalBugFS is a file system that leaves out syncs or changes writes, as if the journal had the bug.
+// journalBugFS is a file system that skips syncs or alters writes, as if the journal had the bug.
 type journalBugFS struct {
 	vfs.FS
 	bug     *journalBug // nil for none
-	deleted bool        // a log was deleted, and the journal has no entry about it yet
+	deleted bool        // a log was deleted, and the journal has not recorded that yet
 }
 
 func (fs *journalBugFS) Create(name string) (vfs.File, error) { return fs.wrap(fs.FS.Create(name)) }
@@ -329,7 +329,7 @@ func (f journalBugFile) Sync() error {
 	return f.File.Sync()
 }
 
-// WriteAt plants the bugs keepTruncated and keepDeleted. It disables the journal entries that tell a later replay to
+// WriteAt plants the keepTruncated and keepDeleted bugs. It disables the journal entries that tell a later replay to
 // forget the records of a partition.
 func (f journalBugFile) WriteAt(p []byte, offset int64) (int, error) {
 	if isJournal(f.Name()) && string(p[:4]) == journalMagic {

@@ -16,8 +16,8 @@ import (
 //
 //	 0  magic     "gjf1"
 //	 4  checksum  CRC-32C of the rest of the header and of the list of entries
-//	 8  number    of the frame; increases by at least 1
-//	16  previous  number of the frame before it
+//	 8  number    frame number; increases by at least 1
+//	16  previous  number of the previous frame
 //	24  synced    frames up to this number were synced before this one was written
 //	32  first     the oldest frame that recovery needs
 //	40  length of the entries
@@ -25,20 +25,20 @@ import (
 //	48  checksum of the records
 //	52  entries, then records
 //
-// An entry describes a part of a segment. The bytes of these parts are the frame's records, in the order of the entries:
+// An entry describes a byte range of a segment. The frame's records are these ranges, concatenated in entry order:
 //
 //	partition int32, topic id [16]byte, base offset of the segment int64, position int64, length int32,
-//	end int64 (the log end offset after these bytes), length of the topic's name uint8, topic's name
+//	end int64 (the log end offset after these bytes), topic name length uint8, topic name
 //
-// An entry with position -1 has no records. Recovery then ignores this partition's entries in all frames up to the number
-// in the field end.
+// An entry with position -1 has no records. It tells recovery to ignore the partition's entries in all frames up to the
+// frame number stored in its end field.
 
 const (
 	journalMagic       = "gjf1"
 	journalBlock       = 4096
 	journalHeaderSize  = 52
-	journalEntrySize   = 4 + 16 + 8 + 8 + 4 + 8 + 1 // without the topic's name
-	maxJournalFrame    = 64 << 20                   // a larger frame is damaged
+	journalEntrySize   = 4 + 16 + 8 + 8 + 4 + 8 + 1 // excluding the topic name
+	maxJournalFrame    = 64 << 20                   // any larger frame must be corrupt
 	forgottenEntry     = -1
 	journalSuffix      = ".journal"
 	journalNamePattern = "%08d" + journalSuffix
@@ -55,13 +55,13 @@ type journalHeader struct {
 type journalEntry struct {
 	kafka.TopicPartition
 	id       kafka.TopicID
-	base     int64 // of the segment
-	position int64 // in the segment's file, or forgottenEntry
+	base     int64 // base offset of the segment
+	position int64 // position in the segment file, or forgottenEntry
 	length   int
 	end      int64 // the log end offset after these bytes, or the last frame to forget
 }
 
-// appendEntries appends the header of a frame, which sealFrame fills in later, and its entries.
+// appendEntries appends a placeholder for the frame header, which sealFrame fills in later, followed by the entries.
 func appendEntries(b []byte, entries []journalEntry) []byte {
 	b = append(b, make([]byte, journalHeaderSize)...)
 	for i := range entries {
@@ -78,8 +78,8 @@ func appendEntries(b []byte, entries []journalEntry) []byte {
 	return b
 }
 
-// sealFrame fills in the header of a frame, and pads the frame with zeros to whole blocks. The parameter records is the
-// position in b at which the frame's records start.
+// sealFrame fills in the frame header and pads the frame with zeros to a block boundary. The frame's record data starts
+// at b[records].
 func sealFrame(b []byte, records int, h journalHeader) []byte {
 	copy(b, journalMagic)
 	binary.BigEndian.PutUint64(b[8:], h.number)
@@ -93,7 +93,7 @@ func sealFrame(b []byte, records int, h journalHeader) []byte {
 	return append(b, make([]byte, roundUp(len(b))-len(b))...)
 }
 
-// roundUp returns the number of bytes that a frame of n bytes takes in the file.
+// roundUp returns the number of bytes that a frame of n bytes occupies in the file.
 func roundUp(n int) int { return (n + journalBlock - 1) &^ (journalBlock - 1) }
 
 // journalFrame is a frame that recovery has read.
@@ -102,16 +102,16 @@ type journalFrame struct {
 	entries []journalEntry
 	file    vfs.File
 	records int64 // position of the records in the file
-	intact  bool  // the records have the right checksum
-	size    int64 // of the frame, with padding
+	intact  bool  // the checksum of the records matches
+	size    int64 // size of the frame, including padding
 }
 
 var errNoFrame = errors.New("no valid frame")
 
-// readFrame reads and checks the frame at a position. It returns errNoFrame if the header or the entries are invalid.
-// If only the records are damaged, it returns the frame, but intact is false. It reads the frame into buffer, or into a
-// new one if buffer is too small, and returns the buffer for the next call. readFrame adds each new topic name to
-// names, so that all entries of a topic share one string.
+// readFrame reads and checks the frame at the given position. It returns errNoFrame if the header or the entries are
+// invalid. If only the records are damaged, it returns the frame with intact set to false. It reads into buffer,
+// growing it if necessary, and returns the buffer for reuse. Topic names are interned in the names map, so that all
+// entries for a topic share one string.
 func readFrame(file vfs.File, position int64, buffer []byte, names map[string]string) (*journalFrame, []byte, error) {
 	if cap(buffer) < journalBlock {
 		buffer = make([]byte, journalBlock)

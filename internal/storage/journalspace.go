@@ -12,9 +12,9 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// This file creates, reuses and removes the files of the journal.
+// This file creates, reuses and removes journal files.
 
-// grow creates another file in the background, unless the journal has reached its largest size. The caller holds mu.
+// grow creates another file in the background, unless the journal is at its maximum size. The caller must hold mu.
 func (j *journal) grow() {
 	if !j.growing && !j.closed && j.size < maxJournalSize {
 		j.growing = true
@@ -29,9 +29,9 @@ func (j *journal) grow() {
 	}
 }
 
-// fillSlowly fills a new file from the position at, and adds it to the journal. It pauses after each piece. Without
-// pauses, the disk would be busy for so long that clients notice it. If the flusher has already run out of space in the
-// journal, fillSlowly writes larger pieces without pauses, so that the file is ready soon.
+// fillSlowly zero-fills a new file, starting at the given position, and adds it to the journal. It pauses after each
+// chunk so as not to keep the disk busy long enough for clients to notice. If the flusher has already run out of
+// journal space, fillSlowly writes larger chunks without pausing, so that the file is ready sooner.
 func (j *journal) fillSlowly(file *journalFile, at int64) {
 	j.mu.Lock()
 	urgent, closed := j.short, j.closed
@@ -58,14 +58,14 @@ func (j *journal) fillSlowly(file *journalFile, at int64) {
 
 func (j *journal) endGrowth(err error) {
 	if err != nil && !errors.Is(err, errClosed) && !errors.Is(err, vfs.ErrNoSpace) && !vfs.IsTooManyFiles(err) {
-		j.directory.health.fail(fmt.Errorf("create a file of the journal: %w", err))
+		j.directory.health.fail(fmt.Errorf("create journal file: %w", err))
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.growing = false
 }
 
-// addSmallFile creates a small file at once, even if the journal is at its maximum size or disk space is low.
+// addSmallFile creates a small file immediately, even if the journal is at its maximum size or disk space is low.
 func (j *journal) addSmallFile() error {
 	file, err := j.createFile(true)
 	if err != nil {
@@ -80,11 +80,11 @@ func (j *journal) addSmallFile() error {
 	return j.addFile(file)
 }
 
-// createFile creates a file without content. It returns nil if the journal is at its maximum size or the disk has too
-// little space. If the parameter now is true, createFile ignores these limits, and creates a small file.
+// createFile creates a file, but does not fill it. It returns nil if the journal is at its maximum size or disk space
+// is low. Passing now=true ignores these limits and creates a small file.
 func (j *journal) createFile(now bool) (*journalFile, error) {
 	j.mu.Lock()
-	if j.closed { // another process may already use the directory
+	if j.closed { // another process may already be using the directory
 		j.mu.Unlock()
 		return nil, errClosed
 	}
@@ -114,8 +114,8 @@ func (j *journal) discard(f *journalFile) {
 	_ = j.directory.fs.Remove(f.file.Name())
 }
 
-// fill writes zeros to the file, so that later writes change no metadata of the file system. It writes and syncs up to
-// piece bytes from the position at, and returns the position at which to continue.
+// fill writes zeros to the file, so that later writes do not have to update file system metadata. It writes and syncs
+// the range [at, at+piece), stopping at the end of the file, and returns the position at which to continue.
 func (f *journalFile) fill(at, piece int64) (next int64, err error) {
 	piece = min(piece, f.size-at)
 	if _, err := f.file.WriteAt(zeros[:piece], at); err != nil {
@@ -142,7 +142,7 @@ func (j *journal) addFile(file *journalFile) error {
 	return nil
 }
 
-// add adds a new file. The caller holds mu.
+// add adds a new file. The caller must hold mu.
 func (j *journal) add(file *journalFile) {
 	j.size += file.size
 	if j.current != nil {
@@ -153,8 +153,8 @@ func (j *journal) add(file *journalFile) {
 	j.grow() // the journal needs a spare file when this one is full
 }
 
-// planFile chooses the name and size of the next file. The size is not positive if the journal is at its maximum size
-// or the disk has too little space. The caller holds mu.
+// planFile chooses the name and size of the next file. The size is zero or negative if the journal is at its maximum
+// size or disk space is low. The caller must hold mu.
 func (j *journal) planFile() (name string, size int64, err error) {
 	size = j.firstSize
 	if all := append(j.files(), j.spare...); len(all) > 1 {
@@ -171,7 +171,7 @@ func (j *journal) planFile() (name string, size int64, err error) {
 	return path.Join(j.directory.path, fmt.Sprintf(journalNamePattern, j.made)), size, err
 }
 
-// release syncs the logs of the oldest full file, and makes it a spare one.
+// release syncs the logs that have data in the oldest full file, then turns that file into a spare.
 func (j *journal) release() {
 	j.mu.Lock()
 	if j.closed || len(j.full) == 0 {
@@ -180,7 +180,7 @@ func (j *journal) release() {
 	}
 	file := j.full[0]
 	j.mu.Unlock()
-	// The flusher may still have to sync this file, but sync skips spare files. So sync it before it becomes one.
+	// The flusher may still need this file synced, but j.sync skips spare files, so sync it before it becomes a spare.
 	if err := j.sync(); err != nil {
 		return
 	}
@@ -203,7 +203,8 @@ func (j *journal) release() {
 	}
 }
 
-// close removes the journal after a clean shutdown. Otherwise it only closes the files, for the next start.
+// close removes the journal after a clean shutdown. Otherwise it only closes the files and leaves them for the next
+// start.
 func (j *journal) close(clean bool) error {
 	var err error
 	if _, used := j.lastFrame(); used && clean {
@@ -224,9 +225,9 @@ func (j *journal) close(clean bool) error {
 	return err
 }
 
-// remove removes the journal's files. If the node crashes in between, recovery must not miss frames that it needs. So
-// remove first writes an empty frame, which says that recovery needs no earlier ones. The file with that frame is
-// removed last.
+// remove removes the journal files. If the node crashes partway through, recovery must not find any required frame
+// missing, so remove first writes an empty frame that marks all earlier frames as obsolete. The file containing that
+// frame is removed last.
 func (j *journal) remove() error {
 	var last string
 	err := j.appendNow(func() error {
@@ -244,8 +245,7 @@ func (j *journal) remove() error {
 	return removeJournal(j.directory.fs, j.directory.path, last)
 }
 
-// removeJournal removes the files of a journal. The parameter last names the file to remove after all others, or is
-// empty if the order does not matter.
+// removeJournal removes the journal files in dir. If last != "", that file is removed after all the others.
 func removeJournal(fs vfs.FS, dir, last string) error {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -274,6 +274,6 @@ func removeJournal(fs vfs.FS, dir, last string) error {
 	return fs.SyncDir(dir)
 }
 
-// isJournal reports whether a file belongs to the journal. The directory of a partition never matches, because its name
-// ends with the partition's number.
+// isJournal reports whether a file belongs to the journal. A partition directory never matches, because its name ends
+// with the partition number.
 func isJournal(name string) bool { return strings.HasSuffix(name, journalSuffix) }

@@ -35,15 +35,15 @@ type Log struct {
 
 	highWatermark atomic.Int64
 	cleanedTo     atomic.Int64  // the first offset that has not been compacted
-	checkpointed  atomic.Int64  // the recovery point in the checkpoint file is at most this
-	recoverable   atomic.Int64  // the recovery point in the checkpoint file is at least this
+	checkpointed  atomic.Int64  // upper bound on the recovery point in the checkpoint file
+	recoverable   atomic.Int64  // lower bound on the recovery point in the checkpoint file
 	dirty         atomic.Bool   // the flusher has to sync the log
-	generation    atomic.Uint64 // counts the truncations, compactions and deletions of segments; changed only with mu held
+	generation    atomic.Uint64 // counts segment truncations, compactions and deletions; changed only with mu held
 	onDurable     atomic.Pointer[func(int64)]
 
 	cleaning    sync.Mutex  // held during a compaction
 	epochsFile  sync.Mutex  // held while leader-epoch-checkpoint is written
-	epochsDirty atomic.Bool // the file lacks some epochs
+	epochsDirty atomic.Bool // the file is missing some epochs
 
 	mu          sync.Mutex // held while the segment list is replaced; guards the fields below
 	closed      bool
@@ -54,9 +54,9 @@ type Log struct {
 	filesSynced uint64     // value of filesMade that the last sync of the directory covered
 	flushedAt   logVersion // a clean shutdown skips the log if it is still at this version
 
-	journal *journalFile // the last file of the journal that has bytes of this log; guarded by journal.mu
+	journal *journalFile // the latest journal file with data from this log; guarded by journal.mu
 
-	counted atomic.Int64 // how many producers of this log are counted in Directory.producers
+	counted atomic.Int64 // how many of this log's producers are charged to Directory.producers
 
 	// Used by the writer only.
 	producers     *producers
@@ -66,8 +66,8 @@ type Log struct {
 	buffers       [][]byte       // the same batches, for the vectored write
 }
 
-// stablePart says how much of the active segment is durable: the first size bytes of the segment with this base offset.
-// The size is -1 if that is not known.
+// stablePart describes how much of the active segment is durable: the first size bytes of the segment with the given
+// base offset. size is -1 if unknown.
 type stablePart struct{ base, size int64 }
 
 // fail takes the log offline.
@@ -78,8 +78,9 @@ func (l *Log) fail(err error) {
 	}
 }
 
-// unreadable handles an error from reading a segment and returns the error for the caller. It takes the log offline,
-// unless the process has too many open files, or the segment was truncated, compacted or deleted during the read.
+// unreadable handles an error from reading a segment and returns the error to report to the caller. It takes the log
+// offline, unless the process has too many open files, or the segment was truncated, compacted or deleted during the
+// read.
 func (l *Log) unreadable(s *segment, err error) error {
 	if vfs.IsTooManyFiles(err) {
 		return l.dir.health.diskError(err)
@@ -108,7 +109,7 @@ func (l *Log) active() *segment {
 	return list[len(list)-1]
 }
 
-// findSegment returns the index of the segment that holds an offset.
+// findSegment returns the index of the segment that contains offset.
 func findSegment(list []*segment, offset int64) int {
 	i, exact := slices.BinarySearchFunc(list, offset, func(s *segment, o int64) int { return cmp.Compare(s.base, o) })
 	if !exact {
@@ -118,7 +119,8 @@ func findSegment(list []*segment, offset int64) int {
 }
 
 // publish makes appended batches visible to readers. The order of the stores matters. A reader loads end, the segment's
-// size, and nextEnd. If end equals nextEnd, no append happened in between, so the size belongs to that end; see Read.
+// size, and nextEnd. If end equals nextEnd, no append happened in between, so the size is consistent with that end
+// offset; see Read.
 func (l *Log) publish(s *segment, size, end int64) {
 	l.nextEnd.Store(end)
 	l.size.Add(size - s.size.Load())
@@ -137,7 +139,7 @@ func (l *Log) SetOptions(o Options) { l.options.Store(&o) }
 // Offline reports whether the log is damaged or its directory has failed. All operations then return KafkaStorageError.
 func (l *Log) Offline() bool { return l.usable() != nil }
 
-// Damaged reports whether durable data of this log was lost or cannot be read, although the directory works.
+// Damaged reports whether durable data of this log was lost or cannot be read, while the directory itself is healthy.
 func (l *Log) Damaged() bool {
 	failure := l.broken.Load()
 	return failure != nil && failure.err != errClosed && l.dir.Failed() == nil
@@ -155,8 +157,9 @@ func (l *Log) Durable() int64 { return l.durable.Load() }
 // Size returns the size of all segments in bytes.
 func (l *Log) Size() int64 { return l.size.Load() }
 
-// OnDurable sets a function that the flusher calls with the new durable end whenever it moves. No lock is held during
-// the call. The function is not called for the current durable end, so callers set it first and then read Durable.
+// OnDurable sets a function that the flusher calls with the new durable offset whenever it changes. No lock is held
+// during the call. The function is not called for the current durable offset, so callers should set it first and then
+// read Durable.
 func (l *Log) OnDurable(f func(end int64)) {
 	if f == nil {
 		l.onDurable.Store(nil)
@@ -165,8 +168,8 @@ func (l *Log) OnDurable(f func(end int64)) {
 	l.onDurable.Store(&f)
 }
 
-// SetHighWatermark sets the high watermark, which decides when transactions become stable. The next checkpoint writes it.
-// The caller must hold the partition's mutex.
+// SetHighWatermark sets the high watermark, which determines when transactions become stable. The next checkpoint
+// persists it. The caller must hold the partition's mutex.
 func (l *Log) SetHighWatermark(offset int64) {
 	l.highWatermark.Store(offset)
 	if len(l.producers.ended) > 0 {
@@ -174,7 +177,7 @@ func (l *Log) SetHighWatermark(offset int64) {
 	}
 }
 
-// HighWatermark returns the last high watermark that was set, or the one that the last process checkpointed.
+// HighWatermark returns the last high watermark that was set, or the one that the previous process checkpointed.
 func (l *Log) HighWatermark() int64 { return l.highWatermark.Load() }
 
 // Roll seals the active segment and starts a new one, unless the active one is empty. The caller must hold the
@@ -220,8 +223,8 @@ func (l *Log) roll(base, nowMs int64) error {
 	return nil
 }
 
-// createSegment creates the file of a new active segment. If the file exists, createSegment replaces it: an earlier
-// attempt has left it, or it belongs to an old segment that waits for its removal.
+// createSegment creates the file for a new active segment. It replaces any existing file, which is either left over
+// from an earlier attempt or belongs to an old segment that is awaiting removal.
 func (l *Log) createSegment(base, nowMs int64) (*segment, error) {
 	s := newSegment(l.dir.fs, l.dir.indexes, l.path, base)
 	file, err := l.dir.fs.Create(s.path + logSuffix)
@@ -267,7 +270,7 @@ func (l *Log) RollIfDue(nowMs int64) error {
 }
 
 // closeIdle closes files that have not been used for a while. Files that are not synced stay open, because a sync
-// reports errors of earlier writes reliably only if the file has been open all the time.
+// reports errors of earlier writes reliably only if the file has stayed open since those writes.
 func (l *Log) closeIdle() {
 	if !l.mu.TryLock() {
 		return // the log is in use

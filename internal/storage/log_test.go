@@ -57,7 +57,7 @@ func TestCleanRestartKeepsRecordsAndProducers(t *testing.T) {
 	}
 }
 
-func TestFlushReportsDurableEnd(t *testing.T) {
+func TestFlushReportsDurableOffset(t *testing.T) {
 	rt, fs, d, l := newLog(t, DefaultOptions())
 	var reported []int64
 	l.OnDurable(func(end int64) { reported = append(reported, end) })
@@ -244,7 +244,7 @@ func (w *model) cut(end int64) {
 func (w *model) compare(t *testing.T, l *Log, random *rand.Rand, ms int64) {
 	t.Helper()
 	if l.End() != w.end || l.LogStart() != w.start {
-		t.Fatalf("the log starts at %d and ends at %d, but the model at %d and %d", l.LogStart(), l.End(), w.start, w.end)
+		t.Fatalf("the log covers [%d, %d), want [%d, %d)", l.LogStart(), l.End(), w.start, w.end)
 	}
 	w.lines = slices.DeleteFunc(w.lines, func(r logRecord) bool { return r.offset < w.start })
 	if got := readAll(t, l, 1+random.IntN(3000)); !slices.Equal(got, w.lines) {

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/memory"
 )
 
-// offsetMap maps keys to their last offsets, in a fixed amount of memory. It stores 128 bits of each key's SHA-256
+// offsetMap maps keys to their latest offsets, using a fixed amount of memory. It stores 128 bits of each key's SHA-256
 // instead of the key. A weaker hash would not do: if a producer could make two keys collide, one key's record would
 // remove the other's.
 type offsetMap struct {
@@ -25,15 +25,15 @@ type offsetSlot struct {
 
 const offsetSlotSize = 24
 
-// newOffsetMap returns a map with space for the given number of keys, or for as many as fit into maxBytes.
-// The caller must call free when it no longer uses the map.
+// newOffsetMap returns a map with space for the given number of keys, or for as many as fit in maxBytes.
+// The caller must call free when it is done with the map.
 func newOffsetMap(keys int64, maxBytes int) (*offsetMap, error) {
 	// Lookups are fastest while at most half of the slots are in use.
 	maxSlots := int64(maxBytes / offsetSlotSize)
 	size := int(max(min(2*min(keys, maxSlots), maxSlots), 16))
 	bytes, free, err := memory.OffHeap(size * offsetSlotSize)
 	if err != nil {
-		return nil, fmt.Errorf("allocate memory for the keys of a log: %w", err)
+		return nil, fmt.Errorf("allocate offset map for compaction: %w", err)
 	}
 	return &offsetMap{slots: unsafe.Slice((*offsetSlot)(unsafe.Pointer(unsafe.SliceData(bytes))), size), free: free}, nil
 }

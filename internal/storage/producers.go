@@ -13,13 +13,13 @@ import (
 const producerWindow = 5
 
 // producers is the state of the idempotent producers that write to a log. It is derived from the log alone, so all
-// replicas have the same state, except that each of them drops expired producers at a different moment. Guarded by the
+// replicas have the same state, except that each of them expires producers at a slightly different time. Guarded by the
 // partition's mutex.
 type producers struct {
 	byID    map[int64]*producerState
 	undoLog []undoEntry // how to revert the staged batches if their write fails, oldest first
-	// open contains the first offsets of all open transactions, ascending. ended contains the transactions whose markers
-	// are written, but not below the high watermark yet.
+	// open holds the first offsets of all open transactions, in ascending order. ended holds the transactions whose
+	// markers have been written but are not yet below the high watermark.
 	open  []int64
 	ended []endedTransaction
 }
@@ -27,10 +27,10 @@ type producers struct {
 type producerState struct {
 	id               int64
 	epoch            int16
-	count            int8 // batches remembered
+	count            int8 // number of batches remembered
 	batches          [producerWindow]producerBatch
 	lastTimestamp    int64
-	coordinatorEpoch int32 // of the last marker
+	coordinatorEpoch int32 // coordinator epoch of the last marker
 	txnFirstOffset   int64 // where the open transaction began; -1 if there is none
 }
 
@@ -56,7 +56,7 @@ func newProducers() *producers { return &producers{byID: map[int64]*producerStat
 
 // check validates a client's batch before the log assigns offsets to it (KIP-98, KIP-360). It returns nil and None if
 // the batch can be written, the earlier copy if the batch is a duplicate, and an error code if the batch is out of
-// order, from an old epoch, or outside of the producer's open transaction.
+// order, from an old epoch, or outside the producer's open transaction.
 func (p *producers) check(b record.Batch) (repeated *producerBatch, code kafka.ErrorCode) {
 	producer, first, delta := b.Producer(), b.BaseSequence(), b.LastOffsetDelta()
 	s := p.byID[producer.ID]
@@ -113,7 +113,7 @@ func (p *producers) undo() {
 }
 
 // apply updates the producer's state with a batch whose offsets are set. If the batch is a marker that ends a
-// transaction, apply returns this transaction, and ok is true.
+// transaction, apply returns that transaction and true.
 func (p *producers) apply(b record.Batch) (ended endedTransaction, ok bool) {
 	producer := b.Producer()
 	if producer.ID < 0 {
@@ -154,7 +154,7 @@ func (p *producers) replay(b record.Batch) (ended endedTransaction, ok bool) {
 	return ended, ok
 }
 
-// sorted returns the states in the order of their producer ids.
+// sorted returns the states sorted by producer id.
 func (p *producers) sorted() []*producerState {
 	list := make([]*producerState, 0, len(p.byID))
 	for _, s := range p.byID { // any order
@@ -188,7 +188,7 @@ func (l *Log) HasBatches(producer int64) bool {
 // ProducerCount returns the number of idempotent producers that the log remembers. It may be called from any goroutine.
 func (l *Log) ProducerCount() int64 { return l.counted.Load() }
 
-// Producers returns the state of all idempotent producers, in the order of their ids. The caller must hold the
+// Producers returns the state of all idempotent producers, sorted by id. The caller must hold the
 // partition's mutex.
 func (l *Log) Producers() []ActiveProducer {
 	var list []ActiveProducer
@@ -199,8 +199,8 @@ func (l *Log) Producers() []ActiveProducer {
 }
 
 // ExpireProducers drops the state of producers that have not written for ProducerExpirationMs. It uses the timestamps
-// of their batches, so that all replicas drop the same producers. It returns how many it has dropped. The caller must
-// hold the partition's mutex.
+// of their batches, so that all replicas drop the same producers. It returns the number of producers dropped. The
+// caller must hold the partition's mutex.
 func (l *Log) ExpireProducers(nowMs int64) (forgotten int) {
 	limit := l.Options().ProducerExpirationMs
 	for id, s := range l.producers.byID { // any order
@@ -214,17 +214,16 @@ func (l *Log) ExpireProducers(nowMs int64) (forgotten int) {
 }
 
 const (
-	// producerBytes is the estimated memory for the state of a producer.
+	// producerBytes is the estimated memory used by one producer's state.
 	producerBytes = 200
-	// minProducers is how many producers a log can remember even if there is too little memory.
+	// minProducers is how many producers a log can remember even when memory is low.
 	minProducers = 16
 )
 
-// limitProducers limits the memory for producers, because clients can write with any number of producer ids. If the
-// logs of the directory together use too much memory, and this log uses more than an equal share, it forgets the
-// producers that have not written for the longest time. Such a producer can continue, but the log no longer recognizes
-// batches that it sends again. limitProducers must be called after the number of producers has changed. The partition's
-// mutex is held.
+// limitProducers bounds the memory used for producer state, because clients can use any number of producer ids. If the
+// directory's logs together exceed the limit and this log uses more than its fair share, it evicts the producers that
+// wrote least recently. An evicted producer can keep writing, but the log no longer detects its retries as duplicates.
+// limitProducers must be called whenever the number of producers changes. The caller must hold the partition's mutex.
 func (l *Log) limitProducers() {
 	p, pool := l.producers, l.dir.producers
 	l.countProducers(len(p.byID))
@@ -233,17 +232,18 @@ func (l *Log) limitProducers() {
 	}
 	share := max(int(pool.Limit()/producerBytes)/max(l.dir.openLogs(), 1), minProducers)
 	if len(p.byID) > share {
-		p.keepLatest(share / 2) // leaves space for new producers, because keepLatest is slow
+		p.keepLatest(share / 2) // leave headroom, because keepLatest is slow
 		l.countProducers(len(p.byID))
 	}
 }
 
-// countProducers counts the memory for n producers of this log, instead of what was counted before.
+// countProducers charges the memory pool for n producers, replacing the log's previous charge.
 func (l *Log) countProducers(n int) {
 	l.dir.producers.Add(producerBytes * (int64(n) - l.counted.Swap(int64(n))))
 }
 
-// keepLatest forgets all producers except for those with an open transaction and the n others with the latest batches.
+// keepLatest evicts all producers except those with an open transaction and, of the rest, the n that wrote most
+// recently.
 func (p *producers) keepLatest(n int) {
 	idle := slices.DeleteFunc(p.sorted(), func(s *producerState) bool { return s.txnFirstOffset >= 0 })
 	slices.SortStableFunc(idle, func(a, b *producerState) int { return cmp.Compare(b.lastOffset(), a.lastOffset()) })
@@ -252,7 +252,7 @@ func (p *producers) keepLatest(n int) {
 	}
 }
 
-// lastOffset returns the offset of the producer's last record, or -1 if the log remembers no batch.
+// lastOffset returns the offset of the producer's last record, or -1 if the log remembers none of its batches.
 func (s *producerState) lastOffset() int64 {
 	if s.count == 0 {
 		return -1

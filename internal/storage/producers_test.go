@@ -50,7 +50,7 @@ func TestSequenceNumbersAreChecked(t *testing.T) {
 	}
 	last := list[1].LastTimestamp + l.Options().ProducerExpirationMs
 	if early, due := l.ExpireProducers(last-1), l.ExpireProducers(last); early != 0 || due != 2 {
-		t.Errorf("%d producers expired too early, %d when due", early, due)
+		t.Errorf("%d producers expired too early, %d on time", early, due)
 	}
 }
 
@@ -114,9 +114,9 @@ func TestProducerSnapshotFormat(t *testing.T) {
 	}
 }
 
-// Clients can write with any number of producer ids. A log that remembers too many forgets the oldest ones. Other logs
+// Clients can write with any number of producer ids. A log that tracks too many producers evicts the oldest. Other logs
 // and open transactions are not affected.
-func TestMemoryForProducersIsLimited(t *testing.T) {
+func TestProducerMemoryIsLimited(t *testing.T) {
 	pool := memory.NewPool(1000 * producerBytes)
 	config := DirectoryConfig{ClusterID: "c", NodeID: 1, Producers: pool}
 	d, err := OpenDirectory(newManualRuntime(1), vfs.NewMemory(), "/data", config)
@@ -148,6 +148,6 @@ func TestMemoryForProducersIsLimited(t *testing.T) {
 		t.Error("the flooded log has forgotten a producer with an open transaction")
 	}
 	if err := d.DeleteLog(flooded); err != nil || pool.Used() != 100*producerBytes {
-		t.Errorf("after the deletion of the flooded log, %d bytes are in use (error %v)", pool.Used(), err)
+		t.Errorf("after deleting the flooded log, %d bytes are in use (error %v)", pool.Used(), err)
 	}
 }

@@ -21,20 +21,20 @@ type Range struct {
 	NextOffset  int64 // the offset after the last batch, where the next read starts
 }
 
-// Release gives up the reference to the file.
+// Release drops the reference to the file.
 func (r Range) Release() {
 	if r.File != nil {
 		r.File.Release() // the file was only read, so closing it cannot lose data
 	}
 }
 
-// ReadAt fills p with the range's bytes, starting at a position that is relative to the start of the range.
+// ReadAt fills p with the range's bytes, starting at the given position within the range.
 func (r Range) ReadAt(p []byte, at int64) (int, error) { return r.File.ReadAt(p, r.Position+at) }
 
-// Read returns whole batches of one segment, starting with the batch that holds an offset. It returns at most maxBytes.
-// If atLeastOne is set, it returns the first batch even if that is larger. The offsets of all records are below limit.
-// Read returns OffsetOutOfRange if the offset is below the log start offset or above the log end offset. If the offset
-// is at or above limit, the range is empty.
+// Read returns whole batches from a single segment, starting with the batch that contains the requested offset. It
+// returns at most maxBytes bytes, except that if atLeastOne is set, it returns the first batch even if that is larger.
+// All returned records have offsets below limit. Read returns OffsetOutOfRange if the requested offset is below the log
+// start offset or above the log end offset. If from >= limit, the range is empty.
 func (l *Log) Read(from int64, maxBytes int, limit int64, atLeastOne bool) (Range, error) {
 	if err := l.usable(); err != nil {
 		return Range{}, err
@@ -54,8 +54,8 @@ func (l *Log) Read(from int64, maxBytes int, limit int64, atLeastOne bool) (Rang
 		i := findSegment(list, from)
 		s := list[i]
 		// next is the offset after the last batch in the first size bytes of the segment. It is exact if the segment is
-		// sealed, or if no append happened while the size was loaded (see publish). Otherwise the end has to be looked
-		// up like any other limit.
+		// sealed, or if no append happened while the size was being loaded (see publish). Otherwise the end has to be
+		// looked up like any other limit.
 		size := s.size.Load()
 		next, exact := end, l.nextEnd.Load() == end
 		if i < len(list)-1 {
@@ -82,9 +82,8 @@ func (l *Log) Read(from int64, maxBytes int, limit int64, atLeastOne bool) (Rang
 	}
 }
 
-// read is Log.Read for one segment. The parameter size is the number of bytes that the reader may see. If exact is
-// true, next is the offset after these bytes. found is false if the segment has no batch at or after the requested
-// offset.
+// read is Log.Read for one segment. Only the first size bytes are visible to the reader. If exact is true, next is the
+// offset that follows those bytes. found is false if the segment has no batch at or after the requested offset.
 func (s *segment) read(from int64, maxBytes int, limit int64, atLeastOne bool, size, next int64, exact bool) (r Range, found bool, err error) {
 	file, err := s.acquire()
 	if err != nil {
@@ -185,7 +184,7 @@ func (s *segment) findBatch(file vfs.File, offset, size int64) (batchStart, erro
 }
 
 // findCut returns where a read of limited size must end: before the batch that contains position, which lies between
-// start and stop. If that is already the first batch, the read returns it only if atLeastOne is set.
+// start and stop. If that is the very first batch, the read returns it only if atLeastOne is set.
 func (s *segment) findCut(file vfs.File, start batchStart, position, size int64, stop batchStart, atLeastOne bool) (batchStart, error) {
 	if tail := s.tail.Load(); tail != nil {
 		if found, ok := tail.lastBatchAt(position); ok && found.position > start.position {
@@ -223,9 +222,9 @@ func (s *segment) findCut(file vfs.File, start batchStart, position, size int64,
 	}
 }
 
-// startFromIndex returns the position of the last indexed batch for which the function holds returns true, or 0. The
-// function must return true for a prefix of the entries, and false for the rest. The entry that is found is checked
-// against the log. If it is wrong, the index is stale and is rebuilt.
+// startFromIndex returns the position of the last indexed batch whose entry satisfies the predicate, or 0. The
+// predicate must be true for a prefix of the entries and false for the rest. The entry is verified against the log; if
+// it does not match, the index is stale and is rebuilt.
 func (s *segment) startFromIndex(file vfs.File, size int64, holds func(*indexEntry) bool) (int64, error) {
 	x, err := s.loadIndex(file, size)
 	if err != nil {
@@ -254,8 +253,8 @@ func (s *segment) startFromIndex(file vfs.File, size int64, holds func(*indexEnt
 	return 0, nil
 }
 
-// lastOffsetAt returns the last offset of the batch at a position. It does not return the batch, because the walker's
-// buffer is reused as soon as the walker is closed.
+// lastOffsetAt returns the last offset of the batch at the given position. It does not return the batch, because the
+// walker's buffer is reused as soon as the walker is closed.
 func lastOffsetAt(file vfs.File, position, size int64) (int64, error) {
 	w := newWalker(file, position, size)
 	defer w.close()
@@ -266,7 +265,7 @@ func lastOffsetAt(file vfs.File, position, size int64) (int64, error) {
 	return b.LastOffset(), nil
 }
 
-// loadIndex returns the segment's index, and reads it from disk if it is not in memory.
+// loadIndex returns the segment's index, reading it from disk if it is not in memory.
 func (s *segment) loadIndex(file vfs.File, size int64) (*index, error) {
 	if !s.indexUsed.Load() {
 		s.indexUsed.Store(true)
@@ -301,7 +300,7 @@ func lastIndexedPosition(x *index) int64 {
 	return int64(x.at(x.len() - 1).position)
 }
 
-// rebuildIndex returns a new index and replaces the stale one with it. It does not replace the index of the active
+// rebuildIndex builds and returns a new index to replace the stale one. It does not replace the index of the active
 // segment, which the writer maintains in memory.
 func (s *segment) rebuildIndex(file vfs.File, size int64) (*index, error) {
 	x, err := scanIndex(file, s.base, size)
@@ -335,7 +334,7 @@ func scanIndex(file vfs.File, base, size int64) (*index, error) {
 	}
 }
 
-// VerifyBatch checks the CRC of the batch that holds an offset, and takes the log offline if it is wrong. Callers use
+// VerifyBatch checks the CRC of the batch that contains offset, and takes the log offline on a mismatch. Callers use
 // it when there are signs of damage, for example when a follower keeps fetching from the same offset.
 func (l *Log) VerifyBatch(offset int64) error {
 	list := l.list()

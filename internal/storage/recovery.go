@@ -20,18 +20,18 @@ import (
 // The simple approach is to read each log from its start and check every batch, which takes minutes on a node with a
 // terabyte of data.
 //
-// Each log therefore has a recovery point on disk: at the time of the last checkpoint, the log's files were synced up
-// to there. Of the segments below it, recovery usually needs only the names and sizes. It reads and checks the batches
-// above it, so after a crash, it reads only what was appended since the checkpoint. Before that, it restores the
-// records that were durable in the journal, but not yet in the log's own files.
+// Each log therefore has a recovery point on disk: the offset up to which its files were synced at the last checkpoint.
+// For segments below that point, recovery usually needs only the file names and sizes. It reads and checks only the
+// batches above it, that is, whatever was appended since the checkpoint. Before doing so, it restores the records that
+// were durable in the journal but not yet in the log's own files.
 //
-// The recovery point and the journal also decide what an invalid batch means. If neither covers the batch, it was never
-// reported as durable, and recovery truncates the log there. Otherwise, durable data is lost, and truncating the log
-// would only hide the loss. The log goes offline instead. Its files stay as they are, until an operator repairs them or
-// the node replaces them with a new copy.
+// The recovery point and the journal also determine what an invalid batch means. If neither covers the batch, it was
+// never reported as durable, and recovery truncates the log there. Otherwise, durable data is lost, and truncating the
+// log would only hide the loss. The log goes offline instead. Its files are left untouched until an operator repairs
+// them or the node replaces them with a fresh copy from a replica.
 //
-// Everything else is derived from the batches. Indexes, producer snapshots and the leader epoch file save reading, but
-// recovery checks each of them and rebuilds what is damaged or stale.
+// Everything else is derived from the batches. Indexes, producer snapshots and the leader epoch file only speed things
+// up; recovery checks each of them and rebuilds what is damaged or stale.
 
 // ErrTopicIDMismatch is returned if a partition's directory belongs to a different topic with the same name.
 var ErrTopicIDMismatch = errors.New("topic id mismatch")
@@ -63,8 +63,8 @@ func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 	l.options.Store(&options)
 	l.epochs.Store(&[]epochStart{})
 	l.cleanedTo.Store(last.cleanerOffset)
-	// A checkpoint never has a high watermark above the synced end. So everything below the high watermark was synced,
-	// even if the recovery point file is lost.
+	// A checkpointed high watermark never exceeds the synced offset, so everything below it was synced, even if the
+	// recovery point file is lost.
 	durable := max(last.recoveryPoint, last.highWatermark)
 	l.checkpointed.Store(durable)
 	l.recoverable.Store(durable)
@@ -84,7 +84,7 @@ func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 		return nil, r.report, err
 	}
 	if r.report.Damaged && (last.hasRecoveryPoint || r.promised > r.durable) {
-		l.synced.Store(r.promised) // so that the next checkpoint writes it, and the next start finds the damage again
+		l.synced.Store(r.promised) // so the next checkpoint records it and the next start detects the damage again
 		l.durable.Store(r.promised)
 	}
 	l.highWatermark.Store(max(last.highWatermark, l.logStart.Load()))
@@ -95,24 +95,24 @@ func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 	d.mu.Lock()
 	d.logs[tp] = l
 	d.mu.Unlock()
-	d.checkpoints.forget(tp) // after d.logs has the log, so that no checkpoint leaves it out
+	d.checkpoints.forget(tp) // only once the log is in d.logs, so that no checkpoint omits it
 	if r.flush {
 		d.Flush(l)
 	}
 	return l, r.report, nil
 }
 
-// recovery is the state of one call of OpenLog.
+// recovery holds the state of a single OpenLog call.
 type recovery struct {
 	log      *Log
 	durable  int64 // the recovery point: everything below it was in the log's synced files
 	promised int64 // according to the checkpoints and the journal, everything below it was durable
-	start    int64 // the log start offset of the last checkpoint
+	start    int64 // the log start offset from the last checkpoint
 	report   RecoveryReport
-	flush    bool // the log has bytes that may not be on disk yet
+	flush    bool // the log contains data that may not be on disk yet
 }
 
-// stopped returns ErrRecoveryStopped after StopRecovery. Recovery calls it while it reads batches.
+// stopped returns ErrRecoveryStopped once StopRecovery has been called. Recovery polls it between batches.
 func (r *recovery) stopped() error {
 	if r.log.dir.stopping.Load() {
 		return ErrRecoveryStopped
@@ -175,7 +175,7 @@ func (r *recovery) open() error {
 	return r.load(list)
 }
 
-// create creates the directory of a new log. If that fails, it removes what it has created.
+// create creates the directory for a new log, and removes it again on failure.
 func (r *recovery) create() error {
 	err := r.tryCreate()
 	if err != nil {
@@ -204,12 +204,12 @@ func (r *recovery) tryCreate() error {
 	return fs.SyncDir(l.dir.path)
 }
 
-// rewriteCheckpointsIfListed makes sure that the checkpoint files do not list a deleted log of the same name. After a
-// crash, the new log would otherwise seem to have lost the old one's records.
+// rewriteCheckpointsIfListed ensures that the checkpoint files do not list a deleted log with the same name. Otherwise,
+// after a crash, the new log would appear to have lost the old log's records.
 func (r *recovery) rewriteCheckpointsIfListed() error {
 	d := r.log.dir
 	if !d.checkpoints.lists(r.log.tp) || r.durable > 0 || r.start > 0 {
-		return nil // not listed; or the log had data and its directory was lost, which startEmpty reports
+		return nil // either not listed, or the log had data but its directory is gone, which startEmpty reports
 	}
 	d.checkpoints.writing.Lock()
 	defer d.checkpoints.writing.Unlock()
@@ -221,7 +221,7 @@ func (l *Log) writeTopicID() error {
 	return vfs.ReplaceFile(l.dir.fs, path.Join(l.path, topicIDFile), text, true)
 }
 
-// startEmpty creates the first segment of a log without segments. If the last process had reported data as durable,
+// startEmpty creates the first segment of a log that has none. If the previous process reported data as durable,
 // startEmpty marks the log as damaged.
 func (r *recovery) startEmpty(at int64) error {
 	l := r.log
@@ -310,8 +310,9 @@ func parseSegmentName(name string) (int64, bool) {
 	return base, base >= 0
 }
 
-// load loads the log from its files. It reads and checks all batches above the recovery point. It reads headers below
-// that point only if the leader epoch file is lost, or the newest usable producer snapshot is older.
+// load loads the log from its files. It reads and checks all batches above the recovery point. It reads batch headers
+// below that point only if the leader epoch file is lost or the newest usable producer snapshot predates the recovery
+// point.
 func (r *recovery) load(list []*segment) error {
 	l := r.log
 	epochs, err := readEpochs(l.dir.fs, l.path)
@@ -347,7 +348,7 @@ func (r *recovery) load(list []*segment) error {
 		// recovery points are lost, a gap may come from compaction, so the segments after it are kept.
 		if cut := r.report.TruncatedBytes > 0 || r.report.Suspect; i > first && (cut || s.base != end && !l.dir.checkpoints.recoveryPointsLost) {
 			if end < r.promised {
-				break // the log is damaged, so its files stay as they are
+				break // the log is damaged, so leave its files untouched
 			}
 			if list, err = r.dropFrom(list, i); err != nil {
 				return err
@@ -379,7 +380,8 @@ func (r *recovery) sealPrevious(s *segment) error {
 	return s.seal()
 }
 
-// finish publishes the loaded segments. Unless the log is damaged, it first removes the snapshots above the log's end.
+// finish publishes the loaded segments. Unless the log is damaged, it first removes the snapshots above the log end
+// offset.
 func (r *recovery) finish(list []*segment, end int64) error {
 	l := r.log
 	if !r.report.Damaged {
@@ -410,7 +412,7 @@ func (r *recovery) finish(list []*segment, end int64) error {
 	return nil
 }
 
-// dropFrom removes the segments in list[from:], but keeps .log files that are not empty as .log.suspect. It starts with
+// dropFrom removes the segments in list[from:], but renames non-empty .log files to .log.suspect. It starts with
 // the last segment, so that a crash never leaves a gap.
 func (r *recovery) dropFrom(list []*segment, from int) ([]*segment, error) {
 	fs := r.log.dir.fs
@@ -434,8 +436,8 @@ func (r *recovery) dropFrom(list []*segment, from int) ([]*segment, error) {
 	return list, nil
 }
 
-// loadSegment loads a segment's index, then reads and checks the batches from the last indexed one on. It uses only
-// index entries below the recovery point. It cuts off an invalid tail, and returns the end offset.
+// loadSegment loads a segment's index, then reads and checks the batches, starting at the last indexed batch. It uses
+// only index entries below the recovery point. It truncates any invalid tail and returns the end offset.
 func (r *recovery) loadSegment(s *segment, end, producersFrom int64) (int64, error) {
 	l := r.log
 	size := s.size.Load()
@@ -484,8 +486,8 @@ func (r *recovery) loadSegment(s *segment, end, producersFrom int64) (int64, err
 	return r.scan(s, file, position, end, producersFrom)
 }
 
-// durableEntries returns the index entries below the recovery point. Later entries may be for batches that have been
-// replaced since.
+// durableEntries returns the index entries below the recovery point. Later entries may refer to batches that have since
+// been replaced.
 func (r *recovery) durableEntries(s *segment, x *index) *index {
 	i := x.lastMatch(func(e *indexEntry) bool { return s.base+int64(e.last) < r.durable })
 	if i == x.len()-1 {
@@ -535,8 +537,8 @@ func (r *recovery) readFirstTimestamp(s *segment, file vfs.File) error {
 	return nil
 }
 
-// scanEpochs reads the leader epochs of the durable part of the log from its batches. It is used if the file with the
-// leader epochs is lost.
+// scanEpochs rebuilds the leader epochs from the batches in the durable part of the log. It is used when the leader
+// epoch file is lost.
 func (r *recovery) scanEpochs(list []*segment) ([]epochStart, error) {
 	var epochs []epochStart
 	err := r.walkDurable(list, list[0].base, func(b record.Batch) {
@@ -547,7 +549,7 @@ func (r *recovery) scanEpochs(list []*segment) ([]epochStart, error) {
 	return epochs, err
 }
 
-// replayProducers updates the producer state from a snapshot's offset to the recovery point. It reads only batch
+// replayProducers advances the producer state from a snapshot's offset to the recovery point. It reads only batch
 // headers. scan handles the batches after the recovery point.
 func (r *recovery) replayProducers(list []*segment, from int64) error {
 	if from >= r.durable {
@@ -556,7 +558,7 @@ func (r *recovery) replayProducers(list []*segment, from int64) error {
 	return r.walkDurable(list, from, func(b record.Batch) { r.log.producers.replay(b) })
 }
 
-// walkDurable calls visit for the header of each batch from an offset up to the recovery point.
+// walkDurable calls visit for the header of each batch from the given offset up to the recovery point.
 func (r *recovery) walkDurable(list []*segment, from int64, visit func(record.Batch)) error {
 	err := walkHeaders(list, from, func(b record.Batch) bool {
 		if b.BaseOffset() >= r.durable || r.stopped() != nil {
@@ -568,8 +570,8 @@ func (r *recovery) walkDurable(list []*segment, from int64, visit func(record.Ba
 	return cmp.Or(err, r.stopped())
 }
 
-// walkHeaders calls visit for the header of each batch from an offset on, until visit returns false or a batch is
-// invalid.
+// walkHeaders calls visit for the header of each batch starting at the given offset, until visit returns false or a
+// batch is invalid.
 func walkHeaders(list []*segment, from int64, visit func(record.Batch) bool) error {
 	for i := findSegment(list, from); i < len(list); i++ {
 		more, err := list[i].walkHeaders(from, visit)

@@ -14,39 +14,39 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// earlierDelay is the time between two calls of releaseEarlier. The first call is this long after the start. By then,
-// most logs have been opened and synced anyway.
+// earlierDelay is the interval between calls to releaseEarlier, and also the delay from startup to the first call. By
+// then, most logs have been opened and synced anyway.
 const earlierDelay = 10 * time.Second
 
-// earlierJournal is what the last process left in the journal. It is needed until the segments that it concerns have
-// been synced.
+// earlierJournal holds the frames that the previous process left in the journal. They are needed until the segments
+// they refer to have been synced.
 type earlierJournal struct {
 	first uint64         // number of the oldest frame that recovery needs
 	files []*journalFile // the files that hold these frames
-	// logs contains what the journal has for each log that this process has not opened yet. Guarded by journal.mu.
+	// logs holds the journaled data for each log that this process has not opened yet. Guarded by journal.mu.
 	logs map[kafka.TopicPartition]*earlierLog
 }
 
-// earlierLog is what the journal has for one log, in the order in which it was written.
+// earlierLog holds the journaled data for one log, in the order it was written.
 type earlierLog struct {
 	id    kafka.TopicID
 	parts []journalPart
 }
 
-// journalPart is a part of a segment whose bytes are in the journal.
+// journalPart is a byte range of a segment that is stored in the journal.
 type journalPart struct {
 	base     int64    // base offset of the segment
 	position int64    // position of the bytes in the segment's file
 	end      int64    // the log end offset after these bytes
-	frame    uint64   // number of the frame that has the bytes
-	file     vfs.File // the journal file with this frame
+	frame    uint64   // number of the frame that contains the bytes
+	file     vfs.File // the journal file that contains the frame
 	at       int64    // position of the bytes in the journal file
 	length   int32
-	intact   bool // the bytes have the right checksum
+	intact   bool // the checksum of the bytes matches
 }
 
-// load reads the journal that the last process left. It keeps the frames that are still needed, and prepares the files
-// without such frames for reuse.
+// load reads the journal left by the previous process. It keeps the frames that are still needed, and makes all files
+// without such frames available for reuse.
 func (j *journal) load() error {
 	files, frames, err := j.readFiles()
 	if err != nil {
@@ -58,7 +58,7 @@ func (j *journal) load() error {
 			_ = f.file.Release()
 		}
 		return fmt.Errorf("the journal in %s is damaged: %w; records that were acknowledged shortly before the crash may be missing. "+
-			"Remove the files *%s to start without these records, "+
+			"Remove the *%s files to start without these records, "+
 			"or start with an empty data directory, --node-id and --join to copy all data from other nodes",
 			j.directory.path, err, journalSuffix)
 	}
@@ -85,7 +85,7 @@ func (j *journal) load() error {
 	return nil
 }
 
-// readFiles opens the files of the journal and reads their valid frames.
+// readFiles opens the journal files and reads their valid frames.
 func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalFrame, err error) {
 	d := j.directory
 	names, err := d.fs.List(d.path)
@@ -118,8 +118,8 @@ func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalF
 	return files, frames, nil
 }
 
-// readFile opens a file and adds its valid frames to frames. It skips invalid blocks, because the file may have frames
-// that were partly overwritten.
+// readFile opens a file and adds its valid frames to frames. It skips invalid blocks, because the file may contain
+// partially overwritten frames.
 func (j *journal) readFile(name string, frames map[uint64]*journalFrame, topics map[string]string) (f *journalFile, err error) {
 	file, err := j.directory.fs.Open(name)
 	if err != nil {
@@ -131,8 +131,8 @@ func (j *journal) readFile(name string, frames map[uint64]*journalFrame, topics 
 			_ = file.Release()
 		}
 	}()
-	// The last process may have written frames without syncing them. The frames of this process refer to them as
-	// durable, so they must be synced first.
+	// The previous process may have written frames without syncing them. New frames will declare them durable, so they
+	// must be synced first.
 	if err := file.Sync(); err != nil {
 		return nil, err
 	}
@@ -156,9 +156,9 @@ func (j *journal) readFile(name string, frames map[uint64]*journalFrame, topics 
 	return f, nil
 }
 
-// findChain returns the frames that recovery needs, oldest first. It starts at the newest frame and follows each frame
-// to the previous one. If a missing frame had not been synced when the newest frame was written, the newest frame was
-// never synced either, and findChain tries the next older one. Otherwise, the journal is damaged.
+// findChain returns the frames that recovery needs, oldest first. It starts at the newest frame and follows the links
+// backward. If a missing frame had not been synced when the newest frame was written, the newest frame was never synced
+// either, and findChain tries the next older one. Otherwise, the journal is damaged.
 func findChain(frames map[uint64]*journalFrame) ([]*journalFrame, error) {
 	var numbers []uint64
 	for number := range frames { // any order
@@ -180,7 +180,7 @@ func findChain(frames map[uint64]*journalFrame) ([]*journalFrame, error) {
 }
 
 // follow returns the frames from newest back to newest.first, the oldest one that recovery needs. If one of them is
-// missing or incomplete, follow returns its number, and ok is false.
+// missing or incomplete, follow returns that frame's number and false.
 func follow(frames map[uint64]*journalFrame, newest *journalFrame) (chain []*journalFrame, missing uint64, ok bool) {
 	for f := newest; ; {
 		if !f.intact && f.number > newest.synced {
@@ -198,7 +198,7 @@ func follow(frames map[uint64]*journalFrame, newest *journalFrame) (chain []*jou
 	}
 }
 
-// collectParts returns the parts of each log, without those that a later frame tells recovery to ignore.
+// collectParts returns the parts of each log, excluding those that a later frame tells recovery to ignore.
 func collectParts(chain []*journalFrame) map[kafka.TopicPartition]*earlierLog {
 	logs := map[kafka.TopicPartition]*earlierLog{}
 	for _, frame := range chain {
@@ -227,10 +227,10 @@ func collectParts(chain []*journalFrame) map[kafka.TopicPartition]*earlierLog {
 	return logs
 }
 
-// replay restores the records of a log from the journal: it writes them to the log's segments, unless they are already
-// there. It returns the offset up to which the log must then have valid batches. The parameter synced is the recovery
-// point: the segments have all parts below it, so replay skips them. It does not skip parts below the log start offset,
-// because recovery reads all batches from the recovery point on.
+// replay restores a log's records from the journal by writing them to the log's segments, unless they are already
+// there. It returns the offset up to which the log must then contain valid batches. The synced argument is the recovery
+// point: the segments already contain all parts below it, so replay skips those. It does not skip parts below the log
+// start offset, because recovery reads every batch from the recovery point onward.
 func (j *journal) replay(l *Log, synced int64) (end int64, err error) {
 	earlier := j.earlierLog(l.tp)
 	if earlier == nil || earlier.id != l.id {
@@ -250,7 +250,7 @@ func (j *journal) replay(l *Log, synced int64) (end int64, err error) {
 	return end, nil
 }
 
-// earlierLog returns what the last process left for a log, or nil.
+// earlierLog returns the data that the previous process journaled for a log, or nil.
 func (j *journal) earlierLog(tp kafka.TopicPartition) *earlierLog {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -260,8 +260,8 @@ func (j *journal) earlierLog(tp kafka.TopicPartition) *earlierLog {
 	return j.earlier.logs[tp]
 }
 
-// logOpened forgets the records that the last process left in the journal for a log that has been opened. If the log is
-// closed and opened again, they must not be replayed, because the log may have changed.
+// logOpened discards the records that the previous process journaled for a log, now that the log is open. They must not
+// be replayed if the log is closed and reopened, because it may have changed in the meantime.
 func (j *journal) logOpened(tp kafka.TopicPartition) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -270,7 +270,7 @@ func (j *journal) logOpened(tp kafka.TopicPartition) {
 	}
 }
 
-// partWriter writes parts of the journal to the segments of one log.
+// partWriter writes journaled parts to the segments of one log.
 type partWriter struct {
 	fs              vfs.FS
 	path            string
@@ -279,7 +279,7 @@ type partWriter struct {
 	known, expected []byte // buffers for the bytes in the segment and in the journal
 }
 
-// write writes a part, unless the segment has the same bytes already. If the segment does not exist, write does
+// write writes a part, unless the segment already contains the same bytes. If the segment does not exist, write does
 // nothing. Recovery then reports damage if the log ends before the end of the part.
 func (w *partWriter) write(part journalPart) error {
 	if w.segment == nil || w.base != part.base {
@@ -294,7 +294,7 @@ func (w *partWriter) write(part journalPart) error {
 		w.segment, w.base = file, part.base
 	}
 	if !part.intact {
-		return nil // the segment may have the right bytes, which recovery checks later
+		return nil // the segment may still hold the correct bytes; recovery checks them later
 	}
 	w.expected = extend(w.expected[:0], int(part.length))
 	if _, err := part.file.ReadAt(w.expected, part.at); err != nil {
@@ -319,7 +319,7 @@ func (w *partWriter) close() {
 	}
 }
 
-// releaseEarlier syncs all logs. After that, the frames of the last process are no longer needed, and the journal can
+// releaseEarlier syncs all logs. After that, the previous process's frames are no longer needed, and the journal can
 // reuse their files. If some logs with records in these frames have not been opened yet, releaseEarlier tries again
 // later.
 func (j *journal) releaseEarlier() {
@@ -354,7 +354,7 @@ func (j *journal) hasEarlier() bool {
 	return !j.closed && j.earlier != nil
 }
 
-// syncEarlier syncs all logs and writes a checkpoint. done is false if the frames of the last process are still needed,
+// syncEarlier syncs all logs and writes a checkpoint. done is false if the previous process's frames are still needed,
 // for example because some of their logs have not been opened yet.
 func (j *journal) syncEarlier() (done bool, err error) {
 	d := j.directory
@@ -369,8 +369,8 @@ func (j *journal) syncEarlier() (done bool, err error) {
 		d.health.fail(err)
 		return false, err
 	}
-	// Damaged logs are not synced. The checkpoint records their durable ends, so that the next start finds the damage
-	// without the journal.
+	// Damaged logs are not synced. The checkpoint records their durable offsets, so that the next start detects the
+	// damage without the journal.
 	if d.Checkpoint() != nil || len(left) > 0 {
 		return false, nil
 	}
@@ -381,7 +381,7 @@ func (j *journal) syncEarlier() (done bool, err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.earlier == nil {
-		return false, nil // the directory has been closed meanwhile
+		return false, nil // the directory was closed in the meantime
 	}
 	for tp := range j.earlier.logs { // any order
 		if _, exists := slices.BinarySearch(names, tp.String()+"/"); exists {

@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// DeleteRecordsBefore raises the log start offset and drops the segments that lie completely below it. It never lowers
+// DeleteRecordsBefore raises the log start offset and drops the segments that lie entirely below it. It never lowers
 // the offset. The change is durable after the next Directory.Checkpoint. The caller must hold the partition's mutex.
 func (l *Log) DeleteRecordsBefore(offset int64) error {
 	if err := l.usable(); err != nil {
@@ -27,7 +27,7 @@ func (l *Log) DeleteRecordsBefore(offset int64) error {
 }
 
 // DeleteExpired drops the oldest segments if they lie below the log start offset or, with cleanup.policy "delete",
-// exceed retention.bytes or retention.ms. It keeps all segments that reach above the high watermark. If the active
+// exceed retention.bytes or retention.ms. It keeps all segments that extend past the high watermark. If the active
 // segment has expired too, a new one replaces it. The caller must hold the partition's mutex.
 func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error) {
 	if err := l.usable(); err != nil {
@@ -89,7 +89,7 @@ func (l *Log) largestTimeOf(s *segment) (int64, error) {
 	return ms, nil
 }
 
-// firstTimeOf returns the largest timestamp of the first batch of a sealed segment, or -1 if there is none.
+// firstTimeOf returns the largest timestamp in a sealed segment's first batch, or -1 if there is none.
 func (l *Log) firstTimeOf(s *segment) (int64, error) {
 	file, err := s.acquire()
 	if err != nil {
@@ -108,8 +108,8 @@ func (l *Log) firstTimeOf(s *segment) (int64, error) {
 	return b.MaxTimestamp(), nil
 }
 
-// dropSegments removes the first count segments from the list. RemoveDeleted removes their files later, after a
-// checkpoint with the new log start offset.
+// dropSegments removes the first count segments from the list. RemoveDeleted removes their files later, once a
+// checkpoint has recorded the new log start offset.
 func (l *Log) dropSegments(count int, nowMs int64) {
 	if count == 0 {
 		return
@@ -130,7 +130,7 @@ func (l *Log) dropSegments(count int, nowMs int64) {
 	}
 	// Dropped segments need no sync.
 	l.unsynced = slices.DeleteFunc(l.unsynced, func(u *segment) bool { return slices.Contains(gone, u) })
-	l.generation.Add(1) // a round of the flusher that is in progress works with the old list
+	l.generation.Add(1) // a flush round in progress may still be using the old list
 	l.mu.Unlock()
 	l.dir.deletions.add(files...)
 	if err := l.pruneSnapshots(); err != nil {

@@ -19,7 +19,7 @@ func TestRetentionByTime(t *testing.T) {
 	if err != nil || n == 0 || len(l.list()) != segments-n || l.LogStart() != l.list()[0].base {
 		t.Fatal(n, err)
 	}
-	// A segment expires with its newest record, so at most one segment reaches back further than 30 seconds.
+	// A segment expires when its newest record does, so at most one segment holds records older than 30 seconds.
 	if l.LogStart() > 30 || l.LogStart() < 15 {
 		t.Fatalf("log starts at %d", l.LogStart())
 	}
@@ -103,11 +103,11 @@ func TestClosedDirectoryIsNotChanged(t *testing.T) {
 		t.Error("a checkpoint was written")
 	}
 	if after, _ := fs.List("/data/orders-0"); !slices.Equal(before, after) {
-		t.Errorf("files were removed: %q, then %q", before, after)
+		t.Errorf("files were removed: had %q, now %q", before, after)
 	}
 }
 
-// Removing the files of a deleted log can take a long time. Meanwhile, it must be possible to delete and truncate other
+// Removing a deleted log's files can take a long time. Meanwhile, it must be possible to delete and truncate other
 // logs.
 func TestLogsCanChangeWhileFilesAreRemoved(t *testing.T) {
 	_, fs, d, deleted := newFilledLog(t, smallSegments(), 60)

@@ -2,10 +2,10 @@ package storage
 
 import "sync/atomic"
 
-// ring remembers the positions of the last batches in the active segment. Readers near the end of the log find
-// their batch here, without the index and without reading the file. The writer adds entries and readers search
-// them without locks. A reader checks afterwards whether the writer has overwritten the entries that it used,
-// and falls back to the index if so.
+// ring caches the positions of the most recent batches in the active segment, so that readers near the end of the log
+// can locate a batch without consulting the index or reading the file. The writer adds entries and readers search them
+// without locks. After a search, the reader checks whether the writer has overwritten the entries it used, and falls
+// back to the index if so.
 type ring struct {
 	added atomic.Int64 // batches added so far; batch n is in slot n modulo the length
 	slots []ringSlot
@@ -22,7 +22,7 @@ const (
 
 func newRing(size int) *ring { return &ring{slots: make([]ringSlot, size)} }
 
-// add adds a batch, and returns the ring to use from now on: a larger one if this one was full and may grow.
+// add adds a batch and returns the ring to use from now on: r, or a larger copy if r is full and below maxRingSize.
 func (r *ring) add(base, last, position int64) *ring {
 	n := r.added.Load()
 	size := int64(len(r.slots))
@@ -45,8 +45,8 @@ func (s *ringSlot) set(base, last, position int64) {
 	s.position.Store(position)
 }
 
-// window returns the numbers of the batches that a reader may use. It leaves out the oldest quarter, which the writer
-// may be about to overwrite.
+// window returns the range [low, high) of batch numbers that a reader may use. It excludes the oldest quarter, which
+// the writer may be about to overwrite.
 func (r *ring) window() (low, high int64) {
 	high = r.added.Load()
 	size := int64(len(r.slots))
@@ -56,7 +56,7 @@ func (r *ring) window() (low, high int64) {
 	return high - size + size/4, high
 }
 
-// intact reports whether the ring still has the entries of the batch with number low and of all later ones.
+// intact reports whether the entries numbered low and above are still in the ring.
 func (r *ring) intact(low int64) bool { return r.added.Load()-int64(len(r.slots)) < low }
 
 // batchStart is where a batch begins. At the end of a segment, position is the segment's size and base is the lowest
@@ -66,8 +66,8 @@ type batchStart struct {
 	base     int64
 }
 
-// findBatch returns the first batch whose last offset is at or above an offset. ok is false if the ring does not reach
-// back far enough, or has no such batch.
+// findBatch returns the first batch whose last offset is at or above the given offset. ok is false if the ring does not
+// reach back far enough, or has no such batch.
 func (r *ring) findBatch(offset int64) (s batchStart, ok bool) {
 	low, high := r.window()
 	first, end := low, high
@@ -84,14 +84,14 @@ func (r *ring) findBatch(offset int64) (s batchStart, ok bool) {
 	}
 	slot := &r.slots[low%int64(len(r.slots))]
 	s = batchStart{slot.position.Load(), slot.base.Load()}
-	// A batch before the first known one might hold the offset too, unless the known one is the first in the segment.
+	// An earlier batch outside the window might contain the offset, unless this batch is the first in the segment.
 	if low == first && s.position != 0 && s.base > offset {
 		return batchStart{}, false
 	}
 	return s, r.intact(first)
 }
 
-// lastBatchAt returns the last batch that starts at or before a position.
+// lastBatchAt returns the last batch that starts at or before the given position.
 func (r *ring) lastBatchAt(position int64) (s batchStart, ok bool) {
 	low, high := r.window()
 	first := low

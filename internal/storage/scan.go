@@ -9,8 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// scan reads and checks a segment's batches, starting at a position. It updates the producer state with the batches
-// from the offset producersFrom on. It returns the offset after the last valid batch.
+// scan reads and checks a segment's batches, starting at the given position. Batches at or after producersFrom are also
+// applied to the producer state. It returns the offset after the last valid batch.
 func (r *recovery) scan(s *segment, file vfs.File, position, end, producersFrom int64) (int64, error) {
 	l := r.log
 	w := newScanner(file, position, s.size.Load())
@@ -85,7 +85,7 @@ func (r *recovery) checkNext(w *walker, s *segment, end int64) (b record.Batch, 
 }
 
 // invalidBatch handles the first invalid batch of a segment. If the batch is below r.promised, durable data is lost:
-// the log is damaged, and its files are not changed. Otherwise, the rest of the segment is cut off. If the rest
+// the log is damaged, and its files are not changed. Otherwise, the segment is truncated there. If the removed tail
 // contains valid batches, a copy of it is kept for inspection.
 func (r *recovery) invalidBatch(s *segment, file vfs.File, position, end int64, reason string) error {
 	l := r.log

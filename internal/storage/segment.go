@@ -19,17 +19,17 @@ const (
 	cleanedSuffix  = ".cleaned"
 	swapSuffix     = ".swap"
 
-	indexFlushBytes  = 4 << 20   // how often the index of the active segment is written, in bytes of log
-	writebackBytes   = 512 << 10 // how often the kernel is asked to start writing the log to disk, in bytes of log
-	reserveThreshold = 1 << 20   // segments of at least this size reserve disk space ahead
-	maxReserve       = 16 << 20  // the largest reservation at a time
+	indexFlushBytes  = 4 << 20   // bytes appended between writes of the active segment's index
+	writebackBytes   = 512 << 10 // bytes appended between requests to start kernel writeback
+	reserveThreshold = 1 << 20   // segments of at least this size preallocate disk space
+	maxReserve       = 16 << 20  // maximum size of a single preallocation
 )
 
 var errRetired = errors.New("segment is retired")
 
 // segment is one .log file of a log, with its index. The last segment of a log is active: it receives appends. The
-// others are sealed. Compaction does not change them, but replaces them with new segments and files. A truncation also
-// creates a new segment, which continues to use the truncated file.
+// others are sealed. Compaction never modifies a sealed segment; it replaces it with a new segment and new files. A
+// truncation also creates a new segment, which continues to use the truncated file.
 type segment struct {
 	fs    vfs.FS
 	cache *indexCache
@@ -39,23 +39,23 @@ type segment struct {
 	size  atomic.Int64             // readers may read up to here
 	file  atomic.Pointer[openFile] // nil if it is not open
 	used  atomic.Bool              // the file was used since the last search for idle files
-	index atomic.Pointer[index]    // nil if it is on disk only
-	// The index of aborted transactions; see transactions.go. The file exists only if there are any.
+	index atomic.Pointer[index]    // nil if it is not loaded
+	// The index of aborted transactions; see transactions.go. The file exists only if it has entries.
 	aborted     atomic.Pointer[openFile] // nil if it is not open
 	abortedSize atomic.Int64
-	tail        atomic.Pointer[ring] // the positions of the last batches; nil if the segment is sealed
+	tail        atomic.Pointer[ring] // the positions of the latest batches; nil if the segment is sealed
 
 	indexUsed atomic.Bool // the index was used since the cache last checked it
 	// Guarded by indexCache.mu.
-	cached   *list.Element // the entry for the index in the cache, or nil
-	uncached bool          // the segment no longer belongs to its log, and gets no new entry
+	cached   *list.Element // this segment's entry in the index cache, or nil
+	uncached bool          // the segment no longer belongs to its log and must not be cached again
 
-	mu      sync.Mutex // guards the field below, and opening the file and the index
+	mu      sync.Mutex // guards retired; also held while opening files and loading the index
 	retired bool
 
 	timesKnown atomic.Bool  // maxTime and maxLast are set; if not, largestTime reads them from the files
 	maxTime    atomic.Int64 // the largest timestamp, or -1
-	maxLast    atomic.Int64 // the last offset of the batch with this timestamp
+	maxLast    atomic.Int64 // the last offset of the batch with that timestamp
 
 	// Guarded by the partition's mutex, and used only while the segment is active.
 	sinceIndex     int64 // bytes since the last index entry
@@ -63,10 +63,10 @@ type segment struct {
 	createdMs      int64
 	jitterMs       int64
 	reserved       int64 // bytes of the file that have disk space reserved
-	writebackEnd   int64 // the kernel has been asked to write the file to disk up to here
-	indexWritten   int64 // index entries that are in the index files
+	writebackEnd   int64 // writeback has been requested up to this position
+	indexWritten   int64 // number of entries written to the index files
 	timesWritten   int64 // size of the .timeindex file
-	indexedSize    int64 // size of the log when the index files were written
+	indexedSize    int64 // size of the log when the index files were last written
 }
 
 type openFile struct{ vfs.File }
@@ -82,7 +82,7 @@ func newSegment(fs vfs.FS, cache *indexCache, dir string, base int64) *segment {
 	return s
 }
 
-// acquire returns the segment's file, and opens it if necessary. The caller must release it.
+// acquire returns the segment's file, opening it if necessary. The caller must release the file.
 func (s *segment) acquire() (vfs.File, error) {
 	if !s.used.Load() {
 		s.used.Store(true)
@@ -90,7 +90,7 @@ func (s *segment) acquire() (vfs.File, error) {
 	return s.open(&s.file, logSuffix)
 }
 
-// open returns one of the segment's files with an additional reference, and opens it if necessary.
+// open returns one of the segment's files with an additional reference, opening it if necessary.
 func (s *segment) open(slot *atomic.Pointer[openFile], suffix string) (vfs.File, error) {
 	if f := slot.Load(); f != nil && f.Retain() {
 		return f.File, nil
@@ -115,7 +115,7 @@ func (s *segment) open(slot *atomic.Pointer[openFile], suffix string) (vfs.File,
 	return f.File, nil
 }
 
-// closeFiles closes the segment's files. The caller holds mu.
+// closeFiles closes the segment's files. The caller must hold mu.
 func (s *segment) closeFiles() {
 	for _, slot := range []*atomic.Pointer[openFile]{&s.file, &s.aborted} {
 		if f := slot.Swap(nil); f != nil {
@@ -169,14 +169,15 @@ func (s *segment) indexBatch(b record.Batch, position, size, interval int64) {
 	}
 }
 
-// fits reports whether a batch may be appended to a segment that holds size bytes. last is the batch's last offset, and
-// bytes its length.
+// fits reports whether a batch with the given last offset and length in bytes may be appended to a segment of the given
+// size.
 func (s *segment) fits(last, bytes, size int64, o *Options) bool {
 	return size == 0 || size+bytes <= o.SegmentBytes && size+bytes <= math.MaxInt32 && last-s.base <= math.MaxInt32 &&
 		s.index.Load().len()*indexEntrySize < o.IndexBytes
 }
 
-// maintain does the regular work for a growing segment: it reserves disk space, starts writeback, and writes the index.
+// maintain performs periodic upkeep on a growing segment: it reserves disk space, starts writeback, and writes the
+// index.
 func (s *segment) maintain(file vfs.File, size int64, o *Options) error {
 	if s.reserved < size {
 		s.reserved = size
@@ -186,7 +187,7 @@ func (s *segment) maintain(file vfs.File, size int64, o *Options) error {
 		_ = file.Preallocate(0, o.SegmentBytes) // a hint: if there is no space, the write will fail
 		s.reserved = o.SegmentBytes
 	case size >= reserveThreshold && s.reserved-size < reserveThreshold/4 && s.reserved < o.SegmentBytes:
-		// Reserve as much again as the segment already holds, so that small partitions reserve little.
+		// Reserve at most the segment's current size, so that small partitions reserve little.
 		ahead := min(size, maxReserve, o.SegmentBytes-s.reserved)
 		_ = file.Preallocate(s.reserved, ahead)
 		s.reserved += ahead
@@ -221,7 +222,7 @@ func (s *segment) writeIndex(size int64) error {
 	return nil
 }
 
-// seal completes the index files, and releases reserved disk space. The last entry of the .timeindex file then has the
+// seal finalizes the index files and releases reserved disk space. The last entry of the .timeindex file then holds the
 // segment's largest timestamp.
 func (s *segment) seal() error {
 	size := s.size.Load()
@@ -270,7 +271,7 @@ func (s *segment) unlink() error {
 	return nil
 }
 
-// trimIndexFiles removes stale entries, which a truncation or crash has left at the end of the index files. The removal
+// trimIndexFiles removes any stale entries that a truncation or crash left at the end of the index files. The removal
 // must be durable: the segment grows again with different batches, and a later crash must not bring back the old
 // entries.
 func (s *segment) trimIndexFiles() error {

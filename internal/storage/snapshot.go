@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// A producer snapshot, <offset>.snapshot, holds the state of the producers as of that offset. Without it, recovery
+// A producer snapshot, <offset>.snapshot, holds the producer state as of that offset. Without it, recovery
 // would read the whole log to rebuild the state. The format is Kafka's, with big-endian integers:
 //
 //	version  int16   1
@@ -24,18 +24,19 @@ import (
 //	          coordinatorEpoch int32, currentTxnFirstOffset int64 }
 //
 // Kafka stores only the last batch of each producer. Gregor stores up to producerWindow batches, so that a restarted
-// broker recognizes when one of them is sent again, instead of rejecting it as out of order. The batches before the
-// last one are at the end of the file, where Kafka does not look:
+// broker recognizes a retry of any of them as a duplicate instead of rejecting it as out of order. The extra batches
+// are stored at the end of the file, where Kafka does not look:
 //
 //	count    int32
 //	count × { producerId int64, lastSequence int32, lastOffset int64, offsetDelta int32, timestamp int64 }   oldest first
 //
-// The files are not synced. If one is torn, its checksum is wrong, and recovery uses an older one or reads the log.
+// The files are not synced. A torn snapshot fails its checksum, and recovery falls back to an older snapshot or to
+// reading the log.
 const (
 	snapshotVersion    = 1
 	snapshotHeader     = 6
 	snapshotEntrySize  = 46
-	snapshotEarlier    = 32 // size of the entry for a batch before the last one
+	snapshotEarlier    = 32 // size of the entry for one of the extra batches
 	snapshotEveryBytes = 16 << 20
 )
 
@@ -167,19 +168,19 @@ func (l *Log) writeSnapshot(end int64) error {
 	return l.pruneSnapshots()
 }
 
-// snapshotIfDue writes a snapshot after every snapshotEveryBytes of log, which bounds how much recovery has to read for
-// the producers.
+// snapshotIfDue writes a snapshot after every snapshotEveryBytes appended, which bounds how much of the log recovery
+// must read to rebuild the producer state.
 func (l *Log) snapshotIfDue() {
 	if l.sinceSnapshot < snapshotEveryBytes {
 		return
 	}
 	if err := l.writeSnapshot(l.end.Load()); err != nil {
-		l.dir.health.diskError(err) // not an error of the append: the batches are in the log
+		l.dir.health.diskError(err) // the append itself succeeded: the batches are in the log
 	}
 }
 
 // pruneSnapshots removes snapshots that are no longer useful. It keeps the last two, and those at the start of a
-// segment, which truncations use. Of the ones at or below the log start offset, it keeps only the last.
+// segment, which truncations use. Of the snapshots at or below the log start offset, it keeps only the last.
 func (l *Log) pruneSnapshots() error {
 	list := l.list()
 	start := l.logStart.Load()
@@ -204,8 +205,8 @@ func (l *Log) pruneSnapshots() error {
 	return nil
 }
 
-// dropSnapshotsAfter removes the snapshots for offsets above end, which is the new end of the log. The caller syncs the
-// directory.
+// dropSnapshotsAfter removes the snapshots for offsets above end, which is the new end of the log. The caller must sync
+// the directory.
 func (l *Log) dropSnapshotsAfter(end int64) error {
 	for _, offset := range slices.Backward(l.snapshots) {
 		if offset <= end {
@@ -219,8 +220,8 @@ func (l *Log) dropSnapshotsAfter(end int64) error {
 	return nil
 }
 
-// loadSnapshot returns the newest usable snapshot at or below an offset, and the offset that it is for. Without one, it
-// returns an empty state and the first offset of the log.
+// loadSnapshot returns the newest usable snapshot at or below the given offset, along with the snapshot's offset. If
+// there is none, it returns an empty state and the log's first offset.
 func (l *Log) loadSnapshot(most int64) (*producers, int64, error) {
 	for _, offset := range slices.Backward(l.snapshots) {
 		if offset > most {
@@ -233,7 +234,8 @@ func (l *Log) loadSnapshot(most int64) (*producers, int64, error) {
 		if p, err := decodeProducers(data); err == nil {
 			return p, offset, nil
 		}
-		l.dir.logger.Warn("producer snapshot is missing or damaged; using an older one or the log", "partition", l.tp.String(), "offset", offset)
+		l.dir.logger.Warn("producer snapshot is missing or damaged; using an older snapshot or rebuilding from the log",
+			"partition", l.tp.String(), "offset", offset)
 	}
 	return newProducers(), l.list()[0].base, nil
 }

@@ -1,21 +1,21 @@
-// Package storage stores the logs of partitions on local disk, in Kafka's file formats. It appends, reads, flushes,
+// Package storage stores partition logs on local disk, in Kafka's file formats. It appends, reads, flushes,
 // truncates, compacts and deletes record batches, and recovers logs after a crash.
 //
 // Data that it has reported as durable survives a power cut. A reopened log always contains a prefix of the appended
 // batches. Readers never wait for the writer. After a failed write or sync, the log directory stays offline until the
-// process restarts, because the operating system may have lost data that it reports as written. A full disk is only
-// temporary: appends fail until there is space again.
+// process restarts, because the operating system may have lost data that it reported as written. A full disk is treated
+// as temporary: appends fail until there is space again.
 //
-// Package replica is the main caller. It has a mutex for each partition, and holds it while it writes to the Log.
+// Package replica is the main caller. It keeps a mutex for each partition and holds it while writing to the Log.
 // Functions that need the mutex say so. All others may be called from any goroutine.
 //
-// The package does not replicate logs, validate records or read topic configs. Callers have to run retention,
-// compaction and checkpoints regularly. DESIGN.md explains how the package works.
+// The package does not replicate logs, validate records or read topic configs. Callers must run retention, compaction
+// and checkpoints periodically. DESIGN.md explains how the package works.
 package storage
 
 import "math"
 
-// Options configures a log. The names and meanings are those of Kafka's topic configs. A value is never changed in
+// Options configures a log. The names and meanings match Kafka's topic configs. An Options value is never modified in
 // place: Log.SetOptions replaces it.
 type Options struct {
 	SegmentBytes       int64
@@ -24,11 +24,11 @@ type Options struct {
 	IndexIntervalBytes int64
 	IndexBytes         int64
 
-	Delete         bool  // cleanup.policy has "delete"
+	Delete         bool  // cleanup.policy includes "delete"
 	RetentionMs    int64 // -1 means no limit
 	RetentionBytes int64 // -1 means no limit
 
-	Compact                bool // cleanup.policy has "compact"
+	Compact                bool // cleanup.policy includes "compact"
 	DeleteRetentionMs      int64
 	MinCompactionLagMs     int64
 	MaxCompactionLagMs     int64

@@ -2,27 +2,27 @@ package storage
 
 import "time"
 
-// syncCosts decides which appends go to the journal, from the times that earlier syncs took. An append that goes to the
-// journal is written twice, but saves the sync of its log's file for now.
+// syncCosts decides which appends go to the journal, based on how long earlier syncs took. A journaled append is
+// written twice, but lets the flusher defer syncing the log's own file.
 type syncCosts struct {
 	perFile float64 // ns to sync a file with little data
 	perByte float64 // ns to write a byte to disk
 }
 
 const (
-	// perFile is measured with groups that have at most fewBytes for each file, and perByte with groups that have at
-	// least manyBytes in total.
+	// perFile is sampled from groups that average at most fewBytes per file, and perByte from groups that total at
+	// least manyBytes.
 	fewBytes  = 16 << 10
 	manyBytes = 256 << 10
-	// The second write may cost at most 1/costShare of a sync. It also uses memory bandwidth and the disk's cache, which
-	// the measured times do not show.
+	// The second write may cost at most 1/costShare of a sync. It also consumes memory bandwidth and disk cache, which
+	// the timings do not reflect.
 	costShare = 8
 	// journalLimit returns a size within these bounds.
 	minJournalLimit = 4 << 10
 	maxJournalLimit = 32 << 10
 )
 
-// journalLimit returns the size up to which the new records of a log go to the journal.
+// journalLimit returns how many bytes of new records a log may have for the flusher to write them to the journal.
 func (c *syncCosts) journalLimit() int {
 	if c.perByte == 0 || c.perFile == 0 {
 		return maxJournalLimit

@@ -17,8 +17,8 @@ type TimestampOffset struct {
 
 var errFound = errors.New("found")
 
-// OffsetForTimestamp returns the first record whose timestamp is at least ms. It ignores records at or after the offset
-// limit.
+// OffsetForTimestamp returns the first record whose timestamp is at least ms. It ignores records with offsets at or
+// above limit.
 func (l *Log) OffsetForTimestamp(ms, limit int64) (found TimestampOffset, ok bool, err error) {
 	if err := l.usable(); err != nil {
 		return found, false, err
@@ -91,14 +91,14 @@ func (l *Log) searchTime(s *segment, ms, start, limit int64) (found TimestampOff
 	}
 }
 
-// undecodable reports whether an error means that a batch's records cannot be decoded although its CRC is correct. The
-// broker stores most compressed batches without decoding them, so the producer has caused this error, not the disk.
+// undecodable reports whether an error means that a batch's records cannot be decoded even though its CRC is correct.
+// The broker stores most compressed batches without decoding them, so the fault lies with the producer, not the disk.
 func undecodable(err error) bool {
 	return errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrTooLarge)
 }
 
-// firstRecord returns the first record of a batch for which match returns true. It ignores records at or after the
-// offset limit. A batch that cannot be decoded counts as a single record.
+// firstRecord returns the first record of a batch for which match returns true. It ignores records with offsets at or
+// above limit. A batch that cannot be decoded counts as a single record.
 func (l *Log) firstRecord(b record.Batch, limit int64, match func(record.Record) bool) (found TimestampOffset, ok bool, err error) {
 	err = b.Records(l.decompression(), func(r record.Record) error {
 		if r.Offset < limit && match(r) {
@@ -122,7 +122,7 @@ func (l *Log) decompression() record.Decompression {
 	return record.DecompressionFor(int(l.Options().MaxMessageBytes), l.dir.decompression)
 }
 
-// MaxTimestamp returns the first record with the largest timestamp. It ignores records at or after the offset limit.
+// MaxTimestamp returns the first record with the largest timestamp. It ignores records with offsets at or above limit.
 func (l *Log) MaxTimestamp(limit int64) (found TimestampOffset, ok bool, err error) {
 	if err := l.usable(); err != nil {
 		return found, false, err
@@ -150,8 +150,8 @@ func (l *Log) MaxTimestamp(limit int64) (found TimestampOffset, ok bool, err err
 	return l.OffsetForTimestamp(largest, limit)
 }
 
-// largestTimeBelow returns the largest timestamp of the segment's records below limit. whole means that all its records
-// are below limit.
+// largestTimeBelow returns the largest timestamp among the segment's records with offsets below limit. Callers pass
+// whole=true if they know that the entire segment is below limit.
 func (l *Log) largestTimeBelow(s *segment, limit int64, whole bool) (int64, error) {
 	file, err := s.acquire()
 	if err != nil {
@@ -192,8 +192,8 @@ func (l *Log) largestTimeBelow(s *segment, limit int64, whole bool) (int64, erro
 	}
 }
 
-// largestTime returns the largest timestamp of a segment. If the timestamp is not in memory yet, largestTime finds it
-// with the last index entry and the few batches after it.
+// largestTime returns the largest timestamp in a segment. If it is not cached yet, largestTime computes it from the
+// last index entry and the few batches that follow.
 func (s *segment) largestTime(file vfs.File, size int64) (int64, error) {
 	if s.timesKnown.Load() {
 		return s.maxTime.Load(), nil
@@ -203,7 +203,7 @@ func (s *segment) largestTime(file vfs.File, size int64) (int64, error) {
 		return -1, err
 	}
 	if n := x.len(); n > 0 {
-		// The entry may be stale, so compare it with the log.
+		// The entry may be stale, so verify it against the log.
 		e := x.at(n - 1)
 		at, err := lastOffsetAt(file, int64(e.position), size)
 		if err != nil && !errors.Is(err, errCorruptLog) {

@@ -16,27 +16,27 @@ import (
 
 // Transactions (KIP-98)
 //
-// A transaction begins in a partition with the first transactional batch of a producer, and ends with a marker: a
+// A transaction begins in a partition with a producer's first transactional batch, and ends with a marker: a
 // control batch that says whether it was committed. The broker writes the records of open transactions to the log like
-// all other records. Consumers with isolation.level=read_committed must not see them before the marker is below the
+// all other records. Consumers with isolation.level=read_committed must not see them until the marker is below the
 // high watermark. If the transaction was aborted, these consumers must never see them. Two things make that possible:
 //
 //   - Such consumers read only below the first unstable offset. This is the lowest offset of all transactions that are
 //     open, or whose marker is not below the high watermark.
-//   - With the records, they get a list of the aborted transactions that the records may belong to. They skip the
-//     records of these transactions.
+//   - Along with the records, they receive a list of the aborted transactions that the records may belong to, and
+//     skip the records of those transactions.
 //
-// The list comes from the .txnindex files of the segments that contain the abort markers. The entries have Kafka's
+// The list comes from the .txnindex files of the segments that contain the abort markers. The entries use Kafka's
 // format, with big-endian integers:
 //
 //	version int16 0, producerId int64, firstOffset int64, lastOffset int64, lastStableOffset int64
 //
 // lastOffset is the offset of the marker. lastStableOffset is the lowest offset of the transactions that were still
 // open after the marker, or the offset after the marker if there were none. If it is at or above the end of the range
-// that a consumer reads, later entries do not concern this range.
+// that a consumer reads, later entries are irrelevant to that range.
 //
-// An entry is written before its marker. The flusher syncs the file together with the segment. Recovery writes the
-// entries of all markers above the recovery point again.
+// An entry is written before its marker. The flusher syncs the file together with the segment. Recovery rewrites the
+// entries for all markers above the recovery point.
 
 const (
 	abortedSuffix    = ".txnindex"
@@ -48,7 +48,7 @@ type endedTransaction struct {
 	producer      int64
 	first, marker int64
 	aborted       bool
-	stable        int64 // the lastStableOffset of its entry
+	stable        int64 // lastStableOffset in its .txnindex entry
 }
 
 // AbortedTransaction is the producer id and first offset of an aborted transaction.
@@ -57,8 +57,8 @@ type AbortedTransaction struct {
 	FirstOffset int64
 }
 
-// checkMarker returns an error if a marker must not be written. version is the transaction version of the producer's
-// client. With version 2 (KIP-890), each marker has a higher epoch than the records of its transaction.
+// checkMarker returns an error if a marker must not be written. version is the transaction version that the producer
+// uses. With version 2 (KIP-890), each marker has a higher epoch than the records of its transaction.
 func (p *producers) checkMarker(b record.Batch, version int8) kafka.ErrorCode {
 	s, epoch := p.byID[b.Producer().ID], b.Producer().Epoch
 	marker, ok := b.Marker()
@@ -75,7 +75,7 @@ func (p *producers) checkMarker(b record.Batch, version int8) kafka.ErrorCode {
 	return kafka.None
 }
 
-// endTransaction applies a marker to the state of its producer. ok is false if the producer has no open transaction, or
+// endTransaction applies a marker to its producer's state. ok is false if the producer has no open transaction, or
 // the marker is invalid.
 func (p *producers) endTransaction(s *producerState, b record.Batch) (ended endedTransaction, ok bool) {
 	marker, valid := b.Marker()
@@ -95,7 +95,8 @@ func (p *producers) endTransaction(s *producerState, b record.Batch) (ended ende
 	return ended, true
 }
 
-// setFirstOffset sets the first offset of the producer's open transaction. -1 means that it has none.
+// setFirstOffset sets the first offset of the producer's open transaction. A value of -1 means that no transaction is
+// open.
 func (p *producers) setFirstOffset(s *producerState, first int64) {
 	if i, found := slices.BinarySearch(p.open, s.txnFirstOffset); found {
 		p.open = slices.Delete(p.open, i, i+1)
@@ -125,16 +126,16 @@ func (p *producers) firstUnstable(highWatermark int64) int64 {
 // math.MaxInt64 if there is none. It is never below the log start offset, even if the beginning of an open transaction
 // was deleted.
 //
-// The last stable offset is the lower one of this offset and the high watermark. Callers must load the high watermark
+// The last stable offset is the minimum of this offset and the high watermark. Callers must load the high watermark
 // first. Otherwise they can miss a transaction that begins below it.
 func (l *Log) FirstUnstable() int64 { return max(l.unstable.Load(), l.logStart.Load()) }
 
-// updateUnstable must be called after every change to the producers' transactions, and to the high watermark.
+// updateUnstable must be called after every change to the producers' transactions or the high watermark.
 func (l *Log) updateUnstable() { l.unstable.Store(l.producers.firstUnstable(l.highWatermark.Load())) }
 
-// InTransaction reports whether a transactional batch needs no confirmation by the transaction coordinator: its
-// transaction is already open in this log, or the batch is a duplicate or will be refused. Any other batch opens a
-// transaction, which the coordinator has to confirm first. The caller must hold the partition's mutex.
+// InTransaction reports whether a transactional batch needs no verification by the transaction coordinator: its
+// transaction is already open in this log, or the batch is a duplicate or will be rejected. Any other batch opens a
+// transaction, which the coordinator has to verify first. The caller must hold the partition's mutex.
 func (l *Log) InTransaction(b record.Batch) bool {
 	s := l.producers.byID[b.Producer().ID]
 	if s == nil {
@@ -147,8 +148,8 @@ func (l *Log) InTransaction(b record.Batch) bool {
 	return seen != nil || code != kafka.None
 }
 
-// writeAborted adds an entry to the segment's index of aborted transactions for each transaction in ended that was
-// aborted. If the following write to the log fails, the caller must call undoAborted.
+// writeAborted appends an entry to the segment's aborted transaction index for each of the given transactions that was
+// aborted. If the subsequent write to the log fails, the caller must call undoAborted.
 func (l *Log) writeAborted(s *segment, ended []endedTransaction) error {
 	var entries []byte
 	for i := range ended {
@@ -182,8 +183,8 @@ func (l *Log) writeAborted(s *segment, ended []endedTransaction) error {
 	return nil
 }
 
-// undoAborted truncates the segment's index of aborted transactions to an earlier size, because the markers of the last
-// entries could not be written. If the entries stayed in the file, the next start would read them.
+// undoAborted truncates the segment's aborted transaction index to an earlier size after the corresponding markers
+// could not be written. If the entries stayed in the file, the next start would read them.
 func (l *Log) undoAborted(s *segment, size int64) {
 	if s.abortedSize.Load() == size {
 		return
@@ -198,7 +199,7 @@ func (l *Log) undoAborted(s *segment, size int64) {
 	}
 }
 
-// truncateAborted truncates the segment's index of aborted transactions. The change is durable when it returns.
+// truncateAborted truncates the segment's aborted transaction index. The change is durable when it returns.
 func (s *segment) truncateAborted(file vfs.File, size int64) error {
 	s.abortedSize.Store(size)
 	if err := file.Truncate(size); err != nil {
@@ -220,7 +221,7 @@ func parseAborted(b []byte) endedTransaction {
 	return endedTransaction{producer: field(0), first: field(1), marker: field(2), stable: field(3), aborted: true}
 }
 
-// acquireAborted returns the segment's index of aborted transactions. The caller must release it.
+// acquireAborted returns the segment's aborted transaction index. The caller must release it.
 func (s *segment) acquireAborted() (vfs.File, error) {
 	return s.open(&s.aborted, abortedSuffix)
 }
@@ -235,8 +236,8 @@ func (s *segment) createAborted() (vfs.File, error) {
 	return s.acquireAborted()
 }
 
-// findAborted visits the entries whose markers are at or after an offset, until visit returns false. If visit never
-// does, more is true: the caller should continue with the next segment.
+// findAborted calls visit for each entry whose marker is at or after the given offset, until visit returns false. If
+// visit never returns false, more is true and the caller should continue with the next segment.
 func (s *segment) findAborted(from int64, visit func(endedTransaction) bool) (more bool, err error) {
 	count := int(s.abortedSize.Load() / abortedEntrySize)
 	if count == 0 {
@@ -287,12 +288,12 @@ func (l *Log) ReadCommitted(from int64, maxBytes int, limit int64, atLeastOne bo
 		if l.segments.Load() == segments {
 			return Range{}, nil, l.unreadable((*segments)[findSegment(*segments, from)], err)
 		}
-		// The list of segments has changed meanwhile. Compaction removes aborted records together with their entries,
+		// The segment list changed in the meantime. Compaction removes aborted records together with their entries,
 		// so both must come from the same list.
 	}
 }
 
-// findAborted returns the aborted transactions with records in a range of offsets.
+// findAborted returns the aborted transactions with records in the offset range [from, to).
 func findAborted(list []*segment, from, to int64) (found []AbortedTransaction, err error) {
 	for i, more := findSegment(list, from), true; i < len(list) && more && err == nil; i++ {
 		more, err = list[i].findAborted(from, func(e endedTransaction) bool {
@@ -305,8 +306,8 @@ func findAborted(list []*segment, from, to int64) (found []AbortedTransaction, e
 	return found, err
 }
 
-// trimAborted removes the entries of markers at or above an offset, because the log will contain other batches there.
-// The removal must be durable: a later crash must not bring the old entries back.
+// trimAborted removes the entries for markers at or above the given offset, because those offsets will be reused for
+// other batches. The removal must be durable: a later crash must not bring the old entries back.
 func (s *segment) trimAborted(end int64) error {
 	file, err := s.acquireAborted()
 	if errors.Is(err, vfs.ErrNotExist) {
@@ -325,7 +326,7 @@ func (s *segment) trimAborted(end int64) error {
 	kept, last := int64(0), s.base-1
 	if _, err := s.findAborted(math.MinInt64, func(e endedTransaction) bool {
 		if e.marker <= last || e.marker >= end || e.first >= e.marker {
-			return false // the marker is above the new end, or the entry is garbage that a crash has left
+			return false // the marker is above the new end, or the entry is garbage left by a crash
 		}
 		kept, last = kept+abortedEntrySize, e.marker
 		return true

@@ -57,12 +57,12 @@ func TestMarkersAndTransactionalBatchesAreChecked(t *testing.T) {
 		version int8
 		want    kafka.ErrorCode
 	}{
-		{"marker of an unknown producer", markerBatch(p(0), true, 5), 2, kafka.None},
+		{"marker from an unknown producer", markerBatch(p(0), true, 5), 2, kafka.None},
 		{"first batch", transactionalBatch(p(1), 0, kv{"k", "v"}), 0, kafka.None},
 		{"plain batch in a transaction", idempotentBatch(1, 1, 1, 1), 0, kafka.InvalidTxnState},
 		{"plain batch with a new epoch in a transaction", idempotentBatch(1, 9, 0, 1), 0, kafka.InvalidTxnState},
-		{"marker of an old epoch", markerBatch(p(0), true, 5), 0, kafka.InvalidProducerEpoch},
-		{"marker of an old coordinator", markerBatch(p(1), true, 4), 0, kafka.TransactionCoordinatorFenced},
+		{"marker with an old epoch", markerBatch(p(0), true, 5), 0, kafka.InvalidProducerEpoch},
+		{"marker from an old coordinator", markerBatch(p(1), true, 4), 0, kafka.TransactionCoordinatorFenced},
 		{"version 2 needs a new epoch", markerBatch(p(1), true, 5), 2, kafka.InvalidProducerEpoch},
 		{"marker with a new epoch", markerBatch(p(2), true, 6), 2, kafka.None},
 		{"repeated marker", markerBatch(p(2), true, 6), 2, kafka.None},
@@ -80,7 +80,7 @@ func TestMarkersAndTransactionalBatchesAreChecked(t *testing.T) {
 	}
 }
 
-// transactionModel contains all batches of a log. From these, it determines what a read_committed consumer must see.
+// transactionModel records every batch in a log, and derives from them what a read_committed consumer must see.
 type transactionModel struct{ batches []modelBatch }
 
 type modelBatch struct {
@@ -91,8 +91,8 @@ type modelBatch struct {
 	commit      bool
 }
 
-// committed returns the offsets of all records that a read_committed consumer must see: those without a transaction and
-// those of committed transactions, up to the first offset of an open transaction.
+// committed returns the offsets of all records that a read_committed consumer must see: non-transactional records and
+// those of committed transactions, up to the start of the first open transaction.
 func (m *transactionModel) committed() (offsets []int64, firstOpen int64) {
 	open := map[int64][]int64{}
 	for _, b := range m.batches {
@@ -159,7 +159,7 @@ func consumeCommitted(t *testing.T, l *Log, limit int64, maxBytes int) (offsets 
 }
 
 // TestReadCommittedMatchesModel runs random transactions with truncations, compactions, restarts and power cuts. All
-// keys differ, so compaction removes only aborted records.
+// keys are distinct, so compaction removes only aborted records.
 func TestReadCommittedMatchesModel(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 1))
@@ -247,7 +247,8 @@ func TestReadCommittedMatchesModel(t *testing.T) {
 			committed = max(committed, l.HighWatermark())
 			want, firstOpen := model.committed()
 			if first := l.FirstUnstable(); first > firstOpen {
-				t.Fatalf("seed %d, step %d, %s: first unstable offset %d, but a transaction is open since %d", seed, step, action, first, firstOpen)
+				t.Fatalf("seed %d, step %d, %s: first unstable offset %d, but an open transaction starts at %d",
+					seed, step, action, first, firstOpen)
 			}
 			if got := consumeCommitted(t, l, min(l.End(), firstOpen), 1+random.IntN(2000)); !slices.Equal(got, want) {
 				t.Fatalf("seed %d, step %d, %s: a read_committed consumer sees %v, want %v", seed, step, action, got, want)
@@ -256,7 +257,7 @@ func TestReadCommittedMatchesModel(t *testing.T) {
 	}
 }
 
-// Compaction removes aborted records at once. It removes a marker delete.retention.ms after the last batch of its
+// Compaction removes aborted records immediately. It removes a marker delete.retention.ms after the last batch of its
 // transaction is gone.
 func TestCompactionRemovesTransactions(t *testing.T) {
 	o := smallSegments()
@@ -274,7 +275,7 @@ func TestCompactionRemovesTransactions(t *testing.T) {
 		want string
 	}{
 		{expired - 1, "1 2 3 4 5 6"}, // batch 2 is empty: its producer may still need the sequence number
-		{expired, "1 3 4 5 6 7"},     // nothing needs marker 4 any more, so delete.retention.ms begins
+		{expired, "1 3 4 5 6 7"},     // nothing needs marker 4 anymore, so its delete.retention.ms starts
 		{expired + 1000, "1 3 5 6 7 8"},
 	} {
 		mustAppend(t, l, 0, batch(1, kv{fmt.Sprint(i), ""})) // something to compact
@@ -294,12 +295,12 @@ func TestCompactionRemovesTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprint(left); got != "["+run.want+"]" {
-			t.Errorf("run %d: the log has the batches that end at %s, want %s", i, got, run.want)
+			t.Errorf("run %d: the remaining batches end at %s, want %s", i, got, run.want)
 		}
 	}
 }
 
-// The index of aborted transactions is written before the markers. If the disk is full, the file must not keep entries
+// The aborted transaction index is written before the markers. If the disk is full, the file must not keep entries
 // for markers that are not in the log, because the next start would read them.
 func TestFullDiskLeavesNoIndexEntriesWithoutMarkers(t *testing.T) {
 	for _, file := range []string{"*.log", "*.txnindex"} {
@@ -342,9 +343,9 @@ func TestLastStableOffsetIsNotBelowLogStart(t *testing.T) {
 	}
 }
 
-// If the map of keys is full, compaction rewrites a whole segment, but compacts only its beginning. Consumers must not see
-// aborted records in the rest of the segment, not even after a crash.
-func TestFullMapOfKeysDoesNotRevealAbortedRecords(t *testing.T) {
+// If the offset map fills up, compaction rewrites a whole segment but compacts only the first part of it. Consumers
+// must not see aborted records in the rest of the segment, even after a crash.
+func TestFullOffsetMapDoesNotRevealAbortedRecords(t *testing.T) {
 	o := DefaultOptions()
 	o.Compact, o.Delete = true, false
 	rt, fs, _, l := newLog(t, o)

@@ -10,10 +10,10 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// Truncate removes everything from a given offset on: the batches that contain this offset or a higher one, and the
-// leader epochs that start there or later. If the offset is below the log start offset, the log becomes empty and
+// Truncate removes everything at and after the given offset: the batches that contain that offset or a higher one, and
+// the leader epochs that start there or later. If the offset is below the log start offset, the log becomes empty and
 // starts at the given offset. The change is durable when Truncate returns. It returns the new log end offset, which may
-// be lower than the given one. The caller must hold the partition's mutex.
+// be lower than requested. The caller must hold the partition's mutex.
 func (l *Log) Truncate(to int64) (end int64, err error) {
 	if err := l.usable(); err != nil {
 		return l.end.Load(), err
@@ -46,8 +46,8 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 	if err := l.lowerRecoveryPoint(end); err != nil {
 		return l.end.Load(), err
 	}
-	// From here on, an error leaves the log half truncated. So it takes the directory offline, even if the disk is only
-	// full.
+	// From here on, an error leaves the log partially truncated, so any error takes the directory offline, even a full
+	// disk.
 	fresh := newSegment(l.dir.fs, l.dir.indexes, l.path, old.base)
 	err = l.truncateList(list, i, fresh, end)
 	if err == nil {
@@ -69,9 +69,9 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 	return end, nil
 }
 
-// lowerRecoveryPoint prepares a truncation. It lowers the log's durable end to an offset, in memory and in the
-// checkpoint files, and makes the flusher skip the log until resumeFlushing. If the files kept the old recovery point,
-// a crash after the truncation would look like data loss.
+// lowerRecoveryPoint prepares for a truncation. It lowers the log's durable offset to the given value, both in memory
+// and in the checkpoint files, and makes the flusher skip the log until resumeFlushing. If the files kept the old
+// recovery point, a crash after the truncation would look like data loss.
 func (l *Log) lowerRecoveryPoint(to int64) error {
 	l.mu.Lock()
 	l.truncating = true
@@ -88,7 +88,7 @@ func (l *Log) lowerRecoveryPoint(to int64) error {
 	}
 
 	d := l.dir
-	d.checkpoints.writing.Lock() // wait for a checkpoint in progress, which may have read the old durable end
+	d.checkpoints.writing.Lock() // wait for a checkpoint in progress, which may have read the old durable offset
 	defer d.checkpoints.writing.Unlock()
 	if l.checkpointed.Load() <= to && start <= to {
 		return nil
@@ -103,7 +103,7 @@ func (l *Log) resumeFlushing() {
 	l.dir.Flush(l)
 }
 
-// truncateList replaces segment i with fresh and removes all segments after it. It starts with the last one, so that a
+// truncateList replaces list[i] with the fresh segment and removes all later segments, last to first, so that a
 // crash never leaves a gap. Until the next append, readers of the old segment i see its old bytes or the end of the
 // file.
 func (l *Log) truncateList(list []*segment, i int, fresh *segment, end int64) error {
@@ -139,7 +139,7 @@ func (l *Log) truncateList(list []*segment, i int, fresh *segment, end int64) er
 }
 
 // loadTruncated makes a truncated segment the active one, and restores the producer state and leader epochs as of the
-// new end. known is the segment's index before the truncation.
+// new end. The known argument is the segment's index from before the truncation.
 func (l *Log) loadTruncated(s *segment, known *index, size, end int64) error {
 	nowMs := l.dir.runtime.Now().UnixMilli()
 	s.index.Store(known.prefix(size))
@@ -211,7 +211,7 @@ func (l *Log) reloadProducers(end int64) error {
 	return err
 }
 
-// TruncateFullyAndStartAt removes all records and continues with an empty log at an offset. The caller must hold
+// TruncateFullyAndStartAt removes all records and restarts the log at the given offset. The caller must hold
 // the partition's mutex.
 func (l *Log) TruncateFullyAndStartAt(at int64) error {
 	if err := l.usable(); err != nil {
@@ -232,15 +232,15 @@ func (l *Log) TruncateFullyAndStartAt(at int64) error {
 	return nil
 }
 
-// removeDropped removes the segments that retention has dropped, instead of waiting for RemoveDeleted. Otherwise, they
-// would be the only ones left if the power fails during a full truncation.
+// removeDropped immediately removes the segments that retention has dropped, instead of waiting for RemoveDeleted.
+// Otherwise, they could be the only segments left after a power cut during a full truncation.
 func (l *Log) removeDropped() (err error) {
 	names := l.dir.deletions.cancel(l.path + "/")
 	if len(names) == 0 {
 		return nil
 	}
 	defer func() {
-		if err != nil { // for example because the disk is full: RemoveDeleted tries again
+		if err != nil { // for example, the disk is full; RemoveDeleted will retry
 			for _, name := range names {
 				l.dir.deletions.add(deletion{name: name})
 			}

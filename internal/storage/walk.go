@@ -56,13 +56,13 @@ func (w *walker) close() {
 	}
 }
 
-// read returns the next n bytes without advancing. It returns io.EOF if the file is shorter.
+// read returns the next n bytes without advancing. It returns io.EOF if fewer than n bytes remain.
 func (w *walker) read(n int) ([]byte, error) {
 	if at := w.position - w.start; at >= 0 && at+int64(n) <= int64(w.filled) {
 		return w.buffer[at : at+int64(n)], nil
 	}
 	if n > len(w.buffer) {
-		w.close() // returns the buffer to its pool; the larger one has no pool
+		w.close() // returns the buffer to its pool; the larger buffer is not pooled
 		w.buffer = make([]byte, n+walkBufferSize)
 	}
 	w.start, w.filled = w.position, 0
@@ -81,8 +81,9 @@ func (w *walker) read(n int) ([]byte, error) {
 	return nil, err
 }
 
-// peek returns the header of the next batch. It is valid until the walker reads again. Control batches are small, so
-// peek returns them completely. It returns io.EOF at the end, and errCorruptLog if the next bytes cannot be a batch.
+// peek returns the header of the next batch. The result is valid until the walker's next read. Control batches are
+// small, so peek returns them in full. It returns io.EOF at the end, and errCorruptLog if the next bytes cannot be a
+// batch.
 func (w *walker) peek() (record.Batch, error) {
 	if w.position >= w.size {
 		return nil, io.EOF
@@ -116,7 +117,7 @@ func (w *walker) readBatch(header record.Batch) (record.Batch, error) {
 // skip advances to the next batch.
 func (w *walker) skip(b record.Batch) { w.position += b.Size() }
 
-// plausible reports whether a header can be that of a batch. It checks only the header's own fields.
+// plausible reports whether b looks like a valid batch header. It checks only the header's own fields.
 func plausible(b record.Batch) bool {
 	return b.Magic() == record.Magic && b.Size() >= record.HeaderSize && b.LastOffsetDelta() >= 0 &&
 		b.BaseOffset() >= 0 && b.Count() >= 0

@@ -5,9 +5,9 @@ import (
 	"sort"
 )
 
-// Crash returns the file system as a power cut at this moment could leave it. Everything that was synced is there. For
-// each file and directory, the generator random decides whether none, all, the first few or an arbitrary selection of
-// the unsynced changes reached the disk, and whether a write was torn. The Memory itself does not change.
+// Crash returns a copy of the file system as a power cut at this moment might leave it. Everything that was synced
+// survives. For each file and directory, Crash chooses at random whether none, all, a prefix or an arbitrary subset of
+// the unsynced changes reached the disk, and whether a write was torn. It does not modify m.
 func (m *Memory) Crash(random *rand.Rand) *Memory {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -38,8 +38,8 @@ func (n *node) clone() *node {
 	return dir
 }
 
-// afterCrash returns a node as a power cut could leave it. done maps nodes to their results, because two names refer to
-// one node if only half of a rename between directories has reached the disk.
+// afterCrash returns a copy of n as a power cut might leave it. The done map memoizes the results, because two names
+// can refer to the same node if only half of a cross-directory rename reached the disk.
 func (n *node) afterCrash(random *rand.Rand, done map[*node]*node) *node {
 	if s, ok := done[n]; ok {
 		return s
@@ -78,7 +78,7 @@ func (n *node) afterCrash(random *rand.Rand, done map[*node]*node) *node {
 	for name := range names { // any order
 		sorted = append(sorted, name)
 	}
-	sort.Strings(sorted) // so that random numbers are used in the same order each time
+	sort.Strings(sorted) // keeps the result deterministic for a given seed
 	for _, name := range sorted {
 		s := names[name].afterCrash(random, done)
 		dir.entries[name], dir.stableEntries[name] = s, s
@@ -89,7 +89,7 @@ func (n *node) afterCrash(random *rand.Rand, done map[*node]*node) *node {
 // survivors selects the unsynced changes that reached the disk.
 type survivors struct {
 	random *rand.Rand
-	mode   int // what reached the disk: 0 nothing, 1 everything, 2 the first changes, 3 an arbitrary selection
+	mode   int // what reached the disk: 0 nothing, 1 everything, 2 a prefix, 3 an arbitrary subset
 	cut    int // in mode 2, the last change that reached the disk; if it is a write, it may be torn
 }
 

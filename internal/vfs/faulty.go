@@ -8,23 +8,23 @@ import (
 	"time"
 )
 
-// Rule makes calls fail, or delays them. It applies to calls with a certain operation and file name.
+// Rule makes calls fail or delays them. It matches calls by operation and file name.
 type Rule struct {
 	// Op is the operation: one of the values of Change.Op, or "open", "read", "list", "size", "preallocate" or "lock".
 	// An empty string matches all operations.
 	Op string
-	// Name is a pattern for path.Match. It is compared with the last element of the file's path, or, if it contains a
-	// slash, with the whole path. An empty string matches all files.
+	// Name is a pattern for path.Match. It is matched against the last element of the file's path, or, if it contains a
+	// slash, against the whole path. An empty string matches all files.
 	Name string
 	// Skip is the number of matching calls that succeed before the rule applies.
 	Skip int
 	// Times is the number of calls to which the rule then applies; 0 means all.
 	Times int
-	// Delay delays the call.
+	// Delay is how long the call sleeps before it proceeds.
 	Delay time.Duration
 	// Err is the error that the call returns. If it is nil, the call is only delayed.
 	Err error
-	// Partial means that a failing write writes some of its bytes.
+	// Partial makes a failing write store some of its bytes before it returns Err.
 	Partial bool
 
 	seen int
@@ -37,7 +37,7 @@ type Faulty struct {
 	rules []*Rule
 }
 
-// NewFaulty returns a Faulty without rules.
+// NewFaulty returns a Faulty with no rules.
 func NewFaulty(inner FS) *Faulty { return &Faulty{inner: inner} }
 
 // Add adds a rule. If several rules apply to a call, only the one that was added first takes effect.

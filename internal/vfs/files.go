@@ -20,7 +20,7 @@ func ReadFile(fs FS, name string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if size > limit {
-		return nil, pathError("read", name, fmt.Errorf("file has %d bytes, but the limit is %d", size, limit))
+		return nil, pathError("read", name, fmt.Errorf("file size %d exceeds the limit of %d bytes", size, limit))
 	}
 	data := make([]byte, size)
 	n, err := f.ReadAt(data, 0)
@@ -39,14 +39,15 @@ func WriteFile(fs FS, name string, data []byte) error {
 	return fs.SyncDir(path.Dir(name))
 }
 
-// FileContent is a file name with the file's content.
+// FileContent pairs a file name with its contents.
 type FileContent struct {
 	Name string
 	Data []byte
 }
 
-// WriteFiles replaces many files like WriteFile. It syncs the files together, and then their directories, which is much
-// faster than one by one. The names must differ. After an error, each file has either the old or the new content.
+// WriteFiles is like WriteFile for many files. It syncs the files together, and then their directories, which is much
+// faster than syncing them one by one. The names must be distinct. After an error, each file has either the old or the
+// new content.
 func WriteFiles(fs FS, all []FileContent) error {
 	files := make([]File, 0, len(all))
 	var err error
@@ -100,8 +101,8 @@ func writeTemporary(fs FS, name string, data []byte) (File, error) {
 	return f, nil
 }
 
-// ReplaceFile replaces a file atomically. It does not sync the directory, and syncs the file only if sync is true. A
-// file needs no sync if its content is checked when it is read, and can be rebuilt.
+// ReplaceFile replaces a file atomically. It does not sync the directory, and syncs the file only if sync is true.
+// Syncing is unnecessary for files that are validated on read and can be rebuilt.
 func ReplaceFile(fs FS, name string, data []byte, sync bool) error {
 	f, err := writeTemporary(fs, name, data)
 	if err != nil {

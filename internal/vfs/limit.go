@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// openFiles keeps the number of file descriptors in use below a limit. If there are too many, it makes package storage
-// close idle files. Package storage reopens them when it needs them.
+// openFiles keeps the number of file descriptors in use below a limit. When there are too many, it asks the storage
+// package to close idle files, which that package reopens on demand.
 type openFiles struct {
 	total     int64        // how many file descriptors the process can use
 	count     atomic.Int64 // files and connections
@@ -22,8 +22,8 @@ type openFiles struct {
 const defaultMaxOpenFiles = 1024
 
 const (
-	// spareDescriptors is the minimum number of descriptors that files and connections leave to other parts of the
-	// process. If the process can use fewer than 256, they leave a quarter of them.
+	// spareDescriptors is the minimum number of descriptors reserved for uses other than files and connections. If the
+	// process limit is below 256, a quarter of the limit is reserved instead.
 	spareDescriptors = 64
 	// While there are too many open files, closeIdle is called again after minClosePause. If it finds no idle files,
 	// the pause doubles, up to maxClosePause.
@@ -33,10 +33,10 @@ const (
 	maxOpenWait = 5 * time.Second
 )
 
-// OnManyFiles sets the function closeIdle, which closes idle files until the function enough returns true. While the
-// process is short of file descriptors, the file system calls closeIdle, from one goroutine at a time. Files in use
-// cannot be closed, so callers must limit them: OnManyFiles returns how many may be in use at the same time. Only the
-// operating system's file system has a limit.
+// OnManyFiles registers a callback that closes idle files until enough() returns true. The file system invokes it, from
+// one goroutine at a time, while the process is short of file descriptors. Files that are in use cannot be closed, so
+// callers must limit their number: OnManyFiles returns how many may be in use at once. Only the operating system's file
+// system has such a limit.
 func OnManyFiles(fs FS, closeIdle func(enough func() bool)) (inUse int) {
 	o, ok := fs.(*osFS)
 	if !ok {
@@ -54,13 +54,13 @@ func CountConnections(fs FS, n int64) {
 	}
 }
 
-// IsTooManyFiles reports whether a call has failed because the process, or the machine, has too many open files. This
+// IsTooManyFiles reports whether a call failed because the process or the system has too many open files. This
 // does not mean that the disk is broken, and the same call can succeed later.
 func IsTooManyFiles(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// open opens a file. If the process has too many open files, it waits up to maxOpenWait for idle ones to be closed.
+// open opens a file. If the process has too many open files, it waits up to maxOpenWait for idle files to be closed.
 func (o *openFiles) open(name string, flags int, mode os.FileMode) (*os.File, error) {
 	waited := time.Duration(0)
 	for pause := minClosePause; ; pause *= 2 {

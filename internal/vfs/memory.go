@@ -12,8 +12,8 @@ import (
 	"syscall"
 )
 
-// Memory is a file system in memory for tests and simulations. It knows which data and names would survive a power cut:
-// Crash returns a file system that such a power cut could leave.
+// Memory is an in-memory file system for tests and simulations. It tracks which data and names would survive a power
+// cut; Crash returns a state that a power cut could leave behind.
 //
 // A file's data is durable up to the last Sync. Later writes and truncations can be lost individually, and writes can
 // be torn. The entries of a directory are durable up to the last SyncDir.
@@ -36,17 +36,17 @@ func NewMemory() *Memory {
 }
 
 // BeforeChange sets a function that is called before each Change. No lock is held during the call, so the function may
-// call Crash. BeforeChange must be called before several goroutines use the file system.
+// call Crash. BeforeChange must be called before the file system is used concurrently.
 func (m *Memory) BeforeChange(f func(Change)) { m.before = f }
 
 // node is a file or a directory.
 type node struct {
-	// Of a file: the current data, the durable data, and the changes in between.
+	// For a file: the current data, the durable data, and the changes since the last sync.
 	data    []byte
 	stable  []byte
 	pending []fileChange
 
-	// Of a directory: the same for its entries. The maps are nil in a file.
+	// For a directory: likewise for its entries. The maps are nil for a file.
 	entries       map[string]*node
 	stableEntries map[string]*node
 	pendingNames  []entryChange
@@ -119,8 +119,8 @@ func pathError(op, name string, err error) error {
 	return fmt.Errorf("%s %s: %w", op, name, err)
 }
 
-// find looks up a path, whose last element is last. found is nil if the path does not exist. parent is nil if the path
-// is the root, or if a parent is missing.
+// find looks up a path and returns its parent directory, its node and its last element. found is nil if the path does
+// not exist. parent is nil if the path is the root or an ancestor is missing.
 func (m *Memory) find(name string) (parent, found *node, last string) {
 	parts := strings.FieldsFunc(path.Clean(name), func(r rune) bool { return r == '/' })
 	found = m.root
@@ -330,7 +330,7 @@ func (l *memoryLock) Close() error {
 	return nil
 }
 
-// Usage reports a small, empty disk, so that the journal of a log directory stays small in tests. Memory never runs out
+// Usage reports a small, empty disk, so that a log directory's journal stays small in tests. Memory never runs out
 // of space. Use Faulty to simulate a full disk.
 func (m *Memory) Usage(string) (total, free int64, err error) { return 128 << 20, 128 << 20, nil }
 

@@ -10,13 +10,12 @@ import (
 	"sync/atomic"
 )
 
-// maxParallelSyncs is how many files are synced at the same time. It keeps the disk's
-// queue full without using many threads.
+// maxParallelSyncs is how many files are synced at once: enough to keep the disk's queue full without using many
+// threads.
 const maxParallelSyncs = 16
 
-// OS returns the operating system's file system. ownsFilesystem means that hardly any other data is written to the file
-// system that holds the files. Large groups of files are then synced with one syncfs call, which also writes the data
-// of other processes.
+// OS returns the operating system's file system. Set ownsFilesystem if little else writes to the underlying file
+// system. Large groups of files are then synced with a single syncfs call, which also flushes other processes' data.
 func OS(ownsFilesystem bool) FS {
 	files := &openFiles{total: MaxOpenFiles()}
 	return &osFS{ownsFilesystem: ownsFilesystem, files: files, removals: &removals{open: files}}
@@ -94,7 +93,7 @@ func (o *osFS) SyncDirs(dirs []string) error {
 	return inParallel(len(dirs), func(i int) error { return o.SyncDir(dirs[i]) })
 }
 
-// SyncFiles syncs one or two files one after the other, and more files in parallel. Large groups are synced
+// SyncFiles syncs one or two files sequentially, and larger groups in parallel. Large groups are synced
 // with syncfs if ownsFilesystem is set. Measured on virtio ext4 with 64 files of 16 KiB: 17 ms one by one,
 // 7 ms in parallel, 3 ms with syncfs.
 func (o *osFS) SyncFiles(files []File) error {
@@ -117,7 +116,7 @@ func (o *osFS) SyncFiles(files []File) error {
 	return inParallel(len(files), func(i int) error { return files[i].Sync() })
 }
 
-// inParallel calls do(0) to do(n-1), up to maxParallelSyncs at a time, and returns the first error.
+// inParallel calls do(0) through do(n-1), up to maxParallelSyncs at a time, and returns the first error.
 func inParallel(n int, do func(i int) error) error {
 	var (
 		next  atomic.Int64

@@ -16,7 +16,7 @@ const maxVector = 1024 // IOV_MAX
 
 var syncFilesystem = func(fd int) error { return retryOnInterrupt(func() error { return unix.Syncfs(fd) }) }
 
-// retryOnInterrupt repeats a system call that was interrupted by a signal.
+// retryOnInterrupt retries a system call for as long as it is interrupted by a signal.
 func retryOnInterrupt(call func() error) error {
 	for {
 		if err := call(); !errors.Is(err, unix.EINTR) {
@@ -54,7 +54,7 @@ func preallocate(f *osFile, offset, length int64) error {
 }
 
 func startWriteback(f *osFile, offset, length int64) {
-	// The next sync reports errors.
+	// Any write error is reported by the next sync.
 	_ = unix.SyncFileRange(f.fd, offset, length, unix.SYNC_FILE_RANGE_WRITE)
 }
 
@@ -120,12 +120,12 @@ func lockFile(f *os.File) error {
 func usage(dir string) (total, free int64, err error) {
 	var s unix.Statfs_t
 	if err := retryOnInterrupt(func() error { return unix.Statfs(dir, &s) }); err != nil {
-		return 0, 0, fmt.Errorf("usage of %s: %w", dir, err)
+		return 0, 0, fmt.Errorf("get disk usage of %s: %w", dir, err)
 	}
 	return int64(s.Blocks) * int64(s.Bsize), int64(s.Bavail) * int64(s.Bsize), nil
 }
 
-// onlyDescriptor reports whether a file has no name any more, and no descriptor but f.
+// onlyDescriptor reports whether the file has no links left and f is its only open descriptor.
 func onlyDescriptor(f *os.File) bool {
 	var info unix.Stat_t
 	if unix.Fstat(int(f.Fd()), &info) != nil || info.Nlink > 0 {

@@ -23,7 +23,7 @@ func writev(f *osFile, buffers [][]byte, offset int64) (int64, error) {
 	return writevPlain(f.f, buffers, offset)
 }
 
-// writevPlain replaces vectored writes. It combines small buffers to save system calls.
+// writevPlain emulates a vectored write. It coalesces small buffers to save system calls.
 func writevPlain(w io.WriterAt, buffers [][]byte, offset int64) (int64, error) {
 	var written int64
 	var gathered []byte

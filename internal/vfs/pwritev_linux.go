@@ -9,9 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pwritev is the system call. Unlike unix.Pwritev, it takes the iovec array from the caller, which can reuse it.
+// pwritev wraps the pwritev system call. Unlike unix.Pwritev, it takes the iovec array from the caller, which can reuse
+// it.
 func pwritev(fd int, iovecs []unix.Iovec, offset int64) (int, error) {
-	// The kernel takes the offset as two longs. On 64-bit systems, the low one contains all of it.
+	// The kernel takes the offset as two longs. On 64-bit systems, the low word holds the entire offset.
 	low, high := uintptr(offset), uintptr(0)
 	if unsafe.Sizeof(low) == 4 {
 		high = uintptr(offset >> 32)

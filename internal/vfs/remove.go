@@ -8,33 +8,33 @@ import (
 	"time"
 )
 
-// Removing a large file takes time, because the file system gives its blocks back to the disk. Many virtual disks process
-// nothing else meanwhile: measured on ext4 with the option discard, each gigabyte blocks the syncs of all other files for
-// 0.3 to 0.6 s. So when a large file is removed, it stays open without a name. A goroutine frees one such file after the
-// other, in pieces, with pauses that are much longer than the time that a piece takes.
+// Removing a large file is slow, because the file system has to return its blocks to the disk, and many virtual disks
+// do nothing else in the meantime. On ext4 mounted with -o discard, each gigabyte was measured to block syncs of all
+// other files for 0.3 to 0.6 s. A large file is therefore unlinked but kept open. A goroutine then frees these files
+// one at a time, piece by piece, pausing after each piece for much longer than it took to free.
 const (
 	largeFile = 16 << 20
-	// After each piece, the goroutine pauses removePause times as long as freeing the piece took, but at most
+	// After each piece, the goroutine pauses for removePause times as long as freeing the piece took, but at most
 	// maxRemovePause.
 	removePause    = 50
 	maxRemovePause = 10 * time.Second
-	// While another descriptor of the file is open, a reader may need its content. The goroutine therefore does not
-	// truncate the file, but checks again after readerCheck, up to maxReaderChecks times. Then it closes the file, and
-	// the last reader frees all of it at once.
+	// While the file is open through another descriptor, a reader may still need its contents. Instead of truncating
+	// it, the goroutine checks again every readerCheck, up to maxReaderChecks times. After that it closes the file, and
+	// the space is freed all at once when the last reader closes it.
 	readerCheck     = 100 * time.Millisecond
 	maxReaderChecks = 10
-	// The removed files that are still open may have at most 1/removedShare of the size of the free space. If they have
-	// more, the goroutine does not pause.
+	// Removed files that are still open may add up to at most 1/removedShare of the free space. Beyond that, the
+	// goroutine stops pausing.
 	removedShare = 4
 )
 
-// freedPiece is the size of a piece. Pages of the file may still be in the send queue of a socket, where sendfile has
-// put them for a slow consumer. They must keep their content, but if a truncation removes only a part of a page, Linux
-// fills that part with zeros. Linux can also combine up to 2^11 pages into one large page, which begins at a multiple
-// of its size. Pieces have the size of the largest such page and begin at a multiple of it, so they never split a page.
+// freedPiece is the number of bytes freed at a time. Pages of the file may still sit in a socket's send queue, where
+// sendfile put them for a slow consumer. Their contents must not change, but if a truncation removes only part of a
+// page, Linux zeroes that part. Linux can also combine up to 2^11 pages into one large page, which is aligned to its
+// size. Pieces match the size and alignment of the largest such page, so they never split a page.
 var freedPiece = int64(os.Getpagesize()) << 11
 
-// removals contains the large files that have been removed but not closed yet.
+// removals tracks large files that have been removed but not yet closed.
 type removals struct {
 	open *openFiles
 
@@ -48,7 +48,7 @@ type removedFile struct {
 	size int64
 }
 
-// without calls remove, which removes or replaces the named file. If the file is large, its space is freed later.
+// without calls remove(), which removes or replaces the named file. If the file is large, its space is freed later.
 func (r *removals) without(name string, remove func() error) error {
 	info, err := os.Lstat(name)
 	if err != nil || !info.Mode().IsRegular() || info.Size() < largeFile || !r.spaceFor(info.Size(), filepath.Dir(name)) {
@@ -73,8 +73,8 @@ func (r *removals) without(name string, remove func() error) error {
 	return nil
 }
 
-// spaceFor reports whether the removed files can stay open for a while. The disk must have enough free space, and the
-// process enough file descriptors. more is the size of a file that is about to be removed as well, or 0.
+// spaceFor reports whether there is enough free disk space, and enough spare file descriptors, to keep the removed
+// files open for a while. The first argument is the size of an additional file about to be removed, or 0.
 func (r *removals) spaceFor(more int64, dir string) bool {
 	_, free, err := usage(dir)
 	for errors.Is(err, os.ErrNotExist) && dir != filepath.Dir(dir) { // the directory may have been removed, too
@@ -86,7 +86,7 @@ func (r *removals) spaceFor(more int64, dir string) bool {
 	return err == nil && r.bytes+more <= free/removedShare && int64(len(r.files)) < r.open.spare()/2
 }
 
-// close frees and closes all files. dir is a directory of the file system that contains them.
+// close frees and closes all files. dir is any directory on the file system that contains them.
 func (r *removals) close(dir string) {
 	for {
 		r.mu.Lock()
@@ -115,7 +115,7 @@ func (r *removals) shrink(f removedFile, dir string) {
 	}
 	for size := (f.size - 1) / freedPiece * freedPiece; size > 0; size -= freedPiece {
 		if r.free(dir, func() error {
-			// The file system frees the blocks when the change of the size becomes durable.
+			// The file system frees the blocks when the new size becomes durable.
 			return errors.Join(f.Truncate(size), f.Sync())
 		}) != nil {
 			return
@@ -123,7 +123,7 @@ func (r *removals) shrink(f removedFile, dir string) {
 	}
 }
 
-// free runs a function that frees some blocks, and pauses after it, unless the disk is almost full.
+// free calls f, which frees some blocks, and then pauses unless the disk is almost full.
 func (r *removals) free(dir string, f func() error) error {
 	began := time.Now()
 	err := f()

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRemovalKeepsQueuedPages removes a file after sendfile has put some of its pages into the send queue of a socket. The
-// receiver still gets their content.
+// TestRemovalKeepsQueuedPages removes a file after sendfile has put some of its pages in a socket's send queue. The
+// receiver must still get the original data.
 func TestRemovalKeepsQueuedPages(t *testing.T) {
 	fs := OS(false).(*osFS)
 	name := filepath.Join(t.TempDir(), "file")
@@ -37,7 +37,7 @@ func TestRemovalKeepsQueuedPages(t *testing.T) {
 	}
 	defer receiver.Close()
 
-	from := min(freedPiece, largeFile) / 2 // so that the end of a piece is among the queued pages
+	from := min(freedPiece, largeFile) / 2 // so that a piece boundary falls within the queued pages
 	sent := sendQueued(t, sender.(*net.TCPConn), name, from)
 	if err := fs.Remove(name); err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestRemovalKeepsQueuedPages(t *testing.T) {
 	}
 }
 
-// sendQueued sends as much of a file as the queues of a connection can take, and returns the number of bytes.
+// sendQueued sends as much of a file as fits in the connection's buffers, and returns the number of bytes sent.
 func sendQueued(t *testing.T, conn *net.TCPConn, name string, at int64) int {
 	t.Helper()
 	f, err := os.Open(name)

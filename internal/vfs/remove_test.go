@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// waitForRemovals waits until the space of all removed files is free.
+// waitForRemovals waits until the space used by all removed files has been freed.
 func waitForRemovals(fs *osFS) {
 	left := func() int64 {
 		fs.removals.mu.Lock()
@@ -22,7 +22,7 @@ func waitForRemovals(fs *osFS) {
 	}
 }
 
-func TestLargeFilesAreClosedAfterTheirRemoval(t *testing.T) {
+func TestLargeFilesAreClosedAfterRemoval(t *testing.T) {
 	fs := OS(false).(*osFS)
 	name := filepath.Join(t.TempDir(), "large")
 	for i := range 3 { // a name can be reused while the removed file is still open
@@ -52,8 +52,8 @@ func TestLargeFilesAreClosedAfterTheirRemoval(t *testing.T) {
 	}
 }
 
-// TestRemovalKeepsContentInUse removes the name of a file that a reader has open, and of one that has a second name, as in
-// a backup made of hard links.
+// TestRemovalKeepsContentInUse removes a file that a reader has open, and a file that has a second hard link, as a
+// backup might.
 func TestRemovalKeepsContentInUse(t *testing.T) {
 	fs := OS(false).(*osFS)
 	dir := t.TempDir()
@@ -79,9 +79,9 @@ func TestRemovalKeepsContentInUse(t *testing.T) {
 	waitForRemovals(fs)
 	got, err := io.ReadAll(reader)
 	if err != nil || !bytes.Equal(got, content) {
-		t.Errorf("an open file has %d of %d bytes after its removal: %v", len(got), len(content), err)
+		t.Errorf("read %d of %d bytes from an open file after removing it: %v", len(got), len(content), err)
 	}
 	if got, err = os.ReadFile(filepath.Join(dir, "backup")); err != nil || !bytes.Equal(got, content) {
-		t.Errorf("a file with a second name has %d of %d bytes after the removal of the first: %v", len(got), len(content), err)
+		t.Errorf("read %d of %d bytes from a hard link after removing the original: %v", len(got), len(content), err)
 	}
 }

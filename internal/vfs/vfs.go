@@ -5,9 +5,9 @@
 // group syncs. Memory keeps files in memory and can simulate a power cut, which loses some or all data that was not
 // synced. Faulty wraps another file system, and delays calls or makes them fail.
 //
-// Durability is that of POSIX. A file's data is durable after Sync or SyncFiles has returned nil. Its name is durable
-// after a later SyncDir of its directory has returned nil. If a sync fails, the data may be lost even if a later sync
-// succeeds, so callers must not retry it.
+// Durability follows POSIX semantics. A file's data is durable after Sync or SyncFiles has returned nil. Its name is
+// durable after a later SyncDir of its directory has returned nil. If a sync fails, the data may be lost even if a
+// later sync succeeds, so callers must not retry it.
 package vfs
 
 import (
@@ -33,7 +33,7 @@ type FS interface {
 	Open(name string) (File, error)
 	// Remove removes a file or an empty directory.
 	Remove(name string) error
-	// RemoveAll removes a file, or a directory and its content. It returns nil if the name does not exist.
+	// RemoveAll removes a file, or a directory and its contents. It returns nil if the name does not exist.
 	RemoveAll(name string) error
 	// Rename moves a file or directory. It replaces an existing file.
 	Rename(from, to string) error
@@ -45,13 +45,13 @@ type FS interface {
 	Size(name string) (int64, error)
 	// SyncDir makes all creations, removals and renames in a directory durable.
 	SyncDir(dir string) error
-	// SyncDirs is like SyncDir for many directories, but faster than one call for each. After an error, none of them
-	// counts as durable.
+	// SyncDirs is like SyncDir for many directories, but faster than syncing them one by one. After an error, none of
+	// them can be assumed to be durable.
 	SyncDirs(dirs []string) error
-	// SyncFiles makes the data of many files durable. It is faster than one call of Sync for each. After an error, none
-	// of it counts as durable.
+	// SyncFiles makes the data of many files durable. It is faster than calling Sync on each file. After an error, none
+	// of the data can be assumed to be durable.
 	SyncFiles(files []File) error
-	// Lock locks a file until the result is closed or the process ends. It returns ErrLocked
+	// Lock locks a file until the returned Closer is closed or the process exits. It returns ErrLocked
 	// if another process holds the lock.
 	Lock(name string) (io.Closer, error)
 	// Usage returns the capacity of the file system that contains a directory, and the space that this process can
@@ -59,7 +59,7 @@ type FS interface {
 	Usage(dir string) (total, free int64, err error)
 }
 
-// File is an open file with a reference count: a reader can continue while the owner closes or removes the file. The
+// File is a reference-counted open file: a reader can keep using it after the owner closes or removes the file. The
 // count starts at one, and the last Release closes the file. All methods are safe for concurrent use. The result of
 // concurrent writes to the same range is undefined.
 type File interface {
@@ -68,18 +68,18 @@ type File interface {
 	Name() string
 	// WriteAt writes all of p at an offset, or returns an error and the number of bytes written.
 	io.WriterAt
-	// WritevAt writes the buffers one after another at an offset, in as few system calls as possible. It
-	// returns the number of bytes written, and an error if that is less than all. It may change the
-	// slice of buffers, but not their bytes.
+	// WritevAt writes the buffers consecutively, starting at offset, in as few system calls as possible. It returns the
+	// number of bytes written, and a non-nil error if the write is incomplete. It may modify the buffers slice, but not
+	// the bytes in it.
 	WritevAt(buffers [][]byte, offset int64) (int64, error)
 	// Size returns the file's size in bytes.
 	Size() (int64, error)
 	// Truncate sets the file's size.
 	Truncate(size int64) error
-	// Sync makes the file's data durable, with the metadata that is needed to read it.
+	// Sync makes the file's data durable, along with the metadata needed to read it.
 	Sync() error
 	// Preallocate reserves disk space for a range beyond the end of the file without changing its size. It is a hint:
-	// any error other than ErrNoSpace means that it is not supported.
+	// any error other than ErrNoSpace means that preallocation is not supported.
 	Preallocate(offset, length int64) error
 	// StartWriteback asks the operating system to start writing a range to disk. It does not wait, and is only a hint.
 	StartWriteback(offset, length int64)

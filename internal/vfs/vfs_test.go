@@ -162,7 +162,7 @@ func TestCrashLosesNamesUntilDirectoryIsSynced(t *testing.T) {
 		}
 		m.SyncDir("/d")
 		if readString(t, m.Crash(rand.New(rand.NewPCG(seed, 0))), "/d/f") != "x" {
-			t.Fatal("the file was lost although its directory was synced")
+			t.Fatal("the file was lost even though its directory was synced")
 		}
 	}
 	if lost == 0 {
@@ -263,8 +263,8 @@ func TestWriteFilesIsAtomicPerFile(t *testing.T) {
 	}
 }
 
-// TestConnectionsCloseIdleFiles opens as many files as the limit allows. Then connections must make the file system
-// close idle ones.
+// TestConnectionsCloseIdleFiles opens as many files as the limit allows. Opening connections must then make the file
+// system close idle files.
 func TestConnectionsCloseIdleFiles(t *testing.T) {
 	fs := &osFS{files: &openFiles{total: 100}}
 	dir, open := t.TempDir(), make(chan File, 100)
@@ -286,13 +286,13 @@ func TestConnectionsCloseIdleFiles(t *testing.T) {
 	}
 	select {
 	case <-closed:
-		t.Fatal("files were closed although there was no connection")
+		t.Fatal("files were closed before any connection was opened")
 	default:
 	}
 	CountConnections(fs, 10)
 	<-closed
 	if len(open) != 40 {
-		t.Errorf("%d files are open beside 10 connections, want 40", len(open))
+		t.Errorf("%d files are open alongside 10 connections, want 40", len(open))
 	}
 	for len(open) > 0 {
 		_ = (<-open).Release()

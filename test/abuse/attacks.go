@@ -16,17 +16,17 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// attack is one way to disturb a node: with requests of clients, or with a fault.
+// attack is one way to disrupt a node, either with client requests or with a fault.
 type attack struct {
 	name, about string
-	// clients sends the requests of malicious or broken clients, until ctx ends. It runs in a separate process.
+	// clients sends requests as malicious or broken clients would, until ctx is done. It runs in a separate process.
 	clients func(ctx context.Context, t *target) error
-	// fault disturbs the node's process or machine. High latencies during a fault are not a failure.
+	// fault disrupts the node's process or host. High latencies during a fault are not a failure.
 	fault  func(ctx context.Context, n *node) error
-	files  int  // the node may have this many open files; 0 for the default
-	diskMB int  // the node's data is on a disk of this size; 0 for the disk of the machine
+	files  int  // the node's open file limit; 0 for the default
+	diskMB int  // size of a dedicated disk for the node's data; 0 to use the host's disk
 	jumps  bool // the node's clock can jump
-	secure bool // the node uses TLS, and clients log in
+	secure bool // the node uses TLS, and clients authenticate
 }
 
 func (a *attack) start(ctx context.Context, n *node) error {
@@ -41,9 +41,9 @@ var attacks = []attack{
 	{name: "configs-repeated", about: "DescribeConfigs requests that name one topic 100,000 times", clients: repeatedConfigs},
 	{name: "fetch-repeated", about: "Fetch requests that name one partition 300,000 times, and wait", clients: repeatedFetch},
 	{name: "unknown-partitions", about: "ListOffsets requests for a million partitions", clients: unknownPartitions},
-	{name: "large-bomb", about: "a batch of less than 100 KB that is 768 MB when decompressed", clients: largeBomb},
-	{name: "many-bombs", about: "60 connections with small batches that are 28 MB when decompressed", clients: manyBombs},
-	{name: "corrupt-batches", about: "batches of all codecs with random changes", clients: corruptBatches},
+	{name: "large-bomb", about: "a batch of less than 100 KB that decompresses to 768 MB", clients: largeBomb},
+	{name: "many-bombs", about: "60 connections with small batches that decompress to 28 MB", clients: manyBombs},
+	{name: "corrupt-batches", about: "randomly corrupted batches, with every codec", clients: corruptBatches},
 	{name: "member-ids", about: "JoinGroup requests with client ids of 1 KB, each for a new member id", clients: pendingMembers},
 	{name: "groups", about: "as many new groups as possible, each with a committed offset and 4,000 bytes of metadata", clients: manyGroups},
 	{name: "invalid-names", about: "group ids with invalid UTF-8; /metrics must still work", clients: invalidNames},
@@ -55,15 +55,18 @@ var attacks = []attack{
 	{name: "new-topics", about: "Metadata requests that create topics by the thousand", clients: newTopics},
 	{name: "few-files", about: "topics with 500 partitions, while the node may open only 256 files", clients: manyPartitions, files: 256},
 	{name: "http", about: "endless headers in requests to the HTTP server", clients: hostileHTTP},
-	{name: "first-requests", about: "requests of all APIs before the login", clients: firstRequests, secure: true},
-	{name: "slow-logins", about: "2,000 clients that send a byte a second before the login", clients: slowLogins, secure: true},
+	{name: "first-requests", about: "requests for every API before authenticating", clients: firstRequests,
+		secure: true},
+	{name: "slow-logins", about: "2,000 clients that send a byte a second before authenticating",
+		clients: slowLogins, secure: true},
 	{name: "half-handshakes", about: "15,000 clients that begin a TLS handshake", clients: halfHandshakes, secure: true},
 	{name: "logins", about: "10,000 clients that log in at once, half of them with a wrong password", clients: manyLogins, secure: true},
 	{name: "large-tokens", about: "500 clients that log in with large tokens", clients: largeTokens, secure: true},
 	{name: "refused", about: "requests that the user has no permission for", clients: refusedRequests, secure: true},
 	{name: "long-names", about: "requests for topics with long names, in a cluster with a thousand ACLs", clients: longNames, secure: true},
 	{name: "stopped", about: "the process is stopped for 30 seconds", fault: stopProcess},
-	{name: "killed", about: "the process is killed while it creates 1,000 topics, and restarted", fault: killWhileCreating},
+	{name: "killed", about: "the process is killed while creating 1,000 topics, then restarted",
+		fault: killWhileCreating},
 	{name: "clock", about: "the clock is an hour fast for a while, and then an hour slow", fault: jumpClock, jumps: true},
 	{name: "full-disk", about: "the disk is full for 5 seconds", fault: fillDisk, diskMB: 200},
 }
@@ -129,7 +132,7 @@ func unknownPartitions(ctx context.Context, t *target) error {
 	return repeat(t, ctx, 10, request)
 }
 
-// bomb returns a batch with one record. Its value has size bytes, which are all 0, so it compresses well.
+// bomb returns a batch with one record whose value consists of size zero bytes, so that it compresses well.
 func bomb(codec record.Codec, size int) []byte {
 	options := record.DefaultBatchOptions()
 	options.Codec = codec
@@ -150,7 +153,7 @@ func produce(name string, batch []byte) *kmsg.ProduceRequest {
 	return request
 }
 
-// largeBomb sends its batch to a topic with another codec, so that the broker has to decompress it.
+// largeBomb sends its batch to a topic that uses a different codec, so that the broker has to decompress it.
 func largeBomb(ctx context.Context, t *target) error {
 	if err := t.createTopic(ctx, "bombs", 1, "max.message.bytes", "2147483647", "compression.type", "gzip"); err != nil {
 		return err
@@ -212,8 +215,8 @@ func pendingMembers(ctx context.Context, t *target) error {
 	})
 }
 
-// awaitCoordinator waits until the node coordinates groups. That takes a moment, because the first request creates the
-// topic __consumer_offsets.
+// awaitCoordinator waits until the group coordinator is available. That takes a moment, because the first request
+// creates the __consumer_offsets topic.
 func awaitCoordinator(ctx context.Context, t *target) error {
 	c, err := t.dial(ctx)
 	if err != nil {

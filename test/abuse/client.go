@@ -20,8 +20,8 @@ const (
 	recordSize   = 200
 )
 
-// client is a well-behaved client. It sends a record every sendInterval, whether earlier ones have been acknowledged or
-// not, and consumes them. The latency of a record is the time from when it should be sent until it is consumed.
+// client is a well-behaved client. It produces a record every sendInterval, without waiting for acknowledgements, and
+// consumes the records again. A record's latency is measured from its scheduled send time until it is consumed.
 type client struct {
 	producer, consumer *kgo.Client
 	stopSending, stop  context.CancelFunc
@@ -31,7 +31,7 @@ type client struct {
 	acked    map[uint64]bool
 	received map[uint64]bool
 	arrivals []arrival
-	sent     map[uint64]time.Time // when each record that has not been consumed yet was due
+	sent     map[uint64]time.Time // scheduled send time of each record that has not been consumed yet
 }
 
 // arrival describes a consumed record. It was due to be sent at epoch+sent.
@@ -48,7 +48,7 @@ func newClient(ctx context.Context, address string, options ...kgo.Opt) (*client
 		return nil, err
 	}
 	if _, err := kadm.NewClient(c.producer).CreateTopic(ctx, 3, 1, nil, topic); err != nil {
-		return nil, fmt.Errorf("create a topic: %w", err)
+		return nil, fmt.Errorf("create topic: %w", err)
 	}
 	if c.consumer, err = kgo.NewClient(append(options, kgo.SeedBrokers(address), kgo.ClientID("good"), kgo.ConsumeTopics(topic), kgo.FetchMaxWait(500*time.Millisecond))...); err != nil {
 		return nil, err
@@ -60,7 +60,8 @@ func newClient(ctx context.Context, address string, options ...kgo.Opt) (*client
 	return c, nil
 }
 
-// produce sends records until sending is canceled. The producer gives up unacknowledged records when ctx is canceled.
+// produce sends records until the sending context is canceled. The producer abandons unacknowledged records when ctx is
+// canceled.
 func (c *client) produce(ctx, sending context.Context) {
 	ticker := time.NewTicker(sendInterval)
 	defer ticker.Stop()
@@ -132,8 +133,7 @@ func (c *client) measure(ctx context.Context, d time.Duration) latencies {
 	return c.measureUntil(ctx, nil, d)
 }
 
-// measureUntil is like measure, but returns as soon as an attack has ended. An attack that takes longer than d has
-// failed.
+// measureUntil is like measure, but returns as soon as the attack ends. An attack that outlasts d counts as a failure.
 func (c *client) measureUntil(ctx context.Context, ended <-chan error, d time.Duration) (l latencies) {
 	from := time.Since(epoch)
 	select {
@@ -161,7 +161,7 @@ func (c *client) measureUntil(ctx context.Context, ended <-chan error, d time.Du
 	return l
 }
 
-// lost stops producing, waits up to 10 seconds until all acknowledged records have been consumed, and returns how many
+// lost stops producing, waits up to 10 seconds for all acknowledged records to be consumed, and returns how many
 // are missing.
 func (c *client) lost(ctx context.Context) (int, error) {
 	c.stopSending()
@@ -169,7 +169,7 @@ func (c *client) lost(ctx context.Context) (int, error) {
 	flushing, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	if err := c.producer.Flush(flushing); err != nil {
-		return 0, fmt.Errorf("wait for the acknowledgement of the last records: %w", err)
+		return 0, fmt.Errorf("wait for the last records to be acknowledged: %w", err)
 	}
 	missing := 0
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {

@@ -41,9 +41,9 @@ func main() {
 }
 `
 
-// buildJumpingClock builds Gregor with a modified time package, and returns the path of the binary. SIGUSR1 sets the
-// clock of the process an hour ahead, and SIGUSR2 an hour back. As with a real jump, the monotonic clock continues. The
-// clock of the machine stays as it is.
+// buildJumpingClock builds Gregor with a modified time package, and returns the path of the binary. SIGUSR1 moves the
+// process's wall clock forward by an hour, and SIGUSR2 moves it back by an hour. As with a real clock jump, the
+// monotonic clock is unaffected. The host's clock does not change.
 func buildJumpingClock(dir string) (string, error) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// disk measures how long syncs take on the node's disk. For this, it writes to a file of its own. Disks of virtual
-// machines sometimes stall for hundreds of milliseconds. The node can then acknowledge nothing, with or without an
+// disk measures how long syncs take on the node's disk, using a test file of its own. Virtual machine disks sometimes
+// stall for hundreds of milliseconds, during which the node cannot acknowledge anything, whether or not it is under
 // attack.
 type disk struct {
 	file    *os.File

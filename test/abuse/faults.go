@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// stopProcess stops the node's process for a while, as a hypervisor does when it moves a virtual machine.
+// stopProcess stops the node's process for a while, as a hypervisor does when it migrates a virtual machine.
 func stopProcess(_ context.Context, n *node) error {
 	n.signal(syscall.SIGSTOP)
 	time.Sleep(30 * time.Second)
@@ -17,7 +17,7 @@ func stopProcess(_ context.Context, n *node) error {
 	return nil
 }
 
-// killWhileCreating kills the node while it creates 1,000 topics, and starts it again.
+// killWhileCreating kills the node while it is creating 1,000 topics, and restarts it.
 func killWhileCreating(ctx context.Context, n *node) error {
 	t := &target{address: n.address, http: n.http}
 	creating, stop := context.WithCancel(ctx)
@@ -36,7 +36,7 @@ func killWhileCreating(ctx context.Context, n *node) error {
 	return n.start()
 }
 
-// fillDisk keeps the disk that holds the node's data full for a few seconds.
+// fillDisk fills the node's data disk and keeps it full for a few seconds.
 func fillDisk(_ context.Context, n *node) error {
 	name := filepath.Join(n.dir, "data", "filler")
 	f, err := os.Create(name)

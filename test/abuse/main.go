@@ -1,4 +1,4 @@
-// Command abuse attacks a node with requests that any Kafka client can send, and with faults of its machine. Meanwhile
+// Command abuse attacks a node with requests that any Kafka client can send, and with host faults. Meanwhile,
 // a well-behaved client produces and consumes. The node must stay within its memory limit, lose no acknowledged record,
 // and serve that client as if nothing had happened. See README.md.
 package main
@@ -23,13 +23,13 @@ import (
 
 var (
 	program  = flag.String("gregor", "bin/gregor", "the binary to test")
-	only     = flag.String("attacks", "", "run only these attacks, separated by commas")
+	only     = flag.String("attacks", "", "comma-separated list of attacks to run")
 	limitMB  = flag.Int("memory", 512, "memory limit of the node in MB")
-	duration = flag.Duration("duration", 5*time.Second, "how long the clients of each attack send requests")
+	duration = flag.Duration("duration", 5*time.Second, "how long each attack's clients send requests")
 	// The attacks run in a separate process, so that they do not disturb the measurements of the well-behaved client.
-	child   = flag.String("attack", "", "used internally: run only the clients of this attack, against the node at -address")
+	child   = flag.String("attack", "", "internal: run only this attack's clients against the node at -address")
 	address = flag.String("address", "", "with -attack: HOST:PORT of the node")
-	admins  = flag.String("settings", "", "with -attack: file with the client settings of the admin, if the node is secure")
+	admins  = flag.String("settings", "", "with -attack: the admin's client settings file, for a secure node")
 	web     = flag.String("http", "", "with -attack: HOST:PORT of the node's HTTP server")
 )
 
@@ -52,15 +52,15 @@ func main() {
 	fmt.Println("the node withstood all attacks")
 }
 
-// runAll runs the attacks and prints a table of their results. An error ends it early, and the table then has the
-// results so far.
+// runAll runs the attacks and prints a table of their results. On an error, it stops early and prints the results so
+// far.
 func runAll(ctx context.Context, out io.Writer) (failed int, err error) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "attack\toutcome\tpeak MB\tbefore p50/p99/max ms\tduring\tafter\tlost")
 	chosen := strings.Split(*only, ",")
 	for _, name := range chosen {
 		if *only != "" && !slices.ContainsFunc(attacks, func(a attack) bool { return a.name == name }) {
-			return 0, fmt.Errorf("there is no attack %q", name)
+			return 0, fmt.Errorf("unknown attack %q", name)
 		}
 	}
 	for _, a := range attacks {
@@ -70,7 +70,8 @@ func runAll(ctx context.Context, out io.Writer) (failed int, err error) {
 		fmt.Fprintf(os.Stderr, "%s: %s\n", a.name, a.about)
 		r, err := runAttack(ctx, a)
 		for n := 1; err == nil && r.diskStalled && n < maxAttempts; n++ {
-			fmt.Fprintf(os.Stderr, "%s: %s; but the disk was slow (syncing a test file took %v), so the attack runs again\n", a.name, strings.Join(r.harm, "; "), r.slowestSync.Round(time.Millisecond))
+			fmt.Fprintf(os.Stderr, "%s: %s; retrying because the disk was slow (syncing a test file took %v)\n",
+				a.name, strings.Join(r.harm, "; "), r.slowestSync.Round(time.Millisecond))
 			r, err = runAttack(ctx, a)
 		}
 		if err != nil {
@@ -91,8 +92,8 @@ type result struct {
 	peakMB                int
 	before, during, after latencies
 	lost                  int
-	slowestSync           time.Duration // of the test file; see disk
-	// diskStalled is set if the only harm is a high latency, and slowestSync shows that the disk was slow.
+	slowestSync           time.Duration // slowest sync of the test file; see the disk type
+	// diskStalled is set if the only harm is high latency, and slowestSync shows that the disk was slow.
 	diskStalled bool
 }
 
@@ -103,10 +104,11 @@ func (r *result) outcome() string {
 	return "FAILED: " + r.harm[0]
 }
 
-// maxAttempts is how often an attack may run if the disk stalls. If the attack itself makes the disk slow, it fails each time.
+// maxAttempts is how many times an attack may run if the disk stalls. An attack that itself slows down the disk fails
+// every attempt.
 const maxAttempts = 3
 
-// recovery is how long the client's latency may take to become normal after an attack.
+// recovery is how long the client's latency may take to return to normal after an attack.
 const recovery = 5 * time.Second
 
 // runAttack starts a node and a client, runs one attack, and compares the client's latency before, during and after it.
@@ -146,7 +148,7 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 	}
 	fmt.Fprintf(os.Stderr, "%s: ended after %v\n", a.name, time.Since(began).Round(100*time.Millisecond))
 
-	// The latency is normal again when its 99th percentile over one second is not above threshold.
+	// Latency is back to normal once its p99 over one second is at or below the threshold.
 	threshold := max(5*r.before.p99(), 50*time.Millisecond)
 	for end := time.Now().Add(recovery); ; {
 		r.after = c.measure(ctx, time.Second)
@@ -156,10 +158,12 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 	}
 	r.slowestSync = d.slowestSync()
 	if a.fault == nil && r.during.p99() > threshold {
-		r.harm = append(r.harm, fmt.Sprintf("p99 during the attack %v is above %v", r.during.p99().Round(time.Millisecond), threshold.Round(time.Millisecond)))
+		r.harm = append(r.harm, fmt.Sprintf("p99 during the attack is %v, want at most %v",
+			r.during.p99().Round(time.Millisecond), threshold.Round(time.Millisecond)))
 	}
 	if r.after.p99() > threshold {
-		r.harm = append(r.harm, fmt.Sprintf("p99 after the attack %v is above %v", r.after.p99().Round(time.Millisecond), threshold.Round(time.Millisecond)))
+		r.harm = append(r.harm, fmt.Sprintf("p99 after the attack is %v, want at most %v",
+			r.after.p99().Round(time.Millisecond), threshold.Round(time.Millisecond)))
 	}
 	late := len(r.harm)
 	if !n.running() {
@@ -182,8 +186,8 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 	return r, nil
 }
 
-// startChild runs the clients of an attack in a separate process with a low priority: real attackers do not share the
-// processors of the node.
+// startChild runs an attack's clients in a separate low-priority process, because real attackers do not compete for the
+// node's CPUs.
 func startChild(ctx context.Context, name string, n *node) error {
 	ctx, cancel := context.WithTimeout(ctx, *duration+20*time.Second)
 	defer cancel()
@@ -208,6 +212,6 @@ func runChild(ctx context.Context) int {
 			return 0
 		}
 	}
-	fmt.Fprintf(os.Stderr, "abuse: there is no attack %q\n", *child)
+	fmt.Fprintf(os.Stderr, "abuse: unknown attack %q\n", *child)
 	return 2
 }

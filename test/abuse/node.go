@@ -17,13 +17,13 @@ type node struct {
 	address, http string
 	dir           string
 	program       string // the binary
-	cgroup        string // path of the cgroup that limits the node's memory; "" if the machine does not allow that
-	files         int    // the limit of open files; 0 for the default
+	cgroup        string // path of the cgroup that limits the node's memory; "" if cgroups are unavailable
+	files         int    // open file limit; 0 for the default
 	secure        bool
 	command       *exec.Cmd
 	exited        chan struct{}
 	mounted       bool
-	peak          int // largest resident memory so far in MB, including processes that have ended
+	peak          int // peak resident memory in MB, across restarts
 }
 
 func startNode(a attack) (*node, error) {
@@ -95,10 +95,10 @@ func (n *node) start() error {
 	return fmt.Errorf("the node exited or did not accept connections within 30 seconds")
 }
 
-// settings returns the name of the file with the settings of the admin.
+// settings returns the path of the admin's client settings file.
 func (n *node) settings() string { return filepath.Join(n.dir, "data", "secrets", "admin.properties") }
 
-// kill ends the process without a clean shutdown.
+// kill terminates the process without a clean shutdown.
 func (n *node) kill() {
 	n.peak = n.peakMB()
 	_ = n.command.Process.Kill()
@@ -116,7 +116,7 @@ func (n *node) running() bool {
 	}
 }
 
-// peakMB returns the largest resident memory of the node so far, in MB. It includes processes that have ended.
+// peakMB returns the node's peak resident memory so far, in MB, across restarts.
 func (n *node) peakMB() int {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.command.Process.Pid))
 	for line := range strings.Lines(string(status)) {
@@ -150,14 +150,14 @@ func (n *node) close() {
 	_ = os.RemoveAll(n.dir)
 }
 
-// mountDisk gives the node a small disk, which is in memory.
+// mountDisk gives the node a small in-memory disk.
 func (n *node) mountDisk(megabytes int) error {
 	data := filepath.Join(n.dir, "data")
 	if err := os.Mkdir(data, 0o755); err != nil {
 		return err
 	}
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", megabytes), "gregor-abuse", data).CombinedOutput(); err != nil {
-		return fmt.Errorf("mount a small disk, which needs root: %w: %s", err, out)
+		return fmt.Errorf("mount a small disk (requires root): %w: %s", err, out)
 	}
 	n.mounted = true
 	return nil
@@ -172,8 +172,8 @@ func freeAddress() (string, error) {
 	return l.Addr().String(), nil
 }
 
-// limitMemory creates a cgroup with a memory limit, below the cgroup of this process, and returns its path. It returns
-// "" if the machine does not allow that. In this case, runAttack only compares the node's peak memory with the limit.
+// limitMemory creates a memory-limited cgroup under this process's cgroup and returns its path. It returns "" if
+// cgroups are unavailable, in which case runAttack only compares the node's peak memory with the limit.
 func limitMemory(bytes int64) (string, error) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {

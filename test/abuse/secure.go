@@ -23,9 +23,9 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// The attacks in this file are on a secure node. The well-behaved client is logged in as the admin.
+// The attacks in this file target a secure node. The well-behaved client is logged in as the admin.
 
-// asAdmin returns the options of a client that uses the settings of the admin, which a new node writes to a file.
+// asAdmin returns client options for the admin user, taken from the settings file that a new node writes.
 func asAdmin(settings string) ([]kgo.Opt, error) {
 	text, err := os.ReadFile(settings)
 	if err != nil {
@@ -41,9 +41,8 @@ func asAdmin(settings string) ([]kgo.Opt, error) {
 // attacker is a user without permissions.
 const attacker, password = "mallory", "secret"
 
-// createAttacker creates the user attacker, and a thousand ACLs that apply to all users. The ACLs are for prefixes of
-// topic names. These prefixes have all lengths that a topic name can have, because each additional length makes an
-// authorization check slower.
+// createAttacker creates the attacker's user, and a thousand prefixed topic ACLs that apply to all users. The prefixes
+// cover every possible topic name length, because each distinct length makes authorization checks slower.
 func (t *target) createAttacker(ctx context.Context) error {
 	options, err := asAdmin(t.settings)
 	if err != nil {
@@ -59,7 +58,7 @@ func (t *target) createAttacker(ctx context.Context) error {
 		err = altered.Error()
 	}
 	if err != nil {
-		return fmt.Errorf("create a user: %w", err)
+		return fmt.Errorf("create user: %w", err)
 	}
 	request := kmsg.NewPtrCreateACLsRequest()
 	for i := range 1000 {
@@ -111,15 +110,15 @@ func logIn(ctx context.Context, c net.Conn, password string) error {
 	return err
 }
 
-// firstRequests sends requests of all APIs before a login.
+// firstRequests sends requests for every API without authenticating.
 func firstRequests(ctx context.Context, t *target) error {
 	var number atomic.Uint32
 	return t.each(ctx, 300, withTLS(func(c net.Conn) error {
 		key := number.Add(1) % 130
-		if key >= 100 { // the keys of requests between nodes begin at wire.KeyProgress
+		if key >= 100 { // inter-node API keys start at wire.KeyProgress
 			key += wire.KeyProgress - 100
 		}
-		request := make([]byte, 100) // with the version 0 and an empty client id
+		request := make([]byte, 100) // version 0 and an empty client id
 		binary.BigEndian.PutUint32(request, 96)
 		binary.BigEndian.PutUint16(request[4:], uint16(key))
 		if _, err := c.Write(request); err != nil {
@@ -164,7 +163,7 @@ func manyLogins(ctx context.Context, t *target) error {
 	}))
 }
 
-// largeTokens sends the largest tokens that a node reads, and announces larger ones.
+// largeTokens sends the largest tokens that a node will read, then announces an even larger one.
 func largeTokens(ctx context.Context, t *target) error {
 	return t.each(ctx, 500, withTLS(func(c net.Conn) error {
 		for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-512"} {
@@ -180,7 +179,7 @@ func largeTokens(ctx context.Context, t *target) error {
 	}))
 }
 
-// flood logs in, and sends requests that the node has to refuse.
+// flood logs in, and sends requests that the node must reject.
 func flood(ctx context.Context, t *target, connections int, requests ...kmsg.Request) error {
 	if err := t.createAttacker(ctx); err != nil {
 		return err

@@ -14,10 +14,10 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// target is the node as the clients of an attack see it.
+// target is the node as seen by an attack's clients.
 type target struct{ address, http, settings string }
 
-// dial opens a connection. It tries again until ctx ends, because the node may refuse connections.
+// dial opens a connection. It retries until ctx is done, because the node may refuse connections.
 func (t *target) dial(ctx context.Context) (net.Conn, error) {
 	for {
 		c, err := new(net.Dialer).DialContext(ctx, "tcp", t.address)
@@ -32,8 +32,8 @@ func (t *target) dial(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// each opens n connections and calls f for all of them at once. When f returns, it is called again with a new
-// connection, until ctx ends.
+// each opens n connections and calls f on each of them concurrently. Whenever f returns, it is called again with a new
+// connection, until ctx is done.
 func (t *target) each(ctx context.Context, n int, f func(c net.Conn) error) error {
 	var all sync.WaitGroup
 	for range n {
@@ -55,7 +55,7 @@ func (t *target) each(ctx context.Context, n int, f func(c net.Conn) error) erro
 	return nil
 }
 
-// once is like each, but calls f only once for each of the n connections, and keeps them open until ctx ends.
+// once is like each, but calls f only once for each of the n connections, and keeps them open until ctx is done.
 func (t *target) once(ctx context.Context, n int, f func(c net.Conn) error) error {
 	return t.each(ctx, n, func(c net.Conn) error {
 		err := f(c)
@@ -71,7 +71,7 @@ func frame(request kmsg.Request) []byte {
 	return wire.AppendRequest(nil, correlation, "abuse", request)
 }
 
-// call sends a request and reads its response. It discards a response of more than 1 MB, and returns nil instead.
+// call sends a request and reads its response. If the response is larger than 1 MB, call discards it and returns nil.
 func call(c net.Conn, request kmsg.Request) (kmsg.Response, error) {
 	if _, err := c.Write(frame(request)); err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func receive(c net.Conn, request kmsg.Request) (kmsg.Response, error) {
 	return response, wire.ReadResponse(body, correlation, response)
 }
 
-// createTopic creates a topic. configs contains the name of each config, followed by its value.
+// createTopic creates a topic. The variadic arguments are alternating config names and values.
 func (t *target) createTopic(ctx context.Context, name string, partitions int32, configs ...string) error {
 	c, err := t.dial(ctx)
 	if err != nil {

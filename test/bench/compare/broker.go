@@ -32,7 +32,7 @@ type broker struct {
 	processes *processes
 	dir       string
 	process   *process
-	startup   float64 // seconds from the start of the process to the first accepted produce
+	startup   float64 // seconds from process start to the first acknowledged record
 	tls       bool    // load generators connect with TLS; see withTLS
 }
 
@@ -65,8 +65,8 @@ func systems(c config) []system {
 	}
 }
 
-// kafkaCommand formats the data directory of a KRaft node and returns its command. The node has the default
-// configuration and a heap of 1 GB.
+// kafkaCommand formats a KRaft node's data directory and returns the command that runs the node, with the default
+// configuration and a 1 GB heap.
 func kafkaCommand(c config, dir string, port int, extra []string) (*exec.Cmd, error) {
 	properties, err := kafkaFormat(c, dir, append(kafka.SingleNode(dir, port), extra...))
 	if err != nil {
@@ -75,7 +75,7 @@ func kafkaCommand(c config, dir string, port int, extra []string) (*exec.Cmd, er
 	return kafkaServer(c, properties), nil
 }
 
-// kafkaFormat formats the data directory of a node and returns the name of its configuration file.
+// kafkaFormat formats a node's data directory and returns the path of its configuration file.
 func kafkaFormat(c config, dir string, lines []string) (properties string, err error) {
 	properties, format, err := kafka.WriteProperties(filepath.Join(c.cache, "jars"), dir, lines)
 	if err != nil {
@@ -141,15 +141,15 @@ func (r *broker) discard() {
 	_ = os.Remove(r.dir + ".log")
 }
 
-// checkPortFree returns an error if a program listens on a port. Without this check, the benchmark could measure that
-// program.
+// checkPortFree returns an error if another program is listening on the port. Without this check, the benchmark could
+// measure that program.
 func checkPortFree(port int) error {
 	c, err := net.DialTimeout("tcp", "127.0.0.1:"+strconv.Itoa(port), time.Second)
 	if err != nil {
 		return nil
 	}
 	_ = c.Close()
-	return fmt.Errorf("port %d is in use: stop the program that listens on it", port)
+	return fmt.Errorf("port %d is in use: stop the program that is listening on it", port)
 }
 
 // firstProduce creates a topic and produces one record to it.
@@ -218,7 +218,7 @@ func exchange(c net.Conn, req kmsg.Request, resp kmsg.Response) error {
 	resp.SetVersion(req.GetVersion())
 	header := 4 // the correlation id
 	if resp.IsFlexible() {
-		header++ // the tagged fields, of which there are none
+		header++ // the empty list of tagged fields
 	}
 	return resp.ReadFrom(body[header:])
 }

@@ -14,13 +14,17 @@ import (
 	"github.com/gregorhq/gregor/test/bench/cputime"
 )
 
-// cleaner measures the compaction of a topic, and the latency of other clients during it.
+// cleaner measures log compaction and its effect on the latency of other clients.
 func (b builder) cleaner() workload {
 	const size, segment = 1024, 128 << 20
 	keys := b.scaled(1e6)
 	n := 10 * keys
 	return workload{name: "cleaner", columns: []string{"clean_s", "mb_per_cpu_s", "peak_mb", "before_p99_ms", "p99_ms"},
-		what: fmt.Sprintf("Compaction of %.1f GB: %d records of %d bytes with %d keys. Meanwhile, a client produces and consumes as in the workload end-to-end-20k. mb_per_cpu_s is the size of the topic before compaction divided by the CPU time of the broker, without the time for that client. peak_mb is the peak memory of the broker during the compaction. before_p99_ms and p99_ms are the client's latencies before and during the compaction: medians of runs of 3 seconds.", float64(n*size)/1e9, n, size, keys),
+		what: fmt.Sprintf("Compaction of %.1f GB: %d records of %d bytes with %d keys. Meanwhile, a client "+
+			"produces and consumes as in the end-to-end-20k workload. mb_per_cpu_s is the topic's size before "+
+			"compaction divided by the broker's CPU time, excluding the time spent serving that client. peak_mb is "+
+			"the broker's peak memory during compaction. before_p99_ms and p99_ms are the client's latencies "+
+			"before and during compaction, as medians of 3-second runs.", float64(n*size)/1e9, n, size, keys),
 		skip: func(system string) bool { return system != "gregor" && system != b.base() },
 		run: func(r *broker) (figures, error) {
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
@@ -51,7 +55,7 @@ func (b builder) cleaner() workload {
 				}
 				return f, f.jsonFigures(out)
 			}
-			syscall.Sync() // otherwise the disk still writes the topic
+			syscall.Sync() // otherwise the disk would still be busy writing the topic
 			var before []float64
 			cpu, began := 0.0, time.Now()
 			for round := range 7 {
@@ -72,8 +76,8 @@ func (b builder) cleaner() workload {
 			}
 			cpu, began = cputime.Seconds(r.pid()), time.Now()
 			var during []float64
-			// The broker compacts in several passes. It has finished when the topic has shrunk to less than half of its size,
-			// and the size is the same after three more runs of the load.
+			// The broker compacts in several passes. It is done once the topic has shrunk to less than half its
+			// original size, and the size stays the same for three more runs of the load generator.
 			var elapsed, used float64
 			for last, same := int64(0), 0; same < 3; {
 				f, err := latency()
@@ -106,7 +110,8 @@ func (b builder) trickle() workload {
 	const interval = 10 * time.Millisecond
 	n := b.scaled(10_000)
 	return workload{name: "trickle", columns: []string{"cores", "p50_ms", "p99_ms"},
-		what: fmt.Sprintf("franz-go, one record per second to each of %d partitions. cores is the CPU time of the broker per second.", n),
+		what: fmt.Sprintf("franz-go, one record per second to each of %d partitions. cores is the broker's CPU "+
+			"time per second.", n),
 		run: func(r *broker) (figures, error) {
 			for i := range (n + 99) / 100 {
 				if err := createTopic(r.addr(), fmt.Sprintf("many-%d", i), 100); err != nil {

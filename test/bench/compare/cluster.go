@@ -42,7 +42,7 @@ type node struct {
 // clusterKind is a system that the benchmark can run as a cluster.
 type clusterKind struct {
 	name string
-	port int // of the first node; the other nodes use the next ones
+	port int // port of the first node; the other nodes use consecutive ports
 	make func(c config, dir string, port, nodes int) ([]*node, error)
 }
 
@@ -70,7 +70,8 @@ func gregorCluster(extra ...string) func(config, string, int, int) ([]*node, err
 	}
 }
 
-// kafkaCluster creates KRaft nodes that are brokers and controllers, with the default configuration and heaps of 1 GB.
+// kafkaCluster creates KRaft nodes that act as both broker and controller, with the default configuration and 1 GB
+// heaps.
 func kafkaCluster(c config, dir string, port, nodes int) (all []*node, err error) {
 	var voters []string
 	for id := range nodes {
@@ -96,7 +97,7 @@ func kafkaCluster(c config, dir string, port, nodes int) (all []*node, err error
 
 func (n *node) addr() string { return "127.0.0.1:" + strconv.Itoa(n.port) }
 
-// start starts the process of a node. Its output goes to a log file.
+// start starts a node's process. Its output goes to a log file.
 func (c *cluster) start(n *node) error {
 	log, err := os.OpenFile(n.log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -111,7 +112,7 @@ func (c *cluster) start(n *node) error {
 
 func (n *node) log() string { return n.dir + ".log" }
 
-// stop sends a signal and waits until the process has ended.
+// stop sends a signal and waits until the process has exited.
 func (n *node) stop(signal syscall.Signal) {
 	if n.process == nil {
 		return
@@ -140,7 +141,7 @@ func startCluster(cfg config, kind clusterKind) (c *cluster, err error) {
 	if c.nodes, err = kind.make(cfg, c.dir, kind.port, cfg.cluster); err != nil {
 		return c, err
 	}
-	// The short intervals keep the backoff of the client out of the measurements.
+	// The short intervals keep the client's backoff out of the measurements.
 	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.addrs()...), kgo.MetadataMinAge(10*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return pollEvery }))
 	if err != nil {
@@ -208,7 +209,7 @@ func (c *cluster) retry(what string, timeout time.Duration, try func(context.Con
 	}
 }
 
-// pollEvery is the interval of retries.
+// pollEvery is the interval between retries.
 const pollEvery = 20 * time.Millisecond
 
 // createTopic creates a topic with a replica on each node and min.insync.replicas=2.
@@ -225,8 +226,8 @@ func (c *cluster) createTopic(name string, partitions int32) error {
 
 var errNotReady = errors.New("not ready")
 
-// waitForLeaders waits until all partitions of the topics have a running leader and, with allInSync, all replicas in
-// sync.
+// waitForLeaders waits until all partitions of the topics have a running leader and, if allInSync is set, all their
+// replicas are in sync.
 func (c *cluster) waitForLeaders(timeout time.Duration, allInSync bool, topics ...string) error {
 	return c.waitForPartitions("wait for leaders and replicas", timeout, topics, func(p kadm.PartitionDetail) bool {
 		return p.Leader >= 0 && c.nodes[p.Leader].process != nil && (!allInSync || len(p.ISR) == len(p.Replicas))
@@ -316,7 +317,8 @@ func (c *cluster) memory(of func(pid int) float64) (mb float64) {
 	return mb
 }
 
-// load runs a load generator and measures the CPU time of all nodes. bytes is the amount of data that it transfers.
+// load runs a load generator and measures the CPU time of all nodes. The bytes argument is how much data the generator
+// transfers.
 func (c *cluster) load(bytes float64, name string, args ...string) (figures, string, error) {
 	before := c.cpu()
 	out, err := c.processes.output(name, args...)

@@ -14,20 +14,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// skipMemory reports whether a system is Gregor with ack.durability=memory, the only one of clusterKinds that has a
-// comma in its name. Workloads with failures or thousands of partitions skip it.
+// skipMemory reports whether a system is Gregor with ack.durability=memory, the only entry in clusterKinds with a comma
+// in its name. Workloads with failures or thousands of partitions skip that system.
 func skipMemory(system string) bool { return strings.Contains(system, ",") }
 
-// metadataWait is the pause before each failover. franz-go requests metadata at most once in 5 s by default. Without
-// the pause, the producer would have to wait for the rest of that interval before it could look up the new leader. That
-// rarely happens in production.
+// metadataWait is the pause before each failover. franz-go requests metadata at most once every 5 s by default. Without
+// the pause, the producer would have to wait for the rest of that interval before it could look up the new leader,
+// which rarely happens in production.
 const metadataWait = 2 * 5 * time.Second
 
-// failover measures how long producers pause after kill -9 of a node that leads partitions.
+// failover measures how long producers pause after a partition leader is killed with SIGKILL.
 func (b builder) failover() clusterWorkload {
 	rounds := b.scaled(6)
 	return clusterWorkload{name: "cluster-kill-leader", columns: []string{"median_ms", "max_ms", "rounds", "errors", "acknowledged", "lost", "duplicates"},
-		what: fmt.Sprintf("kill -9 of a node that leads two of %d partitions, %d times, each node in turn. A franz-go producer with default settings sends a record to each partition every %v. The result is the longest time without an acknowledgement in any partition. errors counts the records for which the producer got an error. lost counts the acknowledged records that are missing at the end.", suitePartitions, rounds, probeEvery),
+		what: fmt.Sprintf("Kills a node that leads two of %d partitions with SIGKILL, %d times, rotating through "+
+			"the nodes. A franz-go producer with default settings sends a record to each partition every %v. The "+
+			"result is the longest time without an acknowledgement in any partition. errors counts the records for "+
+			"which the producer got an error. lost counts the acknowledged records that are missing at the end.",
+			suitePartitions, rounds, probeEvery),
 		skip: skipMemory,
 		run: func(c *cluster) (figures, error) {
 			p, err := c.startProbe(func() error { return c.createTopic(probed, suitePartitions) })
@@ -57,14 +61,16 @@ func (b builder) failover() clusterWorkload {
 		}}
 }
 
-// restartInterval is the time between the recovery of a node and the next restart. It is the same for all systems, so
+// restartInterval is the time between one node's recovery and the next restart. It is the same for all systems, so
 // that their percentiles are comparable.
 const restartInterval = 10 * time.Second
 
 // rolling measures latencies during a rolling restart.
 func (b builder) rolling() clusterWorkload {
 	return clusterWorkload{name: "cluster-rolling-restart", columns: []string{"p50_ms", "p99_ms", "p999_ms", "longest_ms", "took_s", "errors", "acknowledged", "lost", "duplicates"},
-		what: fmt.Sprintf("Graceful restart of each node, %v after the previous one is in sync again, with the producer of cluster-kill-leader: the latency of acknowledgements, the longest time without one in any of %d partitions, and the total time.", restartInterval, suitePartitions),
+		what: fmt.Sprintf("Gracefully restarts each node, %v after the previous node is back in sync, using the "+
+			"same producer as cluster-kill-leader. Reports the acknowledgement latency, the longest time without "+
+			"an acknowledgement in any of %d partitions, and the total time.", restartInterval, suitePartitions),
 		skip: skipMemory,
 		run: func(c *cluster) (figures, error) {
 			p, err := c.startProbe(func() error { return c.createTopic(probed, suitePartitions) })
@@ -92,7 +98,11 @@ func (b builder) frozen() clusterWorkload {
 	rest := time.Duration(b.scaled(20)) * time.Second
 	n := b.scaled(100_000)
 	return clusterWorkload{name: "cluster-frozen-follower", columns: []string{"longest_ms", "p50_ms", "p99_ms", "before_mb", "peak_mb", "back_s", "errors", "acknowledged", "lost", "duplicates"},
-		what: fmt.Sprintf("SIGSTOP of a node that leads no partition and is not the active controller, with the producer of cluster-kill-leader: the longest time without an acknowledgement in any of %d partitions. The node stays stopped for another %v, while a load generator produces %d records of 1 KiB. before_mb and peak_mb are the memory of the two other nodes; back_s is the time from SIGCONT until all replicas are in sync.", suitePartitions, rest, n),
+		what: fmt.Sprintf("Sends SIGSTOP to a node that leads no partitions and is not the active controller, "+
+			"using the same producer as cluster-kill-leader. Reports the longest time without an acknowledgement "+
+			"in any of %d partitions. The node stays stopped for another %v, while a load generator produces %d "+
+			"records of 1 KiB. before_mb and peak_mb are the memory usage of the other two nodes; back_s is the "+
+			"time from SIGCONT until all replicas are in sync.", suitePartitions, rest, n),
 		skip: skipMemory,
 		run: func(c *cluster) (figures, error) {
 			active, err := c.controller()
@@ -133,7 +143,7 @@ func (b builder) frozen() clusterWorkload {
 		}}
 }
 
-// probed is the topic of the probe.
+// probed is the topic that the probe produces to.
 const probed = "probed"
 
 // startProbe creates the topic and starts the probe as soon as all replicas are in sync.
@@ -152,11 +162,11 @@ func (c *cluster) startProbe(create func() error) (*probe, error) {
 	return p, nil
 }
 
-// finish stops the probe and adds the numbers of lost and duplicate records to the result.
+// finish stops the probe and adds the counts of lost and duplicate records to the result.
 func (p *probe) finish(result figures) (figures, error) {
 	failures, first := p.close()
 	if first != nil {
-		fmt.Fprintln(os.Stderr, "  first error of the producer:", first)
+		fmt.Fprintln(os.Stderr, "  first producer error:", first)
 	}
 	v, err := p.readBack()
 	if err != nil {
@@ -166,8 +176,8 @@ func (p *probe) finish(result figures) (figures, error) {
 	return result, nil
 }
 
-// createTopicLedByOthers creates a topic with a replica on each node, in which the follower is never the preferred
-// leader.
+// createTopicLedByOthers creates a topic with a replica on each node, such that the given follower is never the
+// preferred leader.
 func (c *cluster) createTopicLedByOthers(name string, partitions int, follower *node) error {
 	var leaders []int32
 	for _, n := range c.nodes {

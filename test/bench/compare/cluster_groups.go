@@ -17,11 +17,11 @@ const (
 	commitInterval = time.Second
 )
 
-// killSeries is a series of kills of different nodes.
+// killSeries describes a series of node kills.
 type killSeries struct {
-	column   string // the column with the longest pause of the series
+	column   string // the column that reports the series' longest pause
 	kills    int
-	interval time.Duration // from the recovery of a node to the next kill
+	interval time.Duration // time from a node's recovery to the next kill
 	replace  bool          // replace a member of the group before each kill
 }
 
@@ -29,7 +29,14 @@ type killSeries struct {
 func (b builder) groupKills() clusterWorkload {
 	all := []killSeries{{"calm_max_ms", b.scaled(3), 10 * time.Second, false}, {"quick_max_ms", b.scaled(6), time.Second, false}, {"replace_max_ms", b.scaled(6), time.Second, true}}
 	return clusterWorkload{name: "cluster-group-kills", columns: []string{"median_ms", "max_ms", all[0].column, all[1].column, all[2].column, "waited_ms", "kills", "errors", "acknowledged", "lost", "not_consumed", "consumed_twice"},
-		what: fmt.Sprintf("kill -9 and restart of each node in turn, with the producer of cluster-kill-leader and a group of %d franz-go members that commit every %v. For each of the %d partitions, a pause is the time between two records that the group consumed from it. The result of each kill is the longest pause. calm: %d kills, each %v after all replicas are in sync again. quick: %d kills, each after %v. replace: %d more of these, and before each, a member leaves and another one joins, as in a deployment. These times include pauses of the producer. waited_ms does not: it is the longest time from the acknowledgement of a record until it was consumed. not_consumed counts the acknowledged records that the group did not consume.",
+		what: fmt.Sprintf("Kills (SIGKILL) and restarts each node in turn, using the same producer as "+
+			"cluster-kill-leader and a group of %d franz-go members that commit every %v. For each of the %d "+
+			"partitions, a pause is the time between two records that the group consumed from it. The result of "+
+			"each kill is the longest pause. calm: %d kills, each %v after all replicas are in sync again. quick: "+
+			"%d kills, each after %v. replace: %d more quick kills, each preceded by one member leaving and "+
+			"another joining, as in a deployment. These times include producer pauses. waited_ms does not: it is "+
+			"the longest time between a record being acknowledged and being consumed. not_consumed counts the "+
+			"acknowledged records that the group did not consume.",
 			groupMembers, commitInterval, suitePartitions, all[0].kills, all[0].interval, all[1].kills, all[1].interval, all[2].kills),
 		skip: skipMemory,
 		run: func(c *cluster) (figures, error) {
@@ -71,8 +78,8 @@ func (b builder) groupKills() clusterWorkload {
 		}}
 }
 
-// killDuringConsumption kills and restarts a node, waits until all replicas are in sync, then waits for the interval of
-// the series, and returns the longest pause of the group in ms.
+// killDuringConsumption kills and restarts a node, waits until all replicas are in sync, and then sleeps for
+// s.interval. It returns the group's longest pause in ms.
 func (c *cluster) killDuringConsumption(n *node, g *consumerGroup, s killSeries) (float64, error) {
 	g.reset()
 	if s.replace {
@@ -92,17 +99,17 @@ func (c *cluster) killDuringConsumption(n *node, g *consumerGroup, s killSeries)
 	return milliseconds(g.pause()), nil
 }
 
-// consumerGroup is a group that consumes the records of a probe.
+// consumerGroup is a group that consumes a probe's records.
 type consumerGroup struct {
 	probe   *probe
 	members []*kgo.Client
 	polling sync.WaitGroup
 
 	mu       sync.Mutex
-	consumed []map[uint64]int // how often each record was consumed, by partition and number
+	consumed []map[uint64]int // how many times each record was consumed, by partition and number
 	last     []time.Time      // when a record was last consumed, by partition
-	longest  time.Duration    // the longest time between two records of a partition
-	latest   time.Duration    // the longest time from the acknowledgement of a record until it was consumed
+	longest  time.Duration    // the longest time between two records from one partition
+	latest   time.Duration    // the longest time between a record being acknowledged and being consumed
 }
 
 func startGroup(p *probe) (*consumerGroup, error) {
@@ -168,15 +175,15 @@ func (g *consumerGroup) consume(r *kgo.Record, now time.Time) {
 	}
 }
 
-// reset starts a new measurement of pauses.
+// reset starts a new pause measurement.
 func (g *consumerGroup) reset() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.longest, g.latest = 0, 0
 }
 
-// pause returns the longest time between two consumed records of the same partition, since the last reset. It includes
-// the time since the last record of each partition.
+// pause returns the longest gap between two records consumed from the same partition since the last reset. The time
+// since each partition's most recent record counts as a gap too.
 func (g *consumerGroup) pause() time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -187,7 +194,7 @@ func (g *consumerGroup) pause() time.Duration {
 	return longest
 }
 
-// waited returns the longest time from the acknowledgement of a record until it was consumed, since the last reset. For
+// waited returns the longest time between a record being acknowledged and being consumed, since the last reset. For
 // records that have not been consumed yet, it uses the time since their acknowledgement.
 func (g *consumerGroup) waited() time.Duration {
 	g.mu.Lock()
@@ -211,7 +218,7 @@ func (g *consumerGroup) eachMissing(f func(acked time.Time)) {
 	}
 }
 
-// waitForRecords waits until the group has consumed a record of each partition after the time t.
+// waitForRecords waits until the group has consumed a record from each partition after time t.
 func (g *consumerGroup) waitForRecords(t time.Time, timeout time.Duration) error {
 	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		g.mu.Lock()
@@ -221,7 +228,7 @@ func (g *consumerGroup) waitForRecords(t time.Time, timeout time.Duration) error
 			return nil
 		}
 	}
-	return fmt.Errorf("for %v, the group has consumed nothing from at least one partition", timeout)
+	return fmt.Errorf("the group consumed nothing from at least one partition for %v", timeout)
 }
 
 // finish waits until the group has consumed all acknowledged records. It returns how many are missing after the

@@ -10,7 +10,11 @@ import (
 func (b builder) clusterPartitions() clusterWorkload {
 	topics := b.scaled(50)
 	return clusterWorkload{name: "cluster-partitions", columns: []string{"create_s", "idle_mb", "idle_cpu_percent", "start_s", "failover_s", "failover_controller_s"},
-		what: fmt.Sprintf("%d partitions with 3 replicas each, in topics of 100. idle_mb and idle_cpu_percent are the totals of all nodes without load. start_s is the time from the start of all processes until each partition has acknowledged a record. failover_s is the time from kill -9 of a node until each partition has acknowledged a record. failover_controller_s is the same for the active controller.", topics*100),
+		what: fmt.Sprintf("%d partitions with 3 replicas each, in topics of 100. idle_mb and idle_cpu_percent are "+
+			"totals across all nodes while idle. start_s is the time from starting all processes until each "+
+			"partition has acknowledged a record. failover_s is the time from killing a node with SIGKILL until "+
+			"each partition has acknowledged a record. failover_controller_s is the same for the active "+
+			"controller.", topics*100),
 		skip: skipMemory,
 		run: func(c *cluster) (figures, error) {
 			var names []string
@@ -50,7 +54,7 @@ func (b builder) clusterPartitions() clusterWorkload {
 		}}
 }
 
-// restartAll stops all nodes gracefully and measures their start.
+// restartAll stops all nodes gracefully and measures how long they take to start again.
 func (c *cluster) restartAll(result figures, names []string) error {
 	for _, n := range c.nodes {
 		n.process.signal(syscall.SIGTERM)

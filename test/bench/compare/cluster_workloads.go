@@ -121,7 +121,7 @@ var clusterRates = []string{"records_per_s", "mb_per_s", "cpu_s_per_gb", "p50_ms
 // records, multiplied by the scale. Each node writes all of them.
 func (b builder) clusterRecords(size int) int { return b.scaled(min(2.5e8/float64(size), 1.5e6)) }
 
-// withTopic creates the topic "suite", produces a fifth of the data to warm up the cluster, and calls produce.
+// withTopic creates the "suite" topic, produces a fifth of the data to warm up the cluster, and calls produce.
 func (b builder) withTopic(c *cluster, n, size int, produce func() (figures, error)) (figures, error) {
 	if err := c.createTopic("suite", suitePartitions); err != nil {
 		return nil, err
@@ -136,7 +136,8 @@ func (b builder) withTopic(c *cluster, n, size int, produce func() (figures, err
 func (b builder) clusterJava(size int) clusterWorkload {
 	n := b.clusterRecords(size)
 	return clusterWorkload{name: fmt.Sprintf("cluster-java-produce-%d", size), columns: clusterRates,
-		what: fmt.Sprintf("ProducerPerformance, %d records of %d bytes, default settings (acks=all, idempotent), %d partitions. CPU and memory are the totals of all nodes.", n, size, suitePartitions),
+		what: fmt.Sprintf("ProducerPerformance, %d records of %d bytes, default settings (acks=all, idempotent), "+
+			"%d partitions. CPU and memory are totals across all nodes.", n, size, suitePartitions),
 		run: func(c *cluster) (figures, error) {
 			return b.withTopic(c, n, size, func() (figures, error) {
 				result, out, err := c.load(float64(n*size), "java", "-Xmx256m", "-cp", filepath.Join(b.cache, "jars", "*"), "org.apache.kafka.tools.ProducerPerformance",

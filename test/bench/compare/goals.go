@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// goal is a result that a cluster should reach.
+// goal is a target that a cluster should meet.
 type goal struct {
 	what, goal string
-	// check returns the result of a system and whether it is good enough. The result is "" if it was not measured.
+	// check returns a system's result and whether it meets the goal. The result is "" if it was not measured.
 	check func(m measured, system string) (result string, ok bool)
 }
 
@@ -21,7 +21,8 @@ func (m measured) median(workload, system, column string) (float64, bool) {
 	return median(m[workload][system], column)
 }
 
-// each calls check for each workload that was measured. It joins the results, and reports whether all are good enough.
+// each calls check for each workload that was measured. It joins the results, and reports whether all of them meet the
+// goal.
 func (m measured) each(workloads []string, system string, check func(workload string) (string, bool)) (result string, ok bool) {
 	var parts []string
 	ok = true
@@ -35,27 +36,30 @@ func (m measured) each(workloads []string, system string, check func(workload st
 	return strings.Join(parts, "; "), ok
 }
 
-// goals are for three nodes, replication factor 3, min.insync.replicas=2 and acks=all.
+// goals returns the goals, which assume three nodes, replication factor 3, min.insync.replicas=2 and acks=all.
 func goals() []goal {
 	return []goal{
 		{"acknowledged records lost", "0", lostRecords},
-		{"pause of producers after kill -9 of a leader, median / max", "≤ 0.5 s / ≤ 2 s", func(m measured, system string) (string, bool) {
-			return m.each([]string{"cluster-kill-leader"}, system, func(w string) (string, bool) {
-				median, _ := m.median(w, system, "median_ms")
-				most, _ := m.median(w, system, "max_ms")
-				return fmt.Sprintf("%.2f s / %.2f s", median/1000, most/1000), median <= 500 && most <= 2000
-			})
-		}},
+		{"producer pause after a leader is killed, median / max", "≤ 0.5 s / ≤ 2 s",
+			func(m measured, system string) (string, bool) {
+				return m.each([]string{"cluster-kill-leader"}, system, func(w string) (string, bool) {
+					median, _ := m.median(w, system, "median_ms")
+					most, _ := m.median(w, system, "max_ms")
+					return fmt.Sprintf("%.2f s / %.2f s", median/1000, most/1000), median <= 500 && most <= 2000
+				})
+			}},
 		// With default settings, franz-go waits for up to 5 s before it refreshes metadata, and 3 s between heartbeats.
 		// Hence the goal of 8 s.
-		{"pause of a consumer group while nodes are killed repeatedly, longest pause / longest wait for an acknowledged record", "shorter than Kafka's / ≤ 8 s", func(m measured, system string) (string, bool) {
-			return m.each([]string{"cluster-group-kills"}, system, func(w string) (string, bool) {
-				most, _ := m.median(w, system, "max_ms")
-				waited, _ := m.median(w, system, "waited_ms")
-				kafka, compared := m.median(w, "kafka", "max_ms")
-				return fmt.Sprintf("%.1f s / %.1f s", most/1000, waited/1000), (most < kafka || !compared) && waited <= 8000
-			})
-		}},
+		{"consumer group with repeated node kills, longest pause / longest wait for an acknowledged record",
+			"shorter than Kafka's / ≤ 8 s", func(m measured, system string) (string, bool) {
+				return m.each([]string{"cluster-group-kills"}, system, func(w string) (string, bool) {
+					most, _ := m.median(w, system, "max_ms")
+					waited, _ := m.median(w, system, "waited_ms")
+					kafka, compared := m.median(w, "kafka", "max_ms")
+					return fmt.Sprintf("%.1f s / %.1f s", most/1000, waited/1000),
+						(most < kafka || !compared) && waited <= 8000
+				})
+			}},
 		{"rolling restart under load", "no errors; p99 ≤ 200 ms", func(m measured, system string) (string, bool) {
 			return m.each([]string{"cluster-rolling-restart"}, system, func(w string) (string, bool) {
 				failures, _ := m.median(w, system, "errors")
@@ -73,14 +77,16 @@ func goals() []goal {
 			})
 		}},
 		{"produce throughput / CPU per GB, compared with Kafka", "≥ 1.0× / ≤ 0.5×", throughput},
-		{"5,000 partitions × 3 replicas: start / failover of a node / failover of the controller", "≤ 5 s each", func(m measured, system string) (string, bool) {
-			return m.each([]string{"cluster-partitions"}, system, func(w string) (string, bool) {
-				start, _ := m.median(w, system, "start_s")
-				failover, _ := m.median(w, system, "failover_s")
-				controller, _ := m.median(w, system, "failover_controller_s")
-				return fmt.Sprintf("%.1f s / %.1f s / %.1f s", start, failover, controller), max(start, failover, controller) <= 5
-			})
-		}},
+		{"5,000 partitions × 3 replicas: startup / node failover / controller failover", "≤ 5 s each",
+			func(m measured, system string) (string, bool) {
+				return m.each([]string{"cluster-partitions"}, system, func(w string) (string, bool) {
+					start, _ := m.median(w, system, "start_s")
+					failover, _ := m.median(w, system, "failover_s")
+					controller, _ := m.median(w, system, "failover_controller_s")
+					return fmt.Sprintf("%.1f s / %.1f s / %.1f s", start, failover, controller),
+						max(start, failover, controller) <= 5
+				})
+			}},
 		{"5,000 partitions × 3 replicas: memory / idle CPU of all nodes", "no goal", func(m measured, system string) (string, bool) {
 			return m.each([]string{"cluster-partitions"}, system, func(w string) (string, bool) {
 				mb, _ := m.median(w, system, "idle_mb")
@@ -132,12 +138,14 @@ func throughput(m measured, system string) (string, bool) {
 	})
 }
 
-// goalsTable returns a table with the results of Gregor and Kafka. It leaves out goals whose workloads did not run.
+// goalsTable returns a table with the results of Gregor and Kafka. It omits goals whose workloads did not run.
 func goalsTable(m measured) string {
 	var out strings.Builder
-	out.WriteString("\n## Goals\n\nThe topics have 3 replicas and min.insync.replicas=2, and producers use acks=all. Gregor acknowledges records when they are on the disks of all in-sync replicas,\nKafka when they are in memory there. `" +
+	out.WriteString("\n## Goals\n\nThe topics have 3 replicas and min.insync.replicas=2, and producers use " +
+		"acks=all. Gregor acknowledges records once all in-sync replicas have them on disk,\nKafka once those " +
+		"replicas have them in memory. `" +
 		otherCores + "` is the number of cores that other programs used during a measurement.\n\n")
-	out.WriteString("| | goal | gregor | reached | kafka |\n|--|--|--|--|--|\n")
+	out.WriteString("| | goal | gregor | met | kafka |\n|--|--|--|--|--|\n")
 	for _, g := range goals() {
 		own, ok := g.check(m, "gregor")
 		kafka, _ := g.check(m, "kafka")

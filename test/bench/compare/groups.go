@@ -12,12 +12,17 @@ import (
 	"github.com/gregorhq/gregor/test/bench/cputime"
 )
 
-// groupLeave measures how fast a large group with the consumer protocol (KIP-848) reassigns the partitions of a member
+// groupLeave measures how fast a large group using the consumer protocol (KIP-848) reassigns the partitions of a member
 // that leaves.
 func (b builder) groupLeave() workload {
 	const members, partitions = 200, 2000
 	return workload{name: "consumer-group-leave", columns: []string{"join_s", "leave_s", "heartbeats", "moved", "cpu_percent"},
-		what: fmt.Sprintf("A group of %d members with the consumer protocol and a topic with %d partitions. join_s is the time until all members have their partitions. Then one member leaves. leave_s is the time until the others have its partitions, and heartbeats is this time in heartbeat intervals. moved is the number of partitions that the remaining members had to give up. They keep all their other partitions. cpu_percent is the CPU time of the broker while nothing changes.", members, partitions),
+		what: fmt.Sprintf("A group of %d members that use the consumer protocol, and a topic with %d partitions. "+
+			"join_s is the time until all members have their partitions. Then one member leaves. leave_s is the "+
+			"time until the remaining members have taken over its partitions, and heartbeats is the same time in "+
+			"heartbeat intervals. moved is the number of partitions that the remaining members had to give up. "+
+			"They keep all their other partitions. cpu_percent is the broker's CPU usage while the group is "+
+			"stable.", members, partitions),
 		run: func(r *broker) (figures, error) {
 			if err := createTopic(r.addr(), "many", partitions); err != nil {
 				return nil, err
@@ -106,7 +111,7 @@ func (g *heartbeatGroup) interval() time.Duration {
 	return g.every
 }
 
-// join starts a member. The member leaves the group when the channel leave is closed.
+// join starts a member. The member leaves the group when the leave channel is closed.
 func (g *heartbeatGroup) join(id string, leave chan struct{}) {
 	g.all.Go(func() {
 		if err := g.runMember(id, leave); err != nil {
@@ -117,7 +122,7 @@ func (g *heartbeatGroup) join(id string, leave chan struct{}) {
 	})
 }
 
-// waitUntilAssigned waits until all partitions are assigned, and the given number of members have at least one.
+// waitUntilAssigned waits until all partitions are assigned, and the given number of members each own at least one.
 func (g *heartbeatGroup) waitUntilAssigned(partitions, members int) error {
 	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		g.mu.Lock()
@@ -131,11 +136,11 @@ func (g *heartbeatGroup) waitUntilAssigned(partitions, members int) error {
 			return err
 		}
 	}
-	return fmt.Errorf("the %d members of the group do not have all %d partitions after 2 minutes", members, partitions)
+	return fmt.Errorf("the group's %d members were not assigned all %d partitions within 2 minutes", members,
+		partitions)
 }
 
-// runMember sends the heartbeats of a member until the group is stopped. When leave is closed, the member leaves the
-// group.
+// runMember sends a member's heartbeats until the group is stopped or the member leaves.
 func (g *heartbeatGroup) runMember(id string, leave chan struct{}) error {
 	conn, err := net.Dial("tcp", g.addr)
 	if err != nil {

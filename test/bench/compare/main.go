@@ -1,5 +1,5 @@
 // Command compare measures Gregor and Apache Kafka on one machine with the same workloads, one system at a time, and
-// writes tables with the ratios. The script test/bench/run builds the load generators and starts this command.
+// writes tables with the ratios. The test/bench/run script builds the load generators and starts this command.
 package main
 
 import (
@@ -41,14 +41,15 @@ type figures map[string]float64
 func main() {
 	var c config
 	var only, systemsOnly string
-	flag.StringVar(&c.cache, "cache", "test/bench/.cache", "find the load generators and the jars of Kafka in this `directory`")
+	flag.StringVar(&c.cache, "cache", "test/bench/.cache",
+		"`directory` containing the load generators and the Kafka jars")
 	flag.StringVar(&c.gregor, "gregor", "bin/gregor", "measure this `binary`")
-	flag.StringVar(&c.earlier, "earlier", "", "compare with this `binary` of an earlier version instead of Apache Kafka")
+	flag.StringVar(&c.earlier, "earlier", "", "compare with this earlier Gregor `binary` instead of Apache Kafka")
 	flag.StringVar(&c.results, "results", "test/bench/results", "write the tables to this `directory`")
 	flag.StringVar(&only, "workloads", "", "run only the workloads in this comma-separated `list`")
-	flag.StringVar(&systemsOnly, "systems", "", "measure only the systems in this `list`, separated by semicolons")
-	flag.IntVar(&c.rounds, "rounds", 2, "run each workload this `number` of times")
-	flag.IntVar(&c.cluster, "cluster", 0, "compare clusters of this `number` of nodes; 0 compares single nodes")
+	flag.StringVar(&systemsOnly, "systems", "", "measure only the systems in this semicolon-separated `list`")
+	flag.IntVar(&c.rounds, "rounds", 2, "run each workload `n` times")
+	flag.IntVar(&c.cluster, "cluster", 0, "compare clusters of `n` nodes; 0 compares single nodes")
 	flag.Float64Var(&c.scale, "scale", 1, "multiply the size of each workload by this `factor`")
 	flag.Parse()
 	c.workloads, c.systems = names(only, ","), names(systemsOnly, ";")
@@ -144,16 +145,18 @@ func checkSelection(c config) error {
 	}
 	for _, name := range c.workloads {
 		if !known[name] {
-			return fmt.Errorf("there is no workload %q", name)
+			return fmt.Errorf("unknown workload %q", name)
 		}
 	}
 	for _, name := range c.systems {
 		if !knownSystems[name] {
-			return fmt.Errorf("there is no system %q: use %s", name, strings.Join(slices.Sorted(maps.Keys(knownSystems)), "; "))
+			return fmt.Errorf("unknown system %q: use one of %s", name,
+				strings.Join(slices.Sorted(maps.Keys(knownSystems)), "; "))
 		}
 	}
 	if c.cluster > 0 && c.earlier != "" {
-		return errors.New("clusters cannot be compared with an earlier version: leave out -earlier (FROM in make bench) or -cluster (CLUSTER)")
+		return errors.New("clusters cannot be compared with an earlier version: omit either -earlier (FROM in make " +
+			"bench) or -cluster (CLUSTER)")
 	}
 	return nil
 }
@@ -201,25 +204,27 @@ func header(w *strings.Builder, c config) {
 	kernel, _ := exec.Command("uname", "-sr").Output()
 	fmt.Fprintf(w, "# Benchmark, %s, commit %s\n\n", time.Now().UTC().Format("2006-01-02 15:04"), commit())
 	fmt.Fprintf(w,
-		"Machine: %d cores of %s, %s, %s. Load before: %s",
+		"Machine: %d cores of %s, %s, %s. Initial load average: %s",
 		runtime.NumCPU(), cpu, strings.TrimSpace(string(kernel)), runtime.Version(), load)
 	fmt.Fprintf(w, "\nCommand: `make bench` with CLUSTER=%d ROUNDS=%d SCALE=%g WORKLOADS=%s SYSTEMS=%s. Clients and brokers share the cores.\n\n", c.cluster, c.rounds, c.scale, strings.Join(c.workloads, ","), strings.Join(c.systems, ";"))
 	note := ""
 	if c.earlier != "" {
-		note = " Both versions ran in turns. The ratio is the mean over all turns, with its standard error."
+		note = " The two versions took turns. The ratio is the mean over all turns, with its standard error."
 	}
-	fmt.Fprintf(w, "`×` is the ratio to %s. The figures are medians.%s\n`peak_mb` is the highest memory of the broker during the runs, after its start.\n`cpu_s_per_gb` is the CPU time of the broker for 1e9 bytes of record values, or of record batches for the raw client.\n", c.base(), note)
+	fmt.Fprintf(w, "`×` is the ratio to %s. The figures are medians.%s\n`peak_mb` is the broker's peak memory "+
+		"during the runs, excluding startup.\n`cpu_s_per_gb` is the broker's CPU time per 1e9 bytes of record "+
+		"values, or of record batches for the raw client.\n", c.base(), note)
 }
 
-// turns is how often two versions of Gregor take turns after each start.
+// turns is how many times two versions of Gregor take turns after each start.
 const turns = 4
 
-// measure runs a workload on each system. Every second round reverses the order, so that no system benefits from its
+// measure runs a workload on each system. The order is reversed every other round, so that no system benefits from its
 // position.
 //
 // Usually, only one system runs at a time. Two versions of Gregor run together and take turns, unless each run of the
-// workload needs a new broker. They differ by only a few percent, and the speed of the machine varies more than that
-// within a minute.
+// workload needs a new broker. The versions differ by only a few percent, and the machine's speed fluctuates by more
+// than that within a minute.
 func measure(c config, w workload, all []system) (map[string][]figures, error) {
 	results := map[string][]figures{}
 	selected := slices.DeleteFunc(slices.Clone(all), func(s system) bool { return !c.wants(s.name) || w.skip != nil && w.skip(s.name) })
@@ -271,7 +276,7 @@ func measureTogether(c config, w workload, systems []system, results map[string]
 	}
 	for range count {
 		for _, r := range brokers {
-			syscall.Sync() // otherwise the disk still writes the data of the last run
+			syscall.Sync() // otherwise the disk would still be writing the previous run's data
 			r.resetPeak()
 			f, err := w.run(r)
 			if err != nil {
@@ -344,10 +349,11 @@ func median(all []figures, column string) (v float64, measured bool) {
 	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2, true
 }
 
-// ratio compares two systems that took turns. It returns the geometric mean of the ratios of all turns, and its standard
-// error. Both systems had the same conditions in a turn, so the ratios vary less than the figures. But two processes of
-// the same program can differ by a few percent, and only a new round starts new processes. So the standard error is
-// computed from the means of the rounds. With fewer than two rounds, ratio returns 0 and an infinite error.
+// ratio compares two systems that took turns. It returns the geometric mean of the ratios of all turns, and its
+// standard error. Within a turn, both systems ran under the same conditions, so the ratios vary less than the raw
+// figures. However, two processes running the same program can differ by a few percent, and processes are restarted
+// only between rounds, so the standard error is computed from the per-round means. With fewer than two rounds, ratio
+// returns 0 and an infinite error.
 func ratio(a, b []figures, column string) (mean, deviation float64) {
 	var sum, squares, n float64
 	for i := 0; i+turns <= min(len(a), len(b)); i += turns {
@@ -391,15 +397,16 @@ func statusMB(pid int, key string) float64 {
 func peakMB(pid int) float64     { return statusMB(pid, "VmHWM") }
 func residentMB(pid int) float64 { return statusMB(pid, "VmRSS") }
 
-// resetPeak sets the peak memory of a broker to its current memory.
+// resetPeak resets the broker's peak memory to its current usage.
 func (r *broker) resetPeak() {
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", r.pid()), []byte("5"), 0)
 }
 
-// prewarm prepares the page cache for a number of bytes. See package prewarm.
+// prewarm warms up the given number of bytes of page cache. See package prewarm.
 func (r *broker) prewarm(bytes float64) { prewarm.File(r.dir+".prewarm", bytes) }
 
-// load runs a load generator and measures the CPU time of the broker. bytes is the amount of data that it transfers.
+// load runs a load generator and measures the broker's CPU time. The bytes argument is how much data the generator
+// transfers.
 func (r *broker) load(bytes float64, name string, args ...string) (figures, string, error) {
 	before := cputime.Seconds(r.pid())
 	out, err := r.processes.output(name, args...)

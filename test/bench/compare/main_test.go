@@ -24,7 +24,7 @@ func TestUnknownSystemsAreRejected(t *testing.T) {
 }
 
 func TestRatio(t *testing.T) {
-	// The machine is twice as fast in every second turn.
+	// The machine is twice as fast on every other turn.
 	var a, b []figures
 	for i := range 2 * turns {
 		speed := float64(100 * (1 + i%2))
@@ -34,9 +34,9 @@ func TestRatio(t *testing.T) {
 		t.Error(mean, deviation)
 	}
 	if _, deviation := ratio(a[:turns], b[:turns], "x"); !math.IsInf(deviation, 1) {
-		t.Error("a single round has no known error")
+		t.Error("the standard error of a single round is finite, want +Inf")
 	}
 	if mean, _ := ratio(a, b, "unknown"); mean != 0 {
-		t.Error("a column without figures has a ratio")
+		t.Error("got a ratio for a column without figures, want 0")
 	}
 }

@@ -12,7 +12,7 @@ import (
 const otherCores = "other_cores"
 
 // measureOtherLoad starts a measurement. The returned function returns how many cores other programs have used since
-// then. Call it only after all child processes have ended: until then, their CPU time would count as that of other
+// then. Call it only after all child processes have exited: until then, their CPU time would be attributed to other
 // programs. Kernel threads and the host of a virtual machine do count as other programs.
 func measureOtherLoad() func() float64 {
 	began, busy, own := time.Now(), busySeconds(), ownSeconds()
@@ -21,7 +21,7 @@ func measureOtherLoad() func() float64 {
 	}
 }
 
-// busySeconds returns the time that all cores together have been busy since the machine started.
+// busySeconds returns the total busy time of all cores since boot.
 func busySeconds() (seconds float64) {
 	text, _ := os.ReadFile("/proc/stat")
 	line, _, _ := strings.Cut(string(text), "\n")
@@ -36,7 +36,7 @@ func busySeconds() (seconds float64) {
 	return seconds
 }
 
-// ownSeconds returns the CPU time of this process and of its child processes that have ended.
+// ownSeconds returns the CPU time of this process and of its child processes that have exited.
 func ownSeconds() (seconds float64) {
 	for _, target := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
 		var use syscall.Rusage

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// probe is a producer with default settings that sends a record to each partition every few milliseconds. The times
-// of the acknowledgements show how a failure affects users.
+// probe is a producer with default settings that sends a record to each partition every few milliseconds. The timing of
+// the acknowledgements shows how a failure affects users.
 type probe struct {
 	client     *kgo.Client
 	seeds      []string
@@ -23,17 +23,17 @@ type probe struct {
 	stopped    sync.WaitGroup
 
 	mu        sync.Mutex
-	last      []time.Time     // of the last acknowledgement, by partition
+	last      []time.Time     // time of the last acknowledgement, by partition
 	longest   []time.Duration // longest time between two acknowledgements, by partition
-	latencies []time.Duration // from produce to the acknowledgement
+	latencies []time.Duration // time from produce to acknowledgement
 	acked     [][]time.Time   // when a record was acknowledged, or the zero time, by partition and number
 	failed    []error
 }
 
 const (
 	probeEvery = 5 * time.Millisecond
-	probeMagic = "probe" // the start of each value, before the number of the record in 8 bytes
-	probeSize  = 100     // bytes of a value
+	probeMagic = "probe" // prefix of each value, followed by the 8-byte record number
+	probeSize  = 100     // size of each value in bytes
 )
 
 func startProbe(c *cluster, topic string, partitions int32) (*probe, error) {
@@ -101,7 +101,7 @@ func (p *probe) ackedAt(partition int32, number uint64) time.Time {
 	return time.Time{}
 }
 
-// reset starts a new measurement. The list of acknowledged records stays.
+// reset starts a new measurement. It keeps the list of acknowledged records.
 func (p *probe) reset() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,7 +111,7 @@ func (p *probe) reset() {
 	p.latencies = p.latencies[:0]
 }
 
-// waitForAcks waits until each partition has acknowledged a record after the time t.
+// waitForAcks waits until each partition has acknowledged a record after time t.
 func (p *probe) waitForAcks(t time.Time, timeout time.Duration) error {
 	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		p.mu.Lock()
@@ -121,7 +121,7 @@ func (p *probe) waitForAcks(t time.Time, timeout time.Duration) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("a partition has acknowledged no record for %v", timeout)
+	return fmt.Errorf("a partition did not acknowledge any record for %v", timeout)
 }
 
 // pause returns the longest time without an acknowledgement in any partition since the last reset.
@@ -162,7 +162,7 @@ func (p *probe) close() (failures int, first error) {
 	return len(p.failed), first
 }
 
-// probeNumber returns the number of a record of a probe. It returns false for other records.
+// probeNumber returns the record number in a probe record's value. It returns false for any other record.
 func probeNumber(value []byte) (number uint64, ok bool) {
 	if len(value) != probeSize || string(value[:len(probeMagic)]) != probeMagic {
 		return 0, false
@@ -170,7 +170,7 @@ func probeNumber(value []byte) (number uint64, ok bool) {
 	return binary.BigEndian.Uint64(value[len(probeMagic):]), true
 }
 
-// outcome counts the records of a probe.
+// outcome summarizes what happened to a probe's records.
 type outcome struct{ acknowledged, lost, duplicates int }
 
 // readBack reads the whole topic after the probe is closed, and compares it with the acknowledged records.

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// processes contains all running child processes: nodes and load generators. stopAll stops them.
+// processes tracks all running child processes: nodes and load generators. stopAll stops them.
 type processes struct {
 	mu      sync.Mutex
 	running map[*process]bool
@@ -22,7 +22,7 @@ type processes struct {
 // process is a child process.
 type process struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended
+	done chan struct{} // closed when the process exits
 	err  error         // why the process failed, or nil; valid after done is closed
 }
 
@@ -77,7 +77,7 @@ func (all *processes) output(name string, args ...string) (string, error) {
 	return out.String(), nil
 }
 
-// stopAll kills all processes and waits until they have ended. It prevents further starts.
+// stopAll kills all processes and waits for them to exit. No new processes can be started afterward.
 func (all *processes) stopAll() {
 	all.mu.Lock()
 	all.stopped = true
@@ -105,7 +105,7 @@ func (p *process) ended() bool {
 // signal sends a signal to the process.
 func (p *process) signal(s syscall.Signal) { _ = p.cmd.Process.Signal(s) }
 
-// stop sends a signal to the process and waits until it has ended. After the timeout, it kills the process.
+// stop sends a signal to the process and waits for it to exit, killing it if the timeout expires.
 func (p *process) stop(s syscall.Signal, timeout time.Duration) {
 	p.signal(s)
 	if s != syscall.SIGKILL {

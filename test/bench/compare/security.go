@@ -34,7 +34,7 @@ func (r *broker) clientAddr() string {
 	return r.addr()
 }
 
-// rdkafkaOptions returns the options with which librdkafka connects to clientAddr.
+// rdkafkaOptions returns the options that librdkafka needs to connect to clientAddr.
 func (r *broker) rdkafkaOptions() []string {
 	if r.tls {
 		return []string{"security.protocol=ssl", "enable.ssl.certificate.verification=false"}
@@ -42,7 +42,7 @@ func (r *broker) rdkafkaOptions() []string {
 	return nil
 }
 
-// tlsSettings returns the settings for a second listener, with TLS. Port+1 is for the controller of Apache Kafka.
+// tlsSettings returns the settings for a second listener, with TLS. Port+1 is reserved for Apache Kafka's controller.
 func tlsSettings(c config, port int) []string {
 	listeners := fmt.Sprintf("PLAINTEXT://127.0.0.1:%d,SSL://127.0.0.1:%d", port, port+2)
 	return []string{
@@ -73,11 +73,11 @@ func createCertificate(c config) error {
 	return os.WriteFile(c.certificate(), text, 0o600)
 }
 
-// aclRounds is how often the load of acls alternates between the two nodes.
+// aclRounds is how many times the ACL workloads alternate between the two nodes.
 const aclRounds = 41
 
 // acls measures a node that checks ACLs for each request, relative to one without an authorizer. Both nodes run at the same
-// time, and the load alternates between them, so that a change of the machine's speed affects both.
+// time, and the load alternates between them, so that changes in machine speed affect both equally.
 func (b builder) acls(mode string) workload {
 	args := []string{"-mode", mode, "-topic", "raw", "-batch", "1024", "-conns", "2", "-inflight", "20", "-fetch", "16384", "-seconds", strconv.FormatFloat(b.scale/4, 'f', 2, 64)}
 	return workload{name: "acls-" + mode, columns: []string{"of_open", "cpu_of_open", "mb_per_s", "broker_cpu_us_per_request"},
@@ -136,7 +136,7 @@ func (b builder) acls(mode string) workload {
 // otherACLs is the number of ACLs for other topics.
 const otherACLs = 1000
 
-// createACLs allows clients without a login to use a topic, and creates otherACLs more for other topics.
+// createACLs allows unauthenticated clients to use a topic, and creates otherACLs additional ACLs for other topics.
 func createACLs(addr, topic string) error {
 	req := kmsg.NewPtrCreateACLsRequest()
 	req.Version = 3
@@ -154,7 +154,7 @@ func createACLs(addr, topic string) error {
 	}
 	for _, r := range resp.Results {
 		if r.ErrorCode != 0 {
-			return fmt.Errorf("create an ACL: error %d", r.ErrorCode)
+			return fmt.Errorf("create ACL: error %d", r.ErrorCode)
 		}
 	}
 	return nil

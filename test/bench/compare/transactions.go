@@ -41,11 +41,12 @@ func (b builder) javaTransactions() workload {
 		}}
 }
 
-// smallTransactions measures transactions of one record, one after the other.
+// smallTransactions measures sequential single-record transactions.
 func (b builder) smallTransactions() workload {
 	n := b.scaled(5000)
 	return workload{name: "small-transactions", columns: []string{"transactions_per_s", "p50_ms", "p99_ms", "cpu_us_per_transaction"},
-		what: fmt.Sprintf("franz-go, %d transactions one after the other, each with one record of 100 bytes. The latency is the time from the start of a transaction until its commit returns.", n),
+		what: fmt.Sprintf("franz-go, %d sequential transactions, each with one 100-byte record. The latency is the "+
+			"time from the start of a transaction until its commit returns.", n),
 		run: func(r *broker) (figures, error) {
 			if err := createTopic(r.addr(), "small", suitePartitions); err != nil {
 				return nil, err

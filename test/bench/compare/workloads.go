@@ -18,9 +18,9 @@ import (
 type workload struct {
 	name, what string
 	columns    []string
-	prepare    func(r *broker) error // called once, before one or more calls of run; nil if each call of run needs a new broker
+	prepare    func(r *broker) error // called once before any call to run; nil if each run needs a new broker
 	run        func(r *broker) (figures, error)
-	skip       func(system string) bool // nil to run on all systems; a comma in the name marks a variant with other settings
+	skip       func(system string) bool // nil to run on all systems; names of variants contain a comma
 	killed     bool                     // run kills and restarts the broker, so its peak memory is unknown
 	tls        bool                     // the broker has a second listener with TLS, which the load generators use
 }
@@ -62,7 +62,7 @@ func (b builder) tool(name string) string {
 	return filepath.Join(b.cache, name)
 }
 
-// suitePartitions is the number of partitions of most topics. The benchmark that LinkedIn published uses the same.
+// suitePartitions is the partition count of most topics, the same as in LinkedIn's published benchmark.
 const suitePartitions = 6
 
 // recordsFor returns how many records of the given size a workload uses: about 600 MB, but at most 3 million records,
@@ -122,7 +122,7 @@ func (b builder) perf(r *broker, topic string, n, size, producers int, options .
 	return f, nil
 }
 
-// perfFigures combines f with the figures in a line of ProducerPerformance's output: it adds up rates, and keeps the
+// perfFigures combines f with the figures in a line of ProducerPerformance output: it adds up rates, and keeps the
 // highest latencies.
 func (f figures) perfFigures(line string) error {
 	m := perfLine.FindStringSubmatch(line)
@@ -132,7 +132,7 @@ func (f figures) perfFigures(line string) error {
 	for i, key := range []string{"records_per_s", "mb_per_s", "p50_ms", "p99_ms", "p999_ms"} {
 		v, _ := strconv.ParseFloat(m[i+1], 64)
 		if i == 1 {
-			v *= 1.048576 // the tool's MB has 2^20 bytes
+			v *= 1.048576 // the tool's MB is 2^20 bytes
 		}
 		if i < 2 {
 			f[key] += v
@@ -143,7 +143,7 @@ func (f figures) perfFigures(line string) error {
 	return nil
 }
 
-// fill creates the topic "suite" and produces records to it, as the input of a consumer or to warm up the broker.
+// fill creates the "suite" topic and produces records to it, as input for a consumer or to warm up the broker.
 func (b builder) fill(r *broker, n, size int) error {
 	if err := createTopic(r.addr(), "suite", suitePartitions); err != nil {
 		return err
@@ -161,7 +161,8 @@ func (b builder) javaConsume(size, consumers int) workload {
 	}
 	n := b.recordsFor(size)
 	return workload{name: name, columns: []string{"records_per_s", "mb_per_s", "cpu_s_per_gb", "peak_mb"},
-		what:    fmt.Sprintf("%d × ConsumerPerformance, each reading %d records of %d bytes from the page cache. The rate excludes the time for joining the group.", consumers, n, size),
+		what: fmt.Sprintf("%d × ConsumerPerformance, each reading %d records of %d bytes from the page cache. "+
+			"The rate excludes the time taken to join the group.", consumers, n, size),
 		prepare: func(r *broker) error { return b.fill(r, n, size) },
 		run: func(r *broker) (figures, error) {
 			before := cputime.Seconds(r.pid())
@@ -274,7 +275,7 @@ func (b builder) javaLatency() workload {
 		}}
 }
 
-// pacedLatency measures the end-to-end latency at a rate that all systems reach easily.
+// pacedLatency measures the end-to-end latency at a rate that all systems can easily sustain.
 func (b builder) pacedLatency() workload {
 	n := b.scaled(200_000)
 	args := func(r *broker, n int) []string {
@@ -286,7 +287,7 @@ func (b builder) pacedLatency() workload {
 			if err := createTopic(r.addr(), "paced", suitePartitions); err != nil {
 				return err
 			}
-			// New files and cold code make the first seconds of each broker slow.
+			// New files and cold code make every broker slow for the first few seconds.
 			r.prewarm(5e8)
 			for range 3 {
 				if _, _, err := r.load(1, b.tool("rdload"), args(r, 60_000)...); err != nil {
@@ -304,8 +305,8 @@ func (b builder) pacedLatency() workload {
 		}}
 }
 
-// wire measures the broker with the raw client, test/bench/wire. warm is the number of bytes per second for which it
-// prepares the page cache.
+// wire measures the broker with the raw client, test/bench/wire. The warm argument is the expected write rate in bytes
+// per second, which determines how much page cache to prewarm.
 func (b builder) wire(name, mode string, warm float64, args ...string) workload {
 	columns := []string{"records_per_s", "mb_per_s", "broker_cpu_s_per_gb", "broker_cpu_us_per_request", "p50_ms", "p99_ms", "p999_ms", "peak_mb"}
 	if mode == "fetch" {
@@ -337,7 +338,7 @@ func (b builder) wire(name, mode string, warm float64, args ...string) workload 
 
 func (b builder) idle() workload {
 	return workload{name: "idle", columns: []string{"start_s", "idle_mb", "idle_cpu_percent"},
-		what: "One topic, no clients. start_s is the time from the start of the process to the first acknowledged record.",
+		what: "One topic, no clients. start_s is the time from process start to the first acknowledged record.",
 		run: func(r *broker) (figures, error) {
 			time.Sleep(3 * time.Second)
 			before := cputime.Seconds(r.pid())
@@ -349,7 +350,7 @@ func (b builder) idle() workload {
 func (b builder) connections() workload {
 	n := b.scaled(10_000)
 	return workload{name: "idle-connections", columns: []string{"idle_mb", "kb_per_connection"},
-		what: fmt.Sprintf("%d connections without requests.", n),
+		what: fmt.Sprintf("%d idle connections.", n),
 		skip: func(system string) bool { return strings.Contains(system, ",") },
 		run: func(r *broker) (figures, error) {
 			before := residentMB(r.pid())
@@ -362,7 +363,8 @@ func (b builder) connections() workload {
 			for range n {
 				c, err := net.Dial("tcp", r.addr())
 				if err != nil {
-					return nil, fmt.Errorf("after %d connections: %w (you may have to raise the limit of open files)", len(conns), err)
+					return nil, fmt.Errorf("after %d connections: %w (you may have to raise the open file limit)",
+						len(conns), err)
 				}
 				conns = append(conns, c)
 			}
@@ -396,11 +398,12 @@ func (b builder) partitions() workload {
 		}}
 }
 
-// restart measures the restart of a killed broker with large logs.
+// restart measures how long a broker with large logs takes to restart after being killed.
 func (b builder) restart() workload {
 	n, size := b.scaled(4e6), 1024
 	return workload{name: "restart-after-kill", columns: []string{"restart_s"}, killed: true,
-		what: fmt.Sprintf("1,000 partitions with %.1f GB, kill -9 and start. restart_s is the time to the first acknowledged record.", float64(n*size)/1e9),
+		what: fmt.Sprintf("Kills (SIGKILL) and restarts a broker with %.1f GB in 1,000 partitions. restart_s is "+
+			"the time to the first acknowledged record.", float64(n*size)/1e9),
 		skip: func(system string) bool { return strings.Contains(system, ",") },
 		run: func(r *broker) (figures, error) {
 			if err := createTopic(r.addr(), "large", 1000); err != nil {

@@ -3,8 +3,8 @@ package cputime
 
 import "golang.org/x/sys/unix"
 
-// Seconds returns the CPU time of all threads of a process, including those that have ended. It is exact to less than a
-// microsecond, unlike /proc/PID/stat, which counts in steps of 10 ms. It returns 0 if there is no such process.
+// Seconds returns the CPU time of all threads of a process, including those that have exited. It has sub-microsecond
+// precision, unlike /proc/PID/stat, which counts in steps of 10 ms. It returns 0 if there is no such process.
 func Seconds(pid int) float64 {
 	if pid == 0 {
 		return 0

@@ -21,9 +21,9 @@ func main() {
 	mode := flag.String("mode", "produce", "produce or consume")
 	addr := flag.String("addr", "127.0.0.1:9092", "connect to this `address`")
 	topic := flag.String("topic", "franz", "produce to or consume from this `topic`")
-	count := flag.Int64("count", 1_000_000, "produce or consume this `number` of records")
+	count := flag.Int64("count", 1_000_000, "produce or consume `n` records")
 	size := flag.Int("size", 100, "size of each record in bytes")
-	keys := flag.Int64("keys", 0, "give the records this `number` of different keys; 0 for none")
+	keys := flag.Int64("keys", 0, "use `n` distinct record keys; 0 for no keys")
 	flag.Parse()
 	seconds, err := run(*mode, *addr, *topic, *count, *size, *keys)
 	if err != nil {

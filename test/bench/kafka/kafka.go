@@ -1,5 +1,5 @@
-// Package kafka creates the configurations and commands of Apache Kafka nodes, for tests that compare Gregor with
-// Kafka. The parameter jars is always the directory with Kafka's jars.
+// Package kafka builds configurations and commands for Apache Kafka nodes, for tests that compare Gregor with Kafka.
+// Throughout the package, the jars parameter is the directory that contains Kafka's jars.
 package kafka
 
 import (
@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// SingleNode returns the configuration of a broker and controller in one process. The controller listens on port+1.
+// SingleNode returns the configuration for a combined broker and controller. The controller listens on port+1.
 func SingleNode(dir string, port int) []string {
 	return []string{
 		"process.roles=broker,controller", "node.id=1",
@@ -36,7 +36,7 @@ func WriteProperties(jars, dir string, lines []string) (properties string, forma
 		"-t", "5L6g3nShT-eMCtK--X86sw", "-c", properties), nil
 }
 
-// Server returns the command that runs a node. heap is a size like 1g.
+// Server returns the command that runs a node. heap is a JVM heap size such as "1g".
 func Server(jars, properties, heap string) *exec.Cmd {
 	return exec.Command("java", "-Xmx"+heap, "-Xms"+heap, "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
 		"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-cp", filepath.Join(jars, "*"), "kafka.Kafka", properties)

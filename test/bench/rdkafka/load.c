@@ -1,13 +1,13 @@
 // load measures a broker with librdkafka and prints the result as a line of JSON. "produce" and "consume" transfer
-// records as fast as possible. "latency" produces at a fixed rate and measures the time until a consumer gets each
+// records as fast as possible. "latency" produces at a fixed rate and measures the time until a consumer receives each
 // record.
 //
 //   load produce BROKERS TOPIC COUNT SIZE [property=value ...]
 //   load consume BROKERS TOPIC COUNT [property=value ...]
 //   load latency BROKERS TOPIC COUNT SIZE RATE [property=value ...]
 //
-// A property whose name starts with "p:" is only for the producer, and one with "c:" only for the consumer. The
-// payloads are random, so that compression has a realistic effect.
+// A property whose name starts with "p:" applies only to the producer, and one that starts with "c:" only to the
+// consumer. The payloads are random, so that compression has a realistic effect.
 #include <librdkafka/rdkafka.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -95,8 +95,7 @@ static void fill(char *p, long n, uint64_t *seed) {
 }
 
 // warm_up sends one record before the measurement, because a new producer needs up to a second to connect to all
-// brokers. The value of the record begins with the time, because in the mode "latency" the consumer reads this record,
-// too.
+// brokers. The record's value starts with a timestamp, because in "latency" mode the consumer reads this record too.
 static void warm_up(rd_kafka_t *rk, const char *topic, long size) {
 	char *message = calloc(1, size > 8 ? size : 8);
 	int64_t at = now_ns();

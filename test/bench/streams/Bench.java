@@ -21,7 +21,7 @@ import org.apache.kafka.streams.state.KeyValueStore;
 import org.apache.kafka.streams.state.Stores;
 import org.apache.kafka.streams.state.WindowStore;
 
-/** The workloads of app.go for Kafka Streams. Arguments: workload, broker, state directory, records, tasks. */
+/** Kafka Streams versions of the workloads in app.go. Arguments: workload, broker, state directory, records, tasks. */
 public final class Bench {
   static long begunWall;
   static long begunCpu;

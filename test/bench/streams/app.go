@@ -23,7 +23,7 @@ var (
 	counts = streams.NewTopic("out", serde.String, serde.Int64)
 )
 
-// exactlyOnce is the workload count-disk with transactions.
+// exactlyOnce is the count-disk workload with transactions.
 const exactlyOnce = "exactly-once"
 
 // build returns the topology of a workload. The topology calls seen for each input record, except in the "restore"
@@ -67,7 +67,7 @@ func cpu() time.Duration {
 }
 
 // runApp runs a workload until n records have been processed and committed. Then it prints the CPU time and the wall
-// clock time since the first record, both in nanoseconds, and the peak memory of the process in KiB. The restore
+// clock time since the first record, both in nanoseconds, and the process's peak memory in KiB. The restore
 // workload runs until all tasks have restored their state.
 func runApp(load, broker, dir string, n, tasks int64, profile string) error {
 	ctx, stop := context.WithCancel(context.Background())

@@ -1,6 +1,6 @@
-// Command streams compares the performance of package streams with Java's Kafka Streams. Both run the same workloads on
-// the same Gregor node, one after the other, each in its own process. Without arguments, it runs all workloads and
-// writes a table. "streams app …" runs the Go side of one workload.
+// Command streams compares the performance of the streams package with Java's Kafka Streams. Both run the same
+// workloads on the same Gregor node, one after the other, each in its own process. Without arguments, it runs all
+// workloads and writes a table. "streams app …" runs the Go side of one workload.
 package main
 
 import (
@@ -26,10 +26,10 @@ const partitions = 4
 
 var (
 	gregor  = flag.String("gregor", "bin/gregor", "path of the gregor binary")
-	java    = flag.String("java", "", "class path of Bench and Kafka Streams")
+	java    = flag.String("java", "", "class path containing Bench and Kafka Streams")
 	results = flag.String("results", "test/bench/results", "directory for the results")
-	records = flag.Int64("records", 2_000_000, "records of each workload")
-	restore = flag.Int64("restore", 1<<30, "bytes of the changelog to restore")
+	records = flag.Int64("records", 2_000_000, "number of records per workload")
+	restore = flag.Int64("restore", 1<<30, "size of the changelog to restore, in bytes")
 	only    = flag.String("loads", "stateless,count-memory,count-disk,count-cached,count-windows,exactly-once,join,restore", "comma-separated workloads to run")
 	profile = flag.String("profile", "", "directory for CPU profiles of the Go side")
 	broker  = flag.String("broker", "127.0.0.1:25092", "address of the node")
@@ -74,12 +74,13 @@ func compare() error {
 	}
 	var table strings.Builder
 	fmt.Fprintf(&table,
-		"# Package streams and Java's Kafka Streams, %s\n\n", time.Now().UTC().Format("2006-01-02 15:04"))
+		"# The streams package vs. Java's Kafka Streams, %s\n\n", time.Now().UTC().Format("2006-01-02 15:04"))
 	fmt.Fprintf(&table,
 		"%d records of 90 bytes, 10,000 keys, %d partitions, a commit every second, one Gregor node on the same machine (%d cores).\n",
 		*records, partitions, runtime.NumCPU())
 	fmt.Fprintf(&table,
-		"Records per CPU second of the process, from the first record to the last commit. In parentheses: records per second.\n\n")
+		"Records per second of process CPU time, from the first record to the last commit. In parentheses: records "+
+			"per second.\n\n")
 	fmt.Fprintf(&table, "| workload | Go | Java | ratio |\n|--|--|--|--|\n")
 	for _, load := range strings.Split(*only, ",") {
 		ours, err := runSide(load, "go", filepath.Join(dir, "go-"+load))
@@ -129,13 +130,13 @@ func runSide(load, side, state string) (t measurement, err error) {
 	c.Stderr = os.Stderr
 	out, err := c.Output()
 	if err != nil {
-		return t, fmt.Errorf("%s in %s: %w", load, side, err)
+		return t, fmt.Errorf("run %s (%s): %w", load, side, err)
 	}
 	_, err = fmt.Sscanf(string(out[strings.LastIndex(string(out), "took"):]), "took %d %d %d", &t.cpu, &t.wall, &t.rss)
 	return t, err
 }
 
-// fill creates the topics and writes the input of both sides.
+// fill creates the topics and writes the input for both sides.
 func fill() error {
 	ctx := context.Background()
 	client, err := kgo.NewClient(kgo.SeedBrokers(*broker), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))

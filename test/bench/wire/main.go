@@ -1,8 +1,8 @@
 // Command wire measures a Kafka broker with a minimal client that needs little CPU. The client encodes its requests
-// before the measurement. It either sends pipelined produce requests, or fetches records and drops them.
+// before the measurement. It either sends pipelined produce requests, or fetches records and discards them.
 //
-// It prints a line of JSON with the requests, records and bytes per second, latency percentiles, and the CPU time of
-// the broker per GB (1e9 bytes) of record batches.
+// It prints a line of JSON with the requests, records and bytes per second, latency percentiles, and the broker's CPU
+// time per GB (1e9 bytes) of record batches.
 package main
 
 import (
@@ -64,14 +64,14 @@ type result struct {
 func main() {
 	var o options
 	flag.StringVar(&o.addr, "addr", "127.0.0.1:9092", "connect to this `address`")
-	flag.StringVar(&o.topic, "topic", "wire", "use this `topic`, and create it if necessary")
-	flag.IntVar(&o.partitions, "partitions", 1, "partitions of the topic")
-	flag.IntVar(&o.conns, "conns", 2, "connections")
+	flag.StringVar(&o.topic, "topic", "wire", "use this `topic`, creating it if necessary")
+	flag.IntVar(&o.partitions, "partitions", 1, "number of partitions in the topic")
+	flag.IntVar(&o.conns, "conns", 2, "number of connections")
 	flag.IntVar(&o.inFlight, "inflight", 5, "produce requests in flight per connection")
 	flag.IntVar(&o.batch, "batch", 16384, "bytes per record batch")
 	flag.IntVar(&o.record, "record", 100, "bytes per record value")
-	flag.IntVar(&o.acks, "acks", -1, "acks of the produce requests: 1, or -1 for all")
-	flag.Float64Var(&o.seconds, "seconds", 5, "measure for this `time` in seconds, after a warm-up of a fifth of it")
+	flag.IntVar(&o.acks, "acks", -1, "acks setting for produce requests: 1, or -1 for all")
+	flag.Float64Var(&o.seconds, "seconds", 5, "measure for `n` seconds, after a warm-up one fifth as long")
 	flag.IntVar(&o.pid, "pid", 0, "measure the CPU time of the process with this `id`")
 	flag.StringVar(&o.mode, "mode", "produce", "produce or fetch")
 	flag.IntVar(&o.fetch, "fetch", 1<<20, "bytes per fetch")
@@ -181,7 +181,7 @@ func createTopic(o options) error {
 		return err
 	}
 	if code := resp.Topics[0].ErrorCode; code != 0 && code != 36 { // 36: the topic exists
-		return fmt.Errorf("create the topic: error %d", code)
+		return fmt.Errorf("create topic: error %d", code)
 	}
 	time.Sleep(200 * time.Millisecond) // Kafka responds before the topic is ready
 	return nil
@@ -265,8 +265,8 @@ func (w *worker) readResponses(c net.Conn, began *[4096]atomic.Int64, window cha
 			}
 			return err
 		}
-		// The error code follows the correlation id, the length of the topic array, the name of the topic, the length of
-		// the partition array, and the number of the partition.
+		// The error code follows the correlation id, the topic count, the topic name, the partition count and the
+		// partition index.
 		at := 4 + 4 + 2 + len(w.o.topic) + 4 + 4
 		if code := int16(binary.BigEndian.Uint16(frame[at:])); code != 0 {
 			return fmt.Errorf("produce: error %d", code)

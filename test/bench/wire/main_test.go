@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The broker answers the first request with an error and the others not at all.
-func TestProduceReportsErrorOfBroker(t *testing.T) {
+// The broker answers the first request with an error and never answers the rest.
+func TestProduceReportsBrokerError(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +48,6 @@ func TestProduceReportsErrorOfBroker(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	case <-time.After(time.Minute):
-		t.Error("produce does not return")
+		t.Error("produce did not return")
 	}
 }
