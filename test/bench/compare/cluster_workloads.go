@@ -49,7 +49,7 @@ func runCluster(c config, head string, save func(string) error) (text string, fa
 			failures = append(failures, fmt.Errorf("%s: %w", w.name, err))
 		}
 		all[w.name] = results
-		table(&details, w.name, w.what, append(slices.Clone(w.columns), otherCores), names, "kafka", results)
+		table(&details, w.name, w.what, append(slices.Clone(w.columns), otherCores), names, c, results)
 		text = head + goalsTable(all) + details.String()
 		if err := save(text); err != nil {
 			return text, append(failures, err)

@@ -116,7 +116,7 @@ func run(c config) (err error) {
 			fmt.Fprintln(os.Stderr, "  failed:", err)
 			continue
 		}
-		table(&report, w.name, w.what, w.columns, systemNames, c.base(), results)
+		table(&report, w.name, w.what, w.columns, systemNames, c, results)
 		if err := save(report.String()); err != nil {
 			return err
 		}
@@ -304,7 +304,8 @@ func brief(columns []string, f figures) string {
 	return strings.Join(parts, " ")
 }
 
-func table(out *strings.Builder, name, what string, columns, systems []string, baseSystem string, results map[string][]figures) {
+func table(out *strings.Builder, name, what string, columns, systems []string, c config, results map[string][]figures) {
+	baseSystem := c.base()
 	fmt.Fprintf(out, "\n## %s\n\n%s\n\n", name, what)
 	fmt.Fprintf(out, "| system | %s |\n|--|%s\n", strings.Join(columns, " | "), strings.Repeat("--|", len(columns)))
 	for _, system := range systems {
@@ -320,8 +321,8 @@ func table(out *strings.Builder, name, what string, columns, systems []string, b
 				continue
 			}
 			cells[i] = number(v)
-			if len(results[system]) > turns {
-				if r, deviation := ratio(results[system], results[baseSystem], column); r > 0 && system != baseSystem {
+			if c.earlier != "" && c.rounds > 1 {
+				if r, deviation := ratio(results[system], results[baseSystem], c.rounds, column); r > 0 && system != baseSystem {
 					cells[i] += fmt.Sprintf(" (%.2f× ± %.2f)", r, deviation)
 				}
 				continue
@@ -354,12 +355,13 @@ func median(all []figures, column string) (v float64, measured bool) {
 // figures. However, two processes running the same program can differ by a few percent, and processes are restarted
 // only between rounds, so the standard error is computed from the per-round means. With fewer than two rounds, ratio
 // returns 0 and an infinite error.
-func ratio(a, b []figures, column string) (mean, deviation float64) {
+func ratio(a, b []figures, rounds int, column string) (mean, deviation float64) {
 	var sum, squares, n float64
-	for i := 0; i+turns <= min(len(a), len(b)); i += turns {
+	perRound := max(len(a)/rounds, 1)
+	for i := 0; i+perRound <= min(len(a), len(b)); i += perRound {
 		var round float64
-		for j := i; j < i+turns; j++ {
-			round += math.Log(a[j][column]/b[j][column]) / turns
+		for j := i; j < i+perRound; j++ {
+			round += math.Log(a[j][column]/b[j][column]) / float64(perRound)
 		}
 		if !math.IsNaN(round) && !math.IsInf(round, 0) {
 			sum, squares, n = sum+round, squares+round*round, n+1

@@ -30,13 +30,13 @@ func TestRatio(t *testing.T) {
 		speed := float64(100 * (1 + i%2))
 		a, b = append(a, figures{"x": 1.1 * speed}), append(b, figures{"x": speed})
 	}
-	if mean, deviation := ratio(a, b, "x"); math.Abs(mean-1.1) > 1e-9 || deviation > 1e-7 {
+	if mean, deviation := ratio(a, b, 2, "x"); math.Abs(mean-1.1) > 1e-9 || deviation > 1e-7 {
 		t.Error(mean, deviation)
 	}
-	if _, deviation := ratio(a[:turns], b[:turns], "x"); !math.IsInf(deviation, 1) {
+	if _, deviation := ratio(a[:turns], b[:turns], 1, "x"); !math.IsInf(deviation, 1) {
 		t.Error("the standard error of a single round is finite, want +Inf")
 	}
-	if mean, _ := ratio(a, b, "unknown"); mean != 0 {
+	if mean, _ := ratio(a, b, 2, "unknown"); mean != 0 {
 		t.Error("got a ratio for a column without figures, want 0")
 	}
 }

@@ -43,6 +43,7 @@ func workloads(c config) []workload {
 		b.wire("raw-produce-16k", "produce", 1.2e9, "-batch", "16384", "-conns", "2", "-inflight", "5"),
 		b.wire("raw-produce-4k-x20", "produce", .8e9, "-batch", "4096", "-conns", "2", "-inflight", "20"),
 		b.wire("raw-produce-1k", "produce", .2e9, "-batch", "1024", "-conns", "1", "-inflight", "5"),
+		b.wire("raw-produce-1k-one-at-a-time", "produce", .05e9, "-batch", "1024", "-conns", "1", "-inflight", "1"),
 		b.wire("raw-produce-16-connections", "produce", 1.5e9, "-batch", "16384", "-conns", "16", "-inflight", "5", "-partitions", "4"),
 		b.wire("raw-produce-16-partitions", "produce", .2e9, "-batch", "1024", "-conns", "16", "-inflight", "2", "-partitions", "16"),
 		b.wire("raw-produce-128-partitions", "produce", .3e9, "-batch", "1024", "-conns", "128", "-inflight", "2", "-partitions", "128"),

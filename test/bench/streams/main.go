@@ -132,7 +132,7 @@ func runSide(load, side, state string) (t measurement, err error) {
 	if err != nil {
 		return t, fmt.Errorf("run %s (%s): %w", load, side, err)
 	}
-	_, err = fmt.Sscanf(string(out[strings.LastIndex(string(out), "took"):]), "took %d %d %d", &t.cpu, &t.wall, &t.rss)
+	_, err = fmt.Sscanf(string(out[max(strings.LastIndex(string(out), "took"), 0):]), "took %d %d %d", &t.cpu, &t.wall, &t.rss)
 	return t, err
 }
 
