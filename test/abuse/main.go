@@ -200,8 +200,8 @@ func startChild(ctx context.Context, name string, n *node) error {
 	return cmd.Run()
 }
 
-// errNotStarted means that an attack's time was over before it could send its first request.
-var errNotStarted = errors.New("the attack could not start")
+// errNoEffect means that an attack did not get far enough to test anything.
+var errNoEffect = errors.New("the attack had no effect")
 
 func runChild(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, *duration)
@@ -209,7 +209,7 @@ func runChild(ctx context.Context) int {
 	for _, a := range attacks {
 		if a.name == *child {
 			err := a.clients(ctx, &target{address: *address, http: *web, settings: *admins})
-			if err != nil && ctx.Err() == nil || errors.Is(err, errNotStarted) {
+			if err != nil && ctx.Err() == nil || errors.Is(err, errNoEffect) {
 				fmt.Fprintln(os.Stderr, "abuse:", err)
 				return 1
 			}
