@@ -20,7 +20,7 @@ type consumerMember struct {
 	group      string
 	instance   *string // the group instance id of a static member
 	regex      bool    // the member subscribes with a regular expression
-	partitions int32
+	partitions int
 
 	active bool // false after the member has left, until it joins again
 	joins  int
@@ -28,13 +28,14 @@ type consumerMember struct {
 	epoch  int32
 	target []int32          // the partitions in the last assignment
 	owned  map[int32]*claim // the target, and partitions that the member has not given up yet
+	// reported is set while the coordinator knows the member's subscription and partitions, so heartbeats may omit them.
+	reported bool
 }
 
 // claim is a member's belief that it owns a partition.
 type claim struct {
-	epoch      int32 // in which the member got the partition
+	epoch      int32 // the epoch in which the member got the partition
 	superseded bool  // another member got the partition in a later epoch
-	released   bool  // the member has given the partition up
 }
 
 // Member epochs with which a member leaves its group.
@@ -44,7 +45,7 @@ const (
 )
 
 func newConsumerMember(s *simulation, name, group string, partitions int) *consumerMember {
-	m := &consumerMember{client: newClient(s, name), group: group, partitions: int32(partitions), regex: s.rand.IntN(3) == 0}
+	m := &consumerMember{client: newClient(s, name), group: group, partitions: partitions, regex: s.rand.IntN(3) == 0}
 	if s.rand.IntN(3) == 0 {
 		m.instance = kmsg.StringPtr(name)
 	}
@@ -55,14 +56,22 @@ func (m *consumerMember) String() string {
 	return fmt.Sprintf("%s (epoch %d, assigned %v)", m.name, m.epoch, m.target)
 }
 
-// idle reports whether the member has left, or the group has settled: every partition has an owner.
+// idle reports whether the member has left, or the group has settled: all members are in the same epoch, and together they
+// own all partitions, in equal shares.
 func (m *consumerMember) idle() bool {
-	for p := range m.partitions {
-		if c := m.sim.model.group(m.group).claims[p]; m.active && (c == nil || c.released) {
-			return false
+	if !m.active {
+		return true
+	}
+	owned := 0
+	for _, w := range m.sim.workloads {
+		if other, ok := w.(*consumerMember); ok && other.active {
+			if other.epoch != m.epoch || len(other.owned) > len(m.owned)+1 {
+				return false
+			}
+			owned += len(other.owned)
 		}
 	}
-	return !m.active || m.epoch > 0 && len(m.owned) == len(m.target)
+	return m.epoch > 0 && owned == m.partitions
 }
 
 func (m *consumerMember) start() {
@@ -103,15 +112,15 @@ func (m *consumerMember) ownedPartitions() []int32 { return slices.Sorted(maps.K
 func (m *consumerMember) release() {
 	for _, p := range m.ownedPartitions() {
 		if !slices.Contains(m.target, p) {
-			m.owned[p].released = true
 			delete(m.owned, p)
+			m.reported = false
 		}
 	}
 }
 
 // reset gives up all partitions, so that the next heartbeat joins the group again.
 func (m *consumerMember) reset() {
-	m.epoch, m.target = 0, nil
+	m.epoch, m.target, m.reported = 0, nil, false
 	m.release()
 }
 
@@ -121,12 +130,8 @@ func (m *consumerMember) newHeartbeat(epoch int32) *kmsg.ConsumerGroupHeartbeatR
 	return request
 }
 
-// heartbeat sends a heartbeat with all fields, to which the coordinator always responds with the assignment.
-func (m *consumerMember) heartbeat() {
-	if m.sim.healing || m.sim.rand.IntN(3) == 0 {
-		m.release()
-	}
-	request := m.newHeartbeat(m.epoch)
+// addAllFields adds the subscription and the owned partitions. The response to such a heartbeat always has the assignment.
+func (m *consumerMember) addAllFields(request *kmsg.ConsumerGroupHeartbeatRequest) {
 	request.RebalanceTimeoutMillis, request.SubscribedTopicNames = 4000, []string{"plain"}
 	if m.regex {
 		request.SubscribedTopicNames, request.SubscribedTopicRegex = []string{}, kmsg.StringPtr("pla.*")
@@ -136,6 +141,17 @@ func (m *consumerMember) heartbeat() {
 		request.Topics = append(request.Topics,
 			kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: m.sim.model.topics["plain"].id, Partitions: m.ownedPartitions()})
 	}
+}
+
+func (m *consumerMember) heartbeat() {
+	if m.sim.healing || m.sim.rand.IntN(3) == 0 {
+		m.release()
+	}
+	request, full := m.newHeartbeat(m.epoch), !m.reported
+	if full {
+		m.addAllFields(request)
+	}
+	m.reported = false // until the response arrives
 	m.call(m.sim.coordinator(m.group), request, 1, func(r kmsg.Response) {
 		response, ok := r.(*kmsg.ConsumerGroupHeartbeatResponse)
 		if !ok || !m.sim.isCoordinator(m.from.process, m.group) { // a former coordinator may answer with old state
@@ -144,6 +160,7 @@ func (m *consumerMember) heartbeat() {
 		}
 		switch code := kafka.ErrorCode(response.ErrorCode); code {
 		case kafka.None:
+			m.sim.expect(!full || response.Assignment != nil, "group %s: the response to %s has no assignment", m.group, m.name)
 			m.accept(response)
 			return
 		case kafka.UnknownMemberID, kafka.FencedMemberEpoch, kafka.FencedInstanceID, kafka.GroupIDNotFound:
@@ -157,21 +174,24 @@ func (m *consumerMember) heartbeat() {
 	})
 }
 
-// accept takes over the epoch and the partitions in a response, and reads the committed offsets of new partitions.
+// accept adopts the epoch and the partitions in a response, and reads the committed offsets of new partitions.
 func (m *consumerMember) accept(response *kmsg.ConsumerGroupHeartbeatResponse) {
 	m.sim.expect(response.MemberEpoch >= m.epoch,
 		"group %s: the epoch of %s went back from %d to %d", m.group, m.name, m.epoch, response.MemberEpoch)
-	m.sim.expect(response.Assignment != nil, "group %s: the response to %s has no assignment", m.group, m.name)
-	m.epoch, m.target = response.MemberEpoch, nil
-	for _, t := range response.Assignment.Topics {
-		m.target = append(m.target, t.Partitions...)
+	m.epoch, m.reported = response.MemberEpoch, response.Assignment == nil
+	if response.Assignment != nil {
+		m.reported = m.sim.rand.IntN(2) == 0 // otherwise the next heartbeat has all fields again
+		m.target = nil
+		for _, t := range response.Assignment.Topics {
+			m.target = append(m.target, t.Partitions...)
+		}
 	}
 	var added []int32
 	for _, p := range m.target {
 		m.sim.model.assign(m.group, m.epoch, m.name, p)
 		if m.owned[p] == nil {
 			m.owned[p] = m.sim.model.group(m.group).claim(p, m.epoch)
-			added = append(added, p)
+			added, m.reported = append(added, p), false
 		}
 	}
 	m.sim.count("partitions assigned by heartbeats", len(added))
