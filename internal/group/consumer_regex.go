@@ -129,7 +129,7 @@ type regexResolution struct {
 	remaining []string            // expressions
 	last      string              // the last topic that was compared with the first remaining expression
 	topics    map[string][]string // by expression
-	bytes     int64               // of topics, as counted in the machine's memory
+	bytes     int64               // memory charged for topics
 	// mayDescribe reports whether a topic may be in the result; nil for all topics.
 	mayDescribe func(topic string) bool
 	// paced is false in the first round, which starts without a pause.
@@ -155,7 +155,7 @@ func (r *regexResolution) round(d *decision) {
 
 // match compares topics with the remaining expressions for up to pattern.RoundSteps. It reports whether it has finished.
 func (r *regexResolution) match() (done bool) {
-	m := r.group.machine
+	m, used := r.group.machine, r.group.expressions()
 	// A paced round always compares one topic, however many steps that takes. Otherwise it might never make progress.
 	steps, mustMatch := 0, r.paced
 	for ; len(r.remaining) > 0; r.remaining, r.last = r.remaining[1:], "" {
@@ -163,6 +163,10 @@ func (r *regexResolution) match() (done bool) {
 			return false
 		}
 		expression := r.remaining[0]
+		if _, ok := slices.BinarySearch(used, expression); !ok {
+			delete(r.topics, expression) // its last member has left
+			continue
+		}
 		p, err := pattern.Compile(expression) // not kept between rounds, because it can take hundreds of kilobytes
 		if err != nil {
 			continue

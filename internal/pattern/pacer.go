@@ -11,13 +11,15 @@ const RoundSteps = 200_000
 const (
 	// pauseRatio is the length of a pause relative to the round before it.
 	pauseRatio = 3
-	// longestRound limits the time that counts for one round, in case the process was stopped during it.
+	// longestRound caps the time charged for one round, in case the process was stopped during it.
 	longestRound = 100 * time.Millisecond
 )
 
-// Pacer limits the CPU time that its callers together spend on matching, to about a third of a core. Callers take
-// turns, so an expensive expression delays a cheap one by only one round at a time. The zero value is ready to use, and
-// a Pacer is safe for concurrent use.
+// Pacer schedules matching that takes more than one round, so that all of it together uses about a third of a core.
+// Callers take turns. They run their first round without asking the Pacer: it costs no more than many other requests,
+// and is enough for an expression such as orders-.* in a cluster with thousands of topics.
+//
+// The zero value is ready to use, and a Pacer is safe for concurrent use.
 type Pacer struct {
 	mu   sync.Mutex
 	next time.Time // when the most recently scheduled round starts

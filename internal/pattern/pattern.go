@@ -10,6 +10,7 @@ import (
 	"errors"
 	"regexp"
 	"regexp/syntax"
+	"strings"
 )
 
 const (
@@ -30,6 +31,7 @@ var ErrTooLarge = errors.New("regular expression is too large")
 type Pattern struct {
 	compiled     *regexp.Regexp
 	instructions int
+	prefix       string // all matching names start with it
 }
 
 // Compile returns a pattern that matches whole names. Like Kafka, it uses RE2 syntax.
@@ -47,14 +49,22 @@ func Compile(expression string) (*Pattern, error) {
 		return nil, ErrTooLarge
 	}
 	compiled, err := regexp.Compile(whole)
-	return &Pattern{compiled, len(program.Inst)}, err
+	prefix, _ := program.Prefix()
+	return &Pattern{compiled, len(program.Inst), prefix}, err
 }
 
 // Match reports whether the pattern matches a name.
-func (p *Pattern) Match(name string) bool { return p.compiled.MatchString(name) }
+func (p *Pattern) Match(name string) bool {
+	return strings.HasPrefix(name, p.prefix) && p.compiled.MatchString(name)
+}
 
 // Steps returns the estimated cost of Match.
-func (p *Pattern) Steps(name string) int { return p.instructions * len(name) }
+func (p *Pattern) Steps(name string) int {
+	if !strings.HasPrefix(name, p.prefix) {
+		return 1
+	}
+	return p.instructions * len(name)
+}
 
 // CompileSteps returns the estimated cost of Compile for this pattern.
 func (p *Pattern) CompileSteps() int { return p.instructions * compileSteps }
