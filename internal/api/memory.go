@@ -1,6 +1,7 @@
 package api
 
 import (
+	"encoding/binary"
 	"fmt"
 
 	"github.com/gregorhq/gregor/internal/wire"
@@ -50,14 +51,11 @@ func (a *API) frameLimit() int {
 // server can reject such a request without reading it.
 func (s *session) CheckSize(start []byte, size int) error {
 	limit := s.api.frameLimit()
-	if size <= limit || s.follower != nil {
+	if size <= limit || len(start) < 4 || s.follower != nil {
 		return nil
 	}
-	h, err := wire.ParseHeader(start)
-	if err != nil || h.Key == wire.KeyProduce {
-		return nil // if the header is invalid, Request reports that once all of it has arrived
-	}
-	if row := s.api.rows[h.Key]; row != nil && !s.fromClient(row, h) {
+	h := wire.Header{Key: int16(binary.BigEndian.Uint16(start)), Version: int16(binary.BigEndian.Uint16(start[2:]))}
+	if row := s.api.rows[h.Key]; h.Key == wire.KeyProduce || row != nil && !s.fromClient(row, h) && s.mayActAsNode() {
 		return nil
 	}
 	return fmt.Errorf("%w: a %s request of %d bytes; the limit on this node is %d", wire.ErrMalformed, wire.Name(h.Key), size, limit)

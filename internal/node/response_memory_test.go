@@ -76,6 +76,9 @@ func TestOversizedRequestIsRejectedByItsHeader(t *testing.T) {
 	if err := session.CheckSize(header(kmsg.NewPtrListOffsetsRequest()), 50<<20); err == nil {
 		t.Error("a ListOffsets request of 50 MiB was accepted")
 	}
+	if err := session.CheckSize([]byte{0x7f, 0, 0, 0}, 50<<20); err == nil {
+		t.Error("a request of 50 MiB for an unknown API was accepted")
+	}
 	if err := session.CheckSize(header(kmsg.NewPtrProduceRequest()), 50<<20); err != nil {
 		t.Errorf("a Produce request of 50 MiB: %v", err)
 	}

@@ -44,7 +44,7 @@ type Session interface {
 	Closed()
 }
 
-// SizeLimiter is a Session that accepts only small requests for some APIs.
+// SizeLimiter lets a Session reject a large request before the server reads it.
 type SizeLimiter interface {
 	// CheckSize is called before the server allocates memory for a large request. start is the part of the frame that
 	// has arrived, and size is the size of the whole frame. An error closes the connection.
