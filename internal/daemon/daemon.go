@@ -732,7 +732,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 // threads wait for the disk. Buffers are pooled, so frequent garbage collections would only cost time.
 func tune() {
 	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(runtime.NumCPU() + 2)
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2) // the default respects the CPU limit of a container
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(200)

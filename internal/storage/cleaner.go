@@ -267,9 +267,8 @@ func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error
 	w := newScanner(file, 0, s.size.Load())
 	defer w.close()
 	now := c.log.dir.runtime.Now
-	// The pauses are proportional to the work. GOMAXPROCS would be the wrong measure: a node sets it higher than the
-	// number of cores.
-	pauses := max(float64(compactionShare)/float64(runtime.NumCPU())-1, 0)
+	// The pauses are proportional to the work. GOMAXPROCS alone is not the number of cores, because a node sets it higher.
+	pauses := max(float64(compactionShare)/float64(min(runtime.NumCPU(), runtime.GOMAXPROCS(0)))-1, 0)
 	began, bytes := now(), 0
 	return w.each(func(_ int64, b record.Batch) error {
 		if bytes += len(b); bytes >= compactionPiece {
