@@ -144,6 +144,9 @@ func TestInvalidDescriptorsAreRejected(t *testing.T) {
 		"unknown option":  `options { optimize_for: 99 } message_type { name: "?" }`,
 		"repeated groups": `message_type {` + groups + `}`,
 		"deep nesting":    `message_type {` + strings.Repeat(`name: "M" nested_type {`, 5000) + strings.Repeat(`}`, 5001),
+		"wide and deep":   `message_type {` + strings.Repeat(`nested_type {`, 390) + strings.Repeat(`field {}`, 100_000) + strings.Repeat(`}`, 391),
+		"repeated map entry": `message_type {` + strings.Repeat(`field { label: LABEL_REPEATED type_name: "E" }`, 30_000) +
+			`nested_type { name: "E" options { map_entry: true } field {} field { type_name: "` + strings.Repeat("x", 300_000) + `" } } }`,
 		"empty map entry": `message_type { name: "M" field { name: "f" number: 1 label: LABEL_REPEATED type_name: "E" }
 			nested_type { name: "E" options { map_entry: true } } }`,
 	} {

@@ -98,18 +98,27 @@ func decompile(text string) (string, error) {
 // checkPrintable returns an error if a file breaks a rule that protobufPrinter relies on. The linker checks these rules
 // too, but it runs after the printer.
 func checkPrintable(file *descriptorpb.FileDescriptorProto) error {
-	return checkMessage(&descriptorpb.DescriptorProto{NestedType: file.MessageType, Extension: file.Extension}, 0)
+	budget := maxPrinted
+	return checkMessage(&descriptorpb.DescriptorProto{NestedType: file.MessageType, Extension: file.Extension}, 0, &budget)
 }
 
-func checkMessage(m *descriptorpb.DescriptorProto, depth int) error {
+// maxPrinted limits the work of protobufPrinter, in bytes of descriptors. A message counts once for each level at which
+// it is indented, and a map entry once for each field that uses it.
+const maxPrinted = 8 * MaxBytes
+
+func checkMessage(m *descriptorpb.DescriptorProto, depth int, budget *int) error {
 	if depth > maxDepth {
 		return fmt.Errorf("%w: it has more than %d levels", ErrTooLarge, maxDepth)
 	}
 	if m.GetOptions().GetMapEntry() && len(m.Field) != 2 {
 		return fmt.Errorf("map entry %q must have exactly two fields", m.GetName())
 	}
-	groups := map[string]bool{}
+	*budget -= proto.Size(m)
+	groups, nested := map[string]bool{}, byName(m.NestedType)
 	for _, f := range slices.Concat(m.Field, m.Extension) {
+		if entry := nested[simple(f.GetTypeName())]; entry.GetOptions().GetMapEntry() && *budget >= 0 {
+			*budget -= proto.Size(entry)
+		}
 		if i := int(f.GetOneofIndex()); f.OneofIndex != nil && (i < 0 || i >= len(m.OneofDecl)) {
 			return fmt.Errorf("field %q belongs to a oneof that does not exist", f.GetName())
 		}
@@ -121,8 +130,11 @@ func checkMessage(m *descriptorpb.DescriptorProto, depth int) error {
 			groups[name] = true
 		}
 	}
-	for _, nested := range m.NestedType {
-		if err := checkMessage(nested, depth+1); err != nil {
+	if *budget < 0 {
+		return fmt.Errorf("%w: its source would be too long", ErrTooLarge)
+	}
+	for _, inner := range m.NestedType {
+		if err := checkMessage(inner, depth+1, budget); err != nil {
 			return err
 		}
 	}
