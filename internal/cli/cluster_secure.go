@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -71,7 +73,7 @@ nodes can track).`,
 		case result.conn.SASL == nil:
 			return errors.New("the cluster has no keys yet: first run this command without --finish")
 		case result.conn.TLS == nil || result.conn.TLS.CA == "":
-			return errors.New("this connection logs in, but does not use the cluster's certificate authority: " +
+			return errors.New("the connection settings have credentials but no CA certificate: " +
 				"use the admin settings from a node's secrets directory")
 		default:
 			err = s.secureCluster(&result, finish)
@@ -251,9 +253,9 @@ const (
 	ownClientID = "gregor-cluster-secure"
 )
 
-// openAddresses returns the addresses that accept clients without TLS. It returns an error if a node neither answers nor
-// rejects the connection, because that node may still be open.
-func openAddresses(ctx context.Context, addresses []string) (open []string, err error) {
+// openAddresses returns the addresses that accept clients without TLS. It also returns an error if a node is unreachable
+// or does not answer, because that node may still be open. A node that is not running is not open.
+func openAddresses(ctx context.Context, addresses []string) (open []string, unknown error) {
 	for _, address := range addresses {
 		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID(ownClientID), kgo.RetryTimeout(time.Second))
 		if err != nil {
@@ -261,17 +263,17 @@ func openAddresses(ctx context.Context, addresses []string) (open []string, err 
 		}
 		attempt, cancel := context.WithTimeout(ctx, 3*time.Second)
 		err = client.Ping(attempt)
-		silent := attempt.Err() != nil
+		var dial *net.OpError
+		switch {
+		case err == nil:
+			open = append(open, address)
+		case attempt.Err() != nil, errors.As(err, &dial) && dial.Op == "dial" && !errors.Is(err, syscall.ECONNREFUSED):
+			unknown = fmt.Errorf("cannot tell whether %s requires a login: %w; check the node and run this command again", address, err)
+		}
 		cancel()
 		client.Close()
-		if err == nil {
-			open = append(open, address)
-		} else if silent {
-			return nil, fmt.Errorf("cannot tell whether %s requires a login, because it does not answer: "+
-				"check the node and run this command again", address)
-		}
 	}
-	return open, nil
+	return open, unknown
 }
 
 func (r *securing) explain(w *strings.Builder) error {
