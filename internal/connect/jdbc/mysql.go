@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +27,17 @@ var mysqlTLSModes = map[string]string{
 	"verify_ca": "true", "verify-ca": "true", "verify_identity": "true", "verify-full": "true",
 }
 
+// legacyTLSMode returns the mode for the options that the JDBC drivers had before sslMode.
+func legacyTLSMode(options url.Values) string {
+	switch {
+	case strings.EqualFold(options.Get("verifyServerCertificate"), "true"):
+		return "verify_ca"
+	case strings.EqualFold(options.Get("requireSSL"), "true"):
+		return "required"
+	}
+	return "preferred"
+}
+
 func (mysqlDialect) open(a *address) (*sql.DB, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd, c.Net, c.Addr, c.DBName = a.user, a.password, "tcp", a.host, a.database
@@ -38,7 +50,7 @@ func (mysqlDialect) open(a *address) (*sql.DB, error) {
 	if a.zone == time.UTC {
 		c.Params["time_zone"] = "'+00:00'" // named zones need time zone tables, which a new server lacks
 	}
-	mode := cmp.Or(a.options.Get("sslmode"), a.options.Get("sslMode"), "preferred")
+	mode := cmp.Or(a.options.Get("sslmode"), a.options.Get("sslMode"), legacyTLSMode(a.options))
 	if c.TLSConfig = mysqlTLSModes[strings.ToLower(mode)]; c.TLSConfig == "" {
 		return nil, fmt.Errorf("unknown sslMode %q in connection.url: use DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY", mode)
 	}
