@@ -473,8 +473,7 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	if err := m.checkMemory(planned + added); err != nil {
 		return nil, err
 	}
-	// During a reassignment, the list of replicas contains both the old and the new ones.
-	replicas := len(topic.Partitions[0].Replicas) - len(topic.Partitions[0].Removing)
+	replicas := len(targetReplicas(topic.Partitions[0])) // during a reassignment, Replicas also has the old ones
 	var assignment [][]kafka.NodeID
 	if t.Assignment == nil {
 		var apiErr *apiError

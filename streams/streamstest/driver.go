@@ -160,7 +160,7 @@ func (in *Input[K, V]) TrySend(r streams.Record[K, V]) (err error) {
 // isNil reports whether v is nil, which package streams writes as Kafka's null.
 func isNil[T any](v T) bool {
 	switch value := reflect.ValueOf(&v).Elem(); value.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface:
+	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface, reflect.Func, reflect.Chan:
 		return value.IsNil()
 	}
 	return false
