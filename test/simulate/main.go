@@ -12,6 +12,7 @@ import (
 	"fmt"
 	mathrand "math/rand/v2"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"sort"
 	"strings"
@@ -46,6 +47,9 @@ func main() {
 
 // runSeed runs the simulation for a seed. It also seeds crypto/rand, which etcd's raft uses for its random numbers.
 func runSeed(seed uint64, o simulation.Options) simulation.Result {
+	// Pooled objects still point into earlier runs, and would keep gigabytes alive. Two collections empty all pools.
+	runtime.GC()
+	runtime.GC()
 	var key [32]byte
 	binary.LittleEndian.PutUint64(key[:], seed)
 	rand.Reader = mathrand.NewChaCha8(key)
