@@ -38,7 +38,8 @@ func helpText(c *cobra.Command) string {
 		b.WriteString("\n" + wrapText(details, helpWidth))
 	}
 	own, connection := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
-	isClient := c.Flags().Lookup("context") != nil // not "context create", which has flags with the same names
+	// Client commands have --context. "context create" does not, so its connection flags are listed as ordinary flags.
+	isClient := c.Flags().Lookup("context") != nil
 	c.Flags().VisitAll(func(f *pflag.Flag) {
 		unwrapped := *f
 		unwrapped.Usage = strings.ReplaceAll(f.Usage, "\n", " ")

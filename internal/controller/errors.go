@@ -34,7 +34,7 @@ func (r *apiError) Error() string { return r.code.Error() + ": " + r.message }
 
 func (r *apiError) Unwrap() error { return r.code }
 
-// toAPIError converts the error of a decision that could not be committed.
+// toAPIError converts the error from a failed metadata change into an error for the client.
 func toAPIError(err error) *apiError {
 	var r *apiError
 	if errors.As(err, &r) {

@@ -18,7 +18,8 @@ import (
 // Kafka client during rebalances.
 type positions struct {
 	mu sync.Mutex // guards the fields below
-	// next contains the offset of the next record for the client, or -1 if the client has to choose one first.
+	// next contains the offset of the next record to return to the HTTP client, or -1 if that client must first choose
+	// an offset.
 	next      map[admin.TopicPartition]int64
 	committed map[admin.TopicPartition]int64
 	fetched   []*kgo.Record // for later requests

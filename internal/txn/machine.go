@@ -27,7 +27,7 @@ type Machine struct {
 // host provides time and timers.
 type host = statemachine.Host[Record]
 
-// decision collects the records and callbacks of one decision.
+// decision collects the records that one request or timer writes, and the callbacks to run once they are committed.
 type decision = statemachine.Decision[Record]
 
 func newMachine(config Config, markers *markers, producers *ProducerIDs, h host) *Machine {
@@ -53,9 +53,9 @@ func (m *Machine) Replay(_ int64, r Record) {
 func (m *Machine) Lead() {
 	m.abortTimedOut()
 	m.removeUnused()
-	// Build the list before scheduling the decision below. Requests may be decided first, and they call finish for the
-	// transactions that they end. If such a transaction were also in the list, its markers would be sent twice, and the
-	// duplicates could end the next transaction.
+	// Build the list now, not in the callback below. Requests may be handled before the callback runs, and they call
+	// finish for the transactions that they end. If such a transaction were also in the list, its markers would be sent
+	// twice, and the duplicates could end the next transaction.
 	prepared := slices.DeleteFunc(slices.Sorted(maps.Keys(m.ids)), func(id string) bool { return !m.ids[id].state.prepared() })
 	m.host.After(0, func(d *decision) {
 		for _, id := range prepared {

@@ -115,7 +115,8 @@ func TestKeyValueMatchesMemory(t *testing.T) {
 	}
 }
 
-// After the database is reopened, uncommitted rows and numbers are gone, and the offset is that of the last commit.
+// After the database is reopened, uncommitted changes to rows and to values from Number are gone, and the offset is
+// that of the last commit.
 func TestReopenReturnsToLastCommit(t *testing.T) {
 	t.Parallel()
 	o := newTestDatabase(t)

@@ -148,8 +148,8 @@ func put(t *testing.T, url, key string, options map[string]string) error {
 	return sink.Put(t.Context(), []*connect.Record{{Topic: "t", Partition: &partition, Offset: &offset, Key: key, Value: "x"}})
 }
 
-// TestRedirectsDoNotLoseRecords sends a record to a URL that redirects. After some redirects, HTTP clients send a GET
-// request without the record.
+// TestRedirectsDoNotLoseRecords sends a record to a URL that redirects. For some redirect status codes, HTTP clients
+// follow up with a GET request, which drops the record.
 func TestRedirectsDoNotLoseRecords(t *testing.T) {
 	for _, status := range []int{http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect} {
 		got := ""

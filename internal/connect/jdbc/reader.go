@@ -181,8 +181,7 @@ func (r *reader) stop() {
 	}
 }
 
-// next returns the next rows, up to the limit given by the most argument. At the end of the query, it sets r.rows to
-// nil.
+// next returns the next batch of rows; most is the batch size. At the end of the query, it sets r.rows to nil.
 func (r *reader) next(most int) ([]connect.SourceRecord, error) {
 	var records []connect.SourceRecord
 	values, into := make([]any, len(r.columns)), make([]any, len(r.columns))

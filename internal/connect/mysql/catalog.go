@@ -228,9 +228,9 @@ func (t *table) row(values []any, logged bool) (*connect.Struct, error) {
 	return s, nil
 }
 
-// complete fills in the column definitions from the binary log with information that only the catalog provides:
-// defaults and some type names. It also converts labels to UTF-8. The catalog may be newer than the log, so nothing is
-// filled in for a column whose two definitions differ.
+// complete takes column definitions that were read from the binary log, and adds what only the catalog provides:
+// defaults and some type names. It also converts ENUM and SET labels to UTF-8. The catalog may be newer than the log,
+// so nothing is added to a column whose two definitions differ.
 func (c *catalog) complete(ctx context.Context, name tableName, logged []definition) error {
 	present, _, err := c.columns(ctx, name)
 	if err != nil {
