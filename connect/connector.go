@@ -12,7 +12,7 @@ import (
 type Plugin struct {
 	Class   string // the value of connector.class
 	Version string
-	Options []Option // an option replaces the worker's option with the same name, such as value.converter
+	Options []Option // these override worker options that have the same name, such as value.converter
 
 	// Source starts a task that reads from another system. The positions function returns the last
 	// SourceRecord.Position that the worker has stored for a SourceRecord.Source, or nil if there is none.
@@ -20,11 +20,12 @@ type Plugin struct {
 	// Sink starts a task that writes to another system.
 	Sink func(ctx context.Context, config Config) (Sink, error)
 
-	// Tasks divides the work among at most max tasks, and returns the configuration of each. If it is nil, a source has one
-	// task, and a sink has max tasks that share the partitions of its topics.
+	// Tasks divides the work among tasks, and returns the configuration of each. The "max" argument is the maximum
+	// number of tasks. If Tasks is nil, a source has one task, and a sink has the maximum number of tasks, which share
+	// the partitions of its topics.
 	Tasks func(ctx context.Context, config Config, max int) ([]Config, error)
 	// Check returns error messages by option name. The worker calls it only if each of the connector's options is valid
-	// on its own. It is nil if there is nothing more to check.
+	// on its own. Check is nil if there is nothing more to check.
 	Check func(ctx context.Context, config Config) (map[string]string, error)
 }
 
@@ -55,7 +56,7 @@ type SourceRecord struct {
 
 // Sink is a task that writes to another system. The worker calls its methods one at a time.
 type Sink interface {
-	// Put writes records. If it returns a *RetryError, the worker calls it again with the same records. If it returns
+	// Put writes records. If it returns a *RetryError, the worker calls Put again with the same records. If it returns
 	// Rejected, the errors.tolerance option decides whether the task continues without the rejected records. Any other
 	// error fails the task.
 	Put(ctx context.Context, records []*Record) error
@@ -63,7 +64,7 @@ type Sink interface {
 }
 
 // Flusher is a Sink whose Put can return before all records are written. The worker calls Flush before it commits the
-// offsets of records that Put has received. An error stops the task, and those records are redelivered when it
+// offsets of records that Put has received. An error stops the task, and those records are redelivered when the task
 // restarts. The worker restarts the task automatically after a *RetryError, but not after other errors.
 type Flusher interface {
 	Flush(ctx context.Context) error

@@ -9,7 +9,7 @@
 //
 // [StartCluster] starts several brokers that form a cluster.
 //
-// Each test has its own broker. The broker and its data disappear when the test ends. If the test fails, its log
+// Each test has its own broker. The broker and its data disappear when the test ends. If the test fails, the test log
 // contains the broker's warnings and errors.
 //
 // The broker runs the same code as in production, but keeps its data in memory unless the [OnDisk] option is set. It

@@ -41,7 +41,7 @@ type App struct {
 	group    atomic.Pointer[groupInfo] // the latest assignment
 	standbys *standbys
 
-	mu       sync.Mutex // guards writes to a.client and a.producer, and the fields below except the channels
+	mu       sync.Mutex // guards the fields below except the channels, and also writes to a.client and a.producer
 	tasks    map[TaskID]*runningTask
 	starting map[TaskID]context.CancelFunc
 	early    map[partition]*early // records for tasks that are still starting
@@ -53,7 +53,7 @@ type App struct {
 	// commitFailingSince is when commits began to fail with retriable errors. It is zero while commits succeed.
 	commitFailingSince time.Time
 	restored           map[TaskID]*RestoreMetrics // progress of the tasks that are restoring their stores
-	stateDirLocks      map[TaskID]chan struct{}   // makes a task wait until the directory's previous user has closed
+	stateDirLocks      map[TaskID]chan struct{}   // makes a task wait until its state directory is no longer in use
 	cache              *cacheBudget
 	purged             time.Time // when processed records were last deleted from repartition topics
 	refusedSince       time.Time // when the group began rejecting this member over a protocol mismatch, or zero
@@ -181,8 +181,8 @@ func (a *App) producerOptions() []kgo.Opt {
 	}
 }
 
-// startOffsets makes sources whose offset reset policy is [Latest] start at the end of the log if they have no
-// committed offset.
+// startOffsets applies the [Latest] offset reset policy: a source with that policy starts at the end of the log if it
+// has no committed offset.
 func (a *App) startOffsets(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 	for topic, partitions := range offsets {
 		if !a.layout.Load().fromEnd[topic] {

@@ -91,8 +91,8 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 	return assignmentPlan{plan, t.infosOf(members, infos, assigned)}
 }
 
-// withStandbys returns a copy of owners in which each unowned task is attributed to a member that has a standby for it,
-// if there is one, because that member can take over the task quickly.
+// withStandbys returns a copy of owners in which each unowned task is attributed to a member that has a standby copy of
+// the task, if there is such a member. That member can take over the task quickly.
 func withStandbys(owners map[TaskID]int, members []memberInfo) map[TaskID]int {
 	all := maps.Clone(owners)
 	for i, m := range members {

@@ -46,8 +46,8 @@ func (p assignmentPlan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignm
 	return all
 }
 
-// infosOf returns the groupInfo for each member ID. The known slice holds each member's memberInfo, and the owners map
-// holds the index of the member that each task is assigned to.
+// infosOf returns the groupInfo for each member ID. known[i] is the memberInfo of members[i], and owners[id] is the
+// index of the member that task id is assigned to.
 func (t *taskBalancer) infosOf(members []kmsg.JoinGroupResponseMember, known []memberInfo, owners map[TaskID]int) map[string]groupInfo {
 	tasks := map[string][]TaskID{}
 	for id, owner := range owners {

@@ -26,12 +26,12 @@ import (
 //	GET /stores/{store}/{key}   the row for a key (as of ?asof= if the store is versioned), or its windows or sessions
 //	                            from ?from= to ?to=
 //
-// Keys are plain text if they are bytes or if their JSON encoding is a string; all other keys are JSON. Times are RFC
-// 3339 or milliseconds since 1970. Responses encode bytes as base64 and times as RFC 3339.
+// In the URL, write a key as plain text if its type is []byte or if its JSON encoding is a string. Write all other keys
+// as JSON. Times are RFC 3339 or milliseconds since 1970. Responses encode bytes as base64 and times as RFC 3339.
 //
 // If [Config].QueryURL is set, the handler also queries the other instances. Otherwise, it sees only the rows in this
 // instance's tasks. It returns status 404 for unknown stores and keys, and 503 if the store's tasks are on instances
-// that it cannot reach, or are restoring their state. Processing pauses while rows are collected.
+// that the handler cannot reach, or are restoring their state. Processing pauses while rows are collected.
 //
 // The handler has no access control: anyone who can reach it can read all of the application's state.
 //
@@ -361,8 +361,8 @@ func parseKey[K any](text string) (key K, err error) {
 	return key, err
 }
 
-// parseTime parses a time in RFC 3339 format or in milliseconds since 1970. If text is empty, it returns the value of
-// absent.
+// parseTime parses a time in RFC 3339 format or in milliseconds since 1970. If text is empty, it returns the absent
+// argument.
 func parseTime(text string, absent int64) (int64, error) {
 	if text == "" {
 		return absent, nil

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Keys are plain text if they are bytes or if their JSON encoding is a string; all other keys are JSON.
+// In a query, a key is written as plain text if it is a byte slice or if its JSON encoding is a string. All other keys
+// are written as JSON.
 func TestParseKey(t *testing.T) {
 	type name string
 	type point struct{ X, Y int }

@@ -19,7 +19,7 @@ const localQuery = "Gregor-Streams-Local"
 const remoteQueryTimeout = 5 * time.Second
 
 // collectRemote adds rows from other instances, up to the limit. If single is true, the query is for one key. Only one
-// instance holds that key, so once it is found, it does not matter whether other instances are unavailable. The local
+// instance holds that key, so once it is found, it does not matter whether other instances are unavailable. The "local"
 // parameter is the error from the query on this instance, or nil. collectRemote returns that error unless another
 // instance has answered.
 func (a *App) collectRemote(r *http.Request, local error, single bool, limit int, rows *httpRows) error {

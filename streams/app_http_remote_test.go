@@ -10,7 +10,8 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// An invalid query must not look like an unavailable instance, because clients would retry it.
+// The error for an invalid query must not look like the error for an unavailable instance, because clients would then
+// retry the query.
 func TestInvalidRemoteQueryIsNotRetriable(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		replyError(w, http.StatusBadRequest, errors.New("invalid key"))
@@ -22,8 +23,8 @@ func TestInvalidRemoteQueryIsNotRetriable(t *testing.T) {
 	}
 }
 
-// A key that was not found may be in a task that is still restoring its rows. Clients must not conclude that it does
-// not exist.
+// A key that was not found may be in a task that is still restoring its rows. Clients must not conclude that the key
+// does not exist.
 func TestMissingKeyIsUnavailableWhileTaskRestores(t *testing.T) {
 	instance := func(status int, answer any) string {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { reply(w, status, answer) }))

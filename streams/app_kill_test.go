@@ -16,9 +16,9 @@ import (
 	"github.com/gregorhq/gregor/streams/diskstore"
 )
 
-// If the brokerEnv environment variable is set, the test binary runs an instance of the app instead of the tests. The
-// variable contains the brokers' addresses, and stateDirEnv the instance's state directory. If exactlyOnceEnv is set,
-// the instance runs countOnce instead of collectSets.
+// If the brokerEnv environment variable is set, the test binary runs an instance of the app instead of the tests.
+// brokerEnv contains the brokers' addresses, and stateDirEnv contains the instance's state directory. If exactlyOnceEnv
+// is set, the instance runs countOnce instead of collectSets.
 const (
 	brokerEnv      = "GREGOR_STREAMS_TEST_BROKER"
 	stateDirEnv    = "GREGOR_STREAMS_TEST_STATE_DIR"
@@ -50,7 +50,7 @@ func TestMain(m *testing.M) {
 	os.Exit(1)
 }
 
-// collectSets stores the set of values for each key, which does not change if a record is processed twice.
+// collectSets stores the set of values for each key. Processing a record twice does not change the result.
 func collectSets(b *streams.Builder) {
 	byValue := streams.SelectKey(stream(b, "lines"), func(_, v string) string { return v[:1] })
 	sets := streams.Aggregate(byValue.GroupByKey(), func() string { return "" }, func(_, v, agg string) string {

@@ -76,7 +76,7 @@ func (s KVStore[K, V]) QueryAll(a *App, visit func(K, V) bool) error {
 	})
 }
 
-// Query calls visit for each window of a key that starts in [from, to], until visit returns false.
+// Query calls visit for each of a key's windows whose start time is in [from, to], until visit returns false.
 func (s WindowStore[K, V]) Query(a *App, key K, from, to time.Time, visit func(start time.Time, v V) bool) error {
 	return a.query(s.name, func(t *streamTask) bool {
 		for start, v := range s.Open(t).Fetch(key, from, to) {

@@ -16,8 +16,8 @@ import (
 )
 
 // errStale means that the rows on disk do not match the changelog, so all rows have to be restored. There are three
-// possible reasons: the topic was deleted and recreated, compaction may have removed records since the last Save, or
-// the rows contain changes from an aborted transaction.
+// possible reasons: the topic was deleted and recreated, the last Save was so long ago that compaction may have removed
+// tombstones since then, or the rows on disk contain changes from an aborted transaction.
 var errStale = errors.New("state on disk does not match the changelog topic")
 
 // deleteRetention is how long a changelog keeps tombstones (the default of delete.retention.ms). After that, compaction
@@ -25,7 +25,7 @@ var errStale = errors.New("state on disk does not match the changelog topic")
 const deleteRetention = 24 * time.Hour
 
 // restore positions a task's inputs at their committed offsets, and reads its changelogs to the end. If the task has
-// state on disk, it reads only the records that this state does not reflect.
+// state on disk, it reads only the records that have not been applied to that state yet.
 func (a *App) restore(ctx context.Context, t *runningTask) (records int, err error) {
 	if err := a.position(ctx, t, slices.Collect(maps.Keys(t.queues))); err != nil {
 		return 0, fmt.Errorf("read committed offsets: %w", err)
@@ -99,13 +99,13 @@ func (u unread) offsets() (n int64) {
 	return n
 }
 
-// fetchMaxWait is how long brokers may wait for new records before they answer a fetch. When pollUnread checks whether
-// there are more records, it has to wait for that answer first.
+// fetchMaxWait is how long brokers may wait for new records before they answer a fetch. It also delays pollUnread: when
+// pollUnread asks a broker whether there are more records, the broker first answers the pending fetch.
 const fetchMaxWait = 500 * time.Millisecond
 
 // pollUnread fetches records. If none arrive for a second, it checks which partitions have no more records, and removes
-// them from the unread set. This is necessary because retention or compaction may have deleted the last records of a
-// partition, in which case no fetched record would show that the end has been reached.
+// those partitions from the unread set. This is necessary because retention or compaction may have deleted the last
+// records of a partition, in which case no fetched record would show that the end has been reached.
 func (a *App) pollUnread(ctx context.Context, client *kgo.Client, left unread) kgo.Fetches {
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -156,8 +156,8 @@ func (a *App) changelogsToRestore(ctx context.Context, t *runningTask) (from map
 	return from, left, nil
 }
 
-// changelogPositions returns, for each changelog, the offset of the first record that the task's store does not
-// reflect, and the end offset. It returns errStale if the rows on disk cannot be used.
+// changelogPositions returns, for each changelog, the offset of the first record that has not been applied to the
+// task's store yet, and the changelog's end offset. It returns errStale if the rows on disk cannot be used.
 func (a *App) changelogPositions(ctx context.Context, t *runningTask) (positions, ends map[string]int64, err error) {
 	if a.config.ExactlyOnce && t.db != nil && t.db.Uncommitted() {
 		return nil, nil, errStale
@@ -172,7 +172,8 @@ func (a *App) changelogPositions(ctx context.Context, t *runningTask) (positions
 	}
 	for _, topic := range topics {
 		if q := t.queues[partition{topic, t.id.Partition}]; q != nil {
-			// The source topic serves as the changelog. Later records are yet to be processed, so do not restore them.
+			// The source topic serves as the changelog. Records after the committed offset have not been processed yet,
+			// so do not restore them.
 			ends[topic] = min(ends[topic], q.committed)
 		}
 		saved, ok, recent := t.restoredOffset(topic)
@@ -190,9 +191,9 @@ func (a *App) changelogPositions(ctx context.Context, t *runningTask) (positions
 	return positions, ends, nil
 }
 
-// restoredOffset returns the offset of the first record in a changelog that the task's store does not reflect. ok is
-// false if the changelog has to be read from its beginning. recent is false if compaction may have removed later
-// tombstones from the changelog.
+// restoredOffset returns the offset of the first record in a changelog that has not been applied to the task's store
+// yet. ok is false if the changelog has to be read from its beginning. recent is false if compaction may have removed
+// later tombstones from the changelog.
 func (t *runningTask) restoredOffset(changelog string) (offset int64, ok, recent bool) {
 	if at, ok := t.copied[changelog]; ok {
 		return at, true, true
@@ -228,8 +229,8 @@ func (c Config) retry(ctx context.Context, f func() error) error {
 	}
 }
 
-// changelogOffsets returns the start and end offsets of the given partition in each topic. The end offsets include open
-// transactions, so restoring waits for their outcome.
+// changelogOffsets returns the start and end offsets of the given partition in each topic. The end offsets include the
+// records of open transactions, so restoring waits until those transactions commit or abort.
 func (a *App) changelogOffsets(ctx context.Context, topics []string, number int32) (starts, ends map[string]int64, err error) {
 	err = a.config.retry(ctx, func() error {
 		listed, err := a.admin.ListEndOffsets(ctx, topics...)

@@ -14,15 +14,15 @@ import (
 )
 
 // standbys keeps copies of the stores for tasks that run on other instances (num.standby.replicas). A single client
-// reads the changelogs for all copies. If a task moves to this instance, it takes over the copy, and only has to read
-// the changelog records that the copy is missing.
+// reads the changelogs for all copies. If a task moves to this instance, the task takes over its copy, and only has to
+// read the changelog records that the copy is missing.
 type standbys struct {
 	app *App
 
 	mu      sync.Mutex
 	client  *kgo.Client // nil until there is a copy
 	polling sync.WaitGroup
-	cancels map[TaskID]context.CancelFunc // one per assigned copy; aborts opening that copy
+	cancels map[TaskID]context.CancelFunc // one per assigned copy; cancels the opening of that copy
 	copies  map[TaskID]*runningTask       // excludes copies that are still being opened
 	saved   time.Time                     // when the on-disk copies were last committed
 }
@@ -184,8 +184,8 @@ func (s *standbys) apply(f kgo.FetchTopicPartition) {
 	}
 }
 
-// drop closes a copy whose rows cannot be written. It ignores the error: if the task moves to this instance, it will
-// run into the same error.
+// drop closes a copy whose rows cannot be written. It ignores the error: if the task later moves to this instance, the
+// task will run into the same error.
 func (s *standbys) drop(id TaskID) { _ = s.remove(id).close() }
 
 // remove removes an open copy, and stops reading its changelogs. The caller holds mu.

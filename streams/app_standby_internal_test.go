@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// After a copy of a store has failed, the next copy of the same store must read the whole changelog again.
+// After a standby copy of a store has failed, the next copy of the same store must read the whole changelog again.
 func TestStandbyAfterFailedCopyIsComplete(t *testing.T) {
 	t.Parallel()
 	broker := gregortest.Start(t)

@@ -21,7 +21,8 @@ func waitUntil(t *testing.T, what string, reached func() bool) {
 	}
 }
 
-// When an instance stops, the other one takes over its tasks. It has copies of their stores, so it restores nothing.
+// When an instance stops, the other one takes over its tasks. The remaining instance has standby copies of the tasks'
+// stores, so it restores nothing.
 func TestStandbyTakesOver(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"lines": 4, "memory": 2, "disk": 2})

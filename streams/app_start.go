@@ -91,7 +91,8 @@ func (a *App) fail(err error) {
 	}
 }
 
-// newTask creates a task and restores its stores. t is this instance's copy of the stores, or nil if it has none.
+// newTask creates a task and restores its stores. t is this instance's standby copy of the task, or nil if there is
+// none.
 func (a *App) newTask(ctx context.Context, id TaskID, t *runningTask) (*runningTask, error) {
 	start := time.Now()
 	var err error

@@ -65,7 +65,7 @@ func TestTakeoverWaitsForJavaMembers(t *testing.T) {
 	c.waitForTable("counts", map[string]string{"a": "2", "b": "1"})
 }
 
-// Old versions must not be compacted while the store needs them.
+// Compaction must not remove old versions of a row from the changelog while the versioned store still needs them.
 func TestVersionedChangelogConfigMatchesJava(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "out": 1})

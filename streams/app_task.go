@@ -77,7 +77,7 @@ type taskOutput struct {
 	early  []engine.Message // records that processors emitted during initialization, before client was set
 	dirty  bool             // the task has written records since the last commit
 	err    atomic.Pointer[error]
-	logged map[string]*atomic.Int64 // per on-disk store changelog, the offset after the last written record, or -1
+	logged map[string]*atomic.Int64 // by changelog of an on-disk store: the offset after the last written record, or -1
 }
 
 func (p *taskOutput) Send(m engine.Message) { p.produce(m) }
@@ -226,8 +226,8 @@ func (t *runningTask) headTime(q *inputQueue) int64 {
 const maxLagWait = 5 * time.Second
 
 // ready reports whether the task can process its next record. It can if every input has a record. Otherwise, the task
-// first waits for records on each empty input: for up to maxLagWait if the broker has any, and for Config.MaxTaskIdle
-// if it has none (KIP-695). If MaxTaskIdle is negative, it never waits.
+// first waits for records on each empty input: for up to maxLagWait if the broker has records for that input, and for
+// Config.MaxTaskIdle if the broker has none (KIP-695). If MaxTaskIdle is negative, it never waits.
 func (t *runningTask) ready(ctx context.Context, a *App) (bool, error) {
 	empty := 0
 	for _, q := range t.queues {
@@ -281,7 +281,7 @@ func (t *runningTask) checkLag(ctx context.Context, a *App) error {
 	return nil
 }
 
-// skipMarkers advances next to the end of the fetched records if only transaction markers are left before it.
+// skipMarkers advances q.next to the end of the fetched records if only transaction markers remain in between.
 // Otherwise, the committed offset would never reach the end of a transactional input.
 func (q *inputQueue) skipMarkers() {
 	if len(q.waiting) == 0 {

@@ -45,8 +45,8 @@ func connect(t *testing.T, addr string, topics map[string]int32) *cluster {
 	return c
 }
 
-// send writes a record. The at parameter is its timestamp in milliseconds. The value "null" stands for a null value.
-// send does not wait for the broker; see flush.
+// send writes a record. The "at" parameter is the record's timestamp in milliseconds. The value "null" stands for a
+// null value. send does not wait for the broker; see flush.
 func (c *cluster) send(topic, key, value string, at int64) {
 	r := &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value), Timestamp: time.UnixMilli(at)}
 	if value == "null" {
@@ -85,7 +85,7 @@ type instance struct {
 	once sync.Once
 }
 
-// run starts an instance of an app with the topology that build creates. It stops when the test ends.
+// run starts an instance of an app with the topology that build creates. The instance stops when the test ends.
 func (c *cluster) run(config streams.Config, build func(b *streams.Builder)) *instance {
 	c.t.Helper()
 	b := streams.NewBuilder()

@@ -114,7 +114,7 @@ func TestNewPartitionsStopStatefulApp(t *testing.T) {
 	}
 }
 
-// Fetching pauses for an input when too many of its records are buffered. It must resume when the partition is
+// Fetching pauses for an input when too many of its records are buffered. Fetching must resume when the partition is
 // reassigned, even to the same instance.
 func TestPausedInputResumesAfterRebalance(t *testing.T) {
 	t.Parallel()

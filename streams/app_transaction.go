@@ -25,7 +25,7 @@ import (
 // the transaction has ended. The exception is a task with too many uncommitted rows to keep in memory: it writes them
 // earlier, and after an abort it discards its database and restores all rows.
 //
-// When a task moves to another instance, it has to wait until the transaction of its previous owner has ended. Only
+// When a task moves to another instance, the task has to wait until its previous owner's transaction has ended. Only
 // then does the broker return the task's committed offsets. The task also reads its changelogs to the end, so it sees
 // every record of that transaction unless the transaction was aborted.
 
@@ -82,7 +82,7 @@ func (a *App) startTransactions(ctx context.Context, setup *kgo.Client) error {
 	return a.newProducer(ctx)
 }
 
-// setTransactionalID chooses the transactional ID of this instance. It is stored in the state directory, so that an
+// setTransactionalID chooses the transactional ID of this instance. The ID is stored in the state directory, so that an
 // instance that restarts after a crash aborts its old transaction immediately. Without a state directory, the tasks
 // have to wait until that transaction times out.
 func (a *App) setTransactionalID() error {

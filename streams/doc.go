@@ -1,5 +1,6 @@
-// Package streams is Kafka Streams for Go. Programs read topics, transform, join and aggregate their records over time,
-// and write the results to other topics. State is kept in local stores, which are backed by changelog topics.
+// Package streams is Kafka Streams for Go. A program reads records from topics; transforms, joins and aggregates them
+// over time; and writes the results to other topics. State is kept in local stores, which are backed by changelog
+// topics.
 //
 // A topology is built with a [Builder] and run by an [App]. This program counts words:
 //
@@ -25,7 +26,7 @@
 //	}
 //	log.Fatal(app.Run(ctx))
 //
-// The package works with any Kafka cluster. Package streamstest tests a topology without one.
+// The package works with any Kafka cluster. Package streamstest tests a topology without a cluster.
 //
 // # Topics and stores
 //
@@ -49,8 +50,8 @@
 // A nil pointer, slice, map or interface is written as Kafka's null, and null is read as nil. Other types, such as
 // string, cannot represent null. An operator does not call your function with a null value that the parameter's type
 // cannot represent: [MapValues] and [Stream.Filter] forward the record, while [Map] and [SelectKey] drop it. A null key
-// that the type cannot represent is passed as the zero value. In a [Table], a null value deletes the row. Use
-// [serde.Nullable] to see nulls of any type.
+// that the type cannot represent is passed as the zero value. In a [Table], a null value deletes the row. To receive
+// nulls in your function whatever the type, wrap the serde in [serde.Nullable].
 //
 // # Delivery guarantee
 //

@@ -20,20 +20,20 @@ func JoinStreamTable[K, V, T, R any](s *Stream[K, V], t *Table[K, T], f func(k K
 }
 
 // LeftJoinStreamTable is like [JoinStreamTable], but also produces a result for each record without a matching row
-// (KStream.leftJoin with a KTable). row is then nil.
+// (KStream.leftJoin with a KTable). In that case, f receives a nil row.
 func LeftJoinStreamTable[K, V, T, R any](s *Stream[K, V], t *Table[K, T], f func(k K, v V, row *T) R, opts ...Option) *Stream[K, R] {
 	return joinTable(s, t, true, func(k K, v V, row opt[T]) R { return f(k, v, row.pointer()) }, opts)
 }
 
 // JoinStreamGlobalTable joins each record of a stream with a row of a global table (KStream.join with a GlobalKTable).
-// key returns the key of that row, or ok = false if the record refers to no row. Records with a null value or without a
-// matching row are dropped.
+// The key function returns the key of that row, or ok = false if the record refers to no row. Records with a null value
+// or without a matching row are dropped.
 func JoinStreamGlobalTable[K, V, GK, GV, R any](s *Stream[K, V], t *GlobalTable[GK, GV], key func(K, V) (gk GK, ok bool), f func(k K, v V, row GV) R, opts ...Option) *Stream[K, R] {
 	return joinGlobal(s, t, key, false, func(k K, v V, row opt[GV]) R { return f(k, v, row.v) }, opts)
 }
 
 // LeftJoinStreamGlobalTable is like [JoinStreamGlobalTable], but also produces a result for each record without a
-// matching row (KStream.leftJoin with a GlobalKTable). row is then nil.
+// matching row (KStream.leftJoin with a GlobalKTable). In that case, f receives a nil row.
 func LeftJoinStreamGlobalTable[K, V, GK, GV, R any](s *Stream[K, V], t *GlobalTable[GK, GV], key func(K, V) (gk GK, ok bool), f func(k K, v V, row *GV) R, opts ...Option) *Stream[K, R] {
 	return joinGlobal(s, t, key, true, func(k K, v V, row opt[GV]) R { return f(k, v, row.pointer()) }, opts)
 }
@@ -48,7 +48,7 @@ func lookupName(b *Builder, o options, left bool) string {
 func joinGlobal[K, V, GK, GV, R any](s *Stream[K, V], g *GlobalTable[GK, GV], key func(K, V) (GK, bool), left bool,
 	f func(K, V, opt[GV]) R, opts []Option) *Stream[K, R] {
 	rows := g.table.impl.getterSupplier()
-	name := s.b.nodeName(optionsOf(opts).name, "KSTREAM-LEFTJOIN-") // also for the inner join, as in Java
+	name := s.b.nodeName(optionsOf(opts).name, "KSTREAM-LEFTJOIN-") // Java uses this name for inner joins too
 	n := addNode(s.b, name, []*node{s.node}, nil, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, V]) {
 		l := lookup[K, V, GK, GV, R]{task: t, left: left, join: f, rows: rows.open(t), out: out, nulls: nullsOf[R]()}
 		globals := nullsOf[GK]()

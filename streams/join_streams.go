@@ -133,7 +133,7 @@ func alignJoin[K, V1, V2 any](left *Stream[K, V1], right *Stream[K, V2], name st
 }
 
 // joinBufferStore is a window store that holds the records from one side of a join. It can hold several records with
-// the same key and timestamp. Its values are the encoded values without a timestamp.
+// the same key and timestamp. Each row holds only the record's encoded value, without a timestamp.
 type joinBufferStore[K, V any] struct {
 	keys   serde.Serde[K]
 	values serde.Serde[V]
@@ -192,7 +192,7 @@ func addJoinWindow[K, V any](b *Builder, name string, parent *node, storeName st
 }
 
 // unmatchedRecords stores the records from both sides that have not been matched yet, ordered by time, side and key.
-// The two sides share it. It also tracks the join's stream time and, in the lowest field, an estimate of the earliest
+// The two sides share it. It also tracks the join's stream time. The field named lowest is an estimate of the earliest
 // stored timestamp.
 type unmatchedRecords struct {
 	rows     store.KeyValue // layout.UnmatchedKey -> layout.AppendUnmatched
@@ -314,9 +314,10 @@ func (s *joinSide[K, V, V2, R]) sendUnmatched(r *rec[K, V]) {
 	case u.lowest < math.MaxInt64 && u.lowest+s.after+s.grace >= u.observed || s.task.now < u.next:
 		return
 	case u.lowest == math.MaxInt64 && (u.scanned || s.after+s.grace == 0):
-		// After a scan, this value of lowest means that the store is empty. After a restart, it means that the store
-		// has not been scanned yet. Java then scans it only if after+grace is not 0: adding after+grace to the maximum
-		// time overflows, which makes it look as if a window had closed.
+		// After a scan, u.lowest == math.MaxInt64 means that the store is empty. After a restart, it means that the
+		// store has not been scanned yet. In that case, Java scans the store only if after+grace is not 0, and this
+		// code does the same. (In Java, adding after+grace to the maximum time overflows, which makes it look as if a
+		// window had closed.)
 		return
 	}
 	u.scanned = true

@@ -15,8 +15,9 @@ import (
 	"github.com/gregorhq/gregor/streams/streamstest"
 )
 
-// Each model remembers the whole input and computes the results from their definition. The engine must produce the same
-// results, even though it computes them incrementally from out-of-order input and discards expired rows.
+// These tests compare the engine with simple reference models. Each model keeps the whole input and computes the
+// results directly from the definition of the operator. The engine must produce the same results, even though it
+// computes them incrementally from out-of-order input and discards expired rows.
 
 // modelRecord is a record from either input. Each value is a different power of two, so that a sum shows which values
 // it contains.
@@ -32,7 +33,7 @@ func (e modelRecord) String() string {
 	return fmt.Sprintf("{%v %s=%d/%v@%d}", e.right, e.key, e.value, e.null, e.time)
 }
 
-// recordsOf decodes an input from fuzzed bytes, using two bytes per record.
+// recordsOf decodes a list of input records from fuzzed bytes, using two bytes per record.
 func recordsOf(data []byte) (all []modelRecord) {
 	now := int64(0)
 	for i := 0; i+1 < len(data) && len(all) < 60; i += 2 {
@@ -185,7 +186,8 @@ func FuzzModelTimeWindows(f *testing.F) {
 	})
 }
 
-// Records with the same key belong to the same session if no gap between them is longer than the inactivity gap.
+// Records with the same key belong to the same session if the time between consecutive records never exceeds the
+// inactivity gap.
 func FuzzModelSessions(f *testing.F) {
 	fuzz(f, func(t *testing.T, all []modelRecord) {
 		all = leftOnly(all)
@@ -221,8 +223,8 @@ func sessionsOf(all []modelRecord, gap int64) map[string]int64 {
 }
 
 // For each record, one sliding window ends at the record, and another one starts right after it. The second window
-// exists only if it contains records. Records near time 0 share the window that starts there. Each window contains all
-// records within its bounds.
+// exists only if it contains records. No window starts before time 0, so the earliest records share the window that
+// starts at 0. Each window contains all records within its bounds.
 func FuzzModelSlidingWindows(f *testing.F) {
 	fuzz(f, func(t *testing.T, all []modelRecord) {
 		all = leftOnly(all)
@@ -258,8 +260,8 @@ func slidingOf(all []modelRecord, size int64) map[string]int64 {
 	return want
 }
 
-// Each pair of records within the window is joined once, at the later timestamp. A record that never finds a match,
-// or arrives too late to wait for one, is emitted unmatched by a left or outer join.
+// Each pair of records within the window is joined once, and the result has the later of the two timestamps. A record
+// that never finds a match, or arrives too late to wait for one, is emitted unmatched by a left or outer join.
 func FuzzModelStreamJoins(f *testing.F) {
 	fuzz(f, func(t *testing.T, all []modelRecord) {
 		const before, after = 9, 14

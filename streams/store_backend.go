@@ -7,8 +7,8 @@ import (
 )
 
 // A StoreBackend keeps store data outside the process's memory. Package [github.com/gregorhq/gregor/streams/diskstore]
-// provides one that keeps them on disk. Other modules cannot implement this interface; to use a database of your own,
-// see [KVStore.WithSupplier].
+// provides a backend that keeps the data on disk. Other modules cannot implement this interface; to use a database of
+// your own, see [KVStore.WithSupplier].
 type StoreBackend interface {
 	// OpenDatabase opens the database of one task in a directory, or in memory if dir is empty. Package streams calls
 	// it.
@@ -30,8 +30,8 @@ func (n *storeNode) backendOf() StoreBackend {
 	return n.backend
 }
 
-// databaseFor returns the task's database, or nil if the store is in memory. It opens the database for the first store
-// that needs it.
+// databaseFor returns the task's database, or nil if the store is in memory. It opens the database when the first store
+// needs it.
 func (t *streamTask) databaseFor(n *storeNode) store.Database {
 	backend := n.backendOf()
 	if backend == nil {

@@ -220,7 +220,7 @@ func TestCachedStoreForwardsOnlyLastChange(t *testing.T) {
 	}
 }
 
-// finalValues contains the latest value of each key that a task has sent and logged.
+// finalValues contains the latest value of each key that a task has sent to output topics and written to changelogs.
 type finalValues struct{ sent, logged map[string]string }
 
 func (l finalValues) Send(m engine.Message) { l.sent[string(m.Key)] = string(m.Value) }
@@ -316,7 +316,7 @@ func TestChangelogOfCachedLRUStoreHasNoEvictedRows(t *testing.T) {
 }
 
 // Flush forwards the changes in cached stores. A processor that receives them may change another cached store. Flush
-// must write these changes to the changelog as well.
+// must write that store's changes to its changelog as well.
 func TestFlushWritesChangesThatItCauses(t *testing.T) {
 	b := streams.NewBuilder()
 	latest := kv("latest").WithCaching()

@@ -201,7 +201,8 @@ func (m mapStore) Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byt
 	}
 }
 
-// A supplied store is filled by operators and from the changelog, and is closed with its task.
+// A store that the application provides through WithSupplier is filled by operators and from the changelog, and is
+// closed with its task.
 func TestSuppliedStoreIsFilledAndClosed(t *testing.T) {
 	closed, names := false, ""
 	rows := map[string][]byte{}

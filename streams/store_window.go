@@ -39,7 +39,8 @@ func (s WindowStore[K, V]) WithBackend(backend StoreBackend) WindowStore[K, V] {
 	return s
 }
 
-// WithCaching holds back changes; see [KVStore.WithCaching]. It has no effect if results are emitted on close.
+// WithCaching holds back changes; see [KVStore.WithCaching]. It has no effect if results are emitted only when their
+// window closes.
 func (s WindowStore[K, V]) WithCaching() WindowStore[K, V] {
 	s.cached = true
 	return s
@@ -97,7 +98,7 @@ func (r *WindowState[K, V]) PutWithHeaders(key K, start time.Time, value V, head
 	r.state.put(key, start.UnixMilli(), 0, timestamped[V]{r.state.nulls.some(value), r.task.time}, r.task.time, headers...)
 }
 
-// Fetch returns the windows of a key that start in [from, to], ordered by start.
+// Fetch returns a key's windows whose start time is in [from, to], ordered by start.
 func (r *WindowState[K, V]) Fetch(key K, from, to time.Time) iter.Seq2[time.Time, V] {
 	rows := r.state.fetch(key, from.UnixMilli(), to.UnixMilli())
 	return func(yield func(time.Time, V) bool) {
@@ -109,8 +110,8 @@ func (r *WindowState[K, V]) Fetch(key K, from, to time.Time) iter.Seq2[time.Time
 	}
 }
 
-// FetchAll returns the windows of all keys that start in [from, to], ordered by start and key. The End of the returned
-// keys is zero, because the store does not know it.
+// FetchAll returns the windows whose start time is in [from, to], for all keys, ordered by start and key. The End of
+// the returned keys is zero, because the store does not know where a window ends.
 func (r *WindowState[K, V]) FetchAll(from, to time.Time) iter.Seq2[Windowed[K], V] {
 	rows := r.state.fetchAll(from.UnixMilli(), to.UnixMilli())
 	return func(yield func(Windowed[K], V) bool) {

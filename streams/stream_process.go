@@ -24,15 +24,15 @@ type ProcessorContext[K, V any] struct {
 	keys     nulls[K]
 	values   nulls[V]
 	fixedKey bool
-	// current is the key of the current record, for processors that cannot change it. They can forward records only while
-	// processing is true.
+	// current is the key of the current record, for processors that cannot change it. Such processors can forward
+	// records only while the "processing" field is true.
 	current    *opt[K]
 	processing bool
 }
 
 // Process sends the stream through a [Processor] (KStream.process). supplier is called once for each task. Because the
 // processor may change keys, a later operator that groups or joins by key repartitions the stream. Use [ProcessValues]
-// if the keys stay the same. Connect stores with the [WithStores] option.
+// if the keys stay the same. To give the processor access to stores, use the [WithStores] option.
 func Process[K, V, K2, V2 any](s *Stream[K, V], supplier func() Processor[K, V, K2, V2], opts ...Option) *Stream[K2, V2] {
 	o := optionsOf(opts)
 	name := s.b.nodeName(o.name, "KSTREAM-PROCESSOR-")

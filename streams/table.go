@@ -7,9 +7,9 @@ import (
 // A Table holds the latest value of each key (Java's KTable). A record with a null value deletes its key's row.
 //
 // The result of an aggregation is always materialized in a store, and so is the result of an operator that was given a
-// named [KVStore]. For [JoinTables] and its variants, the KVStore needs no name. A table that is read directly from a
-// topic or stream is otherwise materialized only if a later operator needs its rows. The rows of all other tables are
-// computed from their parent tables on demand.
+// named [KVStore]. For [JoinTables] and its variants, an unnamed KVStore has the same effect. Without a named KVStore,
+// a table that is read directly from a topic or stream is materialized only if a later operator needs its rows. The
+// rows of all other tables are computed from their parent tables on demand.
 type Table[K, V any] struct {
 	b      *Builder
 	node   *node
@@ -25,7 +25,7 @@ type tableNode[K, V any] interface {
 	sendOldValues(force bool) bool
 	// getterSupplier lets other nodes look up rows. It materializes the table if necessary.
 	getterSupplier() getterSupplier[K, V]
-	// versioned reports whether the table can tell out-of-order updates from the latest ones.
+	// versioned reports whether the table has a versioned store, which lets it recognize out-of-order updates.
 	versioned() bool
 }
 
@@ -191,7 +191,7 @@ func storeOption[K, V any](b *Builder, o options) (handle KVStore[K, V], given b
 	return handle, ok
 }
 
-// withDefaultSerdes returns a copy of the store that uses the given serdes wherever it has none.
+// withDefaultSerdes returns a copy of the store in which the given serdes replace any that are nil.
 func (s KVStore[K, V]) withDefaultSerdes(keys serde.Serde[K], values serde.Serde[V]) KVStore[K, V] {
 	if s.keys == nil {
 		s.keys = keys

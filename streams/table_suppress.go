@@ -206,7 +206,7 @@ func (p *suppressor[K, V]) full() bool {
 func (p *suppressor[K, V]) emit() {
 	w, _ := p.state.rows.First()
 	r := w.Record
-	if r.New != nil || !p.closes { // downstream nodes never saw a row that was deleted before its final result
+	if r.New != nil || !p.closes { // skip a deletion if it is the final result: downstream never saw the row
 		p.out.forward(&update[K, V]{decode(p.state.keys, nullsOf[K](), []byte(w.Key)), opt[change[V]]{change[V]{
 			new: decode(p.state.values, p.state.nulls, r.New), old: decode(p.state.values, p.state.nulls, r.Old), latest: true}, true},
 			r.Time, r.Headers})

@@ -12,8 +12,8 @@ type discard struct{}
 func (discard) Send(engine.Message) {}
 func (discard) Log(engine.Message)  {}
 
-// All tasks of an app share one cache budget. A task that loses its partitions and closes without committing releases
-// its share.
+// All tasks of an app share one cache budget. When a task loses its partitions and closes without committing, it must
+// release its share.
 func TestClosedTaskReleasesItsCache(t *testing.T) {
 	b := NewBuilder()
 	StreamFrom(b, NewTopic("in", serde.String, serde.String)).GroupByKey().Count(NewKVStore("counts", serde.String, serde.Int64).WithCaching())

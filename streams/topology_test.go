@@ -88,8 +88,9 @@ func TestBuildReportsAllErrorsWithPosition(t *testing.T) {
 	}
 }
 
-// Functions are not called for nulls that their parameters cannot represent. Operators that transform only the value
-// forward such records. Operators that compute a key or an aggregate from the value drop them.
+// A function passed to an operator is not called for a null that its parameter type, such as string, cannot represent.
+// Operators that transform only the value forward such records. Operators that compute a key or an aggregate from the
+// value drop them.
 func TestFunctionsAreNotCalledForNullsTheyCannotRepresent(t *testing.T) {
 	d := run(t, streams.Config{}, func(b *streams.Builder) {
 		s := streams.StreamFrom(b, words)
@@ -189,7 +190,7 @@ func TestRestoreFromChangelog(t *testing.T) {
 			second := run(t, streams.Config{}, build)
 			for _, m := range logs {
 				if m.Timestamp == engine.NoTimestamp {
-					m.Timestamp = 0 // stands for the time that a producer would set
+					m.Timestamp = 0 // in place of the timestamp that a producer would set
 				}
 				if err := raw(second).Restore(m); err != nil {
 					t.Fatal(err)

@@ -14,7 +14,7 @@ type Windows interface {
 	WindowsFor(t time.Time) iter.Seq2[time.Time, time.Time]
 	// Size returns the length of the longest window.
 	Size() time.Duration
-	// GracePeriod returns how long after its end a window accepts late records.
+	// GracePeriod returns how long a window still accepts late records after it has ended.
 	GracePeriod() time.Duration
 }
 
@@ -30,7 +30,8 @@ func Hopping(size, advance time.Duration) TimeWindows {
 	return TimeWindows{size: size, advance: advance}
 }
 
-// WithGrace sets how long after its end, in stream time, a window accepts late records. The default is 0.
+// WithGrace sets how long a window still accepts late records after it has ended, measured in stream time. The default
+// is 0.
 func (w TimeWindows) WithGrace(d time.Duration) TimeWindows {
 	w.grace = d
 	return w
@@ -70,14 +71,15 @@ func (w unlimited) WindowsFor(t time.Time) iter.Seq2[time.Time, time.Time] {
 }
 
 // SlidingWindows are windows of a fixed size that are aligned to the records instead of the epoch (Java's
-// SlidingWindows, KIP-450). For each record, one window ends at its timestamp. Another starts 1 ms after it, unless
-// that window would be empty. Start and end are both inclusive.
+// SlidingWindows, KIP-450). For each record, one window ends at its timestamp. Another starts 1 ms after that
+// timestamp, unless that window would be empty. Start and end are both inclusive.
 type SlidingWindows struct{ difference, grace time.Duration }
 
 // Sliding returns windows of records whose timestamps differ by at most d (SlidingWindows.ofTimeDifferenceWithNoGrace).
 func Sliding(d time.Duration) SlidingWindows { return SlidingWindows{difference: d} }
 
-// WithGrace sets how long after its end, in stream time, a window accepts late records. The default is 0.
+// WithGrace sets how long a window still accepts late records after it has ended, measured in stream time. The default
+// is 0.
 func (w SlidingWindows) WithGrace(d time.Duration) SlidingWindows {
 	w.grace = d
 	return w
@@ -90,7 +92,8 @@ type SessionWindows struct{ gap, grace time.Duration }
 // Sessions returns session windows with the given inactivity gap (SessionWindows.ofInactivityGapWithNoGrace).
 func Sessions(gap time.Duration) SessionWindows { return SessionWindows{gap: gap} }
 
-// WithGrace sets how long after the inactivity gap, in stream time, a session accepts late records. The default is 0.
+// WithGrace sets how long a session still accepts late records after its inactivity gap has passed, measured in stream
+// time. The default is 0.
 func (w SessionWindows) WithGrace(d time.Duration) SessionWindows {
 	w.grace = d
 	return w
@@ -142,8 +145,9 @@ func (w windowSpec) grace() int64 {
 	return w.windows.GracePeriod().Milliseconds()
 }
 
-// slack returns the extra time, in ms, for which a store keeps windows whose results are emitted on close. Without it,
-// a window could expire at the moment it closes, and its result would be lost, as in Java's in-memory stores.
+// slack returns the extra time, in ms, for which a store keeps windows whose results are emitted on close. Without this
+// extra time, a window could expire at the moment it closes, and its result would be lost. Java's in-memory stores lose
+// results in this way.
 func (w windowSpec) slack() int64 { return max(w.size(), 60_000) }
 
 func (w windowSpec) retention() int64 {
@@ -154,8 +158,8 @@ func (w windowSpec) retention() int64 {
 	return min(r, maxRetention)
 }
 
-// extraRetention returns the time, in ms, that the store adds to its retention. It does not affect the changelog topic,
-// whose settings must match Java's.
+// extraRetention returns the time, in ms, that the store adds to its retention. This extra time does not apply to the
+// changelog topic, whose settings must match Java's.
 func (w windowSpec) extraRetention() int64 {
 	switch {
 	case w.emitOnClose && w.segmentedExpiry:
@@ -253,7 +257,7 @@ func newCloseEmitter(t *streamTask, store string, on bool, slack int64) closeEmi
 }
 
 // emittedUntil returns the time up to which the results of closed windows have been emitted, or -1 if none have. The
-// task commits it with the offsets.
+// task commits this time together with its input offsets.
 func (c *closeEmitter) emittedUntil() int64 {
 	if at, ok := c.task.emitted[c.store]; ok {
 		return at

@@ -10,7 +10,7 @@ import (
 // counts records with a null value, except in sliding windows.
 func CountByWindow[K, V any](g *WindowedStream[K, V], counts WindowStore[K, int64], opts ...Option) *Table[Windowed[K], int64] {
 	if counts.name == "" && counts.isSet() && g.w.sliding == nil {
-		g.g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java consumes a name index here
+		g.g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // skip a generated name, as Java does
 	}
 	if counts.values == nil {
 		counts.values = serde.Int64

@@ -8,7 +8,7 @@ import (
 // also counts records with a null value.
 func CountBySession[K, V any](g *SessionWindowedStream[K, V], counts SessionStore[K, int64], opts ...Option) *Table[Windowed[K], int64] {
 	if counts.name == "" && counts.isSet() {
-		g.g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java consumes a name index here
+		g.g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // skip a generated name, as Java does
 	}
 	if counts.values == nil {
 		counts.values = serde.Int64
@@ -122,7 +122,7 @@ func (a *sessionAggregate[K, V, A]) process(r *rec[K, V]) {
 	}
 }
 
-// add adds the record to its session, and merges the sessions that it connects.
+// add adds the record to its session, and merges sessions if the record bridges the gap between them.
 func (a *sessionAggregate[K, V, A]) add(r *rec[K, V], closeTime int64) {
 	start, end := r.time, r.time
 	var agg opt[A]

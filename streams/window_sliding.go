@@ -8,10 +8,10 @@ import "slices"
 // content differs from that of its neighbors. A record at time t therefore
 //
 //   - updates every window that includes t,
-//   - creates its left window, which ends at t. This window starts with the aggregate of the last window that ends
-//     before t, unless all of that window's records precede the left window,
+//   - creates its left window, which ends at t. Its initial aggregate is that of the last window that ends before t,
+//     unless all of that earlier window's records precede the left window,
 //   - creates its right window, which starts at t+1, if that window contains later records,
-//   - creates the right window of the previous record, if it includes t and was empty until now.
+//   - creates the right window of the previous record, if that window includes t and was empty until now.
 func (a *windowAggregate[K, V, A]) slide(r *rec[K, V], closeTime int64) {
 	size := a.w.size()
 	switch {
@@ -86,15 +86,15 @@ func (a *windowAggregate[K, V, A]) slideNew(r *rec[K, V], closeTime int64, n *ne
 	}
 }
 
-// slideRight creates the right window of a record, if it contains any records.
+// slideRight creates the right window of a record, if that window contains any records.
 func (a *windowAggregate[K, V, A]) slideRight(r *rec[K, V], n *neighbors[A]) {
 	if n.right.ok && n.right.time > r.time {
 		a.put(r, r.time+1, r.time+1+a.w.size(), n.right, opt[A]{})
 	}
 }
 
-// slideEarly handles a record whose left window would start before 1970. All such records use the window that starts
-// at 0 as their left window.
+// slideEarly handles a record whose left window would start before timestamp 0. All such records use the window that
+// starts at 0 as their left window.
 func (a *windowAggregate[K, V, A]) slideEarly(r *rec[K, V], closeTime int64) {
 	size := a.w.size()
 	n := neighbors[A]{starts: map[int64]bool{}}

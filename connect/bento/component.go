@@ -50,10 +50,11 @@ func (f *field) child(name string) *field {
 	return nil
 }
 
-// isObject reports whether the fields below this one have options of their own.
+// isObject reports whether f is a single object with child fields. Each child then gets its own connector option.
 func (f *field) isObject() bool { return (f.Kind == "scalar" || f.Kind == "") && len(f.Children) > 0 }
 
-// options returns the connector options for a component. They have no defaults, because Bento adds them itself.
+// options returns the connector options for a component. The options have no default values, because Bento fills in the
+// defaults itself.
 func (c *component) options(prefix string) []connect.Option {
 	if !c.Config.isObject() {
 		return []connect.Option{c.Config.option(prefix)}

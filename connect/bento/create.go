@@ -21,8 +21,9 @@ const holderName = "gregor"
 
 // create creates an input or output together with the resources that it uses. An input starts reading immediately.
 //
-// Bento creates components only on behalf of other components. So create has Bento build a processor whose
-// configuration contains the component. The stream with this processor never runs.
+// Bento has no way to create a component on its own: it creates one only as part of another component's configuration.
+// So this function makes Bento build a placeholder processor whose configuration contains the input or output. The
+// stream with this processor never runs.
 func create[C any](c *configuration, get func(*service.ParsedConfig, ...string) (C, error), log *logger) (created C, err error) {
 	stream, err := c.stream(func(config *service.ParsedConfig) (err error) {
 		created, err = get(config, "component")
@@ -112,9 +113,9 @@ func (holder) Close(context.Context) error { return nil }
 // lastName is the name of the last processor of each output.
 const lastName = "gregor_last"
 
-// last records which messages the other processors have passed on. It drops those for which a processor has failed.
-// Bento normally does not write such messages, but it does if the configuration handles errors anywhere, for example
-// with the catch method.
+// last is the final processor of each output. It records which messages the other processors have passed on, and drops
+// the messages for which a processor has failed. Bento normally does not write such messages, but it does if the
+// configuration handles errors anywhere, for example with the catch method.
 type last struct{}
 
 // attempt is an attempt to write a message. It is stored in the message's context.
@@ -148,8 +149,8 @@ func (e endpoints) HandleFunc(path string, _ func(http.ResponseWriter, *http.Req
 	}
 }
 
-// logger writes Bento's log messages to standard error, which the node copies to its own log. It keeps the last error,
-// because components only log connection errors and do not return them.
+// logger writes Bento's log messages to standard error, which the node copies to its own log. The logger also keeps the
+// last error, because components log their connection errors instead of returning them.
 type logger struct{ last atomic.Pointer[string] }
 
 func (l *logger) print(level, format string, values []any) string {

@@ -20,10 +20,11 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// closeTimeout limits how long a component may take to close. The node kills the process after 5 seconds.
+// closeTimeout limits how long a Bento component may take to close. It must be less than 5 seconds, after which the
+// Gregor node kills this plugin process.
 const closeTimeout = 3 * time.Second
 
-// sink writes records to an output.
+// sink writes records to a Bento output.
 type sink struct {
 	output  *service.OwnedOutput
 	log     *logger
@@ -33,8 +34,8 @@ type sink struct {
 	values  convert.Plain
 	ctx     context.Context // canceled when the sink closes
 	cancel  func()
-	// nested is set if outputs or resources inside the output have processors. If one of them fails for some messages
-	// in a batch, the error suggests that the output wrote the rest, when in fact it wrote nothing.
+	// nested is set if outputs or resources inside the output have processors. If one of these processors fails for
+	// some messages in a batch, the error suggests that the output wrote the rest, when in fact it wrote nothing.
 	nested bool
 
 	// current is the batch for which the last Put returned a RetryError. The next Put receives the same records and
@@ -71,9 +72,10 @@ func (c *configuration) mode() mode {
 }
 
 // takeBatching removes the batch policy from the configuration, and returns the maximum batch size, or 0 if there is no
-// limit. With a policy, the output would wait for more records, which arrive only after it has written the current
-// ones. It would also hang if one of the policy's processors failed. So takeBatching moves those processors to the
-// output, which receives complete batches anyway.
+// limit. With a policy, the output would wait for more records to fill its batch, but the worker sends more only after
+// the current ones are written. The output would also hang if one of the policy's processors failed. takeBatching moves
+// the policy's processors to the output's own list. They still process whole batches there, because the sink passes
+// complete batches to the output.
 func (c *configuration) takeBatching() (count int) {
 	policy, ok := c.fields["batching"].(map[string]any)
 	if !ok {
@@ -140,13 +142,13 @@ type item struct {
 	message *service.Message
 }
 
-// copy returns the message for an attempt to write the item.
+// copy returns a copy of the item's message for one write attempt, with that attempt stored in its context.
 func (i item) copy(a *attempt) *service.Message {
 	m := i.message.Copy()
 	return m.WithContext(context.WithValue(m.Context(), attemptKey{}, a))
 }
 
-// delivery tracks the writing of one Put's records.
+// delivery tracks the progress of writing the records that were passed to Put.
 type delivery struct {
 	queues   [][]item   // each queue is written in order
 	done     chan error // receives the result of the current attempt; nil if there is none
@@ -160,8 +162,8 @@ func (d *delivery) reject(i item, err error) {
 	d.rejected[i.index] = err
 }
 
-// Put writes records. If the output does not respond, Put returns a RetryError before the node would kill the process,
-// but the output continues in the background.
+// Put writes records. If the output does not respond, Put returns a RetryError early enough that the node does not kill
+// the process for being unresponsive. The write continues in the background.
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	if s.current == nil {
 		s.current = s.deliver(records)
@@ -371,8 +373,8 @@ func byIndex(err error, indexer *service.Indexer) map[int]error {
 	return results
 }
 
-// Most outputs return errors from their client libraries. To distinguish them by type, this package would have to
-// import all these libraries.
+// Most outputs return errors from their client libraries. These expressions recognize such errors by their text,
+// because to distinguish them by type, this package would have to import all of those libraries.
 var (
 	// httpStatus matches http_client errors.
 	httpStatus = regexp.MustCompile(`unexpected response code \((\d+)\)`)
@@ -408,8 +410,9 @@ func temporary(err error) bool {
 	return unavailable.MatchString(err.Error())
 }
 
-// temporary is like the temporary function, but also treats EOF from a closed connection as transient. It excludes EOF
-// errors from processors and outputs that parse an incomplete record, such as truncated JSON.
+// temporary is like the package-level function of the same name, but also treats EOF from a closed connection as
+// transient. EOF is not transient if it comes from a processor, or from an output that tried to parse an incomplete
+// record, such as truncated JSON.
 func (a attempt) temporary(err error) bool {
 	ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	return temporary(err) || ended && a.passed && a.err == nil && !parsing.MatchString(err.Error())

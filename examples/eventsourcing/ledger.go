@@ -34,7 +34,7 @@ type Account struct {
 	Opened bool  `json:"opened"`
 }
 
-// apply returns the account after an event. Only this function defines what an event means.
+// apply returns the account after an event. It is the only place that defines how an event changes an account.
 func (a Account) apply(e Event) Account {
 	a.Events++
 	switch e.Kind {
@@ -83,8 +83,8 @@ var (
 	topics = []demo.Topic{{Name: "commands", Partitions: 3}, {Name: "events", Partitions: 3}, {Name: "balances", Partitions: 3, Compacted: true}}
 )
 
-// writerTopology turns commands into events. The writer has its own copy of the accounts, so that each command sees the
-// effects of the previous ones.
+// writerTopology is the topology of the writer, the application that turns commands into events. The writer has its own
+// copy of the accounts, so that each command sees the effects of the previous ones.
 func writerTopology() (*streams.Topology, error) {
 	b := streams.NewBuilder()
 	streams.Process(streams.StreamFrom(b, commands), func() streams.Processor[string, Command, string, Event] { return &decider{} },

@@ -63,8 +63,8 @@ func TestReaderAppliesEachEventOnce(t *testing.T) {
 	}
 }
 
-// The writer restarts after each third of the commands, and each command takes effect once. A reader that starts later
-// computes the same accounts from the events.
+// The commands are sent in three rounds, with a restart of the writer in between. Each command must take effect exactly
+// once. A reader that starts later computes the same accounts from the events.
 func TestCommandsTakeEffectOnceAcrossRestarts(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -1,5 +1,5 @@
 // Command monitoring watches machines. It summarizes their readings every two seconds, even though some arrive late,
-// and raises an alarm if a machine is hot or silent.
+// and raises an alarm if a machine is hot (its CPU usage is high) or silent (it has stopped sending).
 //
 //	go run ./examples/monitoring
 package main

@@ -71,7 +71,7 @@ func ParseOperation(text string) (auth.Operation, error) {
 	return auth.Operation(operation), nil
 }
 
-// acls returns the ACLs for the grant. None of them is for Describe, because Write and Read imply it.
+// acls returns the ACLs for the grant. It adds no Describe ACLs of its own, because Write and Read imply Describe.
 func (g Grant) acls(principal string, permission auth.Permission) (acls []auth.ACL) {
 	add := func(resource auth.ResourceType, name string, operations ...auth.Operation) {
 		a := auth.ACL{Type: resource, Pattern: auth.Literal, Name: name, Principal: principal, Host: "*", Permission: permission}
@@ -106,8 +106,8 @@ func (g Grant) acls(principal string, permission auth.Permission) (acls []auth.A
 	return acls
 }
 
-// GrantACLs creates the ACLs that allow or deny a grant to a principal, such as User:alice. It returns the number of
-// ACLs.
+// GrantACLs creates the ACLs that allow or deny the operations in g for a principal, such as User:alice. It returns the
+// number of ACLs.
 func (c *Client) GrantACLs(ctx context.Context, principal string, g Grant, permission auth.Permission) (int, error) {
 	acls := g.acls(principal, permission)
 	return len(acls), c.CreateACLs(ctx, acls)

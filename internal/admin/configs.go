@@ -76,7 +76,8 @@ type Config struct {
 	Synonyms    []Synonym `json:"-"` // all values that are set, starting with the effective one
 }
 
-// Synonym is a config value that another value may override.
+// Synonym is the value that a config has at one level, such as the topic, the broker or the default. A value at a more
+// specific level overrides it.
 type Synonym struct {
 	Key    string
 	Value  *string
@@ -136,8 +137,8 @@ func configOf(kind kmsg.ConfigResourceType, c kmsg.DescribeConfigsResponseResour
 		e.Default = c.Value
 	}
 	if key := config.TopicKey(c.Name); e.Default == nil && key != nil && kind == kmsg.ConfigResourceTypeTopic {
-		// Brokers do not return a default that is expressed in a different unit, such as log.retention.hours for
-		// retention.ms.
+		// Brokers do not return the default if it comes from a broker config with a different unit, as the default of
+		// retention.ms comes from log.retention.hours. Use Gregor's built-in default instead.
 		if value := (config.Layers{}).Values(key, true)[0]; !value.Null {
 			e.Default = &value.Value
 		}
@@ -159,7 +160,8 @@ type ConfigChange struct {
 	Value *string `json:"value"`
 }
 
-// checkBrokerKeys returns an error for a key that looks misspelt. Brokers would store it, because they accept any key.
+// checkBrokerKeys returns an error for a key that looks misspelt. Without this check, brokers would store the key,
+// because they accept any key.
 func (c *Client) checkBrokerKeys(ctx context.Context, changes []ConfigChange) error {
 	for _, change := range changes {
 		if change.Value == nil || config.BrokerKey(change.Key) != nil || config.NearestKey(change.Key, config.BrokerKeys()) == "" {

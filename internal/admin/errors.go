@@ -27,8 +27,8 @@ type BrokerError struct {
 func (e *BrokerError) Error() string { return e.Explanation + " (" + e.Code.Message + ")" }
 func (e *BrokerError) Unwrap() error { return e.Code }
 
-// Explain turns an error code into a BrokerError with the broker's message, if it sent one. Other errors, and nil, are
-// returned as they are.
+// Explain turns an error code into a BrokerError with the broker's message, if the broker sent a message. Other errors,
+// and nil, are returned as they are.
 func Explain(err error, message string) error {
 	var explained *BrokerError
 	var code *kerr.Error
@@ -67,7 +67,7 @@ func codeError(code int16, message *string) error {
 var ErrIncomplete = errors.New("some brokers did not respond, so the result may be incomplete")
 
 // ignorePartialFailure returns nil if err comes from a request that was sharded across several brokers and at least one
-// of them responded. The result then omits the other brokers' entries.
+// of them responded. The result then omits the entries of the brokers that did not respond.
 func ignorePartialFailure(err error) error {
 	var shards *kadm.ShardErrors
 	if errors.As(err, &shards) && !shards.AllFailed {

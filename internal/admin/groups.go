@@ -331,7 +331,7 @@ type OffsetReset struct {
 	Partition int32  `json:"partition"`
 	Before    *int64 `json:"before"` // nil if nothing was committed
 	After     int64  `json:"after"`
-	Change    int64  `json:"change"` // After minus Before, or minus the partition's first offset if Before is nil
+	Change    int64  `json:"change"` // After - Before; a nil Before counts as the partition's first offset
 }
 
 // PlanReset returns the offsets that a group would have after a reset to a position, without changing anything. If

@@ -139,7 +139,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	var moves []Reassignment // without a controller, brokers cannot list them
+	var moves []Reassignment // brokers cannot list reassignments without a controller
 	if cluster.Controller >= 0 {
 		moves, _ = c.Reassignments(ctx)
 	}

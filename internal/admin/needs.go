@@ -29,7 +29,7 @@ type Need struct {
 
 // Needs returns the operations that a user has attempted since the given time and that no ACL allows. With
 // authorizer.mode=observe, the cluster allowed them anyway. Needs queries all brokers, because each one knows only
-// about its own clients. The silent result lists the brokers that did not respond.
+// about its own clients. The "silent" result lists the brokers that did not respond.
 func (c *Client) Needs(ctx context.Context, user string, since time.Time) (needs []Need, silent []int32, err error) {
 	return c.refusals(ctx, "User:"+user, since)
 }
@@ -42,7 +42,8 @@ type AnonymousClient struct {
 }
 
 // AnonymousClients returns the clients that have used the cluster without a login since the given time. Brokers
-// remember them only if they have an authorizer. If there were too many to remember all of them, more is true.
+// remember them only if they have an authorizer. The "more" result is true if there were too many clients for a broker
+// to remember all of them.
 func (c *Client) AnonymousClients(ctx context.Context, since time.Time) (all []AnonymousClient, more bool, err error) {
 	found, silent, err := c.refusals(ctx, auth.WithoutLogin, since)
 	if err == nil && len(silent) > 0 {
@@ -145,8 +146,8 @@ func parseNeed(c kmsg.DescribeConfigsResponseResourceConfig) (n Need, err error)
 	return Need{r.Operation.String(), r.Resource.String(), r.Name, numbers[2], time.UnixMilli(numbers[3]), r}, nil
 }
 
-// GrantFor returns a grant that covers the needs. It omits names that end in "*", because a grant would treat them as
-// prefixes, and names that contain unprintable characters.
+// GrantFor returns a grant that covers the needs. It omits names that contain unprintable characters. It also omits
+// names that end in "*", because a grant would treat them as prefixes.
 func GrantFor(needs []Need) (g Grant) {
 	needs = slices.DeleteFunc(slices.Clone(needs), func(n Need) bool {
 		return strings.HasSuffix(n.Name, "*") || strings.ContainsFunc(n.Name, func(r rune) bool { return !unicode.IsPrint(r) })

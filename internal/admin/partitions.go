@@ -29,7 +29,7 @@ func (p Partition) Leaderless() bool { return p.Leader < 0 }
 func (p Partition) UnderReplicated() bool { return len(p.ISR) < len(p.Replicas) }
 
 // Partitions returns the partitions of the named topics, or of all topics. Unlike Topics, it checks whether the brokers
-// are reachable: while a cluster has no controller, its metadata still names leaders that are down.
+// are reachable, because while a cluster has no controller, the cluster's metadata still names leaders that are down.
 func (c *Client) Partitions(ctx context.Context, names ...string) ([]Partition, error) {
 	topics, err := c.Topics(ctx, names...)
 	if err != nil {
@@ -74,8 +74,8 @@ type Election struct {
 }
 
 // ElectLeaders makes the first replica of each partition its leader (a preferred election). An unclean election instead
-// elects a replica that is not in sync if no in-sync replica is alive, which may lose records. If partitions is nil, it
-// covers all partitions. An election that was not needed has Elected false and no error.
+// elects a replica that is not in sync if no in-sync replica is alive, which may lose records. If partitions is nil,
+// ElectLeaders covers all partitions. An election that was not needed has Elected false and no error.
 func (c *Client) ElectLeaders(ctx context.Context, partitions []TopicPartition, unclean bool) ([]Election, error) {
 	how := kadm.ElectPreferredReplica
 	if unclean {

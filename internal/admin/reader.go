@@ -30,8 +30,8 @@ type Reader struct {
 const (
 	// readerTimeout limits how long a reader waits for brokers.
 	readerTimeout = 15 * time.Second
-	// readerPause is the backoff between retries, and how long a reader waits for records before it checks whether
-	// there are any.
+	// readerPause is the backoff between retries. It is also how long await waits for records before it asks the
+	// brokers whether any are left to read.
 	readerPause = 200 * time.Millisecond
 )
 

@@ -25,7 +25,7 @@ type Reassignment struct {
 
 // Reassignments returns all reassignments in progress.
 func (c *Client) Reassignments(ctx context.Context) ([]Reassignment, error) {
-	request := kmsg.NewPtrListPartitionReassignmentsRequest() // no topics: all
+	request := kmsg.NewPtrListPartitionReassignmentsRequest() // a request without topics lists all reassignments
 	response, err := request.RequestWith(ctx, c.kafka)
 	if err == nil {
 		err = codeError(response.ErrorCode, response.ErrorMessage)

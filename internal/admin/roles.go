@@ -91,7 +91,8 @@ func (c *Client) Role(ctx context.Context, name string) (Role, error) {
 	return Role{}, missing
 }
 
-// rolesOf returns the roles of a user. It returns none if the cluster cannot list them: Apache Kafka has no roles.
+// rolesOf returns the roles of a user. If the cluster does not support roles, as is the case with Apache Kafka, it
+// returns no roles and no error.
 func (c *Client) rolesOf(ctx context.Context, user string) (names []string, err error) {
 	roles, err := c.Roles(ctx)
 	var refused *kerr.Error

@@ -119,7 +119,7 @@ type HangingTransaction struct {
 }
 
 // HangingTransactions returns the hanging transactions in the given topics. If no topics are given, it searches all of
-// them. It reports a transaction only if the time since its last write is at least quiet.
+// them. quiet is the minimum time since a transaction's last write; transactions with a more recent write are omitted.
 func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, topics ...string) ([]HangingTransaction, error) {
 	found, err := c.admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
@@ -132,8 +132,8 @@ func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, t
 			return nil, fmt.Errorf("topic %q: %w", topic, Explain(err, ""))
 		}
 	}
-	// Ask the coordinators before the partition leaders. Otherwise, an idle transaction that ends in between would seem
-	// to hang.
+	// Query the coordinators first, then the partition leaders. In the opposite order, an idle transaction that ends
+	// between the two queries would seem to hang.
 	coordinated, err := c.openPartitions(ctx)
 	if err != nil {
 		return nil, err

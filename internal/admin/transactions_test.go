@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// If a coordinator is still loading, the partitions of its transactions are unknown. Without an error, the transactions
-// would be listed as hanging, and `gregor txn hanging --abort` would abort them.
+// If a coordinator is still loading, the partitions of its transactions are unknown. If partitionsByProducer did not
+// return an error, the transactions would be listed as hanging, and `gregor txn hanging --abort` would abort them.
 func TestPartitionsByProducerFailsWhileCoordinatorLoads(t *testing.T) {
 	described := kadm.DescribedTransactions{"expired": {TxnID: "expired", Err: kerr.TransactionalIDNotFound}}
 	topics := kadm.TopicsSet{}

@@ -102,8 +102,8 @@ func (c *Client) DeleteUser(ctx context.Context, name string) error {
 	return nil
 }
 
-// EndTokens expires the delegation tokens that a user owns, created or can renew, because the user knows their
-// passwords.
+// EndTokens expires the delegation tokens that a user owns, created or can renew, because the user knows the
+// passwords of those tokens.
 func (c *Client) EndTokens(ctx context.Context, user string) error {
 	tokens, err := c.admin.DescribeDelegationTokens(ctx, kadm.Principal{Type: auth.Anonymous.Type, Name: user})
 	if err != nil {

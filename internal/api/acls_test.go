@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// authorized makes brokers check permissions. The test's clients are super users.
+// authorized holds the options that make brokers check permissions. The test's clients are super users.
 var authorized = []gregortest.Option{
 	gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"), gregortest.With("super.users", "User:ANONYMOUS")}
 

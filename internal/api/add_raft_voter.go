@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleAddRaftVoter allows a node to vote in the metadata quorum again (KIP-853).
+// handleAddRaftVoter allows a node that was removed from the metadata quorum to vote again (KIP-853).
 func handleAddRaftVoter(a *API, r *request) {
 	req := r.body.(*kmsg.AddRaftVoterRequest)
 	if id := req.ClusterID; id != nil && *id != a.Image().ClusterID() {

@@ -71,8 +71,8 @@ func (a *API) features(resp *kmsg.ApiVersionsResponse, version int16) {
 	})
 }
 
-// unsupportedAPIVersions answers an ApiVersions request with an unsupported version. The response uses version 0, which
-// every client understands, and lists the versions that the client can use instead.
+// unsupportedAPIVersions answers an ApiVersions request whose version is not supported. The response uses version 0,
+// which every client understands, and lists the versions that the client can use instead.
 func unsupportedAPIVersions(a *API, h wire.Header, slot server.Slot) {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = kafka.UnsupportedVersion.Code()

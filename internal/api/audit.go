@@ -76,7 +76,7 @@ func countErrors(v reflect.Value) (parts, failed int) {
 		for i := range v.NumField() {
 			if v.Type().Field(i).Name == "ErrorCode" {
 				if own = 1; v.Field(i).Int() != int64(kafka.None) {
-					return 1, 1 // the error applies to everything below it
+					return 1, 1 // the error applies to all nested elements
 				}
 			}
 		}
@@ -124,7 +124,7 @@ var auditedFields = map[string]bool{
 }
 
 // audited returns the request fields that may appear in the audit log. It includes at most *left values, and decrements
-// *left for each.
+// *left for each value.
 func audited(v reflect.Value, left *int) any {
 	switch v.Kind() {
 	case reflect.Pointer:

@@ -8,7 +8,7 @@ import (
 
 // handleBrokerRequest handles the requests that brokers send to the active controller: registration, heartbeats,
 // producer id allocation and replica directory assignment (KIP-500). When a broker registers or sends a heartbeat, the
-// session records its id, so that Closed can report the broker as possibly failed when the connection ends.
+// session records the broker's id, so that Closed can report the broker as possibly failed when the connection ends.
 func handleBrokerRequest(a *API, r *request) {
 	switch req := r.body.(type) {
 	case *kmsg.BrokerRegistrationRequest:

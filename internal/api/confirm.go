@@ -5,11 +5,11 @@ import "github.com/gregorhq/gregor/internal/kafka"
 // confirmFinal calls ask to get a response from the transaction coordinator on this node, and passes it to reply.
 //
 // Some errors are fatal to a producer. Such an error may be spurious if the coordinator has moved and this node does
-// not know it yet. In that case, confirmFinal waits until the metadata is up to date and calls ask again. If the
-// coordinator has moved, the second response contains NOT_COORDINATOR. If the metadata does not catch up in time,
-// confirmFinal itself replaces the error with NOT_COORDINATOR.
+// not know it yet. So when the response contains a fatal error, confirmFinal waits until the metadata is up to date and
+// calls ask again. If the coordinator has moved, the second response contains NOT_COORDINATOR. If the metadata does not
+// catch up in time, confirmFinal itself replaces the error with NOT_COORDINATOR.
 //
-// codes must call its second argument with a pointer to each error code in the response.
+// The codes callback must call its second argument with a pointer to each error code in the response.
 func confirmFinal[Response any](a *API, ask func(func(Response)), codes func(Response, func(*int16)), reply func(Response)) {
 	ask(func(resp Response) {
 		final := false

@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// handleCreateDelegationToken creates a token that lets clients log in as its owner (KIP-48). Given the right
+// handleCreateDelegationToken creates a token that lets clients log in as the token's owner (KIP-48). Given the right
 // permission, a client can create tokens for other users (KIP-373).
 func handleCreateDelegationToken(a *API, r *request) {
 	req, resp := r.body.(*kmsg.CreateDelegationTokenRequest), kmsg.NewPtrCreateDelegationTokenResponse()
@@ -48,8 +48,8 @@ func period(ms int64) time.Duration {
 	return time.Duration(min(max(ms, -1), century.Milliseconds())) * time.Millisecond
 }
 
-// mayUseTokens reports whether the client may use the delegation token APIs: it must have authenticated, but not with
-// such a token. For a forwarded request, the forwarding node has already made this check.
+// mayUseTokens reports whether the client may use the delegation token APIs: it must have authenticated, but not with a
+// delegation token. For a forwarded request, the forwarding node has already made this check.
 func (s *session) mayUseTokens() bool {
 	return s.forwarded || s.peer.User != "" && (s.login == nil || s.login.proved.Load().token == "")
 }

@@ -57,7 +57,8 @@ func (r *request) checkConfigs(o auth.Operation, kind kmsg.ConfigResourceType, n
 	resource := auth.Cluster
 	switch int8(kind) {
 	case int8(metadata.RoleResource):
-		// A role can grant any permission, so reading or changing one requires the same permissions as ACLs do.
+		// A role can grant any permission, so reading or changing a role requires the same permissions as reading or
+		// changing ACLs.
 		if name = auth.ClusterName; o == auth.DescribeConfigs {
 			o = auth.Describe
 		} else {
@@ -168,7 +169,7 @@ func (a *API) describeResource(req *kmsg.DescribeConfigsRequest, want *kmsg.Desc
 		}
 		resource.Configs = d.setOnly(metadata.ResourceType(want.ResourceType), want.ResourceName, source)
 	case int8(metadata.RoleResource):
-		// The protocol has no source for roles.
+		// The protocol defines no config source for roles, so use the source for groups.
 		resource.Configs = d.setOnly(metadata.RoleResource, want.ResourceName, config.FromGroup)
 	case auth.RefusalsResource:
 		resource.Configs = d.refusals()
@@ -308,7 +309,7 @@ func (d *describer) setOnly(kind metadata.ResourceType, name string, source conf
 	return all
 }
 
-// entry describes a key and its values. The parameter first names the key's first synonym, which for a broker key is
+// entry describes a key and its values. "first" is the name of the key's first synonym, which for a broker key is
 // the key itself. As in Kafka, the defaults of other synonyms are listed only if a broker-level value is set. Each
 // synonym's value is in its own unit: log.retention.hours is in hours, whereas log.retention.ms is in milliseconds.
 func (d *describer) entry(k *config.Key, values []config.Value, first string, readOnly bool) kmsg.DescribeConfigsResponseResourceConfig {

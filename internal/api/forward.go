@@ -18,8 +18,8 @@ import (
 // Clients may send controller requests to any node. A node that does not host the active controller forwards them
 // unchanged and relays the responses. Clients never see NOT_CONTROLLER and do not need to know where the controller is.
 
-// forwardTimeout is the maximum time a request waits for an active controller. The request itself, or its row in the
-// table, may set a shorter timeout.
+// forwardTimeout is the maximum time a request waits for an active controller. The request itself, or its API's row in
+// the dispatch table (table.go), may set a shorter timeout.
 const forwardTimeout = 30 * time.Second
 
 // passToController routes a request to the active controller.
@@ -92,8 +92,9 @@ func (a *API) refuseForController(r *request, row *row, code kafka.ErrorCode, te
 	row.serve(a, &local)
 }
 
-// forward sends a client's request to the active controller, and calls answered with the response or an error. local
-// handles the request if the active controller is on this node. The principal is empty for this node's own requests.
+// forward sends a client's request to the active controller, and calls answered with the response or an error. The
+// local callback handles the request if the active controller is on this node. The principal is empty for this node's
+// own requests.
 func (a *API) forward(peer server.Peer, principal string, frame []byte, token [16]byte, timeout time.Duration, local func(func(kmsg.Response, error)), answered func(kmsg.Response, error)) {
 	a.ActiveController.Forward(controller.Forward{
 		Request: wire.ForwardRequest{Listener: peer.Listener, RemoteHost: peer.RemoteHost, Frame: frame, Token: token, Principal: principal},

@@ -14,7 +14,8 @@ import (
 )
 
 // A NOT_LEADER_OR_FOLLOWER response names the new leader (KIP-951), and clients immediately send the request there. If
-// it named the old leader, they would wait. The test moves leadership while produce requests are in flight.
+// the response named the old leader, clients would back off before retrying. The test moves leadership while produce
+// requests are in flight.
 func TestProducePointsToNewLeader(t *testing.T) {
 	t.Parallel()
 	cluster := gregortest.StartCluster(t, 2)

@@ -31,12 +31,12 @@ func handleInitProducerID(a *API, r *request) {
 	case (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		resp.ErrorCode = kafka.InvalidRequest.Code()
 	default:
-		// After some errors, a producer sends its old id to have its epoch bumped. It gets a new id instead, which
-		// serves the same purpose.
+		// After certain kinds of errors, a producer sends its old id to have its epoch bumped. It gets a new id
+		// instead, which serves the same purpose.
 		a.Producers.Next(func(id int64, err error) {
 			if err != nil {
-				// A Java producer without a transactional id logs a NullPointerException after
-				// COORDINATOR_NOT_AVAILABLE.
+				// Avoid COORDINATOR_NOT_AVAILABLE here: it makes a Java producer without a transactional id log a
+				// NullPointerException.
 				resp.ErrorCode = kafka.CoordinatorLoadInProgress.Code()
 			} else {
 				resp.ProducerID, resp.ProducerEpoch = id, 0

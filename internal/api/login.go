@@ -42,7 +42,8 @@ const (
 
 // Login is the SASL authentication state of one connection. The client may send ApiVersions first. It then selects a
 // mechanism with SaslHandshake and exchanges that mechanism's messages with the node. After SaslHandshake v0, each
-// message is a raw frame with no header. With later versions, it is wrapped in a SaslAuthenticate request (KIP-152).
+// message is a raw frame with no header. With later versions, each message is wrapped in a SaslAuthenticate request
+// (KIP-152).
 type Login struct {
 	api     *API
 	peer    server.Peer
@@ -58,14 +59,14 @@ type Login struct {
 	user   string                // set when the client has logged in
 	end    time.Time             // when the login expires; zero for never
 	proved atomic.Pointer[claim] // the claim that the client logged in with; nil until then
-	// before is the connection's first login, or nil if this is the first.
+	// before is the connection's first login, if this Login is a re-authentication. Otherwise, it is nil.
 	before *Login
 }
 
 // claim is the user that a client claims to be, with the credential or token that proves it.
 type claim struct {
 	user       string
-	credential *metadata.UserCredential // nil for all kinds of tokens
+	credential *metadata.UserCredential // nil if the client uses an OAuth or delegation token
 	token      string                   // the id of a delegation token; "" for none
 	end        time.Time                // when the token expires; zero for never
 }
@@ -113,7 +114,7 @@ func (l *Login) succeed(c claim) error {
 	if err := l.checkAgain(c); err != nil {
 		return err
 	}
-	if c.user == auth.Anonymous.Name { // often a super user, so that nodes can connect without logging in
+	if c.user == auth.Anonymous.Name { // this user is often made a super user, to let nodes connect without a login
 		return fmt.Errorf("the user name %s is reserved for clients that do not log in", c.user)
 	}
 	l.proved.Store(&c)
@@ -355,7 +356,7 @@ func find(all []*metadata.UserCredential, mechanisms ...auth.Mechanism) *metadat
 	return nil
 }
 
-// credential converts c, the result of calling find with the same mechanisms, to an auth.Credential. If c is nil, it
+// credential converts c to an auth.Credential. c must be what find returned for the given mechanisms. If c is nil, it
 // returns a decoy that no password matches. The decoy resembles an existing user's credential, so that clients cannot
 // discover which users exist.
 func (l *Login) credential(c *metadata.UserCredential, user string, mechanisms ...auth.Mechanism) auth.Credential {

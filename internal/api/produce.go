@@ -35,7 +35,7 @@ type produceRequest struct {
 }
 
 type producedTopic struct {
-	replica.TopicRef // its Name is a copy, whose memory is reused
+	replica.TopicRef // Name is a copy, in a buffer that later requests reuse
 	partitions       int
 }
 
@@ -204,7 +204,7 @@ const redirectDelay = 20 * time.Millisecond
 
 // mustDelay reports whether the response has to wait for redirectDelay. The new leader may learn about the election a
 // moment later than this node. If the client gets there first, the new leader also refuses the request, and the client
-// backs off for ten times as long. After the delay, mustDelay returns false.
+// then backs off for ten times as long as redirectDelay. After the delay, mustDelay returns false.
 func (r *produceRequest) mustDelay() bool {
 	redirects := false
 	for i := range r.Batches {
@@ -229,14 +229,15 @@ func (r *produceRequest) mustConfirm() bool {
 	return false
 }
 
-// isFinal reports whether an error is permanent because the producer's state contradicts the log's.
+// isFinal reports whether code is one of the permanent errors that mean that a batch's sequence number or producer
+// epoch contradicts the producer state in the log.
 func isFinal(code kafka.ErrorCode) bool {
 	return code == kafka.OutOfOrderSequenceNumber || code == kafka.InvalidProducerEpoch
 }
 
-// confirm resumes the response after the metadata barrier. A permanent error may be spurious if the barrier failed
-// (upToDate is false), or if the leader epoch has changed since the log refused the batch. The client then gets
-// NOT_LEADER_OR_FOLLOWER and retries.
+// confirm resumes the response after the metadata barrier. A batch's permanent error (see isFinal) may be spurious if
+// the barrier failed (upToDate is false), or if the leader epoch has changed since the log refused the batch. The
+// client then gets NOT_LEADER_OR_FOLLOWER and retries.
 func (r *produceRequest) confirm(upToDate bool) {
 	r.confirmed = true
 	for i := range r.Batches {
@@ -317,9 +318,9 @@ func (r *produceRequest) fill(s *replica.Staged) {
 	}
 }
 
-// pointToLeader adds the current leader to the result (KIP-951). It uses the replica manager's image. While the node
-// applies a change, API.Image returns the previous image, which may still name the old leader. A client that is
-// redirected back to the old leader would back off for a quarter of a second.
+// pointToLeader adds the current leader to the result (KIP-951). It uses the replica manager's metadata image rather
+// than API.Image: while the node applies a change, API.Image returns the previous image, which may still name the old
+// leader. A client that is redirected back to the old leader would back off for a quarter of a second.
 func (r *produceRequest) pointToLeader(s *replica.Staged) {
 	image := r.api.Replicas.Image()
 	t := &r.topics[s.Topic]

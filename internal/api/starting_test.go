@@ -26,8 +26,9 @@ func (*response) Abort()                               {}
 func (r *response) Send(frame []byte, _ []wire.Splice) { r.frame = frame }
 
 // While a node is starting, the only client request it answers is ApiVersions. All other requests fail with
-// ErrNotReady: the server retries them for a while, and then closes the connection. If it closed the connection before
-// the first response, clients would conclude that the listener expects TLS or SASL.
+// ErrNotReady: the server retries them for a while, and then closes the connection. ApiVersions is the exception
+// because it is a client's first request. If the server closed the connection without answering it, clients would
+// conclude that the listener expects TLS or SASL.
 func TestStartingNodeAnswersOnlyApiVersions(t *testing.T) {
 	world, serving := sim.New(1), false
 	a := api.New(api.Options{Runtime: world, Node: 1, Image: metadata.Empty, Replicas: replica.New(replica.Options{Runtime: world, Node: 1}),

@@ -73,8 +73,8 @@ func TestTransactionalProducer(t *testing.T) {
 	}
 }
 
-// TestTransactionStateTopic checks the configs of __transaction_state. Its partition count must not change, because it
-// determines the coordinator of each transactional id.
+// TestTransactionStateTopic checks the configs of __transaction_state. The topic's partition count must not change,
+// because the count determines the coordinator of each transactional id.
 func TestTransactionStateTopic(t *testing.T) {
 	p := startTransactional(t)
 	describe := kmsg.NewPtrDescribeConfigsRequest()

@@ -67,8 +67,8 @@ func TestUserScramCredentials(t *testing.T) {
 	}
 }
 
-// TestClientQuotas describes quotas the way kafka-configs does. Gregor has none, so there must be no entries, and no
-// API to set quotas.
+// TestClientQuotas describes quotas the way kafka-configs does. Gregor has no quotas, so the response must have no
+// entries, and the node must not advertise the API that sets quotas.
 func TestClientQuotas(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	any := func(entity string) kmsg.DescribeClientQuotasRequestComponent {

@@ -58,8 +58,9 @@ func (p *plan) divide() {
 	}
 }
 
-// keep assigns partitions to their previous owners. Each member keeps at most limit partitions, except that up to extra
-// members may keep limit+1. It returns how many more members may still own limit+1 partitions.
+// keep assigns partitions to their previous owners. Each member keeps at most limit partitions, except that some
+// members may keep limit+1. The argument named "extra" is the maximum number of such members. keep returns how many
+// more members may still own limit+1 partitions.
 func (p *plan) keep(limit, extra int) int {
 	for _, m := range p.order {
 		for _, partition := range p.members[m].Partitions {

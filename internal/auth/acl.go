@@ -23,13 +23,13 @@ const (
 )
 
 // RefusalsResource is a Gregor-specific config resource type. The resource name is a principal, and the configs are the
-// operations that the broker has denied that principal, or would have denied. Each key has the form "OPERATION TYPE
-// NAME", using the numeric values from the Kafka protocol. Each value has the form "TIMES LAST", where TIMES is the
-// number of refusals and LAST is the time of the latest, in Unix milliseconds.
+// operations that the broker has denied that principal, or would have denied if authorizer.mode were not "observe".
+// Each key has the form "OPERATION TYPE NAME", using the numeric values from the Kafka protocol. Each value has the
+// form "TIMES LAST", where TIMES is the number of refusals and LAST is the time of the latest, in Unix milliseconds.
 const RefusalsResource = 101
 
-// WithoutLogin is the name of the RefusalsResource that lists clients that have neither logged in nor used TLS even
-// though an authorizer is configured. In its keys, NAME is the address and the client id, separated by a space. If the
+// WithoutLogin is the name of the RefusalsResource that lists clients that connected without logging in and without TLS
+// while an authorizer was configured. In its keys, NAME is the address and the client id, separated by a space. If the
 // broker has evicted some of these clients, an extra entry with no address gives the time at which the most recently
 // evicted client was last seen.
 const WithoutLogin = "Client:without-login"

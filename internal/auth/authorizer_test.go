@@ -43,8 +43,8 @@ func (o oracle) authorize(c Client, operation Operation, resource ResourceType, 
 	return allowed || !found && o.config.AllowIfNoACL
 }
 
-// authorizeAny looks for an ACL that allows the operation. It ignores an ACL if another one denies the operation for
-// all of its resources.
+// authorizeAny looks for an ACL that allows the operation. It ignores such an ACL if another ACL denies the operation
+// on all the resources that the first one covers.
 func (o oracle) authorizeAny(c Client, operation Operation, resource ResourceType) bool {
 	if slices.Contains(o.config.SuperUsers, c.Principal) {
 		return true

@@ -8,8 +8,8 @@ import (
 	"github.com/gregorhq/gregor/internal/must"
 )
 
-// TokenSecret is the secret from which nodes derive delegation token passwords (KIP-48), so that they need not store
-// them. It is the same on all nodes.
+// TokenSecret is the secret from which nodes derive delegation token passwords (KIP-48), so that the passwords need not
+// be stored. The secret is the same on all nodes.
 type TokenSecret []byte
 
 // TokenIDSize is the size in bytes of a delegation token's random id.

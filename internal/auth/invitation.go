@@ -24,8 +24,8 @@ const InvitationType = "Invitation"
 // Invitation lets one new node join a secure cluster.
 //
 // The secret is derived from the key of the cluster's certificate authority, so nodes recognize invitations without
-// storing them. The new node does not send the secret, but uses it as the private key of a client certificate. The
-// invitation is used up once a broker with its raft id registers.
+// storing them. The new node does not send the secret, but derives the private key of a client certificate from it. The
+// invitation is used up once a broker registers with the invitation's raft id.
 type Invitation struct {
 	RaftID    uint64
 	Expires   time.Time // in whole seconds
@@ -41,7 +41,8 @@ const (
 	checksumSize   = 4 // covers the preceding bytes, to detect typos
 )
 
-// NewInvitation returns an invitation. key is the certificate authority's private key, always in the same encoding.
+// NewInvitation returns an invitation. key is the certificate authority's private key. All callers must encode it the
+// same way, because the secret is derived from its bytes.
 func NewInvitation(raftID uint64, expires time.Time, authority *x509.Certificate, key []byte) Invitation {
 	i := Invitation{RaftID: raftID, Expires: time.Unix(expires.Unix(), 0), Authority: sha256.Sum256(authority.RawSubjectPublicKeyInfo)}
 	mac := hmac.New(sha256.New, key)

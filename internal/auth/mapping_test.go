@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// The expected names are those of Apache Kafka 4.4 with Java 25.
+// The expected names are the ones that Apache Kafka 4.4 produces on Java 25.
 func TestNameRules(t *testing.T) {
 	for _, test := range []struct{ rules, name, want string }{
 		{"DEFAULT", "CN=a,O=b", "CN=a,O=b"},

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestEmptyValuesAreNotNull renders an empty value in each format. If it became null, producing the line back to a
-// compacted topic would delete the key.
+// TestEmptyValuesAreNotNull renders empty bytes in each format. They must not become null: if a user produced such
+// output to a compacted topic, a null value would delete the key.
 func TestEmptyValuesAreNotNull(t *testing.T) {
 	for _, format := range Formats {
 		d := Decoder{Format: Format(format)}

@@ -282,7 +282,7 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 		}
 		return replicas
 	}
-	// Planning succeeds until the responding node learns about the new topic.
+	// The dry run should fail because of the topic "wide", but succeeds until the responding node knows that topic.
 	r := run("", "cluster", "drain", "1", "--dry-run")
 	for deadline := time.Now().Add(10 * time.Second); r.status == 0 && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		r = run("", "cluster", "drain", "1", "--dry-run")
@@ -312,7 +312,7 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 		t.Errorf("removing a serving node: status %d, stderr %q", r.status, r.stderr)
 	}
 	joined.Stop()
-	must(t, "", "cluster", "remove", "3") // no delay needed: the command waits for the cluster to notice
+	must(t, "", "cluster", "remove", "3") // the command waits until the cluster notices that the node has stopped
 	if lines := must(t, "", "consume", "orders", "-e"); strings.Count(lines, "a line\n") != 1000 {
 		t.Errorf("%d of 1000 lines are left", strings.Count(lines, "a line\n"))
 	}

@@ -25,7 +25,7 @@ type securing struct {
 	Clients []admin.AnonymousClient `json:"clients,omitempty"`
 	More    bool                    `json:"more_clients,omitempty"` // there were more clients than the nodes can track
 	dir     string                  // the data directory of the node to restart
-	first   bool                    // the node to restart is the first one
+	first   bool                    // the node to restart is the first node to get keys
 	conn    admin.Connection        // the connection that the command uses
 }
 
@@ -219,8 +219,8 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 		if err := s.admin.CreateUser(s.ctx, daemon.AdminUser, result.conn.SASL.Password, true); err != nil {
 			return fmt.Errorf("replace the admin's credentials: %w; run this command again", err)
 		}
-		// With the old credentials, an attacker could also create delegation tokens, until the nodes close the
-		// connection.
+		// An attacker who logged in with the old credentials can create delegation tokens until the nodes close the
+		// attacker's connection. Wait for that to happen, then expire the admin's tokens.
 		time.Sleep(time.Second)
 		if err := s.admin.EndTokens(s.ctx, daemon.AdminUser); err != nil {
 			return fmt.Errorf("expire the admin's delegation tokens: %w; run this command again", err)
@@ -230,7 +230,7 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 }
 
 // openCluster returns all nodes of a cluster. It connects without logging in, because authenticated clients do not see
-// the nodes that do not support logins yet. If the cluster is secure, it returns none.
+// the nodes that do not support logins yet. If the cluster is already secure, it returns no nodes.
 func (s *session) openCluster(bootstrap []string) ([]admin.Broker, error) {
 	if open, err := openAddresses(s.ctx, bootstrap); len(open) == 0 {
 		return nil, err
@@ -252,7 +252,7 @@ const (
 )
 
 // openAddresses returns the addresses that accept clients without TLS. It returns an error if a node neither answers nor
-// rejects the connection, because that node may still be open.
+// rejects the connection, because that node may still accept such clients.
 func openAddresses(ctx context.Context, addresses []string) (open []string, err error) {
 	for _, address := range addresses {
 		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID(ownClientID), kgo.RetryTimeout(time.Second))

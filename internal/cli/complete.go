@@ -17,8 +17,8 @@ import (
 // completionTimeout is how long the shell waits for names from a cluster.
 const completionTimeout = 2 * time.Second
 
-// complete connects to the cluster that an unfinished command line selects, and suggests the names that list returns.
-// If it cannot connect, it suggests nothing.
+// complete connects to the cluster that the partly typed command line refers to, and suggests the names returned by the
+// list function. If it cannot connect, it suggests nothing.
 func (c *connection) complete(cmd *cobra.Command, list func(context.Context, *admin.Client) []string) ([]string, cobra.ShellCompDirective) {
 	quick := *c
 	quick.timeout = completionTimeout

@@ -82,8 +82,8 @@ func (c *connection) explain(err error) error {
 }
 
 // notFound returns the error for a missing topic, group or key. It suggests the name that the user probably meant or,
-// failing that, appends hint. It does not wrap e, because explain would then find e and replace the message, dropping
-// the hint.
+// failing that, appends hint. The result does not wrap e, because connection.explain would then find e in it and
+// replace the message, dropping the hint.
 func notFound(e *admin.NotFoundError, hint string) error {
 	if near := config.Nearest(e.Name, e.Known); near != "" {
 		return fmt.Errorf("%v: did you mean %q?", e, near)

@@ -17,7 +17,7 @@ const formatHelp = `  %t  topic              %k  key                %T  timestam
 // verbs are the letters that can follow a percent sign.
 const verbs = "tpokvhTdKV"
 
-// otherNames maps verbs that only other tools support to a hint about what to use instead.
+// otherNames contains verbs that other tools support but Gregor does not, each with a hint about what to use instead.
 var otherNames = map[byte]string{'s': "use %v for the value", 'S': "use %V for the length of the value", 'H': "use %h for the headers"}
 
 // piece is a part of a format: literal text or a verb.

@@ -278,16 +278,16 @@ func explainFlagValue(err error) error {
 	return fmt.Errorf("--%s must be a number, not %q", invalid.GetFlag().Name, invalid.GetValue())
 }
 
-// hideDefaults keeps the help from showing defaults such as -1, which only mean that a flag is not set. It replaces them
-// with 0, which pflag does not show.
+// hideDefaults keeps the help from showing defaults such as -1, which only mean that a flag is not set. It sets the
+// default shown in the help to 0, which pflag omits.
 func hideDefaults(f *pflag.FlagSet, names ...string) {
 	for _, name := range names {
 		f.Lookup(name).DefValue = "0"
 	}
 }
 
-// exactly, atLeast, atMost and noArguments check the number of arguments. If an argument is missing, the error includes
-// the description passed as what, such as "topic name".
+// exactly, atLeast, atMost and noArguments check the number of arguments. The parameter "what" describes the arguments,
+// such as "topic name", for the error that reports a missing one.
 func exactly(n int, what string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) < n {

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// recordSource reads records. next fills an empty record and returns io.EOF after the last one. It sets Partition to
-// -1 if the input does not name a partition.
+// recordSource reads records. Its next method reads the next record into r, which must be empty, or returns io.EOF if
+// there are no more records. It sets Partition to -1 if the input does not name a partition.
 type recordSource interface {
 	next(r *kgo.Record) error
 }
@@ -190,8 +190,9 @@ func (f *formatSource) field(s step, lengths map[byte]int) ([]byte, error) {
 	return field, err
 }
 
-// assign sets a field of a record. For %K and %V, it stores the number in lengths, under 'k' and 'v'. It ignores %t and
-// %o, the topic and offset of the original record, so that the output of consume can be produced to another topic.
+// assign sets a field of a record. For %K and %V, it stores the number in the lengths map, under the keys 'k' and 'v'.
+// It ignores %t and %o, the topic and offset of the original record, so that the output of consume can be produced to
+// another topic.
 func assign(r *kgo.Record, verb byte, field []byte, lengths map[byte]int) error {
 	switch verb {
 	case 'k':
@@ -239,7 +240,7 @@ func parseHeaders(r *kgo.Record, text string) error {
 	return nil
 }
 
-// jsonSource reads records as "consume -o json" writes them. All fields are optional. A JSON null is a null key or
+// jsonSource reads records as "consume -o json" writes them. All fields are optional. A JSON null becomes a null key or
 // value. Numbers, booleans, objects and arrays are sent as their JSON text. Strings are sent unquoted, unless the key
 // or value has a schema.
 type jsonSource struct {

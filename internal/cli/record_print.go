@@ -12,8 +12,8 @@ import (
 // recordPrinter appends the text of a record to a buffer.
 type recordPrinter func(ctx context.Context, to []byte, r *kgo.Record) ([]byte, error)
 
-// newFormatPrinter returns a printer that writes records in the given format. The null parameter is printed in place of
-// a nil key or value.
+// newFormatPrinter returns a printer that writes records in the given format. The text in the "null" parameter is
+// printed in place of a nil key or value.
 func newFormatPrinter(format, null string, d *browse.Decoder) (recordPrinter, error) {
 	pieces, err := parseFormat(format)
 	if err != nil {
@@ -78,8 +78,8 @@ func appendOrNull(to, value []byte, null string) []byte {
 	return append(to, value...)
 }
 
-// printedLength returns the number of bytes that appendOrNull appends. %K and %V print this length, so that produce
-// can read the output.
+// printedLength returns the number of bytes that appendOrNull appends. %K and %V print this length, so that "gregor
+// produce" can read the output.
 func printedLength(value []byte, null string) int64 {
 	if value == nil {
 		return int64(len(null))

@@ -28,7 +28,7 @@ var (
 )
 
 // until returns the bytes before the next delimiter and skips the delimiter. At the end of the input, it returns the
-// rest, and found is false.
+// remaining bytes, and found is false.
 func (s *scanner) until(delimiter []byte) (field []byte, found bool, err error) {
 	searched := 0
 	for {

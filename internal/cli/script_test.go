@@ -23,8 +23,9 @@ var rewrite = flag.Bool("rewrite", false, "write the output of commands to testd
 //	! gregor: …                  standard error
 //	= 1                          the exit status, if it is not 0
 //
-// Text that differs from run to run is replaced. In a script that begins with "# on disk", DIR is the broker's data
-// directory. A script that begins with "# with a schema registry" also runs a registry.
+// Text that differs from run to run is replaced with placeholders such as <time>. In a script that begins with
+// "# on disk", DIR is the broker's data directory. A script that begins with "# with a schema registry" also runs a
+// registry.
 func TestScripts(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(scripts) == 0 {

@@ -94,7 +94,7 @@ func flagsFromEnvironment(flags *pflag.FlagSet, environ []string) (rest []string
 			continue
 		}
 		flag := flags.Lookup(strings.ReplaceAll(strings.ToLower(suffix), "_", "-"))
-		if flag == nil || flag.Name == "set" { // --set overrides the other flags, which a variable must not do
+		if flag == nil || flag.Name == "set" { // --set overrides other flags, but GREGOR_SET must not
 			rest = append(rest, variable)
 			continue
 		}

@@ -142,8 +142,8 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 	return cmd
 }
 
-// localAddress returns the address on which a node with the same environment variables listens. If there are several, it
-// prefers one that uses neither TLS nor SASL.
+// localAddress returns the address on which a node would listen if it were started with this process's environment
+// variables. If there are several, it prefers one that uses neither TLS nor SASL.
 func localAddress() string {
 	protocols := config.ListenerProtocols(os.Getenv("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP"))
 	secure := ""

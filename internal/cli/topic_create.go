@@ -71,7 +71,7 @@ JSON fields of each item: topic, created, partitions, replication, id, error.`,
 }
 
 // createTopic creates a topic. With ifNotExists, it returns the existing topic if there is one. keys lists the config
-// keys that the user typed. If one is misspelt, the error suggests the right one.
+// keys that the user typed. If a key is misspelt, the error suggests the correct spelling.
 func (s *session) createTopic(t admin.NewTopic, keys []string, ifNotExists bool) (admin.CreatedTopic, error) {
 	created, err := s.admin.CreateTopic(s.ctx, t)
 	switch {

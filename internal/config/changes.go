@@ -37,7 +37,8 @@ func CheckTopicChange(name, value string) error {
 	return k.checkChange(value)
 }
 
-// CheckBrokerChange validates the new value of a broker key, for one broker or for all.
+// CheckBrokerChange validates the new value of a broker key, for a single broker if one is true, or else for all
+// brokers.
 func CheckBrokerChange(name, value string, one bool) error {
 	k := StoredKey(name)
 	ofListener := strings.HasPrefix(name, listenerPrefix)
@@ -108,7 +109,7 @@ func StoredKey(name string) *Key {
 var secretWords = []string{"password", "passphrase", "secret", "jaas.config", "private.key", "keystore.key"}
 
 // holdsSecret reports whether the value is a secret, which the metadata must not contain. Not every sensitive key holds
-// one: as in Kafka, certificates are sensitive, too.
+// a secret: as in Kafka, certificates also count as sensitive.
 func (k *Key) holdsSecret() bool {
 	for _, word := range secretWords {
 		if k.Sensitive() && strings.Contains(strings.ToLower(k.Name), word) {

@@ -3,7 +3,7 @@
 //
 // Keys, types, valid values and defaults match Apache Kafka's, except where a note in docs/decisions explains a
 // difference. Keys that only Kafka uses are in the table too, marked as ignored or unsupported. Unknown keys are
-// errors, except for plug-in keys and keys that clients set on running brokers.
+// errors, except for the keys of plug-ins and for keys that clients set on running brokers.
 //
 // Any package may read the table. The package itself reads no files and no environment variables, and does not know
 // what a key does.
@@ -47,7 +47,7 @@ type Key struct {
 	Scope   Scope  // where a broker key can be set while the cluster runs
 	// DescribeConfigs returns unlisted keys only if they are set.
 	Unlisted bool
-	Ignored  bool // it has no effect
+	Ignored  bool // the key has no effect in Gregor
 	// Unsupported keys protect or restrict the cluster in Kafka. A broker does not start if one of them is set to
 	// anything but its default, because it would silently run without that protection.
 	Unsupported bool
@@ -100,7 +100,7 @@ func find(keys []*Key, name string) *Key {
 	return keys[i]
 }
 
-// unsupportedPrefix starts the description of an unsupported key. It is followed by the reason.
+// unsupportedPrefix starts the description of an unsupported key. The rest of the description gives the reason.
 const unsupportedPrefix = "Not supported: "
 
 func parseTable(text string) (brokers, topics, groups []*Key) {

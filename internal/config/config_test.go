@@ -58,7 +58,7 @@ func TestCheckValues(t *testing.T) {
 	}
 }
 
-// DescribeConfigs shows values as Kafka writes them, not as the client set them.
+// DescribeConfigs shows values in Kafka's canonical format, not in the form in which the client sent them.
 func TestCanonicalValues(t *testing.T) {
 	for _, c := range [][3]string{
 		{"retention.ms", " 5000000 ", "5000000"}, {"retention.ms", "+07", "7"}, {"preallocate", "TRUE", "true"}, {"compression.type", " gzip ", "gzip"},

@@ -12,7 +12,8 @@ import (
 type InternalTopic struct {
 	Name        string
 	Coordinator int8 // the coordinator type in FindCoordinator requests
-	// The names of the broker keys that contain the topic's settings. MinISR is empty if there is no such key.
+	// These fields hold the names of the broker configs that determine the topic's settings. MinISR is empty if the
+	// topic has no such config.
 	Partitions, ReplicationFactor, SegmentBytes, MinISR string
 	// Compression is the topic's compression.type.
 	Compression string

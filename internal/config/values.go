@@ -47,7 +47,7 @@ type Layers struct {
 }
 
 // Value is one value of a key with its source. Name is the key that was set, which may be a synonym with a different
-// unit. Raw is the value in that unit.
+// unit. Raw is the value as it was set, in the synonym's unit; the Value field holds it in the unit of the main key.
 type Value struct {
 	Name   string
 	Value  string
@@ -270,7 +270,7 @@ func SplitListenerKey(key string) (listener, rest string) {
 	return "", key
 }
 
-// Check validates all keys and values. The notices list the keys that have no effect.
+// Check validates all keys and values. The returned notices name the keys that have no effect.
 func (s Static) Check() (notices []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		k := BrokerKey(name)
@@ -329,7 +329,8 @@ func keysOfListener(listener string) (keys []*Key) {
 	return keys
 }
 
-// unsupported returns the error for a key that would not protect the cluster as it does in Kafka.
+// unsupported returns the error for a security key that Gregor does not implement. Ignoring such a key would leave the
+// cluster without the protection that the key provides in Kafka.
 func unsupported(name string, k *Key) error {
 	return fmt.Errorf("%s is not supported: %s; remove the setting if you do not need it",
 		name, strings.TrimSuffix(strings.TrimPrefix(k.Doc, unsupportedPrefix), "."))

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The benchmark restarts a broker that leads 10,000 partitions. The broker registers, is unfenced, and becomes their
-// leader again.
+// The benchmark restarts a broker that leads 10,000 partitions. The broker registers, is unfenced, and becomes the
+// leader of those partitions again.
 func BenchmarkRestartBrokerWith10000Topics(b *testing.B) {
 	c := newCluster(b, 1)
 	for n := range 10 {

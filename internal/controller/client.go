@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	// minRetryDelay is the initial delay between attempts to reach the active controller. The delay then grows to a
-	// tenth of the time that the request has waited, up to maxRetryDelay.
+	// minRetryDelay is the initial delay between attempts to reach the active controller. Later delays are a tenth of
+	// the time that the request has waited so far, up to maxRetryDelay.
 	minRetryDelay = 2 * time.Millisecond
 	maxRetryDelay = 250 * time.Millisecond
 	// callTimeout is how long Call looks for an active controller.
 	callTimeout = 2 * time.Second
-	// barrierTimeout is how long a barrier request (see Client.Barrier) may take. A caller may also have to wait for an
-	// earlier request to complete. If there is no active controller, the node answers Metadata requests from its own
-	// metadata after this timeout.
+	// barrierTimeout is how long a barrier request (see Client.Barrier) may take. A caller of Barrier may wait longer
+	// than this, because an earlier barrier request may have to complete first. If there is no active controller, the
+	// node answers Metadata requests from its own metadata after this timeout.
 	barrierTimeout = 250 * time.Millisecond
 	// leaderPoll is how often an in-flight request checks whether another node has become the controller.
 	leaderPoll = 200 * time.Millisecond
@@ -48,8 +48,8 @@ type ClientOptions struct {
 	Node       kafka.NodeID
 	Controller *Controller // this node's controller
 
-	// The fields below are for nodes that may be part of a cluster. Without them, this node's controller handles every
-	// request.
+	// The fields below are for nodes that may be part of a cluster. If they are nil, this node's controller handles
+	// every request.
 
 	// Leader returns the leader of the metadata quorum, as far as this node knows. The active controller runs there.
 	Leader func() (kafka.NodeID, peer.Address)
@@ -67,7 +67,7 @@ func NewClient(o ClientOptions) *Client {
 	return &Client{o: o, loop: o.Runtime.Loop("controller client")}
 }
 
-// attempt is a request that is being sent to the active controller.
+// attempt holds the state of a request to the active controller, across all of its retries.
 type attempt struct {
 	client   *Client
 	began    time.Time
@@ -98,7 +98,8 @@ type Forward struct {
 	// Request contains the client's frame and address. Client.Forward sets its timeout.
 	Request wire.ForwardRequest
 	Timeout time.Duration
-	// Local executes the request on this node's controller. After an error, the Client looks for another controller.
+	// Local executes the request on this node's controller. If Local reports an error, the Client looks for another
+	// controller.
 	Local func(answered func(kmsg.Response, error))
 }
 
@@ -137,14 +138,16 @@ func (c *Client) forward(class peer.Class, f Forward, answered func(kmsg.Respons
 }
 
 // Barrier runs f when this node has applied everything that the active controller had applied at the time of the call,
-// which includes every change that a client may already have seen. It calls f with false if that takes too long.
+// which includes every change that a client may already have seen. If the node does not catch up in time, Barrier calls
+// f with false.
 //
 // A node that is cut off from the other nodes considers its metadata current for a while. Callers use the barrier
 // before returning a non-retriable error that could be based on stale metadata, such as an unknown topic or an
 // out-of-range offset.
 //
-// There may be thousands of callers at once, so they share requests. A request sent before a call could return a
-// response that is too old for that caller, so while a request is in flight, new callers wait for the next one.
+// There may be thousands of callers at once, so they share requests. However, a caller cannot share a request that is
+// already in flight, because the response might miss changes made just before the call. Such a caller waits for the
+// next request.
 func (c *Client) Barrier(f func(upToDate bool)) {
 	if c.o.Leader == nil {
 		f(true)
@@ -174,7 +177,8 @@ func (c *Client) sendBarrier() {
 	})
 	w.after(barrierTimeout, func() { w.finish(nil, kafka.RequestTimedOut) })
 	// Any forwarded request will do: only the offset in the response matters. This one is answered as soon as a
-	// majority has confirmed the controller, so it need not use the connection for slow requests.
+	// majority of the voters has confirmed that the controller is still active, so it need not use the connection for
+	// slow requests.
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
 	request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
 	c.forward(peer.Control, Forward{Request: wire.ForwardRequest{Frame: wire.AppendRequest(nil, 0, "", request)[4:]}, Timeout: barrierTimeout,
@@ -202,8 +206,8 @@ func (c *Client) ConfirmLocal(f func(active bool)) {
 	}
 }
 
-// wait waits for the first of several possible results, such as a response or a timeout. It passes that result to its
-// callback on the client's loop.
+// A wait accepts only the first of several possible results, such as a response or a timeout. It passes that result to
+// its callback on the client's loop.
 type wait struct {
 	loop   loop.Loop
 	done   bool

@@ -115,7 +115,8 @@ func (c *Controller) alterConfigs(resources []resourceEdit, validateOnly bool, d
 const maxConfigs = 1000
 
 // editConfigs returns the records for the changes to one resource, which succeed or fail together. If there are several
-// problems, it reports the same one as Kafka. In particular, a missing topic is the last thing that Kafka checks.
+// problems, it reports the problem that Kafka would report. In particular, a missing topic is the last thing that Kafka
+// checks.
 func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *apiError) {
 	named, added := map[string]bool{}, 0 // added is the net change, which may be negative
 	var unknown *apiError
@@ -224,7 +225,7 @@ func (m *machine) newValue(r metadata.Resource, set *metadata.Configs, e configE
 func editList(list, elements string, add bool) string {
 	parts, changed := splitList(list), splitList(elements)
 	if add && len(changed) == 0 {
-		changed = []string{""} // as in Kafka, this adds an empty element, which is invalid if there are others
+		changed = []string{""} // as in Kafka, this adds an empty element, which is invalid if the list has others
 	}
 	for _, e := range changed {
 		switch at := slices.Index(parts, e); {

@@ -7,7 +7,7 @@
 //
 // Package api forwards requests from clients and nodes to the controller, and package node calls Lead and Resign. The
 // controller does not apply its decisions to this node: they reach all nodes, including this one, through the metadata
-// log. Client sends requests to the active controller.
+// log. The Client type sends requests to the active controller.
 package controller
 
 import (
@@ -145,8 +145,9 @@ func (c *Controller) Active() bool {
 	return s != nil && !s.Loading() && !s.Ended()
 }
 
-// decide runs a decision on the controller's loop, and runs the answered callback once its records are committed. The
-// error is NOT_CONTROLLER if this is not the active controller, or if it is replaced before the records are committed.
+// decide runs a decision on the controller's loop, and calls the "answered" callback once the decision's records are
+// committed. The error is NOT_CONTROLLER if this is not the active controller, or if another controller takes over
+// before the records are committed.
 func (c *Controller) decide(decide func(m *machine) []metadata.Record, answered func(error)) {
 	s := c.shard()
 	if s == nil {

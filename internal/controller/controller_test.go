@@ -19,7 +19,7 @@ import (
 )
 
 // memoryLog is an in-memory quorum log. Offsets start at 10. Batches are committed immediately unless held is set.
-// Append fails if over is set, as after the loss of leadership.
+// If the over field is set, Append fails, as it does when the node has lost its leadership.
 type memoryLog struct {
 	batches  [][]byte
 	held     bool
@@ -271,7 +271,7 @@ func TestCreateTopicsWithDefaultsAndConfigs(t *testing.T) {
 	}
 }
 
-// Too many partitions fail the whole request, as in Kafka.
+// If a request asks for too many partitions, all of its topics fail, as in Kafka.
 func TestTooManyPartitionsCreateNoTopic(t *testing.T) {
 	c := newCluster(t, 1)
 	for _, r := range c.create(topic("small", 1, 1), topic("large", maxRecords, 1)).Topics {
@@ -597,7 +597,7 @@ func TestEnsureTopicCreatesTopicOnce(t *testing.T) {
 	}
 }
 
-// limitPartitions elects a new controller that has enough memory for only limit partitions.
+// limitPartitions elects a new controller that has only enough memory for the given number of partitions.
 func (c *cluster) limitPartitions(limit int) {
 	c.options.MaxPartitions = limit
 	c.Resign()

@@ -15,11 +15,11 @@ type TokenOptions struct {
 	CheckInterval time.Duration // how often to remove expired tokens (delegation.token.expiry.check.interval.ms)
 }
 
-// maxTokens limits the memory that delegation tokens need on every node. A single user can request at most
-// maxTokensPerUser of them, so that one user cannot exhaust the limit. maxTokenText limits the total length of a
+// maxTokens limits the number of delegation tokens, because every node keeps all of them in memory. A user can request
+// at most maxTokensPerUser tokens, so that one user cannot exhaust the limit. maxTokenText limits the total length of a
 // token's principal names, in bytes.
 const (
-	maxTokens        = maxRecords // so one decision can remove all of them
+	maxTokens        = maxRecords // so that one batch of records can remove all tokens
 	maxTokensPerUser = maxTokens / 4
 	maxTokenText     = 2048
 )
@@ -93,9 +93,10 @@ func (c *Controller) RenewToken(id string, by auth.Principal, period time.Durati
 	c.ExpireToken(id, by, period, reply)
 }
 
-// ExpireToken makes a delegation token expire after a period of any length, or at the end of its maximum lifetime if that
-// is earlier. With a period of 0, the token expires immediately. With a negative period, the token is removed.
-// ExpireToken replies with the new expiry time in Unix milliseconds.
+// ExpireToken makes a delegation token expire after a period, or at the end of its maximum lifetime if that is earlier.
+// Unlike RenewToken, it does not cap the period at TokenOptions.Lifetime. With a period of 0, the token expires
+// immediately. With a negative period, the token is removed. ExpireToken replies with the new expiry time in Unix
+// milliseconds.
 func (c *Controller) ExpireToken(id string, by auth.Principal, period time.Duration, reply func(end int64, code kafka.ErrorCode)) {
 	end, code := int64(0), kafka.None
 	c.decide(func(m *machine) []metadata.Record {

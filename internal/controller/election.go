@@ -10,12 +10,12 @@ import (
 // outcome is the result of an election or another change: a partition's ISR, ELR and leader.
 //
 // The replicas in the ISR have all committed records, so any of them can become the leader. The controller chooses the
-// first one in assignment order whose broker is running (see chooseLeader for an exception).
+// first in-sync replica, in assignment order, whose broker is running (see chooseLeader for an exception).
 //
-// But what if no in-sync replica is running? Kafka used to keep the last member in the ISR, and only that broker
-// could lead again. Often other replicas had all committed records as well, because they had left the ISR only moments
-// before. But the controller could not know that. If the last member was lost, an operator had to accept an unclean
-// election.
+// But what if no in-sync replica is running? Older Kafka versions never removed the last replica from the ISR, and only
+// that replica could lead again. Often other replicas had all committed records as well, because they had left the ISR
+// only moments before. But the controller could not know that. If the last replica was lost, an operator had to accept
+// an unclean election.
 //
 // The eligible leader replicas (ELR, KIP-966) solve this problem. Nothing is committed while the ISR is smaller than
 // min.insync.replicas. So a replica that leaves the ISR in that state still has all committed records, and moves to the
@@ -104,7 +104,7 @@ func changeTo(topic kafka.TopicID, p *metadata.Partition, o outcome) *metadata.P
 	changed := false
 	list := func(to *[]kafka.NodeID, was, is []kafka.NodeID) {
 		if !slices.Equal(was, is) {
-			*to = append([]kafka.NodeID{}, is...) // not nil, which means no change
+			*to = append([]kafka.NodeID{}, is...) // never nil, because nil would mean no change
 			changed = true
 		}
 	}

@@ -192,7 +192,7 @@ func TestFailoverSparesRecentlyStartedBrokers(t *testing.T) {
 	restart(2, "[1 3 3 3 3 3]")
 	restart(3, "[1 2 1 1 1 1]")
 	c.heartbeats(31, 1, 2, 3, 4)
-	restart(1, "[2 2 3 2 2 3]") // broker 3 started too long ago to be spared
+	restart(1, "[2 2 3 2 2 3]") // broker 3 no longer counts as recently started
 }
 
 func TestBrokerWithFullDiskLosesLeadership(t *testing.T) {

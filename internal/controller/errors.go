@@ -47,7 +47,7 @@ func toAPIError(err error) *apiError {
 	return errorf(code, "could not write to the metadata log: %v", err)
 }
 
-// setOn stores the error in the fields of a response. A nil error means success.
+// setOn stores the error in the fields of a response. If r is nil, it stores error code 0, which means success.
 func (r *apiError) setOn(code *int16, message **string) {
 	if r == nil {
 		*code = 0

@@ -288,8 +288,8 @@ func TestInvitationsAreUsedOnce(t *testing.T) {
 	}
 }
 
-// A running node in an open cluster can use an invitation to obtain its certificate. No machine can join using the id
-// of a node that is already secured.
+// A running node in an open (not yet secured) cluster can use an invitation to obtain its certificate. Once a node is
+// secure, no machine can join with that node's id.
 func TestOpenNodeGetsCertificate(t *testing.T) {
 	c := newCluster(t, 0)
 	feature := metadata.FeatureRange{Name: metadata.InvitationFeature}

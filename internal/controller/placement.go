@@ -82,8 +82,9 @@ func (m *machine) brokers() (active, inactive []*metadata.Broker) {
 
 // placeNewPartitions assigns replicas to new partitions, or returns an error if there are too few brokers.
 //
-// As in Kafka, brokers that are down are assigned replicas only if too few brokers are running. They come last in the
-// replica list and join the ISR when they return. This allows topics to be created during a rolling restart.
+// As in Kafka, brokers that are down are assigned replicas only if too few brokers are running. The brokers that are
+// down come last in the replica list and join the ISR when they return. This allows topics to be created during a
+// rolling restart.
 func (m *machine) placeNewPartitions(partitions, replicas int) ([][]kafka.NodeID, *apiError) {
 	active, inactive := m.brokers()
 	if registered := len(active) + len(inactive); registered < replicas {

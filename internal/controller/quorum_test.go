@@ -72,7 +72,7 @@ func dump(t *testing.T, i *metadata.Image) (all string) {
 }
 
 // TestAcknowledgedChangesSurvivePowerCuts repeatedly sends pipelined requests and cuts the power. Every acknowledged
-// change must survive, and replaying the log must yield the same metadata as the follower's.
+// change must survive, and replaying the log must yield the same metadata that the running node has applied.
 func TestAcknowledgedChangesSurvivePowerCuts(t *testing.T) {
 	world, disk := sim.New(1), vfs.NewMemory()
 	answered := map[string]bool{}

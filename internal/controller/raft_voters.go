@@ -8,7 +8,7 @@ import (
 )
 
 // AddRaftVoter allows a node to be a voter again after RemoveRaftVoter (KIP-853). The metadata quorum chooses its
-// voters itself, so the node does not necessarily become one.
+// voters itself, so the node does not necessarily become a voter.
 func (c *Controller) AddRaftVoter(req *kmsg.AddRaftVoterRequest, reply func(*kmsg.AddRaftVoterResponse)) {
 	c.setQuorumExclusion(kafka.NodeID(req.VoterID), req.ClusterID, req.VoterDirectoryID, false, func(apiErr *apiError) {
 		resp := kmsg.NewPtrAddRaftVoterResponse()

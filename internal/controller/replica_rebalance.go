@@ -21,17 +21,17 @@ const (
 // replicaRebalance tracks the progress of a rebalance, in which the controller moves replicas to new brokers.
 //
 // In Kafka, a broker that joins a cluster with existing partitions stays empty until an operator reassigns partitions.
-// In Gregor, the controller marks it in the metadata (Broker.AwaitingReplicas), and moves its fair share of replicas
-// and leaders to it. The moves are normal reassignments, at most 20 at a time.
+// In Gregor, the controller marks such a broker in the metadata (Broker.AwaitingReplicas), and gives it a fair share of
+// the replicas and leaders. The moves are normal reassignments, at most 20 at a time.
 //
 // The controller does not store a plan. Every second, it computes a new one from the current state and starts the first
 // moves in it. That way a new controller picks up where the old one left off, and partitions that were created or
 // deleted in the meantime need no special treatment.
 //
-//   - A rebalance starts when no other broker has joined for a while, and pauses while any broker is down.
+//   - A rebalance starts some time after the last new broker has joined, and pauses while any broker is down.
 //   - It ends when the new brokers have their share, or after 15 minutes in which nothing could be moved.
 //   - It also ends when an operator reassigns partitions, because the operator and the controller would undo each
-//     other's moves. A new broker that an operator drains therefore stays empty.
+//     other's moves. For example, if an operator drains a new broker, the controller does not fill it again.
 //
 // Once the replicas are in place, each new broker takes over leadership of the partitions for which it is the preferred
 // replica.
@@ -153,8 +153,8 @@ func (m *machine) activeReassignments() (count int) {
 }
 
 // newPlan returns a plan for the current state. Partitions that are being reassigned count as if they had already
-// moved. They do not move again, and neither do partitions without a leader or with replicas that are not in sync.
-// stuck reports whether there is a partition that cannot move.
+// moved. The plan does not move them again, nor does it move partitions that have no leader or have replicas that are
+// not in sync. stuck reports whether any partition cannot move for one of these reasons.
 func (m *machine) newPlan() (plan *placement.Plan, stuck bool) {
 	var brokers []placement.Broker
 	active, _ := m.brokers()
@@ -205,7 +205,7 @@ func (m *machine) moveReplicas(plan *placement.Plan, limit int) (records []metad
 	return records
 }
 
-// electNewBrokers elects each new broker leader of the partitions for which it is the preferred replica.
+// electNewBrokers makes each new broker the leader of the partitions for which it is the preferred replica.
 func (m *machine) electNewBrokers(brokers []kafka.NodeID) (records []metadata.Record) {
 	m.image().Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {

@@ -40,7 +40,8 @@ func (c *Controller) Serve(request kmsg.Request, reply func(kmsg.Response)) bool
 	return true
 }
 
-// RegistrationRequest encodes a registration. It omits the epoch and the flags, which the controller sets.
+// RegistrationRequest encodes a registration. It omits the broker epoch and the broker's state flags, such as Fenced,
+// because the controller sets them.
 func RegistrationRequest(r Registration) *kmsg.BrokerRegistrationRequest {
 	b, req := &r.Broker, kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version = 3

@@ -146,7 +146,7 @@ func (m *machine) checkMemory(added int) *apiError {
 
 // planTopic plans the creation of one topic: it fills in plan, or sets plan.err. The plan has no records if an earlier
 // attempt of the same request already created the topic. planned holds the topics planned earlier in this request,
-// keyed by metric name.
+// keyed by metricName of the topic's name.
 func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, planned map[string]string) {
 	if t.Topic == kafka.ClusterMetadataTopic {
 		plan.err = errorf(kafka.InvalidRequest, "Creation of internal topic %s is prohibited.", kafka.ClusterMetadataTopic)
@@ -317,7 +317,7 @@ func (c *Controller) EnsureTopic(spec TopicSpec, reply func(error)) {
 	})
 }
 
-// DeleteTopics deletes topics by name, or by id (KIP-516). The callback may reports whether the client is allowed to
+// DeleteTopics deletes topics by name, or by id (KIP-516). The "may" callback reports whether the client is allowed to
 // describe and delete a topic. If the client is not allowed to describe it, the response reveals neither whether the
 // topic exists nor which name the id maps to.
 func (c *Controller) DeleteTopics(

@@ -163,8 +163,8 @@ func TestNodeCannotJoinItself(t *testing.T) {
 	}
 }
 
-// For every node, a client is given the address of the listener that the client connected through. Nodes connect to
-// each other through the listener named in inter.broker.listener.name.
+// A client that connects through a listener is given, for every node, that node's address on the listener of the same
+// name. Nodes connect to each other through the listener named in inter.broker.listener.name.
 func TestClientsStayOnTheirListener(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

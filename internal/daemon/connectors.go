@@ -28,7 +28,7 @@ const (
 	// ConnectAddress is where tools expect this API.
 	ConnectAddress = "127.0.0.1:8083"
 
-	// connectorsInterval is how often an idle node checks whether the cluster has connectors.
+	// connectorsInterval is how often a node whose worker is not running checks whether the cluster has connectors.
 	connectorsInterval = time.Second
 	// connectorsRetry is the delay between attempts to start the worker.
 	connectorsRetry = time.Second
@@ -113,7 +113,8 @@ func (c *connectors) run(w *worker.Worker) {
 	}
 }
 
-// watch starts the worker if the cluster has connectors, or when another node creates the first one.
+// watch starts the worker right away if the cluster has connectors, or else when another node creates the first
+// connector.
 func (c *connectors) watch() {
 	ticker := time.NewTicker(connectorsInterval)
 	defer ticker.Stop()

@@ -27,9 +27,9 @@ type httpHost struct {
 	pages    []httpPage
 	server   *http.Server
 	listener net.Listener
-	plain    net.Listener // as in httpAccess.listen; may be nil
+	plain    net.Listener // the plaintext listener from httpAccess.listen; may be nil
 	access   *httpAccess  // nil if all clients may use all pages
-	open     atomic.Bool  // whether the pages may use the node
+	open     atomic.Bool  // whether the node has started far enough for the pages to use it
 }
 
 // otherSites detects state-changing requests that a cross-origin page sends through a user's browser (CSRF). The
@@ -83,8 +83,8 @@ const indexHead = `<!DOCTYPE html>
 </head><body><h1>Gregor</h1><table>
 `
 
-// index lists the pages. It avoids html/template, which would make the binary 4 MB larger: the linker must keep every
-// exported method for it.
+// index lists the pages. It avoids html/template, which would make the binary 4 MB larger: that package calls methods
+// through reflection, so the linker would have to keep every exported method.
 func (h *httpHost) index(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	page := []byte(indexHead)
@@ -95,7 +95,8 @@ func (h *httpHost) index(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write(append(page, "</table></body></html>\n"...))
 }
 
-// listen binds the address. If address is empty, listen uses DefaultHTTP, or any free port if that one is taken.
+// listen binds the address. If address is empty, listen uses DefaultHTTP, or any free port if the default port is
+// taken.
 func (h *httpHost) listen(address string) error {
 	chosen := address != ""
 	if !chosen {
@@ -177,7 +178,7 @@ func (d *Daemon) serveHTTP(address string, listens []listener) error {
 		d.http.handle(connectPath+"/", "connectors", 0, http.StripPrefix(connectPath, http.HandlerFunc(d.serveConnectors)).ServeHTTP)
 	}
 	d.http.serve()
-	if strings.HasSuffix(address, ":0") { // several such nodes may share a machine, so skip the well-known ports
+	if strings.HasSuffix(address, ":0") { // nodes with random ports may share a machine, so skip the well-known ports
 		return nil
 	}
 	d.serveAlone(RegistryAddress, registryPath, d.serveRegistry)

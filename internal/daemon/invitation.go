@@ -35,8 +35,8 @@ import (
 // invitationLifetime is how long a new node can use an invitation.
 const invitationLifetime = time.Hour
 
-// Invite returns an invitation for one new node, as the value of --join. The secrets argument is the secrets directory
-// of any node in the cluster, and addresses lists one or more of the cluster's nodes.
+// Invite returns an invitation for one new node, in the form that --join accepts. The secrets argument is the secrets
+// directory of any node in the cluster, and addresses lists one or more of the cluster's nodes.
 func Invite(secrets string, addresses []string) (string, error) {
 	s, err := openSecrets(secrets)
 	if err != nil {
@@ -46,8 +46,8 @@ func Invite(secrets string, addresses []string) (string, error) {
 	return i.String() + "@" + strings.Join(addresses, ","), nil
 }
 
-// takeInvitation removes the invitation from the join setting, leaving only addresses, and returns it. It returns nil
-// if there is no invitation.
+// takeInvitation removes the invitation from the join setting, leaving only addresses, and returns the invitation. It
+// returns nil if there is no invitation.
 func takeInvitation(static config.Static) (*auth.Invitation, error) {
 	seeds := config.SplitList(static["join"])
 	if at := slices.IndexFunc(seeds, auth.IsInvitation); at < 0 {
@@ -68,8 +68,8 @@ func takeInvitation(static config.Static) (*auth.Invitation, error) {
 var errInvitationExpired = errors.New("the invitation has expired: create a new one with \"gregor cluster invite\"")
 
 // redeem joins the cluster that issued the invitation and creates this node's secrets. The node's private key never
-// leaves this machine: the cluster only receives a certificate request. self lists this node's addresses, and marks
-// names empty marker files to create in the secrets directory.
+// leaves this machine: the cluster only receives a certificate request. self lists this node's addresses, and the marks
+// argument lists the names of empty marker files to create in the secrets directory.
 func (d *Daemon) redeem(ctx context.Context, c Config, self []metadata.Endpoint, marks ...string) error {
 	i := *c.invitation
 	key, request, err := joiningKey(joiningFile(c), d.hosts)
@@ -124,8 +124,8 @@ func joiningFile(c Config) string { return filepath.Join(filepath.Dir(c.Secrets)
 const requestBlock = "CERTIFICATE REQUEST"
 
 // joiningKey returns a new node's private key and certificate request. Both are persisted, so they stay the same if the
-// node is stopped before it has joined. Otherwise, the cluster would mistake it for a second node using the same
-// invitation.
+// node is stopped before it has joined. Otherwise, the cluster would mistake the restarted node for a second node using
+// the same invitation.
 func joiningKey(file string, hosts []string) (key *ecdsa.PrivateKey, request []byte, err error) {
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -176,7 +176,7 @@ func invitedPeers(ctx context.Context, i auth.Invitation) (context.Context, *pee
 			return nil, errInvitationExpired
 		}
 		secured := tls.Client(conn, &tls.Config{
-			MinVersion:           tls.VersionTLS13, // sends the client certificate only after the check below
+			MinVersion:           tls.VersionTLS13, // TLS 1.3 sends our certificate only after the check below
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil },
 			InsecureSkipVerify:   true, // VerifyConnection checks the certificate instead
 			VerifyConnection: func(state tls.ConnectionState) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/memory"
 )
 
-// unknownMemory is the memory size assumed for machines that do not report one.
+// unknownMemory is the memory size assumed for machines that do not report how much memory they have.
 const unknownMemory = 2 << 30
 
 // AvailableMemory returns the container's memory limit and true. If there is no limit, it returns the machine's total

@@ -80,7 +80,8 @@ func (p *provider) setDown(down bool) {
 	p.down = down
 }
 
-// token returns a token for alice that expires after the given lifetime, or has expired if that is negative.
+// token returns a token for alice that expires after the given lifetime. A negative lifetime gives a token that has
+// already expired.
 func (p *provider) token(t *testing.T, audience string, lifetime time.Duration) string {
 	t.Helper()
 	p.mu.Lock()

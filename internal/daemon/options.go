@@ -165,7 +165,7 @@ func dataDir(l config.Layers) (string, error) {
 	return filepath.Abs("gregor-data")
 }
 
-// seeds returns the addresses of the nodes to join, without this node's own.
+// seeds returns the addresses of the nodes to join, excluding this node's own addresses.
 func seeds(l config.Layers, self []metadata.Endpoint) ([]peer.Address, error) {
 	var all []peer.Address
 	for _, text := range l.List("join") {
@@ -245,7 +245,8 @@ func listeners(l config.Layers) ([]listener, error) {
 	return all, nil
 }
 
-// advertised returns the advertised addresses by listener name, with "" for all listeners.
+// advertised returns the advertised addresses by listener name. An address that applies to all listeners has the key
+// "".
 func advertised(l config.Layers) (map[string]listener, error) {
 	all := map[string]listener{}
 	for _, text := range l.List("advertised.listeners") {

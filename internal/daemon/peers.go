@@ -22,8 +22,8 @@ import (
 
 // peerLink connects this node to other nodes, using TLS where they require it.
 //
-// Nodes authenticate each other with certificates. If a certificate names a node (see auth.NodeIdentity), it must be
-// the right one. Otherwise, as in Kafka, the certificate must contain the host name.
+// Nodes authenticate each other with certificates. If a certificate names a node (see auth.NodeIdentity), that must be
+// the node that the other side expects. Otherwise, as in Kafka, the certificate must contain the host name.
 type peerLink struct {
 	protocol   string       // the protocol of this node's inter-node listener
 	identity   *tlsIdentity // the certificate for inter-node connections; nil if there is no TLS listener
@@ -109,7 +109,7 @@ func (l *peerLink) certifiedNode() (auth.NodeIdentity, bool) {
 	return auth.CertifiedNode(l.identity.current.Load().Certificates[0].Leaf)
 }
 
-// secure completes the TLS handshake with another node, if it uses TLS.
+// secure completes the TLS handshake with another node, if that node uses TLS.
 func (l *peerLink) secure(own *node.Node, to peer.Address, conn net.Conn) (net.Conn, error) {
 	var wanted []kafka.NodeID
 	protocol := protocolIDs[l.protocol]
@@ -146,7 +146,8 @@ func (l *peerLink) secure(own *node.Node, to peer.Address, conn net.Conn) (net.C
 	if err == nil {
 		return quickConn{secured}, nil
 	}
-	// Don't log if the other node may simply have stopped. While this node is joining, the caller logs all errors.
+	// Don't log if the other node may simply have stopped, or if this node is still joining, in which case the caller
+	// logs all errors.
 	var network *net.OpError
 	stopped := errors.Is(err, io.EOF) || errors.As(err, &network) && network.Op != "remote error"
 	err = fmt.Errorf("TLS handshake: %w", err)
@@ -159,8 +160,8 @@ func (l *peerLink) secure(own *node.Node, to peer.Address, conn net.Conn) (net.C
 	return nil, err
 }
 
-// dialing returns the TLS configuration for a connection to another node. cluster is the expected cluster id, or "" for
-// any. wanted lists the nodes expected at the address, or is nil for any.
+// dialing returns the TLS configuration for a connection to another node. cluster is the expected cluster id, or "" to
+// accept any cluster. wanted lists the nodes expected at the address, or is nil to accept any node.
 func (l *peerLink) dialing(to peer.Address, cluster string, wanted []kafka.NodeID) *tls.Config {
 	current := l.identity.current.Load()
 	return &tls.Config{

@@ -67,9 +67,9 @@ func (d *Daemon) clientsAsNode(own metadata.Endpoint) admin.Connect {
 	return admin.Clients(peer.Address{Host: own.Host, Port: own.Port}.String(), d.dialAsNode)
 }
 
-// serveAlone additionally serves one of the HTTP port's APIs at the address where tools expect it. path is the API's
-// path on the HTTP port and is used only for logging. If the address is unavailable, for example because the port is
-// taken, the node carries on without it.
+// serveAlone serves one of the HTTP port's APIs a second time, on its own listener at the address where tools expect
+// it. path is the API's path on the HTTP port and is used only for logging. If the address is unavailable, for example
+// because the port is taken, the node carries on without this listener.
 func (d *Daemon) serveAlone(address, path string, handler http.HandlerFunc) {
 	h := &httpHost{mux: http.NewServeMux(), access: d.http.access}
 	h.handle("/", "", 0, handler)

@@ -165,7 +165,7 @@ func (s *secrets) newNode(n auth.NodeIdentity, hosts []string) ([]byte, error) {
 	return s.pair(key, der)
 }
 
-// pair returns the content of nodeFile.
+// pair returns a private key and its certificate chain as PEM, in the form that nodeFile stores.
 func (s *secrets) pair(key *ecdsa.PrivateKey, certificate []byte) ([]byte, error) {
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	return slices.Concat(privateKeyPEM(private), certificatePEM(certificate), certificatePEM(s.authority.Raw)), err
@@ -204,7 +204,7 @@ func (s *secrets) certificate() (*x509.Certificate, error) {
 }
 
 // create replaces the directory with a new one that contains the given files plus the authority's certificate and key.
-// After a crash, the directory either exists with all files or not at all.
+// After a crash, the directory either has all of these files or does not exist.
 func (s *secrets) create(files map[string][]byte) error {
 	files[authorityFile], files[authorityKeyFile] = certificatePEM(s.authority.Raw), privateKeyPEM(s.keyBytes)
 	unfinished := s.dir + ".tmp"

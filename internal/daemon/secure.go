@@ -41,7 +41,8 @@ const secretsName = "secrets"
 // AdminUser is the first user of a secure cluster.
 const AdminUser = "admin"
 
-// secureSettings returns a secure node's settings: the operator's own, plus those derived from the secrets.
+// secureSettings returns a secure node's settings: those that the operator has set, plus those derived from the
+// secrets.
 func secureSettings(static config.Static, secrets string) (config.Static, error) {
 	all := config.Static{}
 	for _, key := range slices.Sorted(maps.Keys(static)) {
@@ -89,7 +90,7 @@ func (c *Config) useSecrets() (secure bool, err error) {
 			return false, err
 		}
 	}
-	if exists(c.Secrets + preparedSuffix) { // meant for the node's next start, not for a second process
+	if exists(c.Secrets + preparedSuffix) { // a second process must not adopt secrets prepared for a running node
 		if err := node.CheckUnused(c.FS, c.Dir); err != nil {
 			return false, explainLock(err, c.Dir)
 		}
@@ -117,8 +118,8 @@ func (c *Config) useSecrets() (secure bool, err error) {
 	return true, err
 }
 
-// AdminSettings returns the path of the client settings file that a secure cluster's admin uses to connect to the node
-// on this machine, or "" if there is none. It looks in the data directory that a node uses when started without flags.
+// AdminSettings returns the path of the admin's client settings file for the secure node on this machine, or "" if
+// there is no such file. It looks in the data directory that a node uses when started without flags.
 func AdminSettings() string {
 	dir, err := DataDir()
 	if file := filepath.Join(dir, secretsName, adminFile); err == nil && exists(file) {
@@ -196,8 +197,8 @@ func (d *Daemon) prepareSecrets(ctx context.Context, c Config, listens []listene
 	return d.updateAdmin()
 }
 
-// secureFile is an empty file in the data directory of a secure node. Without it, a node that has lost its secrets
-// would start without any protection.
+// secureFile is an empty file in the data directory of a secure node. It records that the node is secure. Otherwise, a
+// node that has lost its secrets directory would start with neither TLS nor authentication.
 const secureFile = "secure"
 
 func markSecure(c Config) error {

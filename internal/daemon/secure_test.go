@@ -52,7 +52,7 @@ func TestSecureNodeStaysSecure(t *testing.T) {
 	c := secure(t, "")
 	for range 2 {
 		d := start(t, c)
-		address := d.Addresses()[0].String() // a new one after each start
+		address := d.Addresses()[0].String() // the address changes with each start
 		if err := ping(t, address, asAdmin(t, d)...); err != nil {
 			t.Error(err)
 		}

@@ -22,7 +22,7 @@ func releaseStartup() {
 	if err != nil {
 		return
 	}
-	var from, to uintptr // the current mapping, or 0 if it must stay
+	var from, to uintptr // the current mapping, or 0 if it must stay resident
 	for line := range bytes.Lines(mappings) {
 		var first, end uintptr
 		var permissions string
@@ -33,7 +33,8 @@ func releaseStartup() {
 			}
 			continue
 		}
-		// Anonymous pages differ from the file, so they must stay.
+		// Drop only mappings without anonymous pages. Such pages have been modified, so they cannot be read back from
+		// the file.
 		if to > 0 && string(bytes.Join(bytes.Fields(line), nil)) == "Anonymous:0kB" {
 			_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_DONTNEED)
 		}

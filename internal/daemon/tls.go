@@ -34,7 +34,7 @@ type tlsIdentity struct {
 	work     processorShare    // limits handshakes; see tlsSocket
 	current  atomic.Pointer[tls.Config]
 
-	checking    sync.Mutex        // held by check, which uses the fields below
+	checking    sync.Mutex        // guards the fields below; held by the check method
 	files       [sha256.Size]byte // what settings.files returned at the last load
 	lastWarning time.Time         // when the node last warned about the certificate's expiry
 }
@@ -151,8 +151,8 @@ func expiry(c *tls.Config) time.Time {
 	return expires
 }
 
-// checkSecurityKeys returns an error for TLS and SASL settings that no listener uses. Otherwise, the cluster would
-// silently lack the protection that its operator has configured.
+// checkSecurityKeys returns an error for TLS and SASL settings that no listener uses. If such settings were ignored,
+// the cluster would silently lack the protection that its operator has configured.
 func checkSecurityKeys(static config.Static, listens []listener) error {
 	for _, key := range slices.Sorted(maps.Keys(static)) {
 		name, rest := config.SplitListenerKey(key)
@@ -191,7 +191,7 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 
 // tlsSocket is the socket underneath a client's TLS connection. Each handshake message from the client triggers key and
 // signature computations. If hundreds of clients connected at once, other clients' requests would queue behind all of
-// that work, so only a limited number of handshakes may compute at a time.
+// that work, so only a limited number of handshakes may run these computations at a time.
 type tlsSocket struct {
 	net.Conn
 	work    processorShare
@@ -285,13 +285,14 @@ func (c *tlsConn) authenticate() (kind, name string, err error) {
 	if name, _ = c.identity.rules.Apply(subject); name == "" {
 		return "", "", fmt.Errorf("ssl.principal.mapping.rules yields no user name for client certificate %q", subject)
 	}
-	if name == auth.Anonymous.Name { // often a super user, so that nodes can connect without a login
+	if name == auth.Anonymous.Name { // often a super user, because nodes without TLS connect as this user
 		return "", "", fmt.Errorf("the client certificate %q must not map to user %s", subject, name)
 	}
 	return "", name, nil
 }
 
-// quickConn is a connection whose Close returns immediately, because sending the close_notify alert can take seconds.
+// quickConn is a TLS connection that closes in the background, so that Close returns immediately. Sending the
+// close_notify alert can take seconds.
 type quickConn struct{ *tls.Conn }
 
 func (c quickConn) Close() error {
@@ -336,8 +337,9 @@ func (s tlsSettings) load() (*tls.Config, error) {
 	return c, s.clients(c)
 }
 
-// store reads the file named by the prefix+".location" setting, or else the inline PEM in the settings listed in texts.
-// The from result names the setting that was used, for error messages, and is empty if none is set.
+// store reads the file named by the prefix+".location" setting, or else the inline PEM data in the settings whose names
+// are passed as texts. The from result names the setting that was used, for error messages, and is empty if none is
+// set.
 func (s tlsSettings) store(prefix string, texts ...string) (store auth.Store, from string, err error) {
 	for _, key := range texts {
 		if text := s.String(key); text != "" {
@@ -359,8 +361,8 @@ func (s tlsSettings) store(prefix string, texts ...string) (store auth.Store, fr
 	return store, location + "=" + file, err
 }
 
-// clients configures how clients and other nodes authenticate. With ssl.client.auth=none, the listener still requests
-// certificates, but uses only node certificates.
+// clients configures how clients and other nodes authenticate. With ssl.client.auth=none, the listener still requests a
+// client certificate, but ignores it unless it identifies a node.
 func (s tlsSettings) clients(c *tls.Config) error {
 	wanted := s.String("ssl.client.auth")
 	switch wanted {

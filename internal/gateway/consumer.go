@@ -32,8 +32,8 @@ type consumer struct {
 	used    time.Time   // when the last request ended
 	idle    *time.Timer // calls expire while no request uses the consumer
 	kafka   *kgo.Client // nil while the client has neither a subscription nor assigned partitions
-	member  bool        // whether the client subscribes to topics
-	topics  []string    // of the subscription; nil for a pattern
+	member  bool        // whether the consumer joined its group by subscribing to topics
+	topics  []string    // the subscribed topics; nil if the subscription is a pattern
 	decoder browse.Decoder
 	memory  decompressor
 	saved   time.Time // when offsets were last committed automatically
@@ -125,8 +125,8 @@ func closeConsumers(all []*consumer) {
 	closing.Wait()
 }
 
-// start begins reading records with a new Kafka client. The consumer must not have one yet. If member is true, the
-// Kafka client joins the consumer's group.
+// start begins reading records with a new Kafka client. The consumer must not already have a Kafka client. If member is
+// true, the Kafka client joins the consumer's group.
 func (s *consumer) start(member bool, options ...kgo.Opt) error {
 	if err := s.gateway.enter(s.client); err != nil {
 		return err

@@ -75,7 +75,7 @@ func TestConsumerEndsWhenItsGroupMoves(t *testing.T) {
 	}
 }
 
-// TestCommitFailsWithoutBroker checks that a failed commit, which has no response, is an error.
+// TestCommitFailsWithoutBroker checks that commitAsMember returns an error if no broker responds.
 func TestCommitFailsWithoutBroker(t *testing.T) {
 	kafka, err := kgo.NewClient(kgo.SeedBrokers("127.0.0.1:1"), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("orders"))
 	if err != nil {
@@ -109,7 +109,7 @@ func TestWrittenRecordsNeedNoMemory(t *testing.T) {
 	}
 }
 
-// TestResponseIsLimited reads records that are much larger as JSON, and records with large headers.
+// TestResponseIsLimited reads records that become much larger when encoded as JSON, and records with large headers.
 func TestResponseIsLimited(t *testing.T) {
 	s := &consumer{options: consumerOptions{format: "json"}, at: newPositions()}
 	s.at.next[admin.TopicPartition{Topic: "orders"}] = 0
@@ -157,8 +157,8 @@ func TestListsInRequestsAreLimited(t *testing.T) {
 	}
 }
 
-// TestPanicReleasesMemory sends large requests to a handler that panics, as net/http allows. Together, they exceed the
-// memory limit.
+// TestPanicReleasesMemory sends large requests to a handler that panics, which net/http allows handlers to do.
+// Together, the requests would exceed the memory limit if a panic leaked their memory.
 func TestPanicReleasesMemory(t *testing.T) {
 	g := newTestGateway(t)
 	g.handle("POST /panic", func(c *call) error {

@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 )
 
-// positions tracks the partitions that a consumer reads and its position in each. Requests use it, and so does the
+// positions tracks the partitions that a consumer reads and its position in each. HTTP handlers use it, and so does the
 // Kafka client during rebalances.
 type positions struct {
 	mu sync.Mutex // guards the fields below
@@ -22,7 +22,7 @@ type positions struct {
 	// an offset.
 	next      map[admin.TopicPartition]int64
 	committed map[admin.TopicPartition]int64
-	fetched   []*kgo.Record // for later requests
+	fetched   []*kgo.Record // fetched from Kafka, but not yet returned to the HTTP client
 }
 
 func newPositions() *positions {
@@ -33,8 +33,8 @@ func partitionOf(r *kgo.Record) admin.TopicPartition {
 	return admin.TopicPartition{Topic: r.Topic, Partition: r.Partition}
 }
 
-// begin adds partitions. offsets contains the offsets that the group has committed. For a partition without one, begin
-// adds the offset at which the consumer starts, according to reset (see consumerOptions).
+// begin adds partitions. offsets contains the offsets that the group has committed. For a partition without a committed
+// offset, begin stores in offsets where the consumer starts, according to reset (see consumerOptions).
 func (at *positions) begin(ctx context.Context, brokers *admin.Client, offsets map[string]map[int32]kgo.Offset, reset string) error {
 	list := brokers.StartOffsets
 	if reset == "latest" {
@@ -113,7 +113,7 @@ func (at *positions) partitions() []admin.TopicPartition {
 	})
 }
 
-// check returns an error if the client has to choose an offset first.
+// check returns an error if the HTTP client has yet to choose the offset at which to start reading a partition.
 func (at *positions) check() error {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -155,7 +155,7 @@ func (at *positions) add(records []*kgo.Record) {
 }
 
 // take returns fetched records and adds their sizes to *size, as long as *size does not exceed maxBytes. If *size is 0,
-// take returns the first record even if it is larger. full means that no more records fit.
+// take returns the first record even if it is larger than maxBytes. full means that no more records fit.
 func (at *positions) take(size *int, maxBytes int) (taken []*kgo.Record, full bool) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -175,7 +175,7 @@ func (at *positions) take(size *int, maxBytes int) (taken []*kgo.Record, full bo
 	return taken, *size >= maxBytes
 }
 
-// giveBack requeues records that the client has not received, so that the next request returns them.
+// giveBack requeues records that the HTTP client has not received, so that the next request returns them.
 func (at *positions) giveBack(records []*kgo.Record) {
 	at.mu.Lock()
 	defer at.mu.Unlock()

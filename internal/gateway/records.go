@@ -75,8 +75,8 @@ type writer struct {
 	lookedUp time.Time
 }
 
-// lookupInterval is the minimum time between topic lookups, for clients that write many records to partitions that do
-// not exist.
+// lookupInterval is the minimum time between topic lookups. Without it, a client that writes many records to a
+// nonexistent partition would cause a lookup for each record.
 const lookupInterval = time.Second
 
 func (c *call) writer(topic string) *writer { return &writer{call: c, topic: topic} }
@@ -98,8 +98,8 @@ func (w *writer) write(record *kgo.Record) (wait func() error) {
 	return func() error { return w.cleanUp(<-written) }
 }
 
-// checkPartition returns an error if the partition does not exist. Without this check, the Kafka client would wait
-// until it exists.
+// checkPartition returns an error if the partition does not exist. Without this check, the gateway's Kafka client would
+// wait for the partition to be created.
 func (w *writer) checkPartition(partition int32) error {
 	if partition < int32(len(w.found.Partitions)) {
 		return nil

@@ -15,8 +15,8 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// v2Type is the content type of requests and responses without records. Those with records also name their format, such
-// as application/vnd.kafka.json.v2+json.
+// v2Type is the content type of requests and responses without records. If a message has records, its content type also
+// names their format, as in application/vnd.kafka.json.v2+json.
 const v2Type = "application/vnd.kafka.v2+json"
 
 // formats maps the format names in v2 content types to their equivalents in v3 requests.
@@ -329,7 +329,7 @@ func (c *call) replyProduced(records []*kgo.Record, pending []func() error, key,
 	return nil
 }
 
-// schemaV2 returns the schema for the keys or values in a request, or nil if it names none.
+// schemaV2 returns the schema for the keys or values in a request, or nil if the request names no schema.
 func (c *call) schemaV2(format string, key bool, text string, id int) (*registered, error) {
 	switch {
 	case schemaTypes[format] == "" || text == "" && id == 0:

@@ -83,8 +83,8 @@ func (c *call) address(path ...string) string {
 
 func (c *call) link(path ...string) object { return object{"related": c.address(path...)} }
 
-// resource adds the fields that all resources share to an object. In the path, each name follows its collection:
-// "topics", "orders".
+// resource takes an object and adds the fields that all resources have in common. The path alternates between
+// collections and names, as in "topics", "orders".
 func (c *call) resource(kind string, o object, path ...string) object {
 	name := "crn:///kafka=" + c.gateway.ClusterID()
 	for pair := range slices.Chunk(path, 2) {
@@ -98,7 +98,8 @@ func (c *call) resource(kind string, o object, path ...string) object {
 	return o
 }
 
-// list sends resources. It builds them one at a time, because the whole list may not fit in memory.
+// list sends a list of resources as the response. It builds them one at a time, because the whole list may not fit in
+// memory.
 func (c *call) list(kind string, all iter.Seq[object]) error {
 	c.w.Header().Set("Content-Type", jsonType)
 	out := bufio.NewWriter(&deadlineWriter{c.w, http.NewResponseController(c.w)})
@@ -188,7 +189,7 @@ func (c *call) listBrokers() error {
 	return c.list("Broker", each(brokers, c.brokerResource))
 }
 
-// broker returns the broker in the path.
+// broker returns the broker that the request path names.
 func (c *call) broker() (admin.Broker, error) {
 	id, err := c.number("broker")
 	if err != nil {

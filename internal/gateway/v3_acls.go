@@ -28,7 +28,8 @@ type acl struct {
 	permission kmsg.ACLPermissionType
 }
 
-// parse converts Resource, Pattern, Operation and Permission to their protocol types. An empty name stands for ANY.
+// parse converts Resource, Pattern, Operation and Permission to their protocol types. An empty value in any of these
+// fields stands for ANY.
 func (a *acl) parse() error {
 	for _, f := range []struct {
 		name string
@@ -53,7 +54,7 @@ func (c *call) aclResource(a acl) object {
 		"operation": a.operation.String(), "permission": a.permission.String()}
 }
 
-// aclFilter returns the filter in the query.
+// aclFilter returns the filter that the URL's query parameters describe.
 func (c *call) aclFilter() (*acl, error) {
 	query := c.r.URL.Query()
 	optional := func(name string) *string {

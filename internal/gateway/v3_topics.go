@@ -18,7 +18,7 @@ func (c *call) topicResource(t admin.Topic) object {
 		"partition_reassignments": c.link("topics", t.Name, "partitions", "-", "reassignment"), "authorized_operations": []string{}}, "topics", t.Name)
 }
 
-// topic returns the topic in the path.
+// topic returns the topic that the request path names.
 func (c *call) topic() (admin.Topic, error) {
 	topics, err := c.brokers.Topics(c.r.Context(), c.r.PathValue("topic"))
 	if err != nil {
@@ -110,7 +110,7 @@ func (c *call) addPartitions() error {
 		return err
 	}
 	resource := c.topicResource(topic)
-	resource["partitions_count"] = request.Partitions // the describing broker may not see the new partitions yet
+	resource["partitions_count"] = request.Partitions // the metadata may not show the new partitions yet
 	c.reply(http.StatusOK, resource)
 	return nil
 }
@@ -132,7 +132,7 @@ func (c *call) partitionResource(p admin.Partition) object {
 	return c.resource("Partition", o, path...)
 }
 
-// partition returns the partition in the path.
+// partition returns the partition that the request path names.
 func (c *call) partition() (admin.Partition, error) {
 	topic, err := c.topic()
 	if err != nil {

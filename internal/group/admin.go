@@ -87,8 +87,8 @@ func (m *Machine) deleteGroup(d *decision, id string) kafka.ErrorCode {
 		}
 	}
 	slices.SortFunc(offsets, func(a, b Record) int { return slices.Compare(a.Key, b.Key) })
-	// The group's own tombstones come last, so if only some of the batches survive a crash, the group still exists, and
-	// the remaining offsets can be deleted or expire.
+	// The group's own tombstones come last. If only some of the batches survive a crash, the group then still exists,
+	// so its remaining offsets can still expire or be deleted.
 	for _, tombstone := range append(offsets, g.tombstones()...) {
 		if d.Len() == maxTombstones {
 			d.EndBatch()

@@ -14,7 +14,7 @@ import (
 //
 // In this protocol, the members of a group agree on an assignment of partitions. The coordinator treats the assignment
 // as opaque. It waits until all members have joined, chooses one of them as the leader, and passes the leader's
-// assignment on to the others. Each such round is a rebalance, and its result is a generation.
+// assignment on to the others. Each such round is called a rebalance, and starts a new generation of the group.
 //
 //	       first JoinGroup                      all have joined                     assignment
 //	Empty ─────────────────> PreparingRebalance ───────────────> CompletingRebalance ──────────> Stable
@@ -27,14 +27,15 @@ import (
 // members, even if all known members have joined (see delayFirstGeneration). Then a new generation begins, and the
 // coordinator answers all JoinGroup requests.
 //
-// CompletingRebalance: SyncGroup requests wait for the leader's request, which contains the assignment. The coordinator
-// writes the assignment to the log, and answers all SyncGroup requests when the record is committed.
+// CompletingRebalance: SyncGroup requests wait for the leader's SyncGroup request, which contains the assignment. The
+// coordinator writes the assignment to the log, and answers all SyncGroup requests when the record is committed.
 //
 // Stable: SyncGroup requests are answered immediately. If a member does not send a heartbeat within its session
 // timeout, the coordinator removes it and starts the next rebalance.
 //
-// A member's session does not expire while one of its requests is waiting, and restarts with the response. The
-// exception is a new member waiting for its first generation: the coordinator removes it after newMemberTimeout.
+// A member's session does not expire while one of its requests is waiting. The session restarts when the coordinator
+// responds. However, a new member can wait for its first generation only for newMemberTimeout, after which the
+// coordinator removes it.
 
 // groupState is the state of a classic group.
 type groupState int
@@ -229,8 +230,8 @@ func (g *classicGroup) supportedByAll(protocol string) bool {
 	return true
 }
 
-// vote chooses the protocol. Each member votes for the first of its protocols that all members support. Ties are broken
-// by the preferences of the member that joined first.
+// vote chooses the protocol. Each member lists its protocols in order of preference, and votes for the first one that
+// all members support. Ties are broken by the preferences of the member that joined first.
 func (g *classicGroup) vote() string {
 	votes, best := map[string]int{}, ""
 	for _, m := range g.members {

@@ -107,7 +107,8 @@ func (g *classicGroup) joinWithoutID(
 	// it would leave a member behind, and the rebalance would wait for all of these members.
 	//
 	// The response does not wait until earlier records are committed, because nothing is written for the id. If the
-	// client got a timeout instead, it would ask for another id, and the rebalance would wait for the unused one.
+	// response waited, the client could get a timeout instead of its id. It would then ask for another id, and the
+	// rebalance would wait for the unused one.
 	g.addPendingID(d, id, milliseconds(req.SessionTimeoutMillis))
 	reply(joinFailed(id, kafka.MemberIDRequired))
 }

@@ -65,8 +65,9 @@ func (g *classicGroup) removeMembers(d *decision, req *kmsg.LeaveGroupRequest, r
 	}
 }
 
-// leave removes one member and returns it, or nil if it had only a pending id. A static member can be identified by its
-// instance id alone.
+// leave removes one member and returns it. The member is nil if the id was pending, which means that the coordinator
+// had handed it out but the client had not joined with it yet. A static member can be identified by its instance id
+// alone.
 func (g *classicGroup) leave(d *decision, memberID string, instanceID *string) (*member, kafka.ErrorCode) {
 	if memberID == "" && instanceID != nil {
 		memberID = g.static[*instanceID]

@@ -87,7 +87,7 @@ func (m *member) failJoin(d *decision, code kafka.ErrorCode) {
 	m.finishJoin(d, joinFailed(m.id, code))
 }
 
-// answerJoin answers a JoinGroup request once everything decided so far is committed.
+// answerJoin answers a JoinGroup request once all records that the coordinator has written so far are committed.
 func answerJoin(d *decision, memberID string, reply func(*kmsg.JoinGroupResponse), resp *kmsg.JoinGroupResponse) {
 	d.Answer(func(err error) {
 		if err != nil {
@@ -127,7 +127,8 @@ func syncFailed(code kafka.ErrorCode) *kmsg.SyncGroupResponse {
 	return resp
 }
 
-// failRequests answers the member's waiting requests immediately, outside a decision.
+// failRequests answers the member's waiting requests with an error. It does so immediately, without waiting for any
+// records to be committed.
 func (m *member) failRequests(code kafka.ErrorCode) {
 	join, sync := m.replyJoin, m.replySync
 	m.replyJoin, m.replySync = nil, nil

@@ -7,7 +7,7 @@ import (
 )
 
 // replaceStatic handles the restart of a static member (KIP-345). The new process gets a new member id and
-// replaces the old one, whose member id is fenced.
+// replaces the old process, whose member id is fenced.
 //
 // If the group is stable and would choose the same protocol again, there is no rebalance: the member keeps its
 // assignment. The new id is written to the log, so that the next coordinator knows it.
@@ -43,8 +43,8 @@ func (g *classicGroup) replaceStatic(
 		// The leader must know that it is the leader, but should not send a new assignment (KIP-814).
 		resp.SkipAssignment = m.id == g.leader
 	default:
-		// Versions before 9 have no such flag. If the client is the leader, the response names its former member id as
-		// the leader, so that the client does not send a new assignment.
+		// Versions before 9 have no such flag. If the client is the leader, the response names the client's former
+		// member id as the leader. The client then takes itself for a follower, and does not send a new assignment.
 		resp.LeaderID, resp.Members = formerLeader, nil
 	}
 	answerJoin(d, m.id, reply, resp)

@@ -16,7 +16,7 @@ import (
 //
 // In this protocol, the coordinator assigns the partitions. Members only send heartbeats. A heartbeat tells the
 // coordinator what the member subscribes to and which partitions it owns, and the response contains the partitions that
-// it should own. There is no point at which all members have to stop.
+// the member should own. There is no point at which all members have to stop.
 //
 // Three epochs connect the steps:
 //
@@ -24,14 +24,14 @@ import (
 //	             assignor                     heartbeats
 //	subscriptions           target assignment             current assignment of one member
 //
-// The group epoch increases whenever anything that the assignment depends on changes. The next heartbeat from any
-// member computes a new target assignment for this epoch, but by default at most once per second. Each member is then
-// reconciled with the target by its own heartbeats: it first revokes the partitions that it should no longer own, then
-// advances to the new epoch, and finally receives its new partitions as soon as their previous owners have revoked
-// them. A partition therefore never has two owners.
+// The group epoch increases whenever anything that the assignment depends on changes. On the next heartbeat from any
+// member, the coordinator computes a new target assignment for this epoch, by default at most once per second. Each
+// member then moves toward the target over its next heartbeats: it first revokes the partitions that it should no
+// longer own, then advances to the new epoch, and finally receives its new partitions as soon as their previous owners
+// have revoked them. A partition therefore never has two owners.
 //
-// All epochs, subscriptions and assignments are in the log, and change only when their records are replayed. A decision
-// that makes several changes keeps the intermediate state in a consumerChange.
+// All epochs, subscriptions and assignments are in the log, and change only when their records are replayed. When one
+// request or timer makes several changes, a consumerChange holds the intermediate state.
 
 // consumerGroup is a group that uses the consumer protocol. It may also have members that use the classic protocol.
 type consumerGroup struct {
@@ -131,7 +131,7 @@ func (g *consumerGroup) tombstones() []Record {
 	return append(all, consumerTombstone(keySubscribedTopics, g.id), consumerTombstone(keyConsumerGroup, g.id))
 }
 
-// loaded starts a new session for each member.
+// loaded is called once the group has been loaded from the log. It starts a new session for each member.
 func (g *consumerGroup) loaded() {
 	for _, id := range g.memberIDs() {
 		g.startTimers(g.members[id])
@@ -152,8 +152,9 @@ type ConsumerConfig struct {
 	Assignors            []string      // group.consumer.assignors; the first one is the default
 	MaxSize              int           // group.consumer.max.size
 	RegexRefreshInterval time.Duration // group.consumer.regex.refresh.interval.ms
-	// Upgrade and Downgrade allow the conversion of groups with members (group.consumer.migration.policy). If both are
-	// false, members that use the classic protocol cannot join consumer protocol groups.
+	// Upgrade allows a group that has members to be converted from the classic to the consumer protocol, and Downgrade
+	// allows the reverse (group.consumer.migration.policy). If both are false, members that use the classic protocol
+	// cannot join consumer protocol groups.
 	Upgrade, Downgrade bool
 	// Settings returns the settings of a group. It may be called from any goroutine.
 	Settings func(group string) ConsumerSettings

@@ -11,7 +11,8 @@ import (
 
 // While the clients of a consumer group are being upgraded, some of its members still use the classic protocol. They
 // are called classic members here. The coordinator treats their JoinGroup requests as heartbeats, and assigns their
-// partitions itself. The response to SyncGroup contains the assignment. The generation in requests is the member epoch.
+// partitions itself. The response to SyncGroup contains the assignment. The generation field of their requests holds
+// the member epoch.
 //
 // When a classic member has to give up partitions, or can take on more, its next Heartbeat request fails with
 // REBALANCE_IN_PROGRESS. The client then rejoins. Other members do not wait for it.
@@ -89,8 +90,9 @@ func (g *consumerGroup) asHeartbeat(
 	if req.Version < 1 {
 		beat.RebalanceTimeoutMillis = req.SessionTimeoutMillis
 	}
-	// Nil would mean that the member's partitions have not changed. Clients that send version 0 of the metadata own
-	// none, because they give up all of their partitions before they join.
+	// The list must not be nil, which would mean that the member's partitions have not changed. Version 0 of the
+	// metadata has no list of owned partitions. An empty list is correct for clients that send this version, because
+	// they give up all of their partitions before they join.
 	beat.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	for _, t := range subscription.OwnedPartitions {
 		beat.Topics = append(beat.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: g.machine.topics.IDOf(t.Topic), Partitions: t.Partitions})
@@ -103,7 +105,8 @@ func (g *consumerGroup) asHeartbeat(
 }
 
 // supports reports whether a JoinGroup request uses the consumer protocol type and shares a protocol with all other
-// classic members. Otherwise the group could not become a classic group again.
+// classic members. If it admitted a member that fails this check, the group could never be converted back to a classic
+// group.
 func (g *consumerGroup) supports(req *kmsg.JoinGroupRequest) bool {
 	return req.ProtocolType == consumerProtocol && slices.ContainsFunc(req.Protocols, func(p kmsg.JoinGroupRequestProtocol) bool {
 		for id, m := range g.members { // any order
@@ -211,8 +214,8 @@ func (g *consumerGroup) heartbeatClassic(req *kmsg.HeartbeatRequest) kafka.Error
 }
 
 // needsJoin reports whether a classic member has to rejoin to trigger a new target assignment. This is not necessary if
-// any member uses the consumer protocol, because its next heartbeat computes the assignment. Suspended static members
-// do not count, because they send no heartbeats.
+// any member uses the consumer protocol, because the coordinator computes the assignment on that member's next
+// heartbeat. Static members that have left temporarily do not count, because they send no heartbeats.
 func (g *consumerGroup) needsJoin() bool {
 	if g.epoch == g.assignmentEpoch || !g.canAssign() {
 		return false
@@ -233,7 +236,8 @@ func (g *consumerGroup) waits(m *consumerMember) bool {
 	})
 }
 
-// leaveClassic handles a LeaveGroup request. Classic members send it to leave, and administrators to remove any member.
+// leaveClassic handles a LeaveGroup request. Classic members send it to leave the group. Administrators send it to
+// remove members of either protocol.
 func (g *consumerGroup) leaveClassic(d *decision, req *kmsg.LeaveGroupRequest, resp *kmsg.LeaveGroupResponse) {
 	var leaving []*consumerMember
 	leave := func(memberID string, instanceID *string) int16 {

@@ -47,7 +47,7 @@ func (g *consumerGroup) removeMembers(d *decision, members ...*consumerMember) {
 	}
 	c.updateEpoch(true)
 	if len(c.members()) == 0 {
-		c.write(g.targetRecord(c.epoch, 0)) // the next member gets its partitions immediately
+		c.write(g.targetRecord(c.epoch, 0)) // so that the next member to join is assigned immediately
 	}
 	c.commit(d)
 }

@@ -12,9 +12,9 @@ import (
 // Members can subscribe to all topics whose names match a regular expression.
 //
 // A heartbeat does not wait for a new expression to be resolved to topics. The coordinator resolves all of a group's
-// expressions in later decisions and writes the results to the log. If the matching topics have changed, it bumps the
-// group epoch. It resolves the expressions again after topics are created or deleted, or after
-// group.consumer.regex.refresh.interval.ms, but at most once per minRegexInterval.
+// expressions later, in separate steps of its state machine (decisions), and writes the results to the log. If the
+// matching topics have changed, it bumps the group epoch. It resolves the expressions again after topics are created or
+// deleted, or after group.consumer.regex.refresh.interval.ms, but at most once per minRegexInterval.
 
 // resolvedRegex contains the topics that match a regular expression.
 type resolvedRegex struct {
@@ -129,7 +129,7 @@ type regexResolution struct {
 	remaining []string            // expressions
 	last      string              // the last topic that was compared with the first remaining expression
 	topics    map[string][]string // by expression
-	bytes     int64               // of topics, as counted in the machine's memory
+	bytes     int64               // size of the topics field, as charged to the machine's memory
 	// mayDescribe reports whether a topic may be in the result; nil for all topics.
 	mayDescribe func(topic string) bool
 	// paced is false in the first round, which starts without a pause.
@@ -153,7 +153,8 @@ func (r *regexResolution) round(d *decision) {
 	}
 }
 
-// match compares topics with the remaining expressions for up to pattern.RoundSteps. It reports whether it has finished.
+// match compares topics with the remaining expressions until it has used up pattern.RoundSteps matching steps. It
+// reports whether it has finished.
 func (r *regexResolution) match() (done bool) {
 	m := r.group.machine
 	// A paced round always compares one topic, however many steps that takes. Otherwise it might never make progress.

@@ -3,9 +3,9 @@ package group
 import "github.com/gregorhq/gregor/internal/kafka"
 
 // Static members (KIP-345) have an instance id. When such a member restarts, the new process takes over the partitions
-// of the old one. If either process uses the classic protocol, this works at any time. If both use the consumer
-// protocol, the old process must first leave with member epoch -2, which means that the member will return. If the
-// old process fails instead, the new one gets UNRELEASED_INSTANCE_ID until the old session expires.
+// of the old one. If either process uses the classic protocol, the new one can take over at any time. If both use the
+// consumer protocol, the old process must first leave with member epoch -2, which means that the member will return. If
+// the old process crashes without leaving, the new one gets UNRELEASED_INSTANCE_ID until the old session expires.
 
 // checkInstance returns an error if a request has an instance id that belongs to no member, or to a member with a
 // different member id. static is the member with this instance id, or nil.

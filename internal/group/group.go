@@ -8,9 +8,9 @@
 // times always produce the same records.
 //
 // Package api calls a Service, which has one method per API. Package node tells the Service which partitions of
-// __consumer_offsets this node leads. Callers check permissions first. The exceptions are OffsetFetch and regular
-// expressions: the coordinator asks the caller which topics the client may see (see OffsetAccess and Client.MayDescribe).
-// Callers must not change a request until it is answered. DESIGN.md has an overview.
+// __consumer_offsets this node leads. Callers check permissions first. The exceptions are OffsetFetch and subscriptions
+// by regular expression: for these, the coordinator asks the caller which topics the client may see (see OffsetAccess
+// and Client.MayDescribe). Callers must not change a request until it is answered. DESIGN.md has an overview.
 package group
 
 import (
@@ -55,7 +55,7 @@ func DefaultConfig() Config {
 
 // newMemberTimeout is how long a new member can wait for its first generation. After that, the coordinator assumes that
 // the client has failed, and removes the member. The timeout is longer than most session timeouts, because a rebalance
-// can take that long.
+// can outlast a session timeout.
 const newMemberTimeout = 5 * time.Minute
 
 // Client identifies the sender of a request. ID and Host appear in group descriptions.
@@ -94,8 +94,8 @@ type group interface {
 	checkFetch(memberID *string, epoch int32) kafka.ErrorCode
 	// checkDelete reports whether the group can be deleted now.
 	checkDelete() kafka.ErrorCode
-	// checkOffsetDelete reports whether the group's offsets can be deleted now, other than those of topics for which
-	// subscribes returns true.
+	// checkOffsetDelete reports whether the group's offsets can be deleted now. Even if so, the offsets of a topic
+	// cannot be deleted while subscribes returns true for that topic.
 	checkOffsetDelete() kafka.ErrorCode
 	subscribes(topic string) bool
 	// expiresFrom returns the start of an offset's retention period (KIP-211), or false if the offset cannot expire
@@ -112,7 +112,7 @@ type group interface {
 	close(code kafka.ErrorCode)
 	// used returns the memory charged for the group's members. It may be called from any goroutine.
 	used() int64
-	// release returns this memory to the pool.
+	// release returns the memory charged for the group's members to the pool.
 	release()
 }
 

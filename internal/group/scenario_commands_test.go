@@ -158,7 +158,7 @@ func (s *scenario) leave(c command) {
 }
 
 // partitionsOf parses arguments of the form topic/partition or topic/partition:offset, such as t/0:42. It skips all
-// others.
+// other arguments.
 func partitionsOf(words []string, visit func(topic string, partition int32, offset int64)) {
 	for _, word := range words {
 		topic, rest, ok := strings.Cut(word, "/")
@@ -209,8 +209,8 @@ func (s *scenario) commit(c command) {
 }
 
 // txn-commit A t/0:42: client A commits offset 42 in a transaction. Options: v, group, gen, id, instance, meta,
-// pid, epoch. The transaction coordinator confirms the transaction. With confirm=ERROR, it answers with that error, and
-// with confirm=later, it answers when the "confirm" command runs.
+// pid, epoch. By default, the transaction coordinator confirms the transaction. With confirm=ERROR, it answers with
+// that error, and with confirm=later, it answers when the "confirm" command runs.
 func (s *scenario) txnCommit(c command) {
 	client := c.word(0)
 	req := kmsg.NewPtrTxnOffsetCommitRequest()

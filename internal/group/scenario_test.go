@@ -49,9 +49,10 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// TestNewCoordinatorReplacesMissingLeader covers a leader that leaves while a new member waits for its first generation.
-// The new member becomes the leader, but the log does not contain it yet. If it does not return, the next coordinator
-// must choose another leader. Otherwise, all members would wait for its assignment forever.
+// TestNewCoordinatorReplacesMissingLeader covers a group leader that leaves while a new member waits for its first
+// generation. The new member becomes the leader, but has not been written to the log as a member yet. If the
+// coordinator then changes and the new member does not rejoin, the next coordinator must choose another leader.
+// Otherwise, all members would wait forever for the missing leader's assignment.
 func TestNewCoordinatorReplacesMissingLeader(t *testing.T) {
 	s := newScenario(t)
 	for _, line := range []string{"config delay=0ms", "join A v=3", "sync A assign=A:1", "join B v=3", "join C v=4", "leave A", "resign"} {
@@ -264,7 +265,7 @@ func (s *scenario) run(c command) {
 	}
 }
 
-// elect: starts a new coordinator, which only knows the log. With t=0, topic t is deleted at the same time.
+// elect: starts a new coordinator, which knows only what is in the log. With t=0, topic t is deleted at the same time.
 func (s *scenario) elect(c command) {
 	s.log.epoch++ // no lock is needed: everything runs in this goroutine
 	s.service.Elect(0, s.log.epoch, s.log)

@@ -10,9 +10,11 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// Service is the group coordinator of one node: the partitions of __consumer_offsets that it leads, and the group APIs.
+// Service is the group coordinator of one node. It manages the partitions of __consumer_offsets that the node leads,
+// and implements the group APIs.
 type Service struct {
-	// Coordinator runs a machine for each partition that this node leads, and finds the machine for a group.
+	// Coordinator runs a state machine (a Machine) for each partition that this node leads, and finds the state machine
+	// for a group.
 	*statemachine.Coordinator[Record, *Machine]
 	config Config
 	topics Topics
@@ -62,7 +64,7 @@ func newUUID(h host) string {
 }
 
 // commitError returns the error for a commit that could not be written. If the offsets do not fit into a batch, the
-// client has to send fewer.
+// client has to commit fewer offsets per request.
 func commitError(err error) kafka.ErrorCode {
 	switch code := kafka.AsErrorCode(err); code {
 	case kafka.MessageTooLarge, kafka.RecordListTooLarge:

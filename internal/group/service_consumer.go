@@ -11,7 +11,7 @@ import (
 )
 
 // ConsumerGroupHeartbeat handles the heartbeats of members that use the consumer protocol (KIP-848). A client joins a
-// group with its first heartbeat, and leaves it with its last one.
+// group with its first heartbeat, and leaves the group by sending a final heartbeat with a negative member epoch.
 func (s *Service) ConsumerGroupHeartbeat(
 	c Client, req *kmsg.ConsumerGroupHeartbeatRequest, reply func(*kmsg.ConsumerGroupHeartbeatResponse),
 ) {

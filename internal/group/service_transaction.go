@@ -11,12 +11,13 @@ import (
 )
 
 // ConfirmTransaction asks the transaction coordinator whether a partition of __consumer_offsets belongs to a producer's
-// transaction. It calls done once, from any goroutine, with an error if that is not the case.
+// transaction. It calls done once, from any goroutine. It passes an error if the partition does not belong to the
+// transaction.
 type ConfirmTransaction func(partition int32, done func(kafka.ErrorCode))
 
 // TxnOffsetCommit stores offsets that are committed together with a transaction. Before it stores the first offsets of
-// a transaction, it calls confirm. Otherwise a late request could add offsets after the transaction has ended. They
-// would stay pending, because no further marker would follow (KIP-890).
+// a transaction, it calls confirm. Otherwise a late request could add offsets after the transaction has ended. Those
+// offsets would stay pending forever, because no further marker would follow (KIP-890).
 func (s *Service) TxnOffsetCommit(
 	req *kmsg.TxnOffsetCommitRequest, confirm ConfirmTransaction, reply func(*kmsg.TxnOffsetCommitResponse),
 ) {
@@ -45,7 +46,7 @@ func (s *Service) TxnOffsetCommit(
 	}, fail)
 }
 
-// confirmed handles the transaction coordinator's answer to a request, which is then no longer in m.unconfirmed. It
+// confirmed handles the transaction coordinator's answer to a request, and removes the request from m.unconfirmed. It
 // returns the error for the client, or None if the offsets can be stored.
 func (m *Machine) confirmed(req *kmsg.TxnOffsetCommitRequest, code kafka.ErrorCode) kafka.ErrorCode {
 	current := m.unconfirmed[req.ProducerID] == req
@@ -128,13 +129,13 @@ func (s *Service) WriteMarker(
 }
 
 // checkMarker rejects a duplicate marker from the previous transaction. With transaction version 2, a marker carries
-// the epoch of the producer's next transaction (KIP-890). The log checks everything else, but does not know the
-// version.
+// the epoch of the producer's next transaction (KIP-890). The partition's log does all other checks on a marker, but it
+// cannot do this one, because it does not know the transaction version.
 func (m *Machine) checkMarker(producer kafka.Producer, version int8) kafka.ErrorCode {
 	if version < 2 {
-		// If a TxnOffsetCommit request is still waiting for its confirmation, the client has to send it again. The
-		// producer's next transaction has the same epoch, so the log could not reject offsets of the ended transaction
-		// that are written after the marker.
+		// If a TxnOffsetCommit request is still waiting for its confirmation, make the client send it again. Before
+		// version 2, the producer's next transaction has the same epoch, so the log could not reject offsets of the
+		// ended transaction that are written after the marker.
 		delete(m.unconfirmed, producer.ID)
 		return kafka.None
 	}

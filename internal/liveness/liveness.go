@@ -2,8 +2,8 @@
 // to it, and it notifies its subscribers.
 //
 // A suspicion is not proof: a network fault can also break a connection. The active controller decides whether a
-// broker is fenced. Until then, the metadata still names the broker as the leader of its partitions. Settled therefore
-// delays responses to clients until the controller has decided, but not for much longer than a second.
+// broker is fenced. Until then, the metadata still names the broker as the leader of its partitions. [Detector.Settled]
+// therefore delays responses to clients until the controller has decided, but not for much longer than a second.
 package liveness
 
 import (
@@ -55,8 +55,8 @@ func (d *Detector) Suspect(id kafka.NodeID) {
 	}
 }
 
-// SuspectEpoch is like Suspect, for callers that know the broker epoch that the suspicion applies to. If the broker has
-// re-registered since then, Settled does not wait for the controller.
+// SuspectEpoch is like Suspect, for callers that know which broker epoch the suspicion applies to. If the broker has
+// since registered with a newer epoch, Settled does not wait for the controller.
 func (d *Detector) SuspectEpoch(id kafka.NodeID, epoch int64) {
 	d.mu.Lock()
 	if old, suspected := d.suspects[id]; !suspected || old.epoch != epoch {

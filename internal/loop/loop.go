@@ -1,4 +1,4 @@
-// Package loop provides time, random numbers and event loops. A package that gets all of these from here can also run
+// Package loop provides time, random numbers and event loops. Code that gets all three from this package can also run
 // in a simulation, where a whole cluster runs in one goroutine and a seed determines everything (package sim).
 //
 // A Loop runs functions one at a time, in the order in which they were queued. State that is accessed from only one

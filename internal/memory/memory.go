@@ -2,8 +2,8 @@
 //
 // A Budget splits a share of the machine's memory five ways: requests and responses, decompressed batches, consumer
 // groups and transactions, producer state, and log indexes. A Pool only tracks usage; the package that uses it decides
-// what happens when it is exhausted. A Gate blocks goroutines until enough memory is free. OffHeap allocates large
-// buffers.
+// what happens when the pool is exhausted. A Gate blocks goroutines until enough memory is free. OffHeap allocates
+// large buffers.
 package memory
 
 import (
@@ -27,12 +27,12 @@ type Budget struct {
 	// Connections is for requests that are being read or processed, responses that have not been sent yet, and fetch
 	// sessions.
 	Connections *Pool
-	// Decompression is for decompressed batch data, while the broker reads their records.
+	// Decompression is for batches that the broker has decompressed in order to read their records.
 	Decompression *Gate
 	// Groups is for coordinator state: consumer groups, their members and offsets, and transactional ids.
 	Groups *Pool
 	// Producers is for the idempotent producer state that logs keep to detect duplicates. When the pool is exhausted,
-	// logs with many producers evict the oldest ones.
+	// logs with many producers evict their oldest producers.
 	Producers *Pool
 	// Indexes is for the indexes of old segments. When the pool is exhausted, idle indexes are evicted and later
 	// reloaded from disk on demand.
@@ -41,11 +41,12 @@ type Budget struct {
 	MaxPartitions int
 }
 
-// MaxPartitions returns how many partitions a cluster may have if its nodes have this much memory. Partitions may use a
-// fifth of it, and each takes about 8 KiB.
+// MaxPartitions returns how many partitions a cluster may have if each node has the given number of bytes available.
+// Partitions may use a fifth of that memory, and each partition takes about 8 KiB.
 func MaxPartitions(available int64) int { return int(available / 5 / (8 << 10)) }
 
-// DefaultBudget returns the default budget, in bytes, for a machine or container with this much memory.
+// DefaultBudget returns the default budget, in bytes, for a machine or container with the given number of bytes
+// available.
 func DefaultBudget(available int64) int64 {
 	return min(max(available/100*budgetPercent, minBudget), maxBudget)
 }
@@ -91,16 +92,16 @@ func (p *Pool) Add(bytes int64) {
 	}
 }
 
-// Gate limits the memory that goroutines hold for a short time. Half of it is reserved for small requests and half for
-// large ones, so small requests never wait behind large ones. Within each half, requests are served in FIFO order. A
-// nil Gate means no limit and supports only Acquire and Release.
+// Gate limits the memory that goroutines hold for a short time. Half of the limit is reserved for small requests and
+// half for large ones, so small requests never wait behind large ones. Within each half, requests are served in FIFO
+// order. A nil Gate means no limit and supports only Acquire and Release.
 type Gate struct {
 	half         int64
 	small, large *semaphore.Weighted
 	used         atomic.Int64
 }
 
-// A request counts as small if it is for at most 1/smallShare of half the gate.
+// A request counts as small if it asks for at most Gate.Max()/smallShare bytes.
 const smallShare = 8
 
 // NewGate returns a gate with a limit in bytes.

@@ -23,7 +23,7 @@ import (
 
 // Image is the cluster's metadata as of one batch of the metadata log.
 //
-// Each image shares the nodes of its trees with the images before and after it, except for those that differ.
+// An image consists of copy-on-write B-trees, so consecutive images share all tree nodes that have not changed.
 type Image struct {
 	offset      int64
 	clusterID   string
@@ -40,13 +40,13 @@ type Image struct {
 	tokens   btree.Map[string, *DelegationToken]  // by id
 
 	aclVersion int64      // see ACLVersion
-	aclChange  *aclChange // the newest one
+	aclChange  *aclChange // the newest change to the ACLs
 
-	invitations btree.Map[string, *InvitationRecord] // those that were used or revoked, by raft id
+	invitations btree.Map[string, *InvitationRecord] // used or revoked invitations, by raft id
 
 	partitions int // in all topics
 
-	copyMu sync.Mutex // held while Delta copies the trees, because that also writes to the originals
+	copyMu sync.Mutex // held while Delta copies the trees, because copying a tree also modifies the original
 }
 
 // Empty returns the image before the first record.
@@ -136,9 +136,9 @@ func (i *Image) Feature(name string) int16 {
 // Features calls visit for each finalized feature in name order, until visit returns false.
 func (i *Image) Features(visit func(name string, level int16) bool) { i.features.Scan(visit) }
 
-// UserCredentials is the feature that a broker advertises if it can read UserCredential and LoginSecret records. Its
-// only level is 0, which need not be finalized: the controller writes these records as soon as all brokers support the
-// feature.
+// UserCredentials is the feature that a broker advertises if it can read UserCredential and LoginSecret records. The
+// feature has only level 0, and it need not be finalized: the controller writes these records as soon as all brokers
+// support the feature.
 const UserCredentials = "user.credentials"
 
 // Credentials returns the credentials of a user, sorted by mechanism. It returns nil if the user does not exist.
@@ -185,7 +185,7 @@ func (i *Image) HasACL(a *auth.ACL) bool {
 func (i *Image) ACLCount() int { return i.acls.Len() }
 
 // ACLVersion returns a number that changes whenever ACLs or role memberships change. Two images of a cluster with the
-// same number have the same ACLs and members.
+// same number have the same ACLs and role memberships.
 func (i *Image) ACLVersion() int64 { return i.aclVersion }
 
 // InvitationFeature is the feature that a broker advertises if it can read invitation records. Like UserCredentials, it
@@ -358,10 +358,11 @@ type Broker struct {
 	Rack         string // empty for none
 	Directories  []DirectoryID
 	Features     []FeatureRange
-	// Fenced brokers do not lead partitions and are not in any ISR. A broker that registers is fenced until it has
-	// applied the metadata up to its registration. The controller also fences brokers that stop or seem to have failed.
+	// Fenced brokers do not lead partitions and are not in any ISR. A newly registered broker is fenced until it has
+	// applied the metadata up to its own registration record. The controller also fences brokers that stop or seem to
+	// have failed.
 	Fenced bool
-	// ShuttingDown brokers have started a controlled shutdown. Like fenced ones, they do not lead partitions and are
+	// ShuttingDown brokers have started a controlled shutdown. Like fenced brokers, they do not lead partitions and are
 	// not in any ISR.
 	ShuttingDown bool
 	// RaftID is the broker's id in the metadata quorum, which is chosen at random for each metadata directory. It is

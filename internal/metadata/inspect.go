@@ -1,7 +1,7 @@
 package metadata
 
-// BatchInfo is the content of a batch, for tools that print the metadata log. A reader of a single batch cannot tell
-// whether nodes apply it: that depends on the batches before it (see Codec).
+// BatchInfo is the content of a batch, for tools that print the metadata log. A single batch does not show whether
+// nodes apply it or skip it: that depends on the batches before it (see Codec).
 type BatchInfo struct {
 	Snapshot bool  // the batch is part of a snapshot
 	Base     int64 // the offset of the last batch that the controller had replayed; in a snapshot, the image's offset

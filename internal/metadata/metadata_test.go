@@ -90,7 +90,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 	}
 }
 
-// A difference here is a change to the on-disk format, which needs a new record version.
+// If this test fails, the on-disk format has changed. Such a change needs a new record version.
 func TestRecordFormatIsStable(t *testing.T) {
 	var out strings.Builder
 	for _, r := range allRecords() {
@@ -250,7 +250,7 @@ func acl(topic string, operation auth.Operation) auth.ACL {
 	return auth.ACL{Type: auth.Topic, Pattern: auth.Literal, Name: topic, Principal: "User:alice", Host: "*", Operation: operation, Permission: auth.Allow}
 }
 
-// Nodes rebuild their authorizer only when the version changes.
+// Nodes rebuild their authorizer only when the image's ACL version changes.
 func TestACLVersion(t *testing.T) {
 	read, write := acl("t", auth.Read), acl("t", auth.Write)
 	empty, _ := replay(Empty(), 7, &FeatureLevel{"f", 1})

@@ -31,7 +31,8 @@ func (i *Image) Delta() *Delta {
 	}
 }
 
-// copyTree returns a copy that shares its nodes with the original. Both sides copy a node before they modify it.
+// copyTree returns a copy that shares its nodes with the original. Either tree copies a shared node before modifying it
+// (copy-on-write).
 func copyTree[K int32 | string | kafka.NodeID, V any](tree *btree.Map[K, V]) btree.Map[K, V] {
 	return *tree.Copy()
 }

@@ -1,5 +1,5 @@
-// Package must checks invariants. If one is broken, it panics, and nothing in the node recovers from the panic: a node
-// with corrupt state must stop writing to its disk.
+// Package must checks invariants. If an invariant is broken, the check panics, and nothing in the node recovers from
+// the panic: a node with corrupt state must stop writing to its disk.
 //
 // Packages use it for their own invariants only. Invalid input from clients, other nodes or disks leads to an error
 // instead.

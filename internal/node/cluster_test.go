@@ -158,7 +158,7 @@ func TestNodeWithEmptyDiskCanRejoin(t *testing.T) {
 	duplicate.expectRefused = true
 	duplicate.join(config.Static{"node.id": "2"}, c.hosts[0])
 	c.await("the duplicate id is refused", func() bool { return duplicate.refused != nil })
-	// A node with an empty disk keeps its id if it asks for it, but is a new member of the quorum.
+	// A node with an empty disk keeps its id if it asks for that id, but it joins the quorum as a new member.
 	lost.kill()
 	lost.disk = vfs.NewMemory()
 	lost.join(config.Static{"node.id": "2"}, c.hosts[0], c.hosts[1])
@@ -647,7 +647,8 @@ func TestMetadataDoesNotNameDeadLeader(t *testing.T) {
 	}
 }
 
-// Consumers ask for their coordinator as soon as they lose the connection to it.
+// Consumers send FindCoordinator as soon as they lose the connection to their coordinator. The response must not name
+// the dead node.
 func TestFindCoordinatorDoesNotNameDeadNode(t *testing.T) {
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.Version = 4

@@ -38,8 +38,8 @@ type lifecycle struct {
 
 const (
 	notRegistered = -1
-	// startupDelay is the time between two heartbeats while the node starts, and between registration attempts while
-	// the quorum has no active controller. It is short, so that nodes start quickly.
+	// startupDelay is the time between heartbeats while the node starts, and between registration attempts while the
+	// quorum has no active controller. It is short, so that nodes start quickly.
 	startupDelay = 5 * time.Millisecond
 	// maxHeartbeatInterval is the longest time between two heartbeats in a cluster. It is shorter than the time after
 	// which the controller fences a broker that has lost its connection. It also keeps controlled shutdowns short: the
@@ -99,7 +99,8 @@ func (l *lifecycle) registered(epoch int64, err error) {
 	if err == nil {
 		l.epoch, l.refusedSince = epoch, time.Time{}
 		l.node.peers.saveAddress()
-		// The broker epoch is the metadata offset of the registration. This node may receive that metadata later.
+		// The broker epoch is the metadata offset of the registration. This node may not have applied that offset yet,
+		// so the first heartbeat waits until it has.
 		l.node.publisher.afterOffset(epoch, func() { l.loop.Do(l.heartbeat) })
 		return
 	}
@@ -138,7 +139,8 @@ func (l *lifecycle) heartbeat() {
 	request.CurrentMetadataOffset = l.node.publisher.Image().Offset()
 	request.WantShutdown = l.shuttingDown != nil
 	if d := l.node.directory; d.Full() {
-		// This field is for failed directories (KIP-858). A full directory is reported, too, until it has space again.
+		// Kafka uses OfflineLogDirs for failed directories (KIP-858). Gregor also reports a full directory in it, until
+		// the directory has space again.
 		request.Version, request.OfflineLogDirs = 1, [][16]byte{d.Meta().DirectoryID}
 	}
 	l.node.activeController.Call(request, func(response kmsg.Response, err error) {

@@ -57,8 +57,8 @@ type Options struct {
 	Endpoints []metadata.Endpoint
 	// Peers is the network to other nodes; nil if the cluster will never have other nodes.
 	Peers peer.Network
-	// OwnAddress reports whether an address leads to this process, whatever host name it uses; nil if only the
-	// addresses in Endpoints do.
+	// OwnAddress reports whether an address refers to this process, under any of its host names. If it is nil, only the
+	// addresses in Endpoints count as this node's own.
 	OwnAddress func(peer.Address) bool
 	// Seeds are configured addresses of other nodes, in addition to those in the data directory.
 	Seeds []peer.Address
@@ -180,8 +180,8 @@ func (o *Options) checkMetadata() error {
 		o.Dir, cluster, path.Join(o.Dir, "metadata"))
 }
 
-// resolveID sets node.id in the configuration: to the id from the admission, if there is one, and otherwise to the id
-// in the data directory, unless the operator has set node.id.
+// resolveID sets node.id in the configuration. A node that has just joined a cluster uses the id in o.Admission. Any
+// other node uses the id in its data directory, unless the operator has set node.id.
 func (o *Options) resolveID() error {
 	if err := o.checkMetadata(); err != nil {
 		return err
@@ -305,7 +305,7 @@ func (n *Node) Start(ready func()) {
 	n.peers.checkCopy(func() {
 		n.run()
 		if n.Clustered() {
-			n.lifecycle.start() // without other nodes, onLeader starts it when this node leads the quorum
+			n.lifecycle.start() // in a single-node cluster, onLeader starts the lifecycle instead
 		}
 	})
 }
@@ -334,12 +334,12 @@ func (n *Node) run() {
 }
 
 // Clustered reports whether the cluster has other nodes. If so, they must be able to reach this node before it is
-// ready, because the nodes may need each other to start. A node can be the only member of the quorum even if there are
-// other brokers (controller.quorum.voters.max).
+// ready, because the nodes may need each other to start. Checking the quorum is not enough: with
+// controller.quorum.voters.max=1, a node can be its only member even if there are other brokers.
 func (n *Node) Clustered() bool { return !n.quorum.Alone() || n.peers.knowsOthers() }
 
-// Leave transfers leadership of everything this node leads to other nodes. It calls done afterwards, or after a
-// timeout. The node continues to serve until it is stopped.
+// Leave transfers the leadership of this node's partitions and of the metadata quorum to other nodes. It calls done
+// afterwards, or after a timeout. The node continues to serve until it is stopped.
 func (n *Node) Leave(done func()) {
 	n.lifecycle.controlledShutdown(func() { n.quorum.TransferLeadership(done) })
 }

@@ -32,10 +32,10 @@ import (
 type peerDirectory struct {
 	node     *Node
 	loop     loop.Loop
-	listener string // the name of the inter-broker listener; "" for a broker's first one
+	listener string // the name of the inter-broker listener; "" selects each broker's first listener
 	seeds    []peer.Address
 
-	stopped bool // checkCopy must no longer start the node
+	stopped bool // set by stop, so that checkCopy no longer starts the node
 
 	mu       sync.Mutex
 	known    []peer.Address // the content of the file
@@ -103,8 +103,9 @@ func (d *peerDirectory) address(b *metadata.Broker) (peer.Address, bool) {
 	return d.endpoint(b.Endpoints)
 }
 
-// LeaderOf returns the address of the broker that leads a partition, if that is another node. If the partition has no
-// leader, other is true and the address is empty. If the partition does not exist, other is false.
+// LeaderOf returns the address of the broker that leads a partition. If that broker is this node, other is false and
+// the address is empty. If the partition has no leader, other is true and the address is empty. If the partition does
+// not exist, other is false.
 func (n *Node) LeaderOf(topic string, partition int32) (a peer.Address, other bool) {
 	image := n.publisher.Image()
 	p := image.Partition(topic, partition)
@@ -117,10 +118,10 @@ func (n *Node) LeaderOf(topic string, partition int32) (a peer.Address, other bo
 	return a, true
 }
 
-// BrokerFor chooses a broker for a name, and returns its address if that is another node. The HTTP gateway uses it to
-// keep all of a group's consumers on one node, which need not be the group's coordinator. Only active brokers are
-// considered. All nodes choose the same broker, and most names stay on the same broker as others come and go
-// (rendezvous hashing).
+// BrokerFor chooses a broker for a name, and returns the broker's address. If the chosen broker is this node, other is
+// false. The HTTP gateway uses BrokerFor to keep all of a group's consumers on one node, which need not be the group's
+// coordinator. Only active brokers are considered. All nodes choose the same broker, and most names stay on the same
+// broker as other brokers come and go (rendezvous hashing).
 func (n *Node) BrokerFor(name string) (a peer.Address, other bool) {
 	var chosen *metadata.Broker
 	highest := uint64(0)
@@ -243,10 +244,10 @@ func (d *peerDirectory) saveAddress() {
 
 const (
 	// The process at the old address may be this node's previous process, still shutting down. checkCopy therefore
-	// polls it every copyRetryDelay, for at most copyTimeout.
+	// polls that address every copyRetryDelay, for at most copyTimeout.
 	copyRetryDelay = 200 * time.Millisecond
 	copyTimeout    = 10 * time.Second
-	// Most processes shut down in less than copyNotice. checkCopy logs a warning only if one takes longer.
+	// Most processes shut down in less than copyNotice. checkCopy logs a warning only if the old process takes longer.
 	copyNotice = time.Second
 )
 
@@ -258,8 +259,9 @@ func (d *peerDirectory) stop(done func()) {
 	})
 }
 
-// checkCopy runs start unless the data directory is a copy of one that another process is using. Two processes with the
-// same identity would vote twice in the metadata quorum, and each would replace the other's broker registration.
+// checkCopy runs start unless the data directory is a copy of a directory that another process is using. Two processes
+// with the same identity would vote twice in the metadata quorum, and each would replace the other's broker
+// registration.
 //
 // If the node's address has changed, checkCopy asks the process at the old address for its identity.
 func (d *peerDirectory) checkCopy(start func()) {
@@ -276,8 +278,8 @@ func (d *peerDirectory) checkCopy(start func()) {
 	ask = func() {
 		n.o.Peers.Call(last, peer.Control, kmsg.NewPtrDescribeClusterRequest(), func(response kmsg.Response, err error) {
 			d.loop.Do(func() {
-				// Each node names itself as the controller, because it forwards controller requests. ControllerID
-				// therefore identifies the responding node.
+				// In DescribeCluster responses, each node names itself as the controller, because any node can forward
+				// requests to the active controller. ControllerID therefore identifies the responding node.
 				r, ok := response.(*kmsg.DescribeClusterResponse)
 				switch {
 				case d.stopped:

@@ -5,13 +5,15 @@ import (
 	"time"
 )
 
-// RoundSteps is the number of steps after which a caller ends a round of matching. They take a few milliseconds.
+// RoundSteps is the number of steps after which a caller ends a round of matching. That many steps take a few
+// milliseconds.
 const RoundSteps = 200_000
 
 const (
 	// pauseRatio is the length of a pause relative to the round before it.
 	pauseRatio = 3
-	// longestRound limits the time that counts for one round, in case the process was stopped during it.
+	// longestRound is the longest duration that a round is charged for. Without this limit, a round during which the
+	// process was suspended would cause a very long pause.
 	longestRound = 100 * time.Millisecond
 )
 

@@ -17,10 +17,11 @@ const (
 	maxInstructions = 5_000
 )
 
-// MaxSteps is a limit for work that cannot be split into rounds. That many steps take less than a second.
+// MaxSteps is the number of steps that callers should allow for work that they cannot split into rounds. That many
+// steps take less than a second.
 const MaxSteps = 10_000_000
 
-// compileSteps is the estimated cost of Compile for each instruction.
+// compileSteps is the estimated cost of Compile, in steps per instruction of the compiled expression.
 const compileSteps = 100
 
 // ErrTooLarge means that an expression is longer than 1 KiB, or that its compiled form is too large.

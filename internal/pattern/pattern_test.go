@@ -50,8 +50,8 @@ func TestPacerSchedulesRoundsOneAfterAnother(t *testing.T) {
 	}
 }
 
-// BenchmarkMaxSteps measures how long MaxSteps take, with one of the slowest expressions in proportion
-// to its size.
+// BenchmarkMaxSteps measures how long it takes to run MaxSteps matching steps. It uses an expression that is among the
+// slowest for its size.
 func BenchmarkMaxSteps(b *testing.B) {
 	p, err := Compile("(x?){900}y")
 	if err != nil {

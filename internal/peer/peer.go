@@ -1,6 +1,6 @@
 // Package peer sends requests to other nodes.
 //
-// A Network carries Kafka protocol requests, and some of Gregor's own (package wire), to a node at an address.
+// A Network delivers Kafka protocol requests and Gregor's own requests (package wire) to the node at a given address.
 // It guarantees that
 //   - each call gets one response or one error;
 //   - the other node receives the requests of one class in call order, as long as the connection stays open;
@@ -8,8 +8,9 @@
 //
 // It never retries a request, because only the caller knows whether that is safe.
 //
-// Sockets is the network of a real node; the simulation has its own. Package node passes one of them to the packages
-// that talk to other nodes. Those packages look up addresses in the metadata, which this package never reads.
+// Real nodes use the Sockets implementation of Network; the simulation has its own implementation. Package node passes
+// the Network to the packages that talk to other nodes. Those packages look up addresses in the metadata, which this
+// package never reads.
 package peer
 
 import (
@@ -34,8 +35,9 @@ func (a Address) String() string {
 	return a.Host + ":" + strconv.Itoa(int(a.Port))
 }
 
-// Class is the class of a connection. Responses arrive in request order, so a slow request delays all later ones on the
-// same connection. Each class has its own connection to each address, which is opened by the first call.
+// Class is a category of requests that share a connection. Responses arrive in request order, so a slow request delays
+// all later ones on the same connection. Each class has its own connection to each address, which is opened by the
+// first call.
 type Class uint8
 
 const (
@@ -48,8 +50,8 @@ const (
 	Forwarded
 	// Records is for follower fetch requests, which may wait at the leader for new records.
 	Records
-	// Metadata is for requests for committed metadata, which may wait at the other node for new batches, and for
-	// snapshots.
+	// Metadata is for fetching committed metadata and snapshots. These requests may wait at the other node for new
+	// batches.
 	Metadata
 	// Transactions is for requests from partition leaders to transaction coordinators.
 	Transactions

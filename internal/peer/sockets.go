@@ -16,7 +16,8 @@ import (
 const (
 	// callTimeout is the timeout for a request that the other node answers immediately.
 	callTimeout = 5 * time.Second
-	// waitTimeout is added to the time that a request itself allows the other node to wait.
+	// waitTimeout is the margin for requests that let the other node wait before it responds, such as Fetch. The
+	// timeout of such a request is its own maximum wait plus waitTimeout.
 	waitTimeout = 5 * time.Second
 	// quorumTimeout is the timeout for the Quorum class. Its messages are small and answered immediately, so a node
 	// that is silent for that long is unreachable or hung.
@@ -35,8 +36,9 @@ const (
 
 // Sockets is a Network over TCP, with one connection for each address and class.
 type Sockets struct {
-	// Secure authenticates the nodes at both ends of a new connection, and returns the connection to use. The connection
-	// has a deadline. If Secure is nil, connections are used as they are. It must not change after the first call.
+	// Secure authenticates the nodes at both ends of a new connection, and returns the connection to use. The
+	// connection passed to Secure already has a deadline. If Secure is nil, connections are used as they are. The field
+	// must not change after Call has been used.
 	Secure func(to Address, conn net.Conn) (net.Conn, error)
 
 	clientID string
@@ -53,7 +55,7 @@ type target struct {
 	class   Class
 }
 
-// New returns a network without connections. clientID is sent in each request header.
+// New returns a network that has no connections yet. clientID is sent in each request header.
 func New(clientID string) *Sockets {
 	return &Sockets{clientID: clientID, connections: map[target]*connection{},
 		dial: func(address string, timeout time.Duration) (net.Conn, error) {
@@ -139,7 +141,7 @@ type connection struct {
 	conn     net.Conn   // nil if not connected
 	next     int32      // the correlation id of the next request
 	out      []byte     // frames to send
-	spare    []byte     // a buffer for out
+	spare    []byte     // an unused buffer that becomes the next out
 	writing  bool       // the writer goroutine is running
 	pending  []call     // calls in flight, in request order
 	backoff  time.Duration
@@ -186,7 +188,7 @@ func (c *connection) unreachable(err error) error {
 	return fmt.Errorf("%s: %w: %w", c.target.address, ErrUnreachable, err)
 }
 
-// maxSilence returns how long a connection with a late response stays open without any progress.
+// maxSilence returns how long the connection may go without progress before an overdue response causes it to be closed.
 func (c *connection) maxSilence() time.Duration {
 	if c.target.class == Quorum {
 		return quorumTimeout

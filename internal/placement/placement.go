@@ -41,9 +41,9 @@ type Move struct {
 
 // Plan is the planned state of a cluster.
 //
-// A plan counts each broker's replicas and preferred leaders, both cluster-wide and per topic. The cluster's
-// load decides which brokers a replica moves between, and the load of each topic decides which replica moves. If only
-// the cluster's load decided, a new broker could get all replicas of one topic and none of the next.
+// A plan counts each broker's replicas and preferred leaders, both cluster-wide and per topic. The cluster-wide counts
+// decide which brokers a replica moves between, and the per-topic counts decide which replica moves. If only the
+// cluster-wide counts were used, a new broker could get all replicas of one topic and none of the next.
 type Plan struct {
 	brokers    []Broker
 	rack       map[int32]string
@@ -120,7 +120,7 @@ func (s *Plan) replicasInRack(p *Partition, place int, id int32) (n int) {
 }
 
 // Drain moves all replicas off a broker, except those of fixed partitions. It returns the partitions whose replica
-// cannot move, because every other broker already has a replica of them.
+// cannot move, because every other broker already has a replica of the same partition.
 func (s *Plan) Drain(id int32) (stuck []Partition) {
 	s.brokers = slices.DeleteFunc(s.brokers, func(b Broker) bool { return b.ID == id })
 	for i := range s.partitions {
@@ -241,8 +241,8 @@ func (s *Plan) moveReplica() bool {
 }
 
 // findReplica finds a replica that can move from one broker to another without putting more replicas of its partition
-// into the same rack. It prefers followers, or preferred leaders if the receiving broker has too few of them, and then the
-// topic that is spread most unevenly over the two brokers.
+// into the same rack. It favors a preferred leader if the receiving broker has too few of those, and a follower
+// otherwise. Among the candidates, it picks one from the topic that is spread most unevenly over the two brokers.
 func (s *Plan) findReplica(from, to int32) (found *Partition, at int) {
 	lead, most, fits := s.leaders[from]-s.leaders[to] >= 2, 0, false
 	for i := range s.partitions {
@@ -269,7 +269,8 @@ func (l load) excess(a, b int32, lead bool) int {
 }
 
 // moveLeader changes the preferred leader of one partition, from a broker that leads many partitions to one that
-// leads few. It prefers the topic with the greatest difference. It returns false if no change improves the plan.
+// leads few. It prefers the topic whose leaders are spread most unevenly over the two brokers. It returns false if no
+// change improves the plan.
 func (s *Plan) moveLeader() bool {
 	var found *Partition
 	at, most := 0, 0

@@ -9,8 +9,8 @@ import (
 
 // confirmations lets callers find out whether this node really leads. After a network partition, the old leader
 // considers itself the leader for up to two election timeouts. A node that believes it leads therefore asks the other
-// voters. This is Raft's ReadIndex (section 6.4 of Ongaro's thesis). It takes one round of heartbeats and no disk
-// write.
+// voters to confirm that. This is Raft's ReadIndex (section 6.4 of Ongaro's thesis). It takes one round of heartbeats
+// and no disk write.
 type confirmations struct {
 	*env
 	core *core

@@ -19,19 +19,19 @@ const (
 	// yet committed; it leaves room for the batches that package statemachine has in flight.
 	maxBatch       = 8 << 20
 	maxUncommitted = 16 << 20
-	// leaderTimeout is how long a member still relies on raft for committed entries after the leader's last message.
-	// After that, it pulls them from other nodes (see puller).
+	// leaderTimeout is how long after the leader's last message a member still expects raft to deliver committed
+	// entries. After that, the member pulls them from other nodes (see puller).
 	leaderTimeout = 1500 * time.Millisecond
 )
 
 // core is the Raft algorithm itself: etcd's RawNode, the in-memory log, and queues for the work that RawNode requests.
 //
 // RawNode does no I/O. It returns entries to write, entries to apply and messages to send, and needs to know when they
-// have been written and applied. core queues this work in raft's order. The disk loop writes (see disk); the raft loop
-// applies and sends (see Node.process).
+// have been written and applied. core queues this work in the order in which RawNode returns it. The disk loop writes
+// (see disk); the raft loop applies and sends (see Node.process).
 //
-// The other components read a copy of the state, and change raft through core.update. RawNode runs under a mutex rather
-// than on a loop, because Append must return an offset immediately.
+// The other components read a copy of the state, and change the RawNode through core.update. RawNode runs under a mutex
+// rather than on a loop, because Append must return an offset immediately.
 type core struct {
 	id      uint64 // the raft id of this member
 	dir     string // the metadata directory, for error messages
@@ -74,8 +74,8 @@ type state struct {
 	members     members
 }
 
-// hearsLeader reports whether this node leads, or has heard from the leader recently. Otherwise raft does not deliver
-// committed entries to it.
+// hearsLeader reports whether this node leads, or has heard from the leader recently. If neither is true, raft is not
+// delivering committed entries to this node.
 func (s state) hearsLeader(now time.Time) bool {
 	return s.leads || s.leader != 0 && now.Sub(s.leaderHeard) < leaderTimeout
 }
@@ -130,7 +130,7 @@ func (c *core) quorumState() quorumState {
 	return s
 }
 
-// update calls f with raft and the current state, and queues the resulting work. After the node has closed or
+// update calls f with the RawNode and the current state, and queues the resulting work. After the node has closed or
 // failed, it does nothing. f must not call core.
 func (c *core) update(f func(raw *etcd.RawNode, s state)) {
 	c.mu.Lock()
@@ -164,7 +164,7 @@ func (c *core) checkLog(m *raftpb.Message) error {
 	return nil
 }
 
-// propose appends a batch as the leader of an epoch and returns the offset after it.
+// propose appends a batch and returns the offset after the batch. It fails unless this node leads in the given epoch.
 func (c *core) propose(epoch int32, batch []byte) (next int64, err error) {
 	if len(batch) > maxBatch {
 		return 0, kafka.RecordListTooLarge
@@ -197,8 +197,8 @@ func (c *core) setMembers(m members) {
 	c.store.members = m
 }
 
-// collect takes all work that raft has ready and queues it for the loops. c.mu must be held, which keeps the
-// queues in raft's order.
+// collect takes all work that raft has ready and queues it for the loops. c.mu must be held, so that work is queued in
+// the order in which raft returns it.
 func (c *core) collect() {
 	for c.raw.HasReady() {
 		ready := c.raw.Ready()
@@ -294,7 +294,8 @@ func (c *core) takeConfirmed() []etcd.ReadState {
 	return confirmed
 }
 
-// finish sends the responses that had to wait until work was done. Some are for this member itself.
+// finish delivers the messages that raft held back until the given work was done. Some are addressed to this member
+// itself.
 func (c *core) finish(work []*raftpb.Message) {
 	for _, w := range work {
 		for _, m := range w.GetResponses() {
@@ -345,8 +346,8 @@ func (c *core) snapshotWritten(id snapshotID, m members) {
 	c.store.newest, c.store.newestMembers = id, m
 }
 
-// compact records that a local snapshot is on disk, and drops old entries from memory. It keeps the last tail entries
-// that precede the snapshot.
+// compact records that a local snapshot is on disk, and drops old entries from memory. The tail argument is the number
+// of entries before the snapshot to keep.
 func (c *core) compact(id snapshotID, m members, tail uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

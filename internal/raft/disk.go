@@ -10,8 +10,8 @@ import (
 )
 
 // disk writes raft's entries, hard state and snapshots to disk. Each call to disk.process takes everything that has
-// queued up, writes it as one frame and syncs once. More work queues up during the sync, so the load determines how
-// many entries share a sync. All methods run on the disk loop.
+// queued up, writes it as one frame and syncs once. More work queues up during the sync, so the higher the load, the
+// more entries share a sync. All methods run on the disk loop.
 type disk struct {
 	*env
 	core *core
@@ -53,7 +53,8 @@ func (d *disk) write(writes []*raftpb.Message) error {
 		}
 	}
 	if !sync && len(entries) == 0 {
-		// Only the commit index has changed. The next frame includes it. If a crash loses it, the leader resends it.
+		// Only the commit index has changed. It is written with the next frame. If the node crashes before then, it
+		// learns the commit index from the leader again.
 		d.wal.hard = hard
 		return nil
 	}
@@ -74,8 +75,8 @@ func (d *disk) writeSnapshot(received *raftpb.Snapshot) error {
 	return d.wal.replaced(s.id)
 }
 
-// truncate removes the part of the log that the snapshots replace. The log still reaches back to the second newest
-// snapshot, in case the newest one is damaged.
+// truncate removes old snapshots and the log entries that are no longer needed. It keeps the entries after the second
+// newest snapshot, in case the newest snapshot is damaged.
 func (d *disk) truncate(newest snapshotID) error {
 	oldest, err := dropSnapshots(d.fs, d.dir)
 	if err == nil {

@@ -46,8 +46,8 @@ type change struct {
 
 func (c change) empty() bool { return len(c.learn)+len(c.promote)+len(c.demote)+len(c.remove) == 0 }
 
-// planMembers returns the next change towards an odd number of voters that does not exceed maxVoters. The result
-// depends only on the arguments. self is the raft id of the leader.
+// planMembers returns the next membership change. The goal is an odd number of voters, no more than maxVoters. The
+// result depends only on the arguments. self is the raft id of the leader.
 //
 // New brokers become learners first, one at a time, and voters when they are ready. The number of voters is always odd:
 // two voters are worse than one, because losing either stops the quorum. Unregistered members are removed.
@@ -159,7 +159,7 @@ func (m *membership) maintain() {
 		if !s.leads {
 			return
 		}
-		// Raft turns a change into an empty entry if the previous one is not applied yet.
+		// If the previous membership change has not been applied yet, raft replaces this one with an empty entry.
 		if err := raw.ProposeConfChange(c.proto()); err != nil {
 			m.log.Debug("metadata quorum membership change was not proposed", "error", err)
 		}
@@ -203,7 +203,7 @@ func (m *membership) candidates(brokers []Broker, s quorumState) []candidate {
 			continue
 		}
 		p := found[b.ID]                                           // match is 0 if the broker is not a member
-		down := min(now.Sub(p.heard), now.Sub(m.leadership.since)) // a new leader does not know about earlier messages
+		down := min(now.Sub(p.heard), now.Sub(m.leadership.since)) // count from this node's election at the earliest
 		if spares > 0 && !b.Alive && slices.Contains(s.members.voters, b.ID) && down > deadVoterTimeout {
 			spares-- // another broker takes its place; the dead voter may return as an observer
 			continue

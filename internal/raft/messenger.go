@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxInFlight is the maximum number of requests in flight to a member. Further messages wait, and share the next
-	// request.
+	// maxInFlight is the maximum number of requests in flight to a member. Further messages wait, and are sent
+	// together in the next request.
 	maxInFlight = 4
 	// maxQueued is the number of messages that may wait for a member. Further messages are dropped, and raft resends
 	// them.
@@ -21,9 +21,9 @@ const (
 
 // transport carries messages to other members. It may lose, duplicate and reorder them, but must not alter them.
 type transport interface {
-	// send sends a message to a member without blocking. The other side passes it to Node.step. The transport must
-	// report the outcome of each snapshot to core.reportSnapshot, even one that was lost: until then, raft sends that
-	// member no entries.
+	// send sends a message to a member without blocking. The receiver passes it to Node.step. The transport must
+	// report the outcome of each snapshot to core.reportSnapshot, even if the snapshot was lost. Raft sends that member
+	// no entries until it has the report.
 	send(to uint64, message []byte, snapshot bool)
 }
 
@@ -128,7 +128,7 @@ func (n *Node) Receive(r *wire.RaftRequest) kafka.ErrorCode {
 		return kafka.InconsistentClusterID
 	}
 	if r.To != n.identity.raft {
-		return kafka.UnknownTopicOrPartition // perhaps the raft id that this node had before its disk was replaced
+		return kafka.UnknownTopicOrPartition // r.To may be this node's raft id from before its disk was replaced
 	}
 	if r.Host != "" {
 		n.peers.moved(r.From, peer.Address{Host: r.Host, Port: r.Port})

@@ -12,10 +12,12 @@ import (
 
 const (
 	// stalledTimeout is how long a member that hears from its leader waits for committed entries before it pulls them.
-	// The leader may be unable to send them: a new member needs a snapshot, and the leader's disk may be full.
+	// The leader may be unable to send them, for example if a new member needs a snapshot while the leader's disk is
+	// full.
 	stalledTimeout = 3 * time.Second
-	// maxPullWait is how long a request may wait for new entries. After a further pullTimeout, the puller also asks
-	// another node. The first response may still arrive: it takes longer if there is a lot of metadata.
+	// maxPullWait is how long a request may wait for new entries. If there is no response after a further
+	// pullTimeout, the puller also asks another node. It still accepts a late response from the first node, because a
+	// response with a lot of metadata takes longer.
 	maxPullWait = 500 * time.Millisecond
 	pullTimeout = time.Second
 	// maxPulls is the maximum number of requests in flight. More would only slow each other down.
@@ -24,9 +26,9 @@ const (
 	maxPullBytes = 4 << 20
 )
 
-// puller fetches committed batches from other nodes while raft does not deliver them. Nodes that are not members follow
-// the log this way. So does a member that was removed but does not know it yet, or that lacks a snapshot. The puller
-// asks the leader, or each node in turn if the leader is unknown or does not answer.
+// puller fetches committed batches from other nodes while raft does not deliver them. Nodes that are not members of
+// the quorum follow the log this way. So does a member that was removed but does not know it yet, or that is waiting
+// for a snapshot. The puller asks the leader, or each node in turn if the leader is unknown or does not answer.
 //
 // All methods run on the raft loop, which also guards the fields.
 type puller struct {
@@ -127,13 +129,13 @@ func (p *puller) handle(from peer.Address, r kmsg.Response, err error) {
 	}
 }
 
-// failed is called when a request to a node has failed. The next tick asks another node.
+// failed is called when a request to a node has failed. On the next tick, the puller asks another node.
 func (p *puller) failed(node peer.Address) {
 	p.lastFailed = true
 	p.peers.leaderFailed(node)
 }
 
-// apply applies the part of a response that the machine does not have yet.
+// apply applies the part of a response that the state machine does not have yet.
 func (p *puller) apply(r *wire.FetchMetadataResponse) error {
 	a := p.applier
 	if r.Snapshot {
@@ -155,7 +157,7 @@ func (p *puller) apply(r *wire.FetchMetadataResponse) error {
 	if a.known > before {
 		a.machine.Publish()
 	}
-	// The last committed entries may be raft's own, which contain no batch.
+	// The last committed entries may be internal to raft. Such entries contain no batch.
 	a.known = max(a.known, uint64(max(r.Committed-1, 0)))
 	return nil
 }

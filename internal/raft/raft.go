@@ -4,8 +4,8 @@
 //
 // The package guarantees that
 //   - no vote and no entry is acknowledged before it is synced to disk;
-//   - each node's Machine receives all committed batches in order, exactly once per process, or a snapshot in their
-//     place;
+//   - each node's Machine receives all committed batches in order, exactly once between restarts, or a snapshot in
+//     their place;
 //   - damage on disk is reported, never repaired, except for a torn write at the end of the log;
 //   - after a disk error, the node acknowledges nothing more, and Options.Failed is called.
 //
@@ -63,27 +63,27 @@ type Options struct {
 	Node    kafka.NodeID
 	// ClusterID is the id of the cluster. If it is empty, a new cluster gets a random id.
 	ClusterID string
-	// RaftID is the raft id, from NewID, of a node that is joining an existing cluster (see ClusterID) with a new
-	// directory. If it is 0 and the directory is new, Open creates a new cluster.
+	// RaftID is set if the node has a new directory and is joining the existing cluster that ClusterID names. It is the
+	// node's raft id, and comes from NewID. If RaftID is 0 and the directory is new, Open creates a new cluster.
 	RaftID uint64
 	// Bootstrap returns the initial state of a new cluster, as batches.
 	Bootstrap func(clusterID string) [][]byte
 	Machine   Machine
-	// OnLeader is called with true when this node leads in an epoch and has applied everything that was committed in
-	// earlier epochs. It is called with false when the node stops leading. It must not block.
+	// OnLeader is called with true when this node has become the leader for an epoch and has applied everything that
+	// was committed in earlier epochs. It is called with false when the node stops leading. It must not block.
 	OnLeader func(epoch int32, leads bool)
 
 	// Peers and PeerDirectory connect to other nodes. Both are nil if the node never has peers.
 	Peers         peer.Network
 	PeerDirectory PeerDirectory
 	Address       peer.Address // where other nodes reach this one
-	MaxVoters     int          // 1, 3 or 5; 0 for 3
+	MaxVoters     int          // 1, 3 or 5; 0 means the default of 3
 	// Unreachable is called each time the leader fails to reach a member. It may be nil.
 	Unreachable func(kafka.NodeID)
 
 	// Failed is called once, after a fatal error. The process must then exit.
 	Failed func(error)
-	// SnapshotBytes is how much the log grows before the next snapshot is written; 0 for 16 MiB.
+	// SnapshotBytes is how much the log grows before the next snapshot is written; 0 means 16 MiB.
 	SnapshotBytes int64
 	Log           *slog.Logger // nil for slog.Default
 

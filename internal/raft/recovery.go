@@ -65,9 +65,9 @@ func (o *Options) recover(i identity) (*recovered, error) {
 	return &recovered{w, s, hard, entries}, nil
 }
 
-// newestSnapshot returns the newest snapshot that is not damaged. If the newest one is damaged, nothing is lost: the
-// log reaches back to the previous snapshot. If the newest snapshot requires a newer version of Gregor, newestSnapshot
-// returns an error.
+// newestSnapshot returns the newest snapshot that is not damaged. Falling back to the previous snapshot loses nothing,
+// because the log still has all entries since that snapshot. If the newest snapshot requires a newer version of Gregor,
+// newestSnapshot returns an error.
 func (o *Options) newestSnapshot() (snapshot, error) {
 	indices, err := listSnapshots(o.FS, o.Dir)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 )
 
 // A snapshot is a file named snapshot-<20-digit index>. It contains the state of the Machine after the log entry with
-// this index, as batches that restore the state when they are applied. Integers are big-endian.
+// this index has been applied. The state is stored as batches, which recreate it when they are applied. Integers are
+// big-endian.
 //
 //	 0 "GREGORSN"
 //	 8 format    uint32   1

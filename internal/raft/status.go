@@ -17,7 +17,7 @@ type Status struct {
 	Committed  int64 // the offset after the last entry that this node has applied
 	End        int64 // the end offset of this node's log
 	Members    []Member
-	Observers  []Observer // the nodes that pull from this node
+	Observers  []Observer // the nodes that pull committed batches from this node
 }
 
 // Member is a member of the quorum.

@@ -17,7 +17,7 @@ import (
 type store struct {
 	*etcd.MemoryStorage
 	newest        snapshotID // the newest snapshot on disk
-	newestMembers members    // in that snapshot
+	newestMembers members    // the membership in that snapshot
 	members       members    // as of the last applied entry
 }
 
@@ -100,7 +100,8 @@ func (m members) only(id uint64) bool {
 	return len(m.voters) == 1 && m.voters[0] == id && len(m.learners)+len(m.outgoing) == 0
 }
 
-// logger forwards raft's log messages. It panics on a fatal one, which means that a raft invariant is broken.
+// logger forwards raft's log messages. It panics on a fatal message, because such a message means that a raft invariant
+// is broken.
 type logger struct{ log *slog.Logger }
 
 func (l logger) Debug(v ...any)                   { l.log.Debug(fmt.Sprint(v...)) }

@@ -69,8 +69,8 @@ const (
 // Castagnoli is the table for CRC-32C, the checksum of batches.
 var Castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Batch holds the bytes of a batch. Most methods read or set a header field, so at least HeaderSize bytes must
-// be present. The other methods need the whole batch.
+// Batch holds the bytes of a batch. Most methods read or set a header field, so they need only the first HeaderSize
+// bytes. The other methods need the whole batch.
 type Batch []byte
 
 func (b Batch) BaseOffset() int64      { return int64(binary.BigEndian.Uint64(b[offsetBaseOffset:])) }
@@ -116,7 +116,7 @@ func (b Batch) Transactional() bool { return b.Attributes()&attributeTransaction
 func (b Batch) Control() bool       { return b.Attributes()&attributeControl != 0 }
 
 // DeleteHorizon returns the time, in Unix milliseconds, after which compaction may remove the batch's tombstones. ok is
-// false if it is not set.
+// false if the batch has no delete horizon.
 func (b Batch) DeleteHorizon() (ms int64, ok bool) {
 	if b.Attributes()&attributeDeleteHorizon == 0 {
 		return 0, false

@@ -17,7 +17,8 @@ import (
 //	headerCount
 //	headers         keyLength key valueLength value; a header's key is never null
 
-// Record is one record of a batch. Its slices alias the batch, or a buffer that is valid only during the visit.
+// Record is one record of a batch. Its slices alias the batch, or a buffer that is valid only until the callback of
+// Batch.Records returns.
 type Record struct {
 	Offset    int64
 	Timestamp int64 // Unix milliseconds, or NoTimestamp
@@ -53,8 +54,9 @@ func (r Record) Headers() []Header {
 	return headers
 }
 
-// Records calls visit for each record of the batch. If the batch is compressed, a record is valid only during the call.
-// Records returns the first error from visit, ErrCorrupt or ErrTooLarge.
+// Records calls visit for each record of the batch. If the batch is compressed, a record is valid only until visit
+// returns. Records returns the first error from visit. If the batch cannot be read, it returns ErrCorrupt or
+// ErrTooLarge.
 func (b Batch) Records(d Decompression, visit func(Record) error) error {
 	payload, release, err := b.payload(d)
 	if err != nil {
@@ -194,8 +196,8 @@ func (f *fields) parseShort(p []byte) (rest []byte, ok bool) {
 	return p[end:], true
 }
 
-// minShortRecord is the shortest input for parseShort. The fields before the key take fewer bytes, so parseShort can
-// read them without checking the length of the input.
+// minShortRecord is the shortest input that parseShort accepts. The fields before the key always fit in this many
+// bytes, so parseShort can read them without checking the length of the input.
 const minShortRecord = 16
 
 // emptyKey stands for a key that is not null.

@@ -92,8 +92,8 @@ func Validate(b Batch, limits *Limits, gate *memory.Gate, now int64) ValidationR
 	c := validation{batch: b, limits: limits, now: now}
 	recompress := limits.Compression != KeepCodec && limits.Compression != b.Codec()
 	read := b.Codec() == Uncompressed || recompress || limits.Compacted || limits.MaxRecordBytes > 0 || limits.Check != nil
-	// If the timestamps in the header are valid, the records need not be read. Otherwise they are read, so that the
-	// error can list the invalid records.
+	// If nothing else requires reading the records, it is enough to check the timestamps in the header. If those are
+	// invalid, the records are read after all, so that the error can list the invalid ones.
 	if !read && c.validHeaderTimestamps() {
 		c.maxTime = b.MaxTimestamp()
 		return c.accept(b)
@@ -265,8 +265,9 @@ func (c *validation) addRecordError(index int32, message string) {
 	}
 }
 
-// outOfBounds reports whether a timestamp from a producer is not allowed (KIP-937). It does not add the limits to now:
-// the largest int64 stands for no limit, and the sum would overflow.
+// outOfBounds reports whether a timestamp from a producer is not allowed (KIP-937). It compares time differences with
+// the limits instead of adding the limits to c.now, because the largest int64 stands for no limit and the sum would
+// overflow.
 func (c *validation) outOfBounds(timestamp int64) bool {
 	if c.limits.LogAppendTime || timestamp == NoTimestamp {
 		return false

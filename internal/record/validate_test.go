@@ -283,7 +283,7 @@ func BenchmarkValidate(b *testing.B) {
 	}
 }
 
-// TestTopicsCanCheckRecords uses a check that rejects the value "bad", and is undecided about "new".
+// TestTopicsCanCheckRecords uses a Limits.Check function that rejects the value "bad", and is undecided about "new".
 func TestTopicsCanCheckRecords(t *testing.T) {
 	limits := permissiveLimits()
 	limits.Check = func(_, value []byte) (string, bool) {

@@ -24,8 +24,9 @@ type checker struct {
 	registry *Registry
 
 	mu sync.Mutex // guards the fields below
-	// asked maps each ID that this registry did not know to the time it was first looked up. An ID counts as unknown if
-	// the registry still does not have it after reading all schemas that were registered before that time.
+	// asked holds the IDs that this registry did not know, each with the time when it was first looked up. An ID counts
+	// as unknown if the registry still does not have it after reading all schemas that were registered before that
+	// time.
 	asked    map[int]time.Time
 	read     time.Time       // when the last complete read of the topic began
 	names    map[guid]string // the names of the types that schemas describe
@@ -103,8 +104,8 @@ func (c *checker) name(g guid) (string, bool) {
 }
 
 // unknown reports whether the registry definitely does not have an ID. The first call for an ID returns false and
-// records the time. Later calls return true once the registry has caught up to that time. After unknownTime, the
-// process starts over, because the ID may have been assigned in the meantime.
+// records the time. Later calls return true once the registry has caught up to that time. After unknownTime, the next
+// call is treated like a first call again, because the ID may have been assigned in the meantime.
 func (c *checker) unknown(id int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 )
 
-// written lists records as Confluent Schema Registry writes them: a key, a tab, and a value or nothing.
+// written lists records as Confluent Schema Registry writes them. Each line has a key, a tab and a value. A tombstone
+// has no value.
 const written = `{"keytype":"SCHEMA","subject":"b","version":1,"magic":1}	{"subject":"b","version":1,"id":1,"schemaType":"PROTOBUF","schema":"syntax = \"proto3\";\n\nmessage B {}\n","deleted":false}
 {"keytype":"SCHEMA","subject":"s-value","version":1,"magic":1}	{"subject":"s-value","version":1,"id":2,"schemaType":"AVRO","schema":"\"int\"","deleted":false}
 {"keytype":"CONFIG","subject":"s-value","magic":0}	{"subject":"s-value","compatibilityLevel":"NONE"}

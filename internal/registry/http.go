@@ -73,7 +73,8 @@ func failure(err error) Response {
 // maxBody is the maximum size of a request. In JSON, each character of a schema may take several bytes.
 const maxBody = 4 * schema.MaxBytes
 
-// Serve answers an HTTP request for a path relative to the registry's base URL. The may callback becomes Request.May.
+// Serve answers an HTTP request for a path relative to the registry's base URL. The "may" callback checks the client's
+// permissions; see Request.May.
 func (g *Registry) Serve(w http.ResponseWriter, r *http.Request, path string, may func(auth.Operation, string, bool) bool) {
 	request := Request{Method: r.Method, Path: path, May: may}
 	if r.URL.RawQuery != "" {
@@ -275,8 +276,8 @@ func (c *call) flag(name string) bool {
 	return on
 }
 
-// page returns the part of a list that the offset and limit query parameters select, capped at the given number of
-// elements.
+// page returns the part of a list that the offset and limit query parameters select. The last argument is the maximum
+// number of elements in a page.
 func (c *call) page(all list, most int) list {
 	offset, _ := strconv.Atoi(c.query.Get("offset"))
 	limit, err := strconv.Atoi(c.query.Get("limit"))

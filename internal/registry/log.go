@@ -17,10 +17,10 @@ import (
 
 // topicLog reads the _schemas topic into memory, and writes to it.
 //
-// A change takes two steps, as in the broker's coordinators. First it decides which records to write, using a copy of
-// the state. Once they are committed, the reader applies them like all other records. Changes that arrive in the
-// meantime are decided together and written in one transaction. Each is decided on a copy that includes the changes
-// before it.
+// A change takes two steps, as in the broker's coordinators. First, its decide callback determines which records to
+// write, using a copy of the state. Then, once those records are committed, the reader applies them like all other
+// records. Changes that arrive in the meantime are decided together and written in one transaction. Each change is
+// decided using a copy of the state that includes the changes before it.
 //
 // The transactional ID ensures that only one node writes. When a node starts writing, it fences the previous writer and
 // then reads what that node committed.
@@ -117,7 +117,7 @@ func (l *topicLog) sync(ctx context.Context) (*state, error) {
 	return l.current(), nil
 }
 
-// connect returns the reader of the topic. The first call starts it.
+// connect returns the reader of the topic. The first call starts the reader.
 func (l *topicLog) connect() (*admin.Reader, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -156,7 +156,7 @@ func (l *topicLog) apply(records []*kgo.Record) {
 }
 
 // write makes a change and returns once the state includes it. The decide callback receives a state that it may modify.
-// It returns the records to write, if there are any, or an error for the client.
+// The callback returns the records to write, if there are any, or an error for the client.
 func (l *topicLog) write(ctx context.Context, decide func(*state) ([]*record, error)) error {
 	if err := l.startWriting(); err != nil {
 		return err

@@ -12,9 +12,9 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// Topic is the topic that stores all schemas. Its records use Confluent Schema Registry's format, so both programs can
-// read each other's topics. Keys are compared byte by byte when the topic is compacted, so the order of their fields
-// matters.
+// Topic is the topic that stores all schemas. Its records use Confluent Schema Registry's format, so Gregor and
+// Confluent Schema Registry can read each other's topics. Keys are compared byte by byte when the topic is compacted,
+// so the order of the JSON fields in a key matters.
 const Topic = "_schemas"
 
 // Record types.
@@ -58,7 +58,7 @@ type version struct {
 	written int64 // Unix milliseconds
 }
 
-// reference names a schema that another one needs.
+// reference names a schema that another schema depends on.
 type reference struct {
 	Name    string `json:"name"`
 	Subject string `json:"subject"`
@@ -164,8 +164,8 @@ func joinSubject(context, name string) string {
 	return ":" + context + ":" + name
 }
 
-// qualify returns the full name of a subject in a request for the given context. A name that already has a context
-// keeps it.
+// qualify returns the full name of a subject in a request for the given context. If the name already includes a
+// context, that context takes precedence.
 func qualify(context, subject string) string {
 	if in, name := splitSubject(subject); in != defaultContext || strings.HasPrefix(subject, contextPrefix) {
 		return joinSubject(in, name)

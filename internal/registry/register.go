@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// errChanged means that a decision is based on a state that is no longer current.
+// errChanged means that the subject changed after a new version was checked, so the check must be repeated.
 var errChanged = errors.New("the subject has changed")
 
 // register adds a version to a subject, unless the subject already has the schema.
@@ -44,7 +44,7 @@ func registered(v *version) *answer {
 // create checks a new version and writes it.
 func (c *call) create(sent *submission, v *candidate) (*version, error) {
 	if err := c.leads(); err != nil {
-		return nil, err // the leader checks the version
+		return nil, err // only the leader checks new versions
 	}
 	if strings.TrimSpace(c.subject) == "" {
 		return nil, &Error{codeInvalidSubject, "the subject name is empty"}
@@ -116,8 +116,8 @@ func (s *state) assign(v *version, sent *submission) ([]*record, error) {
 	return records, nil
 }
 
-// check returns the reasons why a schema is incompatible with an earlier version, or nil. It stops at the latest
-// version that is incompatible.
+// check returns the reasons why a schema is incompatible with an earlier version, or nil. It goes through the versions
+// from newest to oldest, and stops at the first incompatible one.
 func (c *call) check(v *candidate, versions []*version, rules settings) ([]string, error) {
 	level := rules.CompatibilityLevel
 	if key := rules.CompatibilityGroup; key != "" {

@@ -1,10 +1,10 @@
-// Package registry is a schema registry that implements Confluent Schema Registry's REST API. Its rules are in package
-// schema.
+// Package registry is a schema registry that implements Confluent Schema Registry's REST API. Package schema has the
+// rules for parsing schemas and checking their compatibility.
 //
 // All schemas are stored in a topic and cached in memory. The package is an ordinary Kafka client, so it also works
-// with Apache Kafka. It connects on its first request. In a cluster, every node has a registry, and all of them serve
-// reads. Only the leader, the registry on the node that leads the topic's partition, makes changes; the others forward
-// write requests to it.
+// with Apache Kafka. A registry connects to the cluster when it receives its first request. In a cluster, every node
+// has a registry, and all of them serve reads. The registry on the node that leads the topic's partition is called the
+// leader. Only the leader makes changes; the other registries forward write requests to it.
 package registry
 
 import (
@@ -54,8 +54,8 @@ type Request struct {
 	// again.
 	Forwarded bool
 	// May reports whether the client may perform an operation on a topic, or on the cluster if the topic is "". It is
-	// nil if clients may do everything. If quiet is true, a denial is neither counted nor written to the audit log,
-	// because the client did not ask for this topic.
+	// nil if clients may do everything. The registry sets quiet when it checks a topic that the client did not ask for.
+	// A denial is then neither counted nor written to the audit log.
 	May func(o auth.Operation, topic string, quiet bool) bool
 }
 
@@ -67,7 +67,7 @@ type Response struct {
 	list list // instead of Body
 }
 
-// list contains the elements of an array that may not fit in memory.
+// list yields the elements of a JSON array that may be too large to fit in memory.
 type list iter.Seq[any]
 
 // Registry answers requests. It is safe for concurrent use.
@@ -141,8 +141,8 @@ func (g *Registry) Do(ctx context.Context, r Request) Response {
 	}
 }
 
-// Schema returns the schema with the given ID, or nil if it does not exist or the client may not see it. The may
-// callback becomes Request.May.
+// Schema returns the schema with the given ID, or nil if it does not exist or the client may not see it. The "may"
+// callback checks the client's permissions, like Request.May.
 func (g *Registry) Schema(ctx context.Context, id int, may func(auth.Operation, string, bool) bool) (*schema.Schema, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -232,7 +232,7 @@ func (c *call) change(decide func(*state) ([]*record, error)) error {
 }
 
 // refresh reads what has been written since the state was read. Another node may have registered a schema just before a
-// client asks this one for it.
+// client asks this node for that schema.
 func (c *call) refresh() error {
 	s, err := c.registry.log.sync(c.ctx)
 	if err == nil {

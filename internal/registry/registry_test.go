@@ -53,8 +53,8 @@ func ask(t testing.TB, url, request, body string) string {
 	return fmt.Sprint(response.StatusCode, " ", changing.ReplaceAllString(string(text), ""))
 }
 
-// step is a request with the answer that clients expect. If the answer ends with "…", it only has to be a prefix of the
-// actual answer.
+// step is a request with the answer that clients expect. If the expected answer ends with "…", the text before the "…"
+// only has to be a prefix of the actual answer.
 type step struct{ request, body, want string }
 
 func run(t *testing.T, url string, steps []step) {
@@ -206,8 +206,8 @@ func TestContextsReferencesAndImport(t *testing.T) {
 	})
 }
 
-// TestRegistriesShareTopic starts a second registry with the records of the first one. Each then sees what the other
-// writes.
+// TestRegistriesShareTopic starts a second registry on the topic that the first one has written to. Each registry then
+// sees what the other writes.
 func TestRegistriesShareTopic(t *testing.T) {
 	broker := gregortest.Start(t)
 	one := start(t, broker, nil)

@@ -13,8 +13,9 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// state contains everything in the topic up to an offset. Requests read it without a lock: a new record changes a copy,
-// which shares almost all of its content with the old state.
+// state is the registry's contents: the result of applying the records in its topic up to some offset. Requests read a
+// state without a lock, because new records are applied to a copy. The copy shares almost all of its memory with the
+// old state.
 type state struct {
 	complete bool // whether the topic has been read to its end once
 
@@ -58,7 +59,7 @@ func newState() *state {
 	}
 }
 
-// copy returns a state that can be changed. It must not run at the same time as another copy of the same state.
+// copy returns a state that can be changed. It must not be called concurrently on the same state.
 func (s *state) copy() *state {
 	return &state{s.complete, s.subjects.Copy(), s.ids.Copy(), s.guids.Copy(), s.uses.Copy(), *s.maxIDs.Copy(), *s.settings.Copy(), *s.modes.Copy()}
 }
@@ -162,7 +163,7 @@ func (s *state) remove(v *version) {
 	}
 }
 
-// version returns a version, which may be deleted, or nil.
+// version returns the given version of a subject, even if it is marked as deleted, or nil if it does not exist.
 func (s *state) version(subject string, number int) *version {
 	v, _ := s.subjects.Get(&version{Subject: subject, Version: number})
 	return v
@@ -179,7 +180,7 @@ func (s *state) versions(subject string, deleted bool) (all []*version) {
 	return all
 }
 
-// latest returns the last version of a subject that is not deleted, or nil.
+// latest returns a subject's highest version that is not marked as deleted, or nil if there is none.
 func (s *state) latest(subject string) (latest *version) {
 	s.subjects.Descend(&version{Subject: subject, Version: math.MaxInt}, func(v *version) bool {
 		if v.Subject == subject && !v.Deleted {
@@ -190,7 +191,7 @@ func (s *state) latest(subject string) (latest *version) {
 	return latest
 }
 
-// last returns the last version of a subject, which may be deleted, or nil.
+// last returns a subject's highest version, even if it is marked as deleted, or nil if there is none.
 func (s *state) last(subject string) (last *version) {
 	s.subjects.Descend(&version{Subject: subject, Version: math.MaxInt}, func(v *version) bool {
 		if v.Subject == subject {
@@ -252,7 +253,8 @@ func (s *state) eachSubject(prefix string, deleted bool, f func(last *version) b
 	}
 }
 
-// scopes returns the keys under which settings for a subject are looked up: the subject, its context, and all contexts.
+// scopes returns the keys under which settings for a subject are looked up: the subject, its context, and "" for the
+// global settings.
 func scopes(subject string) []string {
 	context, name := splitSubject(subject)
 	all := []string{subject}

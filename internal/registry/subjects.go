@@ -115,7 +115,7 @@ func numbers(all []*version) []int {
 	return n
 }
 
-// version returns the version in the path.
+// version returns the version that the request path names.
 func (c *call) version(deleted bool) (*version, error) {
 	all, err := c.versions(deleted)
 	if err != nil {
@@ -199,7 +199,7 @@ func versionWithMetadata(c *call) (any, error) {
 	return nil, errNoSchema
 }
 
-// withID returns the versions with the ID in the path, limited to those that the client is allowed to see.
+// withID returns the versions with the ID from the request path, limited to those that the client is allowed to see.
 func (c *call) withID(deleted bool) ([]*version, error) {
 	id, err := strconv.Atoi(c.rest)
 	if err != nil {
@@ -272,7 +272,8 @@ func versionsOfID(c *call) (any, error) {
 	return versions, err
 }
 
-// withGUID returns the versions with the GUID in the path, limited to those that the client is allowed to see.
+// withGUID returns the versions with the GUID from the request path, limited to those that the client is allowed to
+// see.
 func (c *call) withGUID() (all []*version, err error) {
 	var g guid
 	text, err := hex.DecodeString(strings.ReplaceAll(c.rest, "-", ""))
@@ -356,7 +357,7 @@ func (c *call) submitted() (*submission, *candidate, error) {
 		}
 	}
 	latest := c.state.latest(c.subject)
-	repeats := s.Schema == "" && latest != nil // for new metadata or rules
+	repeats := s.Schema == "" && latest != nil // reuse the latest schema, with new metadata or rules
 	if repeats {
 		s.Schema, s.Format, s.References = latest.Schema, latest.Format, latest.References
 	}
@@ -399,7 +400,7 @@ func (r *reference) missing() error {
 func compact(text json.RawMessage) json.RawMessage {
 	var b bytes.Buffer
 	if err := json.Compact(&b, text); err != nil || b.String() == "null" {
-		return nil // an error means that the text is empty, because it was part of valid JSON
+		return nil // text comes from a valid JSON request, so Compact fails only if text is empty
 	}
 	return b.Bytes()
 }
@@ -486,7 +487,7 @@ func lookUp(c *call) (any, error) {
 	return nil, errNoSchema
 }
 
-// find returns the last version that has the same schema, or nil.
+// find returns the last of the versions that has the same schema as the candidate, or nil.
 func find(all []*version, sent *candidate) *version {
 	for _, v := range slices.Backward(all) {
 		if sent.same(v) {

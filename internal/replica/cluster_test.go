@@ -159,7 +159,7 @@ func (c *cluster) startController() {
 	c.await("the controller is active", c.controller.Active)
 }
 
-// await advances time until a condition holds. The string describes the condition in the failure message.
+// await advances time until a condition holds. The what argument describes the condition in the failure message.
 func (c *cluster) await(what string, holds func() bool) {
 	c.t.Helper()
 	if !c.world.RunUntil(30*time.Second, holds) {
@@ -299,7 +299,7 @@ func (p *process) heartbeat() {
 	}, again)
 }
 
-// stop kills a broker's process. If its argument is true, it also cuts power to the disk.
+// stop kills a broker's process. If power is true, it also cuts power to the disk.
 func (b *broker) stop(power bool) {
 	if b.process == nil {
 		return
@@ -312,7 +312,7 @@ func (b *broker) stop(power bool) {
 	b.disk = b.disk.Clone() // drops the dead process's lock
 }
 
-// leader returns the leader in the metadata, or nil. It may be down.
+// leader returns the broker that leads the partition according to the metadata, or nil. That broker may be down.
 func (c *cluster) leader() *broker {
 	p := c.follower.Image().Partition("orders", 0)
 	if p == nil || p.Leader == kafka.NoNode {
@@ -476,7 +476,7 @@ func (c *cluster) heal() {
 	})
 }
 
-// verify checks that every replica has all acknowledged records, and all that were read.
+// verify checks that every replica has all acknowledged records, and all records that a consumer has read.
 func (c *cluster) verify() {
 	c.t.Helper()
 	for _, id := range c.follower.Image().Partition("orders", 0).Replicas {

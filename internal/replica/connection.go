@@ -34,8 +34,9 @@ type TopicRef struct {
 }
 
 // noLeaderEpoch is the leader epoch that RefuseMissing stores with a refused batch: a node does not know the epoch of a
-// partition that it does not have. It differs from the epoch that Stage uses to check later batches, so if the log has
-// batches from the producer, refusedBatches lets later ones through, and the log itself checks which one comes next.
+// partition that it does not have. Stage checks the producer's later batches with a different epoch, which
+// refusedBatches treats as a change of leader. If the log already has batches from the producer, refusedBatches then
+// lets the later batches through, and the log itself checks their sequence numbers.
 const noLeaderEpoch = -1
 
 // partitionProducer identifies a producer writing to one partition.
@@ -54,9 +55,9 @@ func (m *Manager) NewConnection() *Connection {
 // Produce adds a request whose batches have all been staged or refused. The next Flush appends the staged ones.
 func (c *Connection) Produce(r *Produce) { c.requests = append(c.requests, r) }
 
-// RefuseMissing refuses a batch for a partition without a replica on this node, and remembers it. If the node gets a
-// replica before the producer's next batch arrives, that batch must be refused as well, to keep the producer's batches
-// in order.
+// RefuseMissing refuses a batch for a partition without a replica on this node, and remembers the batch. If the node
+// gets a replica before the producer's next batch arrives, that batch must be refused as well, to keep the producer's
+// batches in order.
 func (c *Connection) RefuseMissing(r *Produce, index int, topic TopicRef, number int32, records []byte, code kafka.ErrorCode) {
 	r.Refuse(index, number, code, "")
 	if len(records) < record.HeaderSize {
@@ -139,8 +140,8 @@ func (c *Connection) appendStaged() {
 	c.staged = c.staged[:0]
 }
 
-// addFetch remembers a fetch request until it is answered. A follower that sends a new request no longer waits for the
-// previous one.
+// addFetch remembers a fetch request until it is answered. If the request comes from a follower, addFetch cancels the
+// earlier requests on the connection, because the follower is no longer waiting for their responses.
 func (c *Connection) addFetch(r *FetchRequest) {
 	if r.Follower != nil {
 		c.cancelFetches()

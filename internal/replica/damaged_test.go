@@ -133,7 +133,8 @@ func TestDamagedReplicaIsReplaced(t *testing.T) {
 	}
 }
 
-// If only the damaged replica has all committed records, it stays as it is until an operator accepts the loss.
+// If the damaged replica is the only one with all committed records, it is not replaced until an operator accepts the
+// loss of those records.
 func TestDamagedReplicaIsKeptIfOthersLackRecords(t *testing.T) {
 	c := newCluster(t, 3, 3, nil)
 	c.settings.MinInsync = 1
@@ -179,7 +180,8 @@ func TestDamagedReplicaIsKeptIfOthersLackRecords(t *testing.T) {
 	c.settle()
 }
 
-// A follower does not append a damaged batch, and fetches it again. After a few retries, the leader checks its log.
+// A follower that receives a damaged batch discards it and fetches it again. After a few retries, the leader checks its
+// log.
 func TestLeaderWithDamagedRecordsIsReplaced(t *testing.T) {
 	c := newCluster(t, 5, 3, nil)
 	c.run(20)

@@ -26,7 +26,7 @@ type FetchPartition struct {
 	LogStart  int64
 	Durable   int64 // -1 if the follower did not send it
 
-	partition   *Partition // nil if this node has no replica; p.unavailable then holds the error
+	partition   *Partition // nil if this node has no replica; unavailable then holds the error
 	unavailable kafka.ErrorCode
 }
 
@@ -60,8 +60,8 @@ type FetchRequest struct {
 	manager *Manager
 	done    func(*FetchResponse)
 	session openSession
-	// reading contains the partitions to read, in this order: the first one with records returns at least one batch
-	// (KIP-74).
+	// reading contains the partitions to read. Their order matters: the first partition that has records returns at
+	// least one batch, even if that batch exceeds the size limits (KIP-74).
 	reading  []FetchPartition
 	response FetchResponse
 
@@ -74,11 +74,11 @@ type FetchRequest struct {
 	// cluster and lack records that a newer leader has committed. FetchRequest.finish therefore first checks whether
 	// the node's metadata is up to date.
 	beyondEnd bool
-	confirmed bool // the check is done
-	upToDate  bool // its result
+	confirmed bool // the metadata check is done
+	upToDate  bool // the result of that check
 }
 
-// Access decides which topics a client may read. The id is zero if no topic has that name.
+// Access decides which topics a client may read. The id passed to MayRead is zero if the named topic does not exist.
 type Access interface {
 	MayRead(topic string, id kafka.TopicID) bool
 }
@@ -86,7 +86,7 @@ type Access interface {
 // FetchResponse is the answer to a FetchRequest. Results[i] belongs to Partitions[i]. The receiver has to release the
 // file ranges in Results.
 type FetchResponse struct {
-	Error      kafka.ErrorCode // of the request as a whole
+	Error      kafka.ErrorCode // the error for the request as a whole
 	SessionID  int32
 	Partitions []FetchPartition
 	Results    []wire.FetchResult
@@ -98,7 +98,8 @@ type Follower struct {
 	Epoch int64
 }
 
-// resolve finds this node's replica of the partition and stores it in p, or the error if there is none.
+// resolve finds this node's replica of the partition and stores it in p.partition. If this node has no replica, resolve
+// stores the error in p.unavailable.
 func (m *Manager) resolve(p *FetchPartition, byID bool) {
 	var topic *Topic
 	p.partition, p.unavailable = nil, kafka.UnknownTopicOrPartition
@@ -152,8 +153,9 @@ func mayRepeat(all []FetchPartition) bool {
 	return false
 }
 
-// Fetch reads records for a client or a follower. If there are fewer than MinBytes, the request waits until there are
-// more, or until MaxWait has passed. done is called exactly once, from any goroutine, possibly before Fetch returns.
+// Fetch reads records for a client or a follower. If fewer than MinBytes bytes are available, the request waits until
+// enough records have arrived, or until MaxWait has passed. done is called exactly once, from any goroutine, possibly
+// before Fetch returns.
 func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 	r.manager, r.done = m, done
 	if code := m.sessions.open(r); code != kafka.None {
@@ -172,7 +174,7 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 	if r.session.session == nil {
 		r.reading = dropRepeated(r.reading)
 	}
-	r.signals.Store(1) // no other goroutine may read before this one has
+	r.signals.Store(1) // keep other goroutines from reading until the first read is done
 	if r.Connection != nil {
 		r.Connection.addFetch(r)
 	}
@@ -339,8 +341,8 @@ func (p *Partition) unpark(r *FetchRequest) {
 	p.mu.Unlock()
 }
 
-// parkedList returns the list in which a request waits: consumers wait for the high watermark, followers also for the
-// end of the log. The partition's lock is held.
+// parkedList returns the list in which a request waits: consumers wait for the high watermark to advance, and followers
+// also wait for the log to grow. The caller holds the partition's lock.
 func (p *Partition) parkedList(r *FetchRequest) *[]*FetchRequest {
 	if r.Follower != nil {
 		return &p.parkedFollowers
@@ -456,7 +458,7 @@ func (p *Partition) diverges(want *FetchPartition, result *wire.FetchResult) boo
 		return false
 	}
 	if epoch >= 0 && want.Offset < log.LogStart() {
-		return false // the caller returns OFFSET_OUT_OF_RANGE, wherever the logs diverge
+		return false // the caller returns OFFSET_OUT_OF_RANGE, no matter where the logs diverge
 	}
 	if epoch < 0 {
 		result.Error = kafka.OffsetOutOfRange

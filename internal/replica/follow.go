@@ -33,7 +33,7 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 		case p.throttles(r.Follower.ID):
 			r.throttled = true
 		case p.lead.repeatsFetch(r.Follower.ID, want.Offset) && log.VerifyBatch(want.Offset) != nil:
-			// The records on this node's disk are damaged. Another replica will lead.
+			// The records on this node's disk are damaged. Another replica will take over as the leader.
 			result.Error = kafka.KafkaStorageError
 		default:
 			next := p.readRange(log, want, result, maxBytes, end, atLeastOne)
@@ -136,8 +136,8 @@ const (
 	fetchFailed               // fetch again after a delay
 )
 
-// applyFetched applies the leader's response to this replica. The logState argument is the state that the request
-// reported.
+// applyFetched applies the leader's response to this replica. The requested argument is the state of the log that the
+// fetch request reported.
 func (p *Partition) applyFetched(leader kafka.NodeID, requested logState, r *kmsg.FetchResponseTopicPartition) fetchOutcome {
 	done := completionsPool.Get().(*completions)
 	p.mu.Lock()
@@ -176,8 +176,9 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 		p.raiseWatermark(log, end, done)
 	}
 	if start := min(r.LogStartOffset, p.watermark.Load()); start > p.savedStart {
-		// Retention may already have deleted these records, so that DeleteRecordsBefore does nothing. The log start
-		// must be saved even then, because the leader may be waiting until it is durable.
+		// Retention may already have deleted these records, in which case DeleteRecordsBefore does nothing. The log
+		// start must be saved even then, because the leader may be waiting for this follower's log start to become
+		// durable.
 		if err := log.DeleteRecordsBefore(start); err != nil {
 			return fetchFailed
 		}
@@ -277,8 +278,9 @@ func (p *Partition) firstFetched(data []byte) (record.Batch, error) {
 	return b, nil
 }
 
-// startInsideBatch appends batches to a log that has to start inside the first one, because the leader has deleted the
-// records before start. It also drops any such records that the log still has.
+// startInsideBatch appends batches when the log start offset, start, lies in the middle of the first batch. This
+// happens if the leader has deleted the records before start. startInsideBatch also drops any records before start that
+// this log still has.
 func (p *Partition) startInsideBatch(log *storage.Log, batches []record.Batch, start int64) error {
 	base := batches[0].BaseOffset()
 	if err := log.TruncateFullyAndStartAt(base); err != nil {

@@ -12,19 +12,19 @@ import (
 // proposed to the controller. It does no I/O: the partition calls it with its lock held, and acts on the results.
 //
 // The high watermark depends on the maximal ISR: the members in the metadata, and those of proposals that the
-// controller may still accept. A record that all of them have on disk is on every replica that the controller may
-// elect, whatever happens to the proposals (KIP-497, KIP-966).
+// controller may still accept. If all of these members have a record on disk, then every replica that the controller
+// may elect has it, whatever happens to the proposals (KIP-497, KIP-966).
 type leadership struct {
 	self           kafka.NodeID
 	epoch          int32 // leader epoch
 	partitionEpoch int32
 	epochStart     int64          // the end of the log when the epoch began
 	deletedTo      int64          // earlier records were deleted durably: a replica that still has them must not lead
-	isr            []kafka.NodeID // in the metadata
-	recovering     bool           // elected although it may lack committed records
+	isr            []kafka.NodeID // the ISR in the metadata
+	recovering     bool           // this node was elected although it may lack committed records
 	proposal       *proposal      // pending at the controller; nil for none
-	// unresolved contains the members of refused proposals. A copy of such a proposal may still reach another
-	// controller, which may accept it, until a change to the partition is committed.
+	// unresolved contains the members of refused proposals. Until a change to the partition is committed, a delayed
+	// copy of such a proposal may still reach another controller, which may accept it.
 	unresolved []kafka.NodeID
 	followers  []follower // the other replicas, in assignment order
 }
@@ -32,9 +32,9 @@ type leadership struct {
 // follower is another replica, as the leader sees it.
 type follower struct {
 	id          kafka.NodeID
-	brokerEpoch int64 // of the process that last fetched; -1 for none
-	fetched     bool  // in this leader epoch: its log is known to be a prefix of the leader's, up to validated
-	validated   int64 // the end of that prefix
+	brokerEpoch int64 // the broker epoch of the process that last fetched; -1 for none
+	fetched     bool  // it has fetched in this leader epoch, so its log matches the leader's up to validated
+	validated   int64 // the end of the part that is known to match
 	durable     int64 // the end of the part that is on its disk
 	logStart    int64 // the durable start of its log; -1 if unknown
 
@@ -51,10 +51,10 @@ type follower struct {
 }
 
 // proposal is an ISR that the leader has proposed to the controller. It is resent unchanged, with the same broker
-// epochs, until there is a decision.
+// epochs, until the controller accepts or refuses it.
 type proposal struct {
 	isr            []kafka.NodeID
-	brokerEpochs   []int64 // of each member
+	brokerEpochs   []int64 // the broker epoch of each member
 	leaderEpoch    int32
 	partitionEpoch int32
 }
@@ -75,7 +75,7 @@ func newLeadership(self kafka.NodeID, state *metadata.Partition, logStart, epoch
 	return l
 }
 
-// adopt applies a change to the partition within the leader epoch. It invalidates all older proposals.
+// adopt applies a change to the partition that keeps the same leader epoch. The change invalidates all older proposals.
 func (l *leadership) adopt(state *metadata.Partition, now time.Time) {
 	if l.isr != nil && state.PartitionEpoch <= l.partitionEpoch {
 		return
@@ -128,8 +128,8 @@ func (l *leadership) fetched(id kafka.NodeID, brokerEpoch, offset, durable, logS
 	f.lastEnd, f.lastFetch = end, now
 }
 
-// sent remembers the end offset of the records in a response. The follower may report them as durable before it fetches
-// again.
+// sent remembers the end offset of the records in a response. The follower may report those records as durable before
+// it fetches again.
 func (l *leadership) sent(id kafka.NodeID, end int64) {
 	if f := l.follower(id); f != nil && f.fetched {
 		f.validated = max(f.validated, end)
@@ -162,8 +162,8 @@ func (l *leadership) progress(id kafka.NodeID, brokerEpoch, durable int64) bool 
 	return changed
 }
 
-// held returns the end of the records that count as replicated to a follower: those on disk, or those in memory if the
-// topic has ack.durability=memory.
+// held returns the offset up to which records count as replicated to a follower. Normally, only the records on the
+// follower's disk count. If the topic has ack.durability=memory, the records in its memory count too.
 func (f *follower) held(memory bool) int64 {
 	switch {
 	case !f.fetched:
@@ -185,8 +185,8 @@ func (l *leadership) maximal(visit func(f *follower)) {
 	}
 }
 
-// committed returns the offset up to which every member of the maximal ISR has the log. The first argument is that
-// offset for this node.
+// committed returns the offset up to which every member of the maximal ISR has the log. The own argument is the offset
+// up to which this node has the log.
 func (l *leadership) committed(own int64, memory bool) int64 {
 	l.maximal(func(f *follower) { own = min(own, f.held(memory)) })
 	return own
@@ -201,7 +201,7 @@ type lag struct {
 // maxRepeats is how many times a follower repeats a fetch before the leader verifies the records.
 const maxRepeats = 3
 
-// A follower that was removed from the ISR for being slow may rejoin only after a backoff. It starts at
+// A follower that was removed from the ISR for being slow may rejoin only after a backoff. The backoff starts at
 // minRejoinBackoff and doubles each time, up to maxRejoinBackoff.
 const (
 	minRejoinBackoff = 10 * time.Second
@@ -256,13 +256,13 @@ func (l *leadership) shrunk(lag lag, end, watermark int64, minISR int, memory bo
 	})
 }
 
-// behind reports whether a follower lacks records. A follower that has all of them is in sync, however long ago it
-// fetched.
+// behind reports whether a follower lacks records. A follower that has all records is in sync, no matter how long ago
+// it last fetched.
 func (f *follower) behind(end int64, memory bool) bool { return f.held(memory) < end }
 
-// slowest returns the follower that alone has held the high watermark back for too long, if enough members remain
-// without it; otherwise NoNode. Kafka removes such a follower only after replica.lag.time.max.ms, and producers have to
-// wait until then.
+// slowest returns a follower that has been the only one holding back the high watermark for too long. It returns NoNode
+// if there is no such follower, or if the ISR would be too small without it. Kafka removes such a follower only after
+// replica.lag.time.max.ms, and producers have to wait until then.
 func (l *leadership) slowest(lag lag, end, watermark int64, minISR int, memory bool, now time.Time) kafka.NodeID {
 	var laggard *follower
 	laggards := 0
@@ -303,9 +303,9 @@ func (l *leadership) createProposal(isr []kafka.NodeID, brokers registrations) *
 	return p
 }
 
-// refused handles a proposal that the controller has refused because of one of its members. Its members stay in the
-// maximal ISR until a change with a later partition epoch is committed, because until then a controller may accept a
-// copy of the proposal. The leader therefore proposes the current ISR next, which bumps the partition epoch.
+// refused handles a proposal that the controller has refused because of one of its members. The proposal's members stay
+// in the maximal ISR until a change with a later partition epoch is committed, because until then a controller may
+// accept a copy of the proposal. The leader therefore proposes the current ISR next, which bumps the partition epoch.
 func (l *leadership) refused(p *proposal) {
 	if l.proposal == p {
 		l.proposal, l.unresolved = nil, append(l.unresolved, p.isr...)

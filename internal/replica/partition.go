@@ -39,7 +39,7 @@ type Partition struct {
 	waiting         produceQueue
 	parkedConsumers []*FetchRequest
 	parkedFollowers []*FetchRequest
-	// deletions are complete on this node, and wait for the followers.
+	// deletions are DeleteRecords operations that are complete on this node and are waiting for the followers.
 	deletions []*Deletion
 	// uncommittedDeletions wait until the records that they delete are committed.
 	uncommittedDeletions []*Deletion
@@ -47,7 +47,8 @@ type Partition struct {
 	savedStart int64
 	// appendError is why the last records from the leader could not be appended; empty if they could.
 	appendError string
-	// committed tells the state machine that uses this log about a new high watermark; nil if there is none.
+	// committed reports a new high watermark to the state machine that uses this log. It is nil if no state machine
+	// uses the log.
 	committed func(offset int64)
 }
 
@@ -152,13 +153,13 @@ func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, do
 	if err := log.AssignEpochStart(state.LeaderEpoch); err != nil {
 		p.manager.logger.Error("cannot save the start of the leader epoch", "partition", p.TopicPartition, "error", err)
 	}
-	// Records of earlier epochs, too, are committed only after they are on disk.
+	// Flush the records from earlier epochs: like new records, they can be committed only once they are on disk.
 	p.manager.directory.Flush(log)
 	p.advance(log, done)
 }
 
-// advance raises the leader's high watermark to the end of the records that all in-sync replicas have. It queues the
-// completions for the requests that this satisfies. The partition's lock is held.
+// advance raises the leader's high watermark to the end of the records that all in-sync replicas have. It queues
+// completions for the requests that were waiting for those records. The partition's lock is held.
 func (p *Partition) advance(log *storage.Log, done *completions) {
 	if !p.leading || p.lead == nil {
 		return
@@ -218,7 +219,7 @@ func (p *Partition) underMinInSync() bool {
 }
 
 // durable is called by the directory's flusher when more of the log is on disk. A leader then advances its high
-// watermark, and a follower reports to its leader.
+// watermark, and a follower reports its progress to its leader.
 func (p *Partition) durable(int64) {
 	done := completionsPool.Get().(*completions)
 	p.mu.Lock()

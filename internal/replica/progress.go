@@ -127,8 +127,8 @@ func (m *Manager) link(leader kafka.NodeID) *link {
 	return l
 }
 
-// follow moves a partition to the fetcher of its current leader. If this node does not follow a leader, no fetcher has
-// the partition afterwards.
+// follow moves a partition to the fetcher of its current leader. If this node is not a follower of the partition,
+// follow only removes the partition from its previous fetcher.
 func (m *Manager) follow(p *Partition) {
 	if m.network == nil {
 		return

@@ -25,8 +25,9 @@ type proposed struct {
 // proposals sends proposed ISRs to the controller. A request contains all current proposals, and only one request is in
 // flight at a time.
 //
-// An unanswered proposal is retried, unless the partition has withdrawn it. It keeps its broker epochs. With newer
-// ones, the ISR could include a broker that has restarted since the leader checked its log.
+// An unanswered proposal is retried, unless the partition has withdrawn it. The retry carries the proposal's original
+// broker epochs. With newer epochs, the ISR could include a broker that has restarted since the leader checked that
+// broker's log.
 type proposals struct {
 	manager *Manager
 	loop    loop.Loop
@@ -90,8 +91,8 @@ func (m *Manager) alterRequest(batch []proposed) *kmsg.AlterPartitionRequest {
 	return r
 }
 
-// answered handles refused proposals, and resends those without a decision. An accepted proposal is cleared when the
-// new ISR arrives in the metadata.
+// answered handles refused proposals, and resends those that the controller has neither accepted nor refused. An
+// accepted proposal is cleared when the new ISR arrives in the metadata.
 func (s *proposals) answered(batch []proposed, r *kmsg.AlterPartitionResponse, err error) {
 	s.sending = false
 	if err != nil || r.ErrorCode != 0 {

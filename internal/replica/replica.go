@@ -75,7 +75,7 @@ type Options struct {
 	AlterPartition func(*kmsg.AlterPartitionRequest, func(*kmsg.AlterPartitionResponse, error))
 	// AssignDirectories reports damaged replicas to the active controller (AssignReplicasToDirs).
 	AssignDirectories func(*kmsg.AssignReplicasToDirsRequest, func(*kmsg.AssignReplicasToDirsResponse, error))
-	// Liveness learns from fetches which brokers are alive.
+	// Liveness is the failure detector. The manager's fetch traffic tells it which brokers are alive.
 	Liveness *liveness.Detector
 	// ConfirmMetadata reports whether this node has applied everything that the active controller had applied at the
 	// time of the call.
@@ -143,8 +143,9 @@ type Manager struct {
 	// image is the metadata that is being applied or was applied most recently.
 	image atomic.Pointer[metadata.Image]
 	// registered is set when the metadata contains this process's registration. Until then, the metadata still
-	// describes this node's previous process, which may have lost records that it had not synced. If this process led
-	// in the same epochs, one epoch could have two histories.
+	// describes this node's previous process, which may have lost records that it had not synced. If this process acted
+	// as leader in that process's leader epochs, it could write different records at the same offsets in the same
+	// epoch.
 	registered atomic.Bool
 
 	linking sync.Mutex

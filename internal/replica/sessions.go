@@ -33,7 +33,7 @@ type fetchSessions struct {
 	memory *memory.Pool // nil for no limit
 
 	mu        sync.Mutex
-	slots     int   // for consumers; follower sessions are limited by the number of brokers
+	slots     int   // maximum number of consumer sessions; the number of brokers limits follower sessions
 	used      int64 // bytes used by consumer sessions
 	byID      map[int32]*fetchSession
 	consumers list.List // consumer sessions, least recently used first
@@ -66,7 +66,7 @@ type sessionPartition struct {
 	key       sessionKey
 	watermark int64
 	logStart  int64
-	answered  bool // the partition has had a result, and the last one was not an error
+	answered  bool // a response has included the partition, and its latest result was not an error
 }
 
 // openSession links a fetch request to its session, if it has one.
@@ -144,7 +144,7 @@ func (s *fetchSessions) open(r *FetchRequest) kafka.ErrorCode {
 	}
 	if code == kafka.None && len(r.reading) == 0 {
 		s.remove(session.id)     // the response carries session id 0
-		r.reading = r.Partitions // as in Kafka, even if the request also removes them from the session
+		r.reading = r.Partitions // as in Kafka, read these even though the request also removes them
 		return kafka.None
 	}
 	r.session.session = session
@@ -267,7 +267,7 @@ func (s *fetchSession) dropUnchanged(r *FetchResponse) {
 }
 
 // missedUpdate reports whether a follower has an older high watermark or log start than the response. An earlier
-// response may have contained the new ones, but the follower may have discarded it.
+// response may have contained the new values, but the follower may have discarded that response.
 func (p *FetchPartition) missedUpdate(r *wire.FetchResult) bool {
 	return p.Follows && (r.HighWatermark > p.Watermark || r.LogStart > p.LogStart)
 }

@@ -99,7 +99,7 @@ func TestFollowersGetSessionsWhenAllSlotsAreTaken(t *testing.T) {
 	}
 }
 
-// TestAbandonedFollowerSessionsAreRemoved opens a new session for a follower that has lost its first one.
+// TestAbandonedFollowerSessionsAreRemoved opens a new session for a follower that has lost its first session.
 func TestAbandonedFollowerSessionsAreRemoved(t *testing.T) {
 	s := newFetchSessions(loop.Real(), 2, nil)
 	abandoned := openNewFor(s, 1, &Follower{})
@@ -133,7 +133,7 @@ func TestFetchSessionForgetsAddedPartition(t *testing.T) {
 	if code := s.open(r); code != kafka.None || len(r.reading) != 1 || r.reading[0].Topic != "t" {
 		t.Errorf("%v; the session has %+v", code, r.reading)
 	}
-	// If that leaves the session empty, it is closed, and the request is served without a session.
+	// If a request leaves the session empty, the session is closed, and the request is served without a session.
 	r = &FetchRequest{SessionID: id, SessionEpoch: 2, Partitions: added, Forgotten: append(added, FetchPartition{Topic: "t"})}
 	if code := s.open(r); code != kafka.None || len(r.reading) != 1 || r.reading[0].Topic != "u" || len(s.byID) != 0 {
 		t.Errorf("%v; the request reads %+v; there are %d sessions", code, r.reading, len(s.byID))

@@ -11,9 +11,9 @@ import (
 )
 
 // When replicas are copied, after a reassignment or because a node was down, the rate can be limited to leave disk and
-// network capacity for clients (KIP-73). Leaders and followers both count the bytes of the configured replicas,
-// including those in sync. While the rate is exceeded, replicas that are not in sync wait. In-sync replicas never wait,
-// because that would delay producers.
+// network capacity for clients (KIP-73). Leaders and followers both count the bytes that they transfer for the replicas
+// configured as throttled, even if those replicas are in sync. While the rate is exceeded, replicas that are not in
+// sync wait. In-sync replicas never wait, because that would delay producers.
 
 // Throttle holds the replication throttles of a topic.
 type Throttle struct {
@@ -131,7 +131,7 @@ func (p *Partition) throttledAsFollower() bool {
 	return p.settings.Load().Throttle.Follower.has(p.TopicPartition.Partition, p.manager.node)
 }
 
-// throttles reports whether a follower has to wait for its records. The partition's lock is held.
+// throttles reports whether a follower has to wait for its records. The caller must hold the partition's lock.
 func (p *Partition) throttles(follower kafka.NodeID) bool {
 	return p.throttledAsLeader() && !slices.Contains(p.lead.isr, follower) &&
 		p.manager.sent.exceeded(p.manager.rt.Now(), p.settings.Load().Throttle.LeaderRate)

@@ -27,7 +27,7 @@ func throttledAt(list string, leader, follower int64) func(*replica.Settings) {
 }
 
 // catchUp stops a broker while the other brokers receive records. It returns the size of the missed batches, and the
-// virtual time until the broker is in sync again.
+// simulated time that the restarted broker takes to get back in sync.
 func catchUp(t *testing.T, adjust func(*replica.Settings)) (missed int64, took time.Duration) {
 	t.Helper()
 	c := newCluster(t, 7, 3, adjust)
@@ -105,7 +105,8 @@ func TestThrottledReplicasCatchUpAtTheirRate(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			missed, took := catchUp(t, c.adjust)
-			// The first second's worth of bytes is not delayed, and a single response can exceed the rate.
+			// The bounds are loose because the throttle does not delay the first second's worth of bytes, and a single
+			// response can exceed the rate.
 			if c.slow && (took < atRate*8/10 || took > atRate*2) || !c.slow && took > atRate/5 {
 				t.Errorf("%d bytes take %v; the rate allows %v, and without a throttle it takes %v", missed, took, atRate, unthrottled)
 			}

@@ -45,7 +45,7 @@ func (p *path) String() string {
 	return "/" + strings.Join(names, "/")
 }
 
-// report adds a problem and returns false. An empty description is derived from the type.
+// report adds a problem and returns false. If description is empty, report derives a description from kind.
 func (c *collector) report(kind string, at *path, description string) bool {
 	switch {
 	case len(c.problems) >= maxProblems:
@@ -73,9 +73,9 @@ func (c *collector) try(compare func() bool) bool {
 
 // comparison compares two schemas whose nodes are of type N and may form cycles.
 //
-// It compares each pair of nodes only once, because a schema can have exponentially many paths to a node. A pair that is
-// being compared counts as compatible wherever it recurs within itself. If it turns out to be incompatible, the
-// verdicts that relied on it are discarded.
+// It compares each pair of nodes only once, because a schema can have exponentially many paths to a node. If the
+// comparison of a pair reaches the same pair again, it assumes that the pair is compatible. If the pair turns out to be
+// incompatible, the verdicts that relied on that assumption are discarded.
 type comparison[N any] struct {
 	*collector
 	depth    int

@@ -19,7 +19,7 @@ const maxDecoded = 16 << 20
 
 var errMismatch = errors.New("the data does not match the schema")
 
-// Decode converts data that a serializer wrote with this schema to JSON. The data begins after the schema id.
+// Decode returns the JSON form of data that a serializer wrote with this schema. The data begins after the schema id.
 func (s *Schema) Decode(data []byte) ([]byte, error) { return s.rules.decode(data, false) }
 
 // DecodeTagged is like Decode, but uses Avro's JSON encoding for unions: a non-null value becomes an object keyed by
@@ -42,7 +42,7 @@ func (f *protobufFile) decode(data []byte, _ bool) ([]byte, error) {
 	data = data[n:]
 	var message protoreflect.MessageDescriptor
 	messages := f.Messages()
-	for range max(count, 1) { // a count of 0 is short for the first message
+	for range max(count, 1) { // a count of 0 is shorthand for the first message type in the file
 		index := int64(0)
 		if count > 0 {
 			if index, n = binary.Varint(data); n <= 0 {

@@ -32,7 +32,8 @@ func parseData(text []byte) (*value, error) {
 // position matches the prefix of protojson error messages, whose white space varies at random.
 var position = regexp.MustCompile(`^proto:[ \x{a0}]*(\(line \d+:\d+\): )?`)
 
-// encode encodes the data as the file's first message type. Its index is 0, for which serializers write a single byte.
+// encode encodes the data as the file's first message type. The data begins with the index of that type, 0, which
+// serializers write as a single zero byte.
 func (f *protobufFile) encode(text []byte) ([]byte, error) {
 	if f.Messages().Len() == 0 {
 		return nil, errors.New("the schema has no message")
@@ -64,8 +65,8 @@ func (s *avroSchema) encode(text []byte) ([]byte, error) {
 type avroWriter struct {
 	out []byte
 	// unions chooses the branch for each union value. Its step limit also applies to writing, because a short input can
-	// expand into many nested records whose fields take their defaults. These defaults can be long, so maxDecoded
-	// limits the size of the data.
+	// expand into many nested records whose fields take their defaults. These defaults can be long, so maxDecoded also
+	// limits the size of the output.
 	unions defaults
 }
 
@@ -239,7 +240,7 @@ func (w *avroWriter) writeUnion(t *avroType, v *value, at *path, depth int) erro
 
 // branch returns the index of the union branch that a value belongs to, or -1, along with the untagged value. The value
 // can name its type, as in {"string": "a"}. If it does not, and more than one type is possible, branch chooses the
-// first one that accepts it.
+// first type that accepts the value.
 func (w *avroWriter) branch(t *avroType, v *value) (int, *value) {
 	possible, first := 0, -1
 	for i, branch := range t.types {

@@ -112,7 +112,7 @@ func TestUnionsKeepTheirTypeNames(t *testing.T) {
 	}
 }
 
-// TestValidationIsLimited uses a schema that refers to the same schemas in exponentially many ways.
+// TestValidationIsLimited uses a schema in which exponentially many paths of references lead to the same definition.
 func TestValidationIsLimited(t *testing.T) {
 	text := `{"$ref":"#/definitions/s0","definitions":{"s40":{"type":"string"}`
 	for i := range 40 {

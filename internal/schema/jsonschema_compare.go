@@ -78,7 +78,7 @@ func (c *jsonComparison) any(parts []*jsonNode, ok func(*jsonNode) bool) bool {
 	return slices.ContainsFunc(parts, func(part *jsonNode) bool { return c.try(func() bool { return ok(part) }) })
 }
 
-// combinations compares two schemas that are both an allOf, anyOf or oneOf.
+// combinations compares two schemas, each of which is an allOf, an anyOf or a oneOf.
 func (c *jsonComparison) combinations(o, n *jsonNode, at *path) bool {
 	if o.kind != n.kind && n.kind != "anyOf" {
 		return c.refuse("COMBINED_TYPE_CHANGED", at)
@@ -177,7 +177,8 @@ func (c *jsonComparison) enums(o, n *jsonNode, at *path) bool {
 	return c.refuse("ENUM_ARRAY_CHANGED", at)
 }
 
-// jsonLimit is a keyword that sets a numeric limit. In older drafts, some of these keywords are booleans.
+// jsonLimit is a keyword that sets a numeric limit. In older drafts of JSON Schema, some of these keywords are
+// booleans.
 type jsonLimit struct {
 	key, name   string
 	upper, flag bool
@@ -272,8 +273,8 @@ func (n *jsonNode) required() map[string]bool {
 	return all
 }
 
-// covering returns the schema for a property or an item that n does not declare. If n places no constraints on it, it
-// returns nil and true. If n allows no such property or item, it returns nil and false.
+// covering returns the schema for a property or an item that n does not declare. If n places no constraints on such a
+// property or item, covering returns nil and true. If n does not allow it at all, covering returns nil and false.
 func (c *jsonComparison) covering(n *jsonNode, name string) (schema *jsonNode, open bool) {
 	for _, p := range n.patterns {
 		if p.names == nil {

@@ -113,7 +113,8 @@ func checkMessage(m *descriptorpb.DescriptorProto, depth int) error {
 		if i := int(f.GetOneofIndex()); f.OneofIndex != nil && (i < 0 || i >= len(m.OneofDecl)) {
 			return fmt.Errorf("field %q belongs to a oneof that does not exist", f.GetName())
 		}
-		// A group is printed where it is used. Repeating it at every level would make the text grow exponentially.
+		// The printer prints a group's definition at each field that uses it. If two fields shared a group at every
+		// level of nesting, the text would grow exponentially.
 		if name := simple(f.GetTypeName()); f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP {
 			if groups[name] {
 				return fmt.Errorf("group %q is declared twice", name)

@@ -24,7 +24,7 @@ func (s *jsonSchema) encode(text []byte) ([]byte, error) {
 	return data.appendTo(nil, false), nil
 }
 
-// place is a schema within a document.
+// place is a subschema, together with the schema document that contains it.
 type place struct {
 	in     *jsonSchema
 	schema *value
@@ -427,7 +427,8 @@ func (c *validation) propertySchemas(p place, name string) (all []*value, err er
 	return all, nil
 }
 
-// checkRest checks the items or members that no other keyword has evaluated.
+// checkRest checks the items or members that no other keyword has evaluated. The key argument is unevaluatedItems or
+// unevaluatedProperties.
 func (c *validation) checkRest(p place, key string, data *value, at *path) error {
 	rest := p.schema.get(key)
 	if rest == nil {

@@ -32,8 +32,8 @@ type freeBuffer struct {
 	since time.Time
 }
 
-// take returns the smallest buffer of at least the given size, or nil. The buffer is at most four times that size, so
-// that small requests do not exhaust the request memory pool.
+// take returns the smallest buffer of at least the given size, or nil. It never returns a buffer of more than four
+// times that size, because small requests that hold large buffers could exhaust the request memory pool.
 func (f *freeBuffers) take(size int) []byte {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -69,8 +69,8 @@ func (f *freeBuffers) put(data []byte) {
 	}
 }
 
-// roundSize returns a size for a new buffer. It is up to a quarter larger than necessary, so that requests which are a
-// little larger can use the same buffer.
+// roundSize returns a size for a new buffer. It is up to a quarter larger than necessary, so that slightly larger
+// requests can reuse the buffer later.
 func roundSize(size int) int {
 	step := 1 << max(0, bits.Len(uint(size))-3)
 	return (size + step - 1) / step * step

@@ -22,7 +22,7 @@ func TestFreeBuffers(t *testing.T) {
 			{2 << 20, 0},
 			{290 << 10, 300 << 10},
 			{200 << 10, 300 << 10},
-			{70 << 10, 0}, // too small for such a large buffer
+			{70 << 10, 0}, // all free buffers are far larger than this size
 		} {
 			b := f.take(c.size)
 			if len(b) != c.want {

@@ -22,7 +22,8 @@ func (mirror) Request(frame []byte, slot Slot) error {
 
 const fuzzMaxBytes = 5000
 
-// endFrame completes any incomplete frame, and is itself invalid.
+// endFrame is long enough to complete any incomplete frame that precedes it. Its remaining bytes form an invalid frame
+// size.
 var endFrame = bytes.Repeat([]byte{0xff}, fuzzMaxBytes+8)
 
 // FuzzFrames sends arbitrary bytes in pieces of any size. The responses must be the frames that a simple parser finds

@@ -84,7 +84,7 @@ type Parts struct {
 	r       *http.Request
 	control *http.ResponseController
 	idle    time.Duration
-	size    int64     // of the current part, or a little more
+	size    int64     // bytes read of the current part; may include the start of the next part
 	large   bool      // whether the part holds a slot in Bodies.large
 	end     time.Time // the deadline for sending a large part
 }
@@ -94,7 +94,7 @@ type Parts struct {
 const maxPartRead = 32 << 10
 
 // Parts returns a reader for the body of a request. The reader returns an error if the client sends nothing for the
-// idle duration. The caller must call Next when it no longer needs a part, and also at the end.
+// idle duration. The caller must call Next when it no longer needs a part, including the last part.
 func (b *Bodies) Parts(w http.ResponseWriter, r *http.Request, idle time.Duration) *Parts {
 	return &Parts{bodies: b, r: r, control: http.NewResponseController(w), idle: idle}
 }

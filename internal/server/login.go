@@ -18,9 +18,9 @@ type LoginListener interface {
 // Login handles a client's requests until it has logged in. The server calls it from the connection's goroutine, so it
 // may block.
 type Login interface {
-	// Request returns the response to a request, with its size prefix, and reports whether the client has logged in. If
-	// it returns an error that wraps ErrNotReady, the server retries for a while. After any other error, the server
-	// sends the response, if there is one, and closes the connection.
+	// Request handles a request. It returns the response, including the response's size prefix, and reports whether the
+	// client has logged in. If it returns an error that wraps ErrNotReady, the server retries for a while. After any
+	// other error, the server sends the response, if there is one, and closes the connection.
 	Request(frame []byte) (response []byte, done bool, err error)
 	// Open starts the client's session after it has logged in.
 	Open(peer Peer) Session

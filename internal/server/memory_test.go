@@ -166,8 +166,8 @@ func TestActiveConnectionsSurviveShortMemory(t *testing.T) {
 	}
 }
 
-// TestClientsThatClaimToBeNodesAreClosed checks that a client cannot keep memory by sending a request that only nodes
-// send.
+// TestClientsThatClaimToBeNodesAreClosed checks that a client cannot hold on to memory by posing as a node, that is, by
+// sending a request that only nodes send.
 func TestClientsThatClaimToBeNodesAreClosed(t *testing.T) {
 	s, c := start(t, Config{MaxRequestBytes: 100 << 20, Memory: memory.NewPool(4 << 20)})
 	for _, m := range dialMore(t, c, 30) {

@@ -42,7 +42,7 @@ func (s *sender) init(c *conn) {
 	s.transfer.init(c.moved)
 }
 
-// write sends responses as long as some are ready at the head of the queue.
+// write sends responses until the queue is empty or the response at its head is not ready.
 func (c *conn) write() {
 	for {
 		c.mu.Lock()
@@ -189,7 +189,7 @@ func (s *sender) plainSend(p []byte) {
 	for len(p) > 0 && s.err == nil {
 		part := p
 		if s.c.raw == nil {
-			part = p[:min(len(p), tlsRecordSize)] // so that a slow client makes visible progress
+			part = p[:min(len(p), tlsRecordSize)] // so that c.moved sees progress even if the client reads slowly
 		}
 		n, err := s.c.nc.Write(part)
 		s.c.moved(n)

@@ -62,8 +62,8 @@ type Slot interface {
 	// must be called from Session.Request, where blocking delays only this connection. If it returns false, there is
 	// too little memory, and the request must be rejected.
 	Reserve(bytes int64) bool
-	// Exempt marks the connection as coming from another node. Such a connection can obtain memory until twice the
-	// limit is in use.
+	// Exempt marks the connection as coming from another node. Such a connection may exceed the memory limit: it can
+	// obtain memory until the total in use is twice the limit.
 	Exempt()
 	// Buffer returns an empty buffer in which the response can be built.
 	Buffer() []byte
@@ -108,7 +108,7 @@ type Config struct {
 type Stats struct {
 	Connections    atomic.Int64 // currently open
 	Accepted       atomic.Int64
-	Refused        atomic.Int64 // connections over a limit
+	Refused        atomic.Int64 // connections refused because a connection limit was reached
 	ProtocolErrors atomic.Int64 // connections that were closed because of invalid input, a timeout or an I/O error
 	Stalled        atomic.Int64 // connections that were closed because they held memory when it was short
 	Requests       atomic.Int64
@@ -189,8 +189,8 @@ func (s *Server) CloseConnections(listener string) {
 }
 
 // AwaitFirstResponses waits until all new connections have received a response, but no longer than timeout. A
-// connection is new if it was opened less than timeout ago. If a broker closes a connection before the first response,
-// some clients report that it probably expects TLS.
+// connection is new if it was opened less than timeout ago. The node calls it before shutting down, because if a broker
+// closes a connection before the first response, some clients wrongly report that the broker probably expects TLS.
 func (s *Server) AwaitFirstResponses(timeout time.Duration) {
 	now := time.Now()
 	for s.hasUnanswered(now.Add(-timeout)) && time.Since(now) < timeout {
@@ -235,7 +235,8 @@ func (s *Server) accept(name string, listener net.Listener) {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			// The process is probably out of file descriptors. Open connections continue, and new ones wait.
+			// The process is probably out of file descriptors. Open connections keep working, and new ones wait to be
+			// accepted.
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			if s.logLimit.allow() {
 				s.config.Logger.Warn("failed to accept a connection; retrying", "listener", name, "error", err)
@@ -352,8 +353,8 @@ func (s *Server) closeIdle(now time.Time) {
 }
 
 // protocolError logs and counts a connection that is closed because of invalid input, a timeout within a request, or a
-// failed read or write. The log is rate limited, so that clients cannot fill it. It is not an error if the client
-// closes the connection.
+// failed read or write. The log is rate limited, so that clients cannot fill it. A connection that the client closed is
+// neither logged nor counted.
 func (s *Server) protocolError(peer Peer, reason error) {
 	if errors.Is(reason, io.EOF) || errors.Is(reason, net.ErrClosed) || isReset(reason) {
 		return

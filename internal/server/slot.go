@@ -90,8 +90,8 @@ func (c *conn) skipLastSlot() {
 	}
 }
 
-// claimWriter reports whether the caller must send: a response is ready at the head of the queue, and no other
-// goroutine is sending. The caller holds mu.
+// claimWriter makes the caller responsible for sending, and returns true, if a response is ready at the head of the
+// queue and no other goroutine is sending. The caller holds mu.
 func (c *conn) claimWriter() bool {
 	if c.writing || c.head == nil || c.head.state == slotPending {
 		return false

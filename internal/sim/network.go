@@ -36,7 +36,8 @@ type route struct{ from, to string } // hosts
 // retransmit is how long a message that cannot be delivered waits before the next attempt.
 const retransmit = 20 * time.Millisecond
 
-// NewNetwork returns a network in the world w. The network calls fail if a process violates the protocol.
+// NewNetwork returns a network in the world w. If a process violates the protocol, the network reports that by calling
+// the fail function.
 func NewNetwork(w *World, fail func(format string, args ...any)) *Network {
 	return &Network{world: w, fail: fail, processes: map[peer.Address]*Process{}, cuts: map[route]bool{}}
 }
@@ -321,7 +322,7 @@ type pipe struct {
 	conn     *Conn
 	from, to *Process
 	messages []message // in transit, in order
-	free     time.Time // when the last queued message finishes leaving the sender
+	free     time.Time // when the last byte of the last queued message leaves the sender
 	waiting  bool      // an event for the next arrival is scheduled
 	deliver  func(frames [][]byte)
 }
@@ -504,7 +505,8 @@ func (p *Process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 	one := &call{c.next, request, answered}
 	c.pending = append(c.pending, one)
 	c.conn.Send(wire.AppendRequest(nil, one.correlation, "node", request))
-	// A late response breaks the connection, unless a large request or response is still being transmitted.
+	// If the response does not arrive in time, the connection breaks, unless a large request or response is still being
+	// transmitted.
 	var check func()
 	check = func() {
 		switch {

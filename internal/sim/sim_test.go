@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// run runs functions on two loops and returns the world's trace and the order in which they ran.
+// run runs functions on two loops and returns the world's trace and the order in which the functions ran.
 func run(seed uint64) (trace uint64, order string) {
 	w := New(seed)
 	a, b := w.Loop("a"), w.Loop("b")

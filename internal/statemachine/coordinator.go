@@ -54,11 +54,13 @@ type Host[R any] interface {
 	Uint64() uint64
 	// Epoch returns the leader epoch.
 	Epoch() int32
-	// After runs decide as a decision once d has passed, unless stop is called in an earlier decision.
+	// After starts a timer. Once d has passed, it calls decide with a new Decision, unless an earlier decision has
+	// called stop.
 	After(d time.Duration, decide func(*Decision[R])) (stop func())
 }
 
-// Decision collects the records of one decision, and the callbacks to run once they are committed.
+// Decision collects what a machine produces while it handles one request or timer: the records to write to the log, and
+// the callbacks to run once those records are committed.
 type Decision[R any] struct {
 	batches [][]R // completed batches
 	records []R   // the current batch
@@ -72,8 +74,8 @@ func (d *Decision[R]) Append(records ...R) { d.records = append(d.records, recor
 func (d *Decision[R]) Len() int { return len(d.records) }
 
 // EndBatch completes the current batch. Later records go into a new batch. Large decisions need this, because a log
-// limits the batch size. No other decision runs in between, but after a crash or an error, the log may contain only a
-// prefix of the batches.
+// limits the batch size. No other decision runs in between, but after a crash or an error, the log may contain only the
+// first few of the decision's batches.
 func (d *Decision[R]) EndBatch() {
 	if len(d.records) > 0 {
 		d.batches, d.records = append(d.batches, d.records), nil
@@ -133,8 +135,8 @@ func (c *Coordinator[R, M]) Resign(number int32) {
 	}
 }
 
-// Decide runs a decision on the machine for a key. If that is not possible, it calls the failed callback instead of
-// decide.
+// Decide calls decide with the machine that is responsible for a key. If that is not possible, for example because this
+// node does not lead the key's partition, it calls the "failed" callback instead.
 func (c *Coordinator[R, M]) Decide(key string, decide func(M, *Decision[R]), failed func(kafka.ErrorCode)) {
 	p := c.Partition(key)
 	if p == nil {
@@ -196,8 +198,8 @@ func newCoordinatorPartition[R any, M Coordinated[R]](o *CoordinatorOptions[R, M
 // for concurrent use.
 func (p *CoordinatorPartition[R, M]) Machine() M { return p.leadership.Machine() }
 
-// Decide runs a decision on the partition's machine. If that is not possible, it calls the failed callback instead of
-// decide.
+// Decide calls decide with the partition's machine. If that is not possible, for example because the log is still
+// loading, it calls the "failed" callback instead.
 func (p *CoordinatorPartition[R, M]) Decide(decide func(M, *Decision[R]), failed func(kafka.ErrorCode)) {
 	shard := p.leadership.Shard()
 	if shard == nil {

@@ -23,13 +23,13 @@ type Leadership[R any, M Machine[R]] struct {
 	shard    *Shard[R, M]
 }
 
-// LeadershipOptions describes a leadership.
+// LeadershipOptions configures a [Leadership].
 type LeadershipOptions[R any, M Machine[R]] struct {
 	Runtime loop.Runtime
 	Name    string
 	Epoch   int32
 	Log     Log
-	// CommitTimeout is how long a decision waits for its records to be committed before it fails. Zero means no
+	// CommitTimeout is how long a [Decision] waits for its records to be committed before it fails. Zero means no
 	// timeout.
 	CommitTimeout time.Duration
 	// New returns an empty machine and the codec for its log.
@@ -44,7 +44,7 @@ type LeadershipOptions[R any, M Machine[R]] struct {
 // reloadDelay is how long to wait before reloading a log after an error.
 const reloadDelay = time.Second
 
-// NewLeadership returns a leadership that has not started.
+// NewLeadership returns a Leadership that does nothing until Start is called.
 func NewLeadership[R any, M Machine[R]](o LeadershipOptions[R, M]) *Leadership[R, M] {
 	l := &Leadership[R, M]{o: o}
 	l.machine, l.codec = o.New()

@@ -120,8 +120,8 @@ func rejectAll(appends []*Append, err error) {
 
 // AppendAsFollower writes batches with the offsets that the leader assigned. The caller must hold the partition's
 // mutex, and must have checked the CRC of each batch. There may be gaps before and between the batches, because
-// compaction has removed records from the leader's log. If an offset or epoch decreases, AppendAsFollower writes only
-// the batches before that one, and returns an error.
+// compaction has removed records from the leader's log. If a batch's offset or leader epoch goes backward,
+// AppendAsFollower writes only the batches before the offending batch, and returns an error.
 func (l *Log) AppendAsFollower(nowMs int64, batches []record.Batch) error {
 	if err := l.usable(); err != nil {
 		return err
@@ -264,8 +264,9 @@ func (w *appender) write() error {
 	l.updateUnstable()
 	l.publish(s, w.position, w.next)
 	if f := s.file.Load(); f == nil || f.File != file {
-		// closeIdle has released the file during this write, so the file may be closed when this function returns. It
-		// must be synced before that: a sync after reopening it might not report an error from this write.
+		// closeIdle has released the file during this write, so the file may be closed when this function returns. The
+		// file must be synced before it is closed: once it has been reopened, a sync might not report an error from
+		// this write.
 		if err := file.Sync(); err != nil {
 			l.dir.health.fail(err)
 			return kafka.KafkaStorageError

@@ -36,8 +36,9 @@ func (c *compaction) isAborted(b record.Batch) bool {
 	return next < len(all) && b.BaseOffset() >= all[next].first
 }
 
-// writeMarker writes a transaction marker to the compacted segment, or drops it. The first compaction that no longer
-// needs a marker stamps it with a delete horizon. Compactions after this horizon drop it.
+// writeMarker writes a transaction marker to the compacted segment, or drops it. A marker is needed as long as the log
+// contains batches from its transaction, or its epoch still fences the producer. The first compaction that finds a
+// marker unneeded stamps it with a delete horizon, and a compaction that runs after that time drops it.
 func (c *compaction) writeMarker(file vfs.File, b record.Batch) error {
 	id := b.Producer().ID
 	needed := c.kept[id]

@@ -105,7 +105,7 @@ func runWithPowerCuts(t *testing.T, seed uint64, journal bool) []powerCut {
 	return cuts
 }
 
-// base returns the offset of the first of these records, or the end of the log if there are none. The next record has
+// base returns the offset of the first record in lines, or the end of the log if there are none. The next record has
 // the offset base + len(lines), because the offsets have no gaps.
 func (l *Log) base(lines []logRecord) int64 {
 	if len(lines) == 0 {

@@ -29,7 +29,7 @@ type DirectoryConfig struct {
 	Logger    *slog.Logger // nil disables logging
 	// OnFailed is called once if the directory fails. It runs on the directory's loop with no lock held.
 	OnFailed func(err error)
-	// Decompression limits the memory for compressed batches; nil means no limit.
+	// Decompression limits the memory for decompressing batches; nil means no limit.
 	Decompression *memory.Gate
 	// Indexes limits the memory for the indexes of sealed segments; nil means 32 MiB.
 	Indexes *memory.Pool
@@ -44,8 +44,9 @@ type StoredPartition struct {
 	TopicID kafka.TopicID
 }
 
-// Directory is one log directory (one entry in Kafka's log.dirs). It opens and deletes logs, and connects the parts
-// that serve all logs: each part is a type with its own file and its own locks.
+// Directory is one log directory (one entry in Kafka's log.dirs). It opens and deletes logs, and connects the
+// components that all logs share, such as the flusher and the journal. Each component is a type with its own source
+// file and its own locks.
 //
 // Locks are taken in this order, and any of them may be skipped:
 //
@@ -58,7 +59,7 @@ type Directory struct {
 	fs      vfs.FS
 	path    string
 	logger  *slog.Logger
-	// decompression limits the memory for compressed batches.
+	// decompression limits the memory for decompressing batches.
 	decompression *memory.Gate
 
 	identity    identity     // who owns the directory, and the lock that keeps other processes out
@@ -76,7 +77,7 @@ type Directory struct {
 	logs map[kafka.TopicPartition]*Log
 }
 
-// Decompression returns the gate that limits the memory for compressed batches; nil means no limit.
+// Decompression returns the gate that limits the memory for decompressing batches; nil means no limit.
 func (d *Directory) Decompression() *memory.Gate { return d.decompression }
 
 // OpenDirectory locks a log directory and reads its checkpoints. It creates the directory if it does not exist.
@@ -197,7 +198,7 @@ func (d *Directory) CleanStart() bool { return d.identity.cleanStart }
 func (d *Directory) Usage() (total, free int64, err error) { return d.fs.Usage(d.path) }
 
 // Full reports whether the last write ran out of space. Appends are still attempted, and Full returns false again after
-// one has succeeded.
+// an append has succeeded.
 func (d *Directory) Full() bool { return d.health.full.Load() }
 
 // Failed returns the error that took the directory offline, or nil.
@@ -309,7 +310,8 @@ func (d *Directory) DeleteLog(l *Log) error {
 }
 
 // StopRecovery interrupts the recovery of logs, which can take minutes, so that the directory can be closed quickly.
-// OpenLog then returns ErrRecoveryStopped. The files of these logs stay as they are, and the next start recovers them.
+// OpenLog then returns ErrRecoveryStopped. The files of the interrupted logs stay as they are, and the next start
+// recovers them.
 func (d *Directory) StopRecovery() { d.stopping.Store(true) }
 
 // Close flushes and closes all logs. If that succeeds, and no log still needs recovery, it writes Kafka's clean

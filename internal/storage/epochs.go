@@ -14,8 +14,9 @@ import (
 
 // epochStart is the first offset of a leader epoch (KIP-101). A log has a list of them, ascending in both fields.
 //
-// The list is stored in leader-epoch-checkpoint. After a crash the file may lack the latest epochs. Below the recovery
-// point it is complete, and recovery finds the epochs above it in the batches, which carry their epoch.
+// The list is stored in leader-epoch-checkpoint. After a crash the file may lack the latest epochs. It always has the
+// epochs that start below the recovery point. Recovery finds the later epochs by reading the batches, each of which
+// carries its epoch.
 type epochStart struct {
 	epoch int32
 	start int64
@@ -33,8 +34,8 @@ func (l *Log) setEpochs(list []epochStart) {
 	l.epochsDirty.Store(true)
 }
 
-// startEpoch records where an epoch starts. It drops the epochs that start there or later, because they hold no
-// records.
+// startEpoch records where an epoch starts. It drops any existing epochs that start at or after that offset, because
+// they hold no records.
 func (l *Log) startEpoch(epoch int32, start int64) {
 	list := l.epochList()
 	keep := len(list)
@@ -63,9 +64,10 @@ func (l *Log) EpochAt(offset int64) int32 {
 	return list[i-1].epoch
 }
 
-// EndOffsetForEpoch returns the largest known epoch that is not above epoch, and its end offset (KIP-101, KIP-279). It
-// returns -1, -1 if the log has no epochs or epoch is newer than all of them. If epoch is older than all of them, the
-// result is epoch itself, with the start of the first known one as its end.
+// EndOffsetForEpoch returns the largest known epoch that is at most the requested epoch, and its end offset (KIP-101,
+// KIP-279). It returns -1, -1 if the log has no epochs or the requested epoch is newer than all of them. If the
+// requested epoch is older than all of them, it returns the requested epoch and the start offset of the first known
+// epoch.
 func (l *Log) EndOffsetForEpoch(epoch int32) (found int32, end int64) {
 	list := l.epochList()
 	if epoch < 0 || len(list) == 0 || epoch > list[len(list)-1].epoch {
@@ -102,8 +104,8 @@ func (l *Log) truncateEpochs(end int64) {
 	}
 }
 
-// advanceEpochs adjusts the list for a new log start offset. The epoch that the offset belongs to then starts there,
-// and older ones are dropped.
+// advanceEpochs adjusts the list for a new log start offset. It drops the epochs that end before that offset, and moves
+// the start of the first remaining epoch up to the offset.
 func (l *Log) advanceEpochs(start int64) {
 	list := l.epochList()
 	first := sort.Search(len(list), func(i int) bool { return list[i].start > start }) - 1

@@ -20,7 +20,8 @@ import (
 // takes all logs that were appended to, syncs their files together, and then publishes how far each log is durable.
 //
 // If a log has little new data, the flusher writes this data to the directory's journal instead, which needs only one
-// sync for all logs. syncCosts uses measured sync times to find the size up to which that is cheaper.
+// sync for all logs. syncCosts uses measured sync times to find the amount of new data up to which the journal is
+// cheaper.
 //
 // There is no flush interval to tune. Appends that arrive during a round are covered by the next round, so a slow disk
 // gets large groups and a fast one small groups.
@@ -28,13 +29,13 @@ import (
 // One refinement is needed. Producers that keep several requests in flight send the next ones when they have received
 // their responses, and those requests arrive shortly after one another. A round that started with the first of them
 // would sync a group of one while all others wait for the round after it: two syncs where one would do. So a round may
-// linger until it has half as many appends as were in flight during the last round, but for no longer than half of the
-// last round's duration. The broker processes the other appends while the disk is busy. If appends arrive one at a
-// time, no round lingers.
+// linger (delay its start) until it has half as many appends as were in flight during the last round, but for no longer
+// than half of the last round's duration. The broker then processes the other half of the appends while the disk is
+// busy with the first half. If appends arrive one at a time, no round lingers.
 //
-// A log's durable end may only move for bytes that were written before the sync began. Each round therefore clears the
-// log's dirty mark first, then reads the log's end, and then collects the files. An append that comes later sets the
-// mark again and is covered by the next round.
+// A log's durable end may only advance over bytes that were written before the sync began. Each round therefore clears
+// the log's dirty mark first, then reads the log's end, and then collects the files. An append that comes later sets
+// the mark again and is covered by the next round.
 
 const (
 	// maxExpected is the number of waiting appends at which a round always starts immediately.
@@ -81,14 +82,15 @@ type flushGroup struct {
 // flushJob is the part of a group that concerns one log.
 type flushJob struct {
 	log         *Log
-	end         int64  // everything below it is covered
+	end         int64  // the job makes all records below this offset durable
 	generation  uint64 // of the log, to detect a truncation during the round
 	active      int64  // base offset of the active segment; the job covers all segments before it
 	size        int64  // of the part of the active segment that is covered
 	filesMade   uint64 // how many files had been created in the log's directory
 	syncEntries bool   // the directory has entries that are not synced
 
-	// For the journal: the active segment's file, and the number of bytes before size that are not durable yet.
+	// For the journal: the active segment's file, and how many bytes at the end of its covered part are not durable
+	// yet.
 	file   vfs.File
 	length int
 }
@@ -133,7 +135,7 @@ func (f *flusher) startRound() {
 	f.lingering.Store(true)
 	f.loop.After(linger, f.lingerEnd)
 	if f.waiting.Load() >= f.expected.Load() {
-		f.endLinger() // the appends came before lingering was set, so schedule did not end it
+		f.endLinger() // the appends came before f.lingering was set, so schedule did not end the wait
 	}
 }
 
@@ -220,8 +222,8 @@ func (f *flusher) sync() error {
 	return g.finishLarge(f.health, err)
 }
 
-// add adds a log to the group, unless it is closed or being truncated. If it has at most limit bytes that are not
-// durable, they go to the journal. Otherwise, its files are synced. The caller holds the log's mutex.
+// add adds a log to the group, unless it is closed or being truncated. If the log has at most limit bytes that are not
+// durable, those bytes go to the journal. Otherwise, the log's files are synced. The caller holds the log's mutex.
 func (g *flushGroup) add(l *Log, limit int) {
 	if !l.closed && !l.truncating {
 		g.addAlways(l, limit)
@@ -237,7 +239,7 @@ func (g *flushGroup) addAlways(l *Log, limit int) {
 	}
 	job.size = active.size.Load() // loaded after the end offset, so that it covers all records below that offset
 	// An append may have increased the size after the end offset was loaded. The journal entry would then have more
-	// records than its end offset indicates, so the length stays 0 in this case, and the log's own files are synced.
+	// records than its end offset indicates, so job.length stays 0 in this case, and the log's own files are synced.
 	if l.stable.base == active.base && l.stable.size >= 0 && l.nextEnd.Load() == job.end {
 		job.length = int(job.size - l.stable.size)
 	}
@@ -377,7 +379,7 @@ func (l *Log) flushed(job *flushJob, synced bool) {
 		return
 	}
 	if l.generation.Load() != job.generation {
-		l.mu.Unlock() // the log was truncated or compacted meanwhile, so the group may have covered other bytes
+		l.mu.Unlock() // the log was truncated or compacted meanwhile, so the synced bytes may be outdated
 		l.dir.Flush(l)
 		return
 	}
@@ -427,7 +429,8 @@ func (d *Directory) syncLogs(logs []*Log, groupSize int) (left []*Log, err error
 	return left, nil
 }
 
-// isSynced reports whether all records that still exist below an offset are in the log's own files on disk.
+// isSynced reports whether the log's own files have been synced up to the given offset, or up to the log's end if that
+// is lower.
 func (l *Log) isSynced(to int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,8 +8,9 @@ import (
 )
 
 // A clean shutdown leaves each log complete on disk: data, indexes and a producer snapshot. The simple approach is to
-// do that log by log. A node with thousands of partitions, most of them idle, would take minutes to stop. So logs that
-// have not changed since they were opened are skipped, and the others are synced in groups.
+// write and sync one log after another, but a node with thousands of partitions would then take minutes to stop, even
+// if most of them are idle. So the shutdown skips logs that have not changed since they were opened, and syncs the
+// others in groups of at most maxGroupSize.
 
 const maxGroupSize = 256
 

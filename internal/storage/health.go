@@ -23,10 +23,10 @@ const (
 
 // health decides what a disk error means for a log directory.
 //
-// A full disk is temporary: appends fail until there is space again. So is running out of file descriptors. A failed
-// sync or any other write error is permanent: the directory stays offline until the process restarts. Retrying would be
-// wrong, because the operating system may have dropped the pages that it could not write, and would report success for
-// the next sync.
+// A full disk is temporary: appends fail until there is space again. Running out of file descriptors is also temporary.
+// A failed sync or any other write error is permanent: the directory stays offline until the process restarts. Retrying
+// would be wrong, because the operating system may have dropped the pages that it could not write, and would report
+// success for the next sync.
 type health struct {
 	runtime  loop.Runtime
 	loop     loop.Loop
@@ -91,8 +91,8 @@ func (h *health) fail(err error) {
 	}
 }
 
-// fileUnreadable records that a file could not be read. The caller takes only the file's log offline. If several files
-// are unreadable within a minute, the disk is failing, and fileUnreadable takes the directory offline.
+// fileUnreadable records that a file could not be read. The caller takes only the log that the file belongs to offline.
+// If several files are unreadable within a minute, the disk is failing, and fileUnreadable takes the directory offline.
 func (h *health) fileUnreadable(name string, err error) {
 	now := h.runtime.Now().UnixMilli()
 	h.mu.Lock()

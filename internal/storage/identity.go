@@ -26,7 +26,7 @@ type Meta struct {
 	NodeID      kafka.NodeID
 	DirectoryID kafka.TopicID // Kafka's directory.id, a UUID
 	BootSeq     int64         // number of starts; incremented and synced before OpenDirectory returns
-	Journal     bool          // the last process that used the directory supported the journal
+	Journal     bool          // the directory was last used by a version of Gregor that has a journal
 }
 
 // identity identifies the cluster and node that a log directory belongs to, and holds the lock that keeps other
@@ -87,7 +87,8 @@ func (i *identity) loadMeta(fs vfs.FS, dir string, config DirectoryConfig, rando
 		return fmt.Errorf("it belongs to node %d, not %d", meta.NodeID, config.NodeID)
 	}
 	if exists && !meta.Journal {
-		// An older version has used the directory, so the journal may conflict with the changes that version made.
+		// An older version of Gregor, which ignores the journal, has used the directory, so the journal may conflict
+		// with the changes that version made.
 		if err := removeJournal(fs, dir, ""); err != nil {
 			return err
 		}
@@ -114,7 +115,7 @@ func refuseForeignData(fs vfs.FS, dir string) error {
 }
 
 // removeCleanShutdownFile removes the clean shutdown file, and sets cleanStart if there was one. It runs before any log
-// is loaded: a crash from here on is an unclean shutdown (KAFKA-10471).
+// is loaded, so that any later crash is recognized as an unclean shutdown (KAFKA-10471).
 func (i *identity) removeCleanShutdownFile(fs vfs.FS, dir string) error {
 	switch err := fs.Remove(path.Join(dir, cleanShutdownFile)); {
 	case err == nil:

@@ -227,7 +227,8 @@ func TestUncleanStartOnFullDisk(t *testing.T) {
 	}
 }
 
-// TestKillsDoNotGrowJournal kills the process many times before it can release the previous process's journal files.
+// TestKillsDoNotGrowJournal kills the process many times, each time before it can release the previous process's
+// journal files.
 func TestKillsDoNotGrowJournal(t *testing.T) {
 	j := newUsedJournal(t)
 	before := len(journalFiles(t, j.fs))
@@ -263,8 +264,9 @@ func TestTruncationAfterUncleanStartSurvivesPowerCut(t *testing.T) {
 	j.checkCuts()
 }
 
-// TestFailedJournalSyncTakesDirectoryOffline also covers a full disk: a file system with delayed allocation reports the
-// lack of space only when a file is synced, and may have dropped the data.
+// TestFailedJournalSyncTakesDirectoryOffline fails a journal sync with an I/O error, and with a full disk. A full disk
+// is just as serious here: a file system with delayed allocation reports the lack of space only when a file is synced,
+// and may have dropped the data.
 func TestFailedJournalSyncTakesDirectoryOffline(t *testing.T) {
 	for _, failure := range []error{syscall.EIO, vfs.ErrNoSpace} {
 		rt, disk, d, l, _ := newFaultyLog(t)

@@ -183,8 +183,9 @@ func (j *journaledLogs) crash(random *rand.Rand, at string) *journaledLogs {
 	return &next
 }
 
-// cutPower simulates a power cut before one in n disk changes, and more often before changes to the journal. The
-// process keeps running; checkCuts later checks the state that each power cut would have left.
+// cutPower simulates power cuts. Each disk change has a 1 in n chance of being preceded by a power cut, and the chance
+// is higher for changes to the journal. The process keeps running; checkCuts later checks the state that each power cut
+// would have left.
 func (j *journaledLogs) cutPower(random *rand.Rand, n int) {
 	j.fs.BeforeChange(func(c vfs.Change) {
 		if random.IntN(n) == 0 || isJournal(c.Name) && random.IntN(n) < 20 {

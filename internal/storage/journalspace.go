@@ -108,7 +108,7 @@ func (j *journal) createFile(now bool) (*journalFile, error) {
 	return f, nil
 }
 
-// discard removes a file that could not be filled. Otherwise the next start would use it.
+// discard removes a file that could not be filled, so that the journal does not use it after a restart.
 func (j *journal) discard(f *journalFile) {
 	_ = f.file.Release()
 	_ = j.directory.fs.Remove(f.file.Name())
@@ -203,8 +203,8 @@ func (j *journal) release() {
 	}
 }
 
-// close removes the journal after a clean shutdown. Otherwise it only closes the files and leaves them for the next
-// start.
+// close closes the journal files. In a clean shutdown, it also removes them. Otherwise it leaves them on disk for
+// recovery when the node restarts.
 func (j *journal) close(clean bool) error {
 	var err error
 	if _, used := j.lastFrame(); used && clean {

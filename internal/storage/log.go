@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// Log is the log of one partition. It has one writer at a time: the goroutine that holds the partition's mutex, which
-// belongs to the caller.
+// Log is the log of one partition. It has one writer at a time: the goroutine that holds the partition's mutex. That
+// mutex is not part of Log; the caller provides it.
 type Log struct {
 	dir     *Directory
 	tp      kafka.TopicPartition
@@ -43,7 +43,7 @@ type Log struct {
 
 	cleaning    sync.Mutex  // held during a compaction
 	epochsFile  sync.Mutex  // held while leader-epoch-checkpoint is written
-	epochsDirty atomic.Bool // the file is missing some epochs
+	epochsDirty atomic.Bool // leader-epoch-checkpoint is missing some epochs
 
 	mu          sync.Mutex // held while the segment list is replaced; guards the fields below
 	closed      bool
@@ -157,9 +157,9 @@ func (l *Log) Durable() int64 { return l.durable.Load() }
 // Size returns the size of all segments in bytes.
 func (l *Log) Size() int64 { return l.size.Load() }
 
-// OnDurable sets a function that the flusher calls with the new durable offset whenever it changes. No lock is held
-// during the call. The function is not called for the current durable offset, so callers should set it first and then
-// read Durable.
+// OnDurable sets a function that the flusher calls whenever the durable offset changes, with the new offset. No lock is
+// held during the call. The function is not called for the current durable offset, so callers should call OnDurable
+// first and then read Durable.
 func (l *Log) OnDurable(f func(end int64)) {
 	if f == nil {
 		l.onDurable.Store(nil)

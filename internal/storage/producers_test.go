@@ -114,8 +114,8 @@ func TestProducerSnapshotFormat(t *testing.T) {
 	}
 }
 
-// Clients can write with any number of producer ids. A log that tracks too many producers evicts the oldest. Other logs
-// and open transactions are not affected.
+// Clients can write with any number of producer ids. A log that tracks too many producers evicts its oldest producers.
+// Other logs and open transactions are not affected.
 func TestProducerMemoryIsLimited(t *testing.T) {
 	pool := memory.NewPool(1000 * producerBytes)
 	config := DirectoryConfig{ClusterID: "c", NodeID: 1, Producers: pool}

@@ -18,8 +18,8 @@ import (
 // then, most logs have been opened and synced anyway.
 const earlierDelay = 10 * time.Second
 
-// earlierJournal holds the frames that the previous process left in the journal. They are needed until the segments
-// they refer to have been synced.
+// earlierJournal holds the frames that the previous process left in the journal. These frames are needed until the
+// segments they refer to have been synced.
 type earlierJournal struct {
 	first uint64         // number of the oldest frame that recovery needs
 	files []*journalFile // the files that hold these frames
@@ -131,8 +131,8 @@ func (j *journal) readFile(name string, frames map[uint64]*journalFrame, topics 
 			_ = file.Release()
 		}
 	}()
-	// The previous process may have written frames without syncing them. New frames will declare them durable, so they
-	// must be synced first.
+	// The previous process may have written frames without syncing them. The frames that this process writes will state
+	// that those earlier frames are durable, so the file must be synced first.
 	if err := file.Sync(); err != nil {
 		return nil, err
 	}
@@ -158,7 +158,8 @@ func (j *journal) readFile(name string, frames map[uint64]*journalFrame, topics 
 
 // findChain returns the frames that recovery needs, oldest first. It starts at the newest frame and follows the links
 // backward. If a missing frame had not been synced when the newest frame was written, the newest frame was never synced
-// either, and findChain tries the next older one. Otherwise, the journal is damaged.
+// either, and findChain starts again from the next older frame. If the missing frame had been synced, the journal is
+// damaged.
 func findChain(frames map[uint64]*journalFrame) ([]*journalFrame, error) {
 	var numbers []uint64
 	for number := range frames { // any order
@@ -229,8 +230,8 @@ func collectParts(chain []*journalFrame) map[kafka.TopicPartition]*earlierLog {
 
 // replay restores a log's records from the journal by writing them to the log's segments, unless they are already
 // there. It returns the offset up to which the log must then contain valid batches. The synced argument is the recovery
-// point: the segments already contain all parts below it, so replay skips those. It does not skip parts below the log
-// start offset, because recovery reads every batch from the recovery point onward.
+// point: the segments already contain all parts below it, so replay skips those. It does not skip a part just because
+// the part is below the log start offset, because recovery reads every batch from the recovery point onward.
 func (j *journal) replay(l *Log, synced int64) (end int64, err error) {
 	earlier := j.earlierLog(l.tp)
 	if earlier == nil || earlier.id != l.id {
@@ -260,8 +261,8 @@ func (j *journal) earlierLog(tp kafka.TopicPartition) *earlierLog {
 	return j.earlier.logs[tp]
 }
 
-// logOpened discards the records that the previous process journaled for a log, now that the log is open. They must not
-// be replayed if the log is closed and reopened, because it may have changed in the meantime.
+// logOpened discards the records that the previous process journaled for a log, now that the log is open. The records
+// must not be replayed if the log is closed and reopened, because the log may have changed in the meantime.
 func (j *journal) logOpened(tp kafka.TopicPartition) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -331,7 +332,8 @@ func (j *journal) releaseEarlier() {
 		return // the directory is offline
 	}
 	if done {
-		// A new frame makes recovery ignore the earlier ones. Otherwise, a crash could undo the next truncation.
+		// Write a new frame, which makes recovery ignore the previous process's frames. Otherwise, recovery could
+		// replay those frames after a crash and restore records that have since been truncated.
 		err = j.appendNow(func() error {
 			if j.earlier != nil {
 				j.spare = append(j.spare, j.earlier.files...)

@@ -7,7 +7,7 @@ import "sync/atomic"
 // without locks. After a search, the reader checks whether the writer has overwritten the entries it used, and falls
 // back to the index if so.
 type ring struct {
-	added atomic.Int64 // batches added so far; batch n is in slot n modulo the length
+	added atomic.Int64 // batches added so far; batch n is in slots[n%len(slots)]
 	slots []ringSlot
 }
 

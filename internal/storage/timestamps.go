@@ -122,7 +122,8 @@ func (l *Log) decompression() record.Decompression {
 	return record.DecompressionFor(int(l.Options().MaxMessageBytes), l.dir.decompression)
 }
 
-// MaxTimestamp returns the first record with the largest timestamp. It ignores records with offsets at or above limit.
+// MaxTimestamp returns the record with the largest timestamp, or the first such record if there are several. It ignores
+// records with offsets at or above limit.
 func (l *Log) MaxTimestamp(limit int64) (found TimestampOffset, ok bool, err error) {
 	if err := l.usable(); err != nil {
 		return found, false, err

@@ -257,8 +257,8 @@ func TestReadCommittedMatchesModel(t *testing.T) {
 	}
 }
 
-// Compaction removes aborted records immediately. It removes a marker delete.retention.ms after the last batch of its
-// transaction is gone.
+// Compaction removes aborted records immediately. It removes a transaction's marker later: once delete.retention.ms has
+// passed since the last batch of that transaction was removed.
 func TestCompactionRemovesTransactions(t *testing.T) {
 	o := smallSegments()
 	o.Compact, o.Delete, o.DeleteRetentionMs = true, false, 1000
@@ -301,7 +301,7 @@ func TestCompactionRemovesTransactions(t *testing.T) {
 }
 
 // The aborted transaction index is written before the markers. If the disk is full, the file must not keep entries
-// for markers that are not in the log, because the next start would read them.
+// for markers that are not in the log, because the log would read those entries the next time it is opened.
 func TestFullDiskLeavesNoIndexEntriesWithoutMarkers(t *testing.T) {
 	for _, file := range []string{"*.log", "*.txnindex"} {
 		rt, disk, d, l, _ := newFaultyLog(t)

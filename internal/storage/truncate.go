@@ -46,8 +46,8 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 	if err := l.lowerRecoveryPoint(end); err != nil {
 		return l.end.Load(), err
 	}
-	// From here on, an error leaves the log partially truncated, so any error takes the directory offline, even a full
-	// disk.
+	// From here on, an error leaves the log partially truncated, so every error, even a full disk, takes the data
+	// directory offline.
 	fresh := newSegment(l.dir.fs, l.dir.indexes, l.path, old.base)
 	err = l.truncateList(list, i, fresh, end)
 	if err == nil {
@@ -139,7 +139,7 @@ func (l *Log) truncateList(list []*segment, i int, fresh *segment, end int64) er
 }
 
 // loadTruncated makes a truncated segment the active one, and restores the producer state and leader epochs as of the
-// new end. The known argument is the segment's index from before the truncation.
+// new end. known is the segment's index from before the truncation.
 func (l *Log) loadTruncated(s *segment, known *index, size, end int64) error {
 	nowMs := l.dir.runtime.Now().UnixMilli()
 	s.index.Store(known.prefix(size))

@@ -34,8 +34,8 @@ func (m *Machine) removeUnused() {
 	m.periodically(m.config.ExpirationCheck, unused, func(d *decision, id string) { d.Append(Record{id: id}) })
 }
 
-// maxPerDecision limits how many transactional ids a periodic decision changes, so that requests are not held up for
-// long.
+// maxPerDecision limits how many transactional ids a periodic check changes in one decision (one step of the state
+// machine). Requests have to wait while a decision runs, so it must be short.
 const maxPerDecision = 500
 
 // periodically calls change, once per interval, on each transactional id that the due predicate selects. The predicate
@@ -55,7 +55,7 @@ func (m *Machine) periodically(interval time.Duration, due func(t *transaction, 
 				for _, id := range some {
 					if t := m.ids[id]; t != nil && due(t, m.now()) {
 						change(d, id)
-						d.EndBatch() // a single record can fill a batch
+						d.EndBatch() // one batch per id, because a single record may be as large as a batch can be
 					}
 				}
 			})

@@ -13,8 +13,8 @@ import (
 )
 
 // TestOutcomesAreAtomicUnderFaults runs producers, some with the same transactional id, while the coordinator moves,
-// its log stalls and nodes are unreachable. All markers of a transaction must have the same outcome, which must be the
-// one reported to the client. Once the faults have stopped, no transaction may remain open.
+// its log stalls and nodes are unreachable. All markers of a transaction must have the same outcome, and that must be
+// the outcome reported to the client. Once the faults have stopped, no transaction may remain open.
 func TestOutcomesAreAtomicUnderFaults(t *testing.T) {
 	ended := 0
 	for seed := range uint64(30) {

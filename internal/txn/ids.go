@@ -10,8 +10,8 @@ import (
 type Allocate func(reply func(first int64, count int32, err error))
 
 // ProducerIDs allocates producer ids. It takes them from a block that the controller has allocated to this node, and
-// requests another block when the current one is used up. No id is used twice: when the node stops, the rest of its
-// block is lost.
+// requests another block when the current one is used up. No id is used twice: when the node stops, the unused ids in
+// its block are abandoned.
 type ProducerIDs struct {
 	allocate Allocate
 

@@ -77,7 +77,7 @@ func (m *markers) send(e *ending, partitions []kafka.TopicPartition) {
 	})
 }
 
-// route queues a marker for the leader of its partition. A partition that no longer exists needs none.
+// route queues a marker for the leader of its partition. A partition that no longer exists needs no marker.
 func (m *markers) route(one marker) {
 	if one.cancelled.Load() {
 		return
@@ -148,8 +148,8 @@ func (m *markers) answered(one marker, code kafka.ErrorCode) {
 	case kafka.InvalidProducerEpoch, kafka.TransactionCoordinatorFenced:
 		// Usually this means that another node has become the coordinator and will send the remaining markers. If not,
 		// the partition will never accept this marker, because it has seen a later producer epoch or coordinator epoch.
-		// That happens if __transaction_state has lost records, or if another client has written using the producer's
-		// id.
+		// The partition can see such an epoch if __transaction_state has lost records, or if another client has written
+		// using the producer's id.
 		one.confirm(func(err error) {
 			m.loop.Do(func() {
 				if err != nil {

@@ -1,8 +1,8 @@
 package txn
 
 // Clients can create any number of transactional ids, and the coordinator keeps all of them in memory until they
-// expire. Machine therefore charges them to the Config.Memory pool. When the pool is exhausted, the coordinator rejects
-// new ids and partitions. The sizes are estimates.
+// expire. Machine therefore charges their memory to the Config.Memory pool. When the pool is exhausted, the coordinator
+// rejects new ids and partitions. The sizes below are estimates.
 const (
 	idBytes        = 400
 	partitionBytes = 50

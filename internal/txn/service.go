@@ -40,11 +40,13 @@ func NewService(rt loop.Runtime, config Config, cluster Cluster, producers *Prod
 	})}
 }
 
-// TopicsDeleted does nothing, because a deleted partition needs no marker. Package node calls it on all coordinators.
+// TopicsDeleted does nothing, because a deleted partition needs no transaction marker. The method exists because
+// package node calls it on every kind of coordinator.
 func (s *Service) TopicsDeleted(...string) {}
 
-// decide runs a decision on the machine for a transactional id. The decision returns a function that answers the
-// request, which runs once everything decided so far is committed. If the commit fails, fail runs instead.
+// decide runs the decide callback on the state machine that owns a transactional id. The callback may write records,
+// and returns a function that answers the request. That function runs once all records written so far are committed to
+// the log. If they cannot be committed, fail runs instead.
 func (s *Service) decide(id string, decide func(*Machine, *decision) (answer func()), fail func(kafka.ErrorCode)) {
 	s.Decide(id, func(m *Machine, d *decision) {
 		answer := decide(m, d)
@@ -77,7 +79,8 @@ func (s *Service) InitProducerID(req *kmsg.InitProducerIDRequest, reply func(*km
 		fail(kafka.InvalidTransactionTimeout)
 		return
 	}
-	// A decision cannot wait for a new producer id, so each request allocates one up front, whether or not it needs it.
+	// The state machine cannot wait for a producer id to be allocated, so every request allocates an id up front, even
+	// if the id turns out not to be needed.
 	s.producers.Next(func(newID int64, err error) {
 		if err != nil {
 			fail(kafka.CoordinatorLoadInProgress)
@@ -90,8 +93,8 @@ func (s *Service) InitProducerID(req *kmsg.InitProducerIDRequest, reply func(*km
 	})
 }
 
-// AddOffsetsToTxn adds a partition of __consumer_offsets to a transaction. The offsets parameter is the partition that
-// holds the requested group. If the topic does not exist, the client has to retry.
+// AddOffsetsToTxn adds a partition of __consumer_offsets to a transaction. offsets is the partition that stores the
+// offsets of the group in the request. If __consumer_offsets does not exist yet, the client has to retry.
 func (s *Service) AddOffsetsToTxn(req *kmsg.AddOffsetsToTxnRequest, offsets kafka.TopicPartition, reply func(*kmsg.AddOffsetsToTxnResponse)) {
 	s.addWhenComplete(&addition{
 		id: req.TransactionalID, producer: kafka.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
@@ -107,8 +110,9 @@ func (s *Service) AddOffsetsToTxn(req *kmsg.AddOffsetsToTxnRequest, offsets kafk
 	})
 }
 
-// EndTxn commits or aborts a transaction. It replies once the outcome is committed. The markers are written afterward.
-// Since v5, the response contains the producer id and epoch for the next transaction (KIP-890).
+// EndTxn commits or aborts a transaction. It replies once the record with the outcome is committed in
+// __transaction_state. The markers are written afterward. Since v5, the response contains the producer id and epoch for
+// the next transaction (KIP-890).
 func (s *Service) EndTxn(req *kmsg.EndTxnRequest, reply func(*kmsg.EndTxnResponse)) {
 	answer := func(producer kafka.Producer, code kafka.ErrorCode) {
 		resp := kmsg.NewPtrEndTxnResponse()

@@ -10,10 +10,11 @@ import (
 // transaction is the state of a transactional id: its producer, and its current or last transaction. Values are
 // immutable: the methods below return the next state, or nil if there is nothing to write to the log.
 //
-// While a transaction is prepared, requests that would change the state fail with CONCURRENT_TRANSACTIONS, and clients
-// retry. All methods for these requests except end check for this before they compare producers. The client may already
-// be using its next producer id, which is not recorded as the current id until the transaction is complete, and it must
-// not be fenced for that.
+// While a transaction is prepared (its outcome is decided, but its markers are still being written), requests that
+// would change the state fail with CONCURRENT_TRANSACTIONS, and clients retry. With the exception of end, the methods
+// that handle these requests check for a prepared transaction before they compare the client's producer with the
+// current one. The order matters because the client may already be using its next producer id, which becomes the
+// current id only when the transaction is complete. Such a client must not be fenced.
 type transaction struct {
 	state      state
 	producer   kafka.Producer
@@ -23,8 +24,8 @@ type transaction struct {
 	started    int64                  // Unix ms; -1 if no transaction has begun since the last InitProducerId
 	updated    int64                  // Unix ms
 
-	// previousID is the producer id before the latest change, and nextID the one after the current transaction. nextID
-	// is -1 unless the epoch is exhausted.
+	// previousID is the producer id before the latest state transition. nextID is the producer id that the client will
+	// use after the current transaction; it is -1 unless the epoch is exhausted.
 	previousID, nextID int64
 
 	// lastEpoch is the epoch that the client used before the current one, or -1 if there is none. The coordinator uses
@@ -59,9 +60,9 @@ func (t *transaction) to(state state, now int64) *transaction {
 	return &next
 }
 
-// initProducer bumps the epoch, or switches to the producer id newID if the epoch is exhausted. The given parameter is
-// the client's previous producer, or kafka.NoProducer. If a transaction is open, initProducer aborts it, and the client
-// has to retry the request.
+// initProducer bumps the epoch, or switches to the producer id newID if the epoch is exhausted. The parameter named
+// given is the producer id and epoch that the client has used so far, or kafka.NoProducer. If a transaction is open,
+// initProducer aborts it, and the client has to retry the request.
 func (t *transaction) initProducer(given kafka.Producer, newID int64, timeout int32, now int64) (*transaction, kafka.ErrorCode) {
 	again := given != kafka.NoProducer
 	switch {
@@ -91,9 +92,9 @@ func (t *transaction) initProducer(given kafka.Producer, newID int64, timeout in
 	return next, kafka.None
 }
 
-// had reports whether an InitProducerId request contains the current producer, or the one before it. In the second
-// case, the client has not received the response to its previous request. If that response contained a new producer id,
-// the client still has the old one, whose epoch is exhausted. A new transactional id accepts any producer.
+// had reports whether the producer in an InitProducerId request is the current producer or the previous one. In the
+// second case, the client has not received the response to its previous request. If that response contained a new
+// producer id, the client still has the old id, whose epoch is exhausted. A new transactional id accepts any producer.
 func (t *transaction) had(given kafka.Producer) bool {
 	return t.producer.Epoch == -1 || given == t.producer ||
 		given.Epoch == t.lastEpoch && (given.ID == t.producer.ID || given.ID == t.previousID && exhausted(given.Epoch))
@@ -121,7 +122,7 @@ func (t *transaction) add(producer kafka.Producer, partitions []kafka.TopicParti
 	all := slices.Concat(t.partitions, partitions)
 	slices.SortFunc(all, kafka.TopicPartition.Compare)
 	all = slices.Compact(all)
-	next := t.to(ongoing, now) // even if the transaction already has all partitions; see repeat
+	next := t.to(ongoing, now) // written even if no partition is new; repeat explains why
 	next.partitions, next.version = all, version
 	if t.state != ongoing {
 		next.started = now
@@ -206,7 +207,8 @@ func (t *transaction) endAndBump(producer kafka.Producer, commit bool, newID int
 	return t.bump(commit, newID, now), kafka.None
 }
 
-// fence aborts the transaction and fences its producer. newID is a new producer id if the epoch is exhausted.
+// fence aborts the transaction and fences its producer. If the epoch is exhausted, newID must be an unused producer id;
+// otherwise it is ignored.
 func (t *transaction) fence(newID int64, now int64) *transaction { return t.bump(false, newID, now) }
 
 // bump decides the outcome of the transaction, and gives the producer its next epoch.

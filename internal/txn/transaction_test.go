@@ -28,7 +28,7 @@ func describeChange(next *transaction, code kafka.ErrorCode) string {
 }
 
 // in returns a transactional id in the given state, with its current and last epoch. Its producer id is 7, and its
-// previous one is 6. In the tests, the next new producer id is 8.
+// previous producer id is 6. In the tests, the next new producer id is 8.
 func in(state state, epoch, last int16) *transaction {
 	t := &transaction{state: state, producer: kafka.Producer{ID: 7, Epoch: epoch}, previousID: 6, nextID: -1, lastEpoch: last, timeout: 1000}
 	if state == ongoing || state.prepared() {
@@ -146,7 +146,7 @@ func TestVerifyPartition(t *testing.T) {
 }
 
 func TestEndTransactionWithoutNewEpoch(t *testing.T) {
-	for state, want := range map[state][2]string{ // for a commit and an abort
+	for state, want := range map[state][2]string{ // the results of a commit and of an abort
 		empty:          {"INVALID_TXN_STATE", "INVALID_TXN_STATE"},
 		ongoing:        {"PrepareCommit 7/3", "PrepareAbort 7/3"},
 		prepareCommit:  {"CONCURRENT_TRANSACTIONS", "CONCURRENT_TRANSACTIONS"},
@@ -176,7 +176,7 @@ func TestEndTransactionWithNewEpoch(t *testing.T) {
 		fenced, invalid, concurrent = "PRODUCER_FENCED", "INVALID_TXN_STATE", "CONCURRENT_TRANSACTIONS"
 		abort                       = "PrepareAbort 7/4 last=3"
 	)
-	for state, want := range map[state][4]string{ // current epoch: commit, abort; the epoch before it: commit, abort
+	for state, want := range map[state][4]string{ // commit, abort in the current epoch; then in the previous one
 		empty:          {invalid, abort, fenced, fenced},
 		ongoing:        {"PrepareCommit 7/4 last=3", abort, fenced, fenced},
 		prepareCommit:  {concurrent, concurrent, concurrent, concurrent},

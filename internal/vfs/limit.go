@@ -35,7 +35,7 @@ const (
 
 // OnManyFiles registers a callback that closes idle files until enough() returns true. The file system invokes it, from
 // one goroutine at a time, while the process is short of file descriptors. Files that are in use cannot be closed, so
-// callers must limit their number: OnManyFiles returns how many may be in use at once. Only the operating system's file
+// callers must limit how many files they use at once. OnManyFiles returns that limit. Only the operating system's file
 // system has such a limit.
 func OnManyFiles(fs FS, closeIdle func(enough func() bool)) (inUse int) {
 	o, ok := fs.(*osFS)
@@ -46,8 +46,8 @@ func OnManyFiles(fs FS, closeIdle func(enough func() bool)) (inUse int) {
 	return int(max(o.files.total/4, 1))
 }
 
-// CountConnections tells the file system that the process has opened n connections, or closed -n if n is negative. The
-// more descriptors connections use, the fewer are left for files.
+// CountConnections tells the file system that the process has opened n connections. A negative n counts closed
+// connections. The more descriptors connections use, the fewer are left for files.
 func CountConnections(fs FS, n int64) {
 	if o, ok := fs.(*osFS); ok {
 		o.files.opened(n)

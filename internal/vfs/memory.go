@@ -47,7 +47,8 @@ type node struct {
 	stable  []byte
 	pending []fileChange
 
-	// For a directory: likewise for its entries. The maps are nil for a file.
+	// For a directory: the current entries, the durable entries, and the changes since the last sync. The maps are nil
+	// for a file.
 	entries       map[string]*node
 	stableEntries map[string]*node
 	pendingNames  []entryChange
@@ -334,8 +335,8 @@ func (l *memoryLock) Close() error {
 	return nil
 }
 
-// Usage reports a small, empty disk, so that a log directory's journal stays small in tests. Memory never runs out
-// of space. Use Faulty to simulate a full disk.
+// Usage reports a small, empty disk. A log directory sizes its journal according to the disk's capacity, so this keeps
+// the journal small in tests. Memory never runs out of space. Use Faulty to simulate a full disk.
 func (m *Memory) Usage(string) (total, free int64, err error) { return 128 << 20, 128 << 20, nil }
 
 func (m *Memory) handle(name string, n *node) *memoryFile {

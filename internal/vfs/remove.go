@@ -11,7 +11,7 @@ import (
 // Removing a large file is slow, because the file system has to return its blocks to the disk, and many virtual disks
 // do nothing else in the meantime. On ext4 mounted with -o discard, each gigabyte was measured to block syncs of all
 // other files for 0.3 to 0.6 s. A large file is therefore unlinked but kept open. A goroutine then frees these files
-// one at a time, piece by piece, pausing after each piece for much longer than it took to free.
+// one at a time, piece by piece, pausing after each piece for much longer than it took to free that piece.
 const (
 	largeFile = 16 << 20
 	// After each piece, the goroutine pauses for removePause times as long as freeing the piece took, but at most
@@ -19,8 +19,8 @@ const (
 	removePause    = 50
 	maxRemovePause = 10 * time.Second
 	// While the file is open through another descriptor, a reader may still need its contents. Instead of truncating
-	// it, the goroutine checks again every readerCheck, up to maxReaderChecks times. After that it closes the file, and
-	// the space is freed all at once when the last reader closes it.
+	// such a file, the goroutine checks again every readerCheck, up to maxReaderChecks times. After that it closes the
+	// file, and the space is freed all at once when the last reader closes it.
 	readerCheck     = 100 * time.Millisecond
 	maxReaderChecks = 10
 	// Removed files that are still open may add up to at most 1/removedShare of the free space. Beyond that, the
@@ -74,7 +74,7 @@ func (r *removals) without(name string, remove func() error) error {
 }
 
 // spaceFor reports whether there is enough free disk space, and enough spare file descriptors, to keep the removed
-// files open for a while. The first argument is the size of an additional file about to be removed, or 0.
+// files open for a while. The more argument is the size of an additional file about to be removed, or 0.
 func (r *removals) spaceFor(more int64, dir string) bool {
 	_, free, err := usage(dir)
 	for errors.Is(err, os.ErrNotExist) && dir != filepath.Dir(dir) { // the directory may have been removed, too
@@ -86,7 +86,7 @@ func (r *removals) spaceFor(more int64, dir string) bool {
 	return err == nil && r.bytes+more <= free/removedShare && int64(len(r.files)) < r.open.spare()/2
 }
 
-// close frees and closes all files. dir is any directory on the file system that contains them.
+// close frees and closes all files in r.files. dir is any directory on the file system that contains them.
 func (r *removals) close(dir string) {
 	for {
 		r.mu.Lock()

@@ -37,7 +37,7 @@ func TestRemovalKeepsQueuedPages(t *testing.T) {
 	}
 	defer receiver.Close()
 
-	from := min(freedPiece, largeFile) / 2 // so that a piece boundary falls within the queued pages
+	from := min(freedPiece, largeFile) / 2 // the queued pages must span two of the pieces in which a file is freed
 	sent := sendQueued(t, sender.(*net.TCPConn), name, from)
 	if err := fs.Remove(name); err != nil {
 		t.Fatal(err)

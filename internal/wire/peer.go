@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Requests between the nodes of a cluster. ApiVersions does not list them, and Kafka does not use their keys. They use
-// the flexible headers (request v2, response v1). Each has a single version: a later release may only append fields,
-// which older nodes ignore, and must accept messages without these fields.
+// API keys of the requests between the nodes of a cluster. ApiVersions does not list these keys, and Kafka does not use
+// them. The requests use the flexible headers (request v2, response v1), and each has a single version. A later release
+// may only append fields, which older nodes ignore. That release must also accept messages without the new fields.
 const (
 	KeyProgress = 10_000 + iota
 	KeyRaft

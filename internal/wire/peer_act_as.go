@@ -3,8 +3,8 @@ package wire
 import "github.com/twmb/franz-go/pkg/kmsg"
 
 // ActAsRequest makes the receiver treat all later requests on the connection as coming from a given client, with that
-// client's permissions. The sender is serving the client directly, for example over HTTP, and has determined its
-// principal.
+// client's permissions. The sender is serving the client directly, for example over HTTP, and has determined the
+// client's principal.
 type ActAsRequest struct {
 	peerMessage
 	Principal  string

@@ -15,7 +15,8 @@ type JoinClusterRequest struct {
 	Node    int32  // the requested node id, or -1 for any free one
 	RaftID  uint64 // id in the metadata quorum, chosen by the node; it does not change between attempts
 	Relayed bool   // another node forwarded the request to the active controller
-	// Directory is the id of the node's log directory, if the node has one but has lost its metadata; otherwise zero.
+	// Directory is the id of the node's log directory, if the node still has that directory but has lost its metadata.
+	// Otherwise, it is zero.
 	Directory [16]byte
 	// CertificateRequest is the PKCS #10 certificate signing request, if the node joins with an invitation (see
 	// docs/security.md).
@@ -118,8 +119,9 @@ type ForwardRequest struct {
 	// Token identifies the request. It is the same for all attempts, so that the controller does not apply a change
 	// twice. Zero means no token.
 	Token [16]byte
-	// Principal is the client that the active controller authorizes, such as "User:alice". It is empty if the request
-	// comes from the forwarding node itself, or if that node runs an older version, which does not check permissions.
+	// Principal identifies the client whose permissions the active controller checks, such as "User:alice". It is empty
+	// if the request comes from the forwarding node itself, or if that node runs an older version, which does not check
+	// permissions.
 	Principal string
 }
 

@@ -63,7 +63,8 @@ func TestPeerMessagesRoundTrip(t *testing.T) {
 }
 
 func TestTruncatedPeerMessagesAreRejected(t *testing.T) {
-	// The numbers of trailing bytes that older releases omit.
+	// Older releases omit the last fields of some requests, so those requests remain valid if exactly this many bytes
+	// are cut off.
 	appended := map[int16][]int{KeyForward: {len("User:alice") + 1}, KeyJoinCluster: {1, 1 + len("request") + 1}, KeyRegistry: {4 + len("Accept") + 1 + len("text/html") + 1}}
 	for _, pair := range peerMessages {
 		whole := pair.request.AppendTo(nil)

@@ -115,8 +115,8 @@ func TestKeyValueMatchesMemory(t *testing.T) {
 	}
 }
 
-// After the database is reopened, uncommitted changes to rows and to values from Number are gone, and the offset is
-// that of the last commit.
+// After the database is reopened, it is in the state of the last commit. This applies to its rows, its changelog
+// offset, and the integers that a store keeps with database.Number, such as a sequence number.
 func TestReopenReturnsToLastCommit(t *testing.T) {
 	t.Parallel()
 	o := newTestDatabase(t)

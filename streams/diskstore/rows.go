@@ -13,7 +13,7 @@ import (
 type table struct {
 	disk          *database
 	prefix        []byte
-	dirty         btree.Map[string, []byte] // uncommitted rows; nil is a deletion
+	dirty         btree.Map[string, []byte] // uncommitted rows; a nil value marks a deleted row
 	recent        btree.Map[string, []byte] // most recently written rows, kept to speed up reads
 	deletedRanges [][2][]byte               // ranges to delete before the dirty rows are written
 	key           []byte                    // buffer for fullKey
@@ -196,7 +196,8 @@ func (w *iterator) seekLast() bool {
 	return w.dirty.Key() == string(w.to) || w.dirty.Prev()
 }
 
-// settle sets the current row to that of w.db or w.dirty, whichever comes first. It skips deleted rows.
+// settle sets w.key and w.value to the row at w.db or the row at w.dirty, whichever comes first in iteration order. It
+// skips deleted rows.
 func (w *iterator) settle() {
 	for {
 		dirty := w.inDirty && (w.to == nil || w.dirty.Key() <= string(w.to)) && w.dirty.Key() >= string(w.from)

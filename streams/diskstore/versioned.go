@@ -66,11 +66,12 @@ func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
 	return true, latest
 }
 
-// trim deletes the versions of a key that are no longer valid at any time in the history. It also deletes a tombstone
-// that is older than the history and has no later version.
+// trim deletes the versions of a key that were superseded at or before the start of the history, which is the period
+// for which the store retains old versions. It also deletes a tombstone that was written before that start and has no
+// later version.
 func (v *versioned) trim(key []byte) {
-	// Collect the versions that were written at or before the start of the history, or just the first version if there
-	// are none. The last one collected is kept, because it is still valid within the history.
+	// Collect the versions that were written at or before the start of the history, or just the oldest version if none
+	// was written that early. The last one collected is kept, because it is still valid within the history.
 	var before []store.Version
 	more := false
 	v.walk(key, math.MinInt64, math.MaxInt64, false, func(version store.Version) bool {

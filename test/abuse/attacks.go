@@ -139,7 +139,8 @@ func unknownPartitions(ctx context.Context, t *target) error {
 	return repeat(t, ctx, 10, request)
 }
 
-// bomb returns a batch with one record whose value consists of size zero bytes, so that it compresses well.
+// bomb returns a batch with one record whose value has the given size. The value is all zeros, so that it compresses
+// well.
 func bomb(codec record.Codec, size int) []byte {
 	options := record.DefaultBatchOptions()
 	options.Codec = codec

@@ -104,8 +104,8 @@ func (r *result) outcome() string {
 	return "FAILED: " + r.harm[0]
 }
 
-// maxAttempts is how many times an attack may run if the disk stalls. An attack that itself slows down the disk fails
-// every attempt.
+// maxAttempts is how many times an attack may run if the disk stalls. Retries cannot hide an attack that itself slows
+// down the disk, because it fails every attempt.
 const maxAttempts = 3
 
 // recovery is how long the client's latency may take to return to normal after an attack.
@@ -135,7 +135,7 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 	}
 	defer d.close()
 	r := new(result)
-	time.Sleep(time.Second) // until the client's connections and the node's caches are warm
+	time.Sleep(time.Second) // let the client's connections and the node's caches warm up
 	r.before = c.measure(ctx, 3*time.Second)
 	d.slowestSync() // forget earlier syncs
 

@@ -161,7 +161,8 @@ func (c *checker) checkPolls() {
 	}
 }
 
-// checkUnseen checks that each consumer without a group, and the members of each group together, have read all records.
+// checkUnseen checks that each consumer without a group has read all records, and that the members of each group have
+// read all records between them.
 func (c *checker) checkUnseen() {
 	seen := map[string]map[position]bool{}
 	for _, consumer := range c.Consumers {

@@ -38,7 +38,7 @@ type node struct {
 	command *exec.Cmd
 	exited  chan struct{} // closed when the process has exited
 	paused  bool
-	// expected reports whether the process may exit. The cluster's lock guards the value.
+	// expected is true once the test expects the process to exit. The cluster's lock guards the value.
 	expected *bool
 }
 

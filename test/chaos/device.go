@@ -13,9 +13,9 @@ const sectorSize = 4096
 
 var errIO = errors.New("input/output error")
 
-// device is a block device with a volatile write cache. A power cut may lose each sector that was written but not
-// flushed, independently of the others. It can therefore tear a large write, or keep a later write and lose an earlier
-// one.
+// device is a block device with a volatile write cache. In a power cut, each sector that was written but not flushed is
+// either kept or lost, independently of the other sectors. A power cut can therefore tear a large write, or keep a
+// later write and lose an earlier one.
 type device struct {
 	store interface {
 		io.ReaderAt

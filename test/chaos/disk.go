@@ -2,8 +2,8 @@ package main
 
 import "math/rand/v2"
 
-// disks provides one file system per node. The file systems have a limited size, so they can fill up. All other faults
-// need a simulated device underneath the file system.
+// disks provides one file system per node. The file systems have a limited size, so they can fill up. All faults other
+// than a full disk need a simulated device underneath the file system.
 type disks interface {
 	// dir returns where a node's disk is mounted.
 	dir(node int) string

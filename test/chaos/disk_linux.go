@@ -41,8 +41,8 @@ func enterMountNamespace() error {
 
 // newDisks creates a disk for each node under dir. If kind is "device", each disk is an ext4 file system on a
 // fault-injecting device. If it is "tmpfs", each is an in-memory file system whose only fault is running out of space.
-// If it is "dir", newDisks returns nil. "auto" uses the first kind that works, and also returns an error that explains
-// why if that kind is not "device".
+// If it is "dir", newDisks returns nil. "auto" uses the first of these kinds that works. If "device" does not work,
+// newDisks also returns an error that explains why, even if another kind does work.
 func newDisks(kind, dir string, nodes int) (disks, error) {
 	switch kind {
 	case "device":
@@ -92,7 +92,8 @@ func (d *tmpfsDisks) flipBits(int, *rand.Rand, []string) error { return errors.E
 func (d *tmpfsDisks) String() string                           { return "a 2 GiB tmpfs per node" }
 func (d *tmpfsDisks) filler(node int) string                   { return filepath.Join(d.dirs[node], "filler") }
 
-// free removes the filler. The removal must be durable: otherwise a later power cut could fill the disk again, for good.
+// free removes the file that fill created. The removal must be durable: otherwise a later power cut could bring the
+// file back, and the disk would stay full for the rest of the run.
 func (d *tmpfsDisks) free(node int) error {
 	if err := os.Remove(d.filler(node)); err != nil {
 		return err

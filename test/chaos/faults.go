@@ -160,7 +160,7 @@ func (i *injector) injectKind(ctx context.Context, kind string) error {
 }
 
 // rollingRestart restarts the nodes one at a time, as in an upgrade. After each restart, it waits until all replicas
-// are in sync. It gives up if that takes too long because of another fault.
+// are in sync. If that takes too long because of another fault, it skips the remaining nodes.
 func (i *injector) rollingRestart(ctx context.Context) error {
 	for _, n := range i.cluster.nodes {
 		start := i.now()

@@ -44,7 +44,7 @@ func (i *injector) fillDisk(ctx context.Context, n *node) error {
 	return i.cluster.disks.free(n.id)
 }
 
-// slowDisk delays each flush of a disk. One time in three, it adds a process fault.
+// slowDisk delays each flush of a disk. One time in three, it also injects a process fault while the disk is slow.
 func (i *injector) slowDisk(ctx context.Context, n *node) error {
 	delay := time.Duration(10+i.rand.IntN(1990)) * time.Millisecond
 	i.logf("delay each disk flush on node %d by %v", n.id, delay)

@@ -65,8 +65,8 @@ func newNamespaces(nodes int, random *rand.Rand) (*namespaces, error) {
 }
 
 // run runs f on a thread in a namespace, and then moves the thread back to the original namespace. The thread must not
-// exit, because the kernel would kill the nodes that it has started; see childAttributes. If the thread cannot move
-// back, it stays locked, so that no other goroutine runs in the wrong namespace.
+// exit, because the kernel would then kill the nodes that the thread has started; see childAttributes. If the thread
+// cannot move back, it stays locked, so that no other goroutine runs in the wrong namespace.
 func (n *namespaces) run(namespace *os.File, f func() error) (err error) {
 	runtime.LockOSThread()
 	if err := unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNET); err != nil {
@@ -163,7 +163,7 @@ func (n *namespaces) startClient(command *exec.Cmd) error {
 }
 
 // dial creates a socket in the clients' namespace, and the socket remains in that namespace. This works only for IP
-// addresses, because a DNS lookup would use other goroutines and threads.
+// addresses, because a DNS lookup would run on other threads, which are not in the namespace.
 func (n *namespaces) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	err = n.run(n.all[len(n.all)-1], func() (err error) {
 		conn, err = (&net.Dialer{}).DialContext(ctx, network, address)

@@ -61,9 +61,9 @@ func (w *workload) transactionOptions(id string) []kgo.Opt {
 	}
 }
 
-// writeTransactions runs transactions with one client, until ctx is done or a transaction's outcome is unknown. The
-// next client uses the same transactional id, so the coordinator first completes that transaction. n is the number of
-// the first transaction.
+// writeTransactions runs transactions with one client, until ctx is done or a transaction's outcome is unknown. In the
+// second case, the caller starts a new client with the same transactional id, which makes the coordinator complete that
+// transaction first. n is the number of the first transaction.
 func (w *workload) writeTransactions(ctx context.Context, writer int32, n int64, random *rand.Rand) error {
 	client, err := w.newClient(fmt.Sprint("writer-", writer), w.transactionOptions(fmt.Sprint("writer-", writer))...)
 	if err != nil {
@@ -154,8 +154,8 @@ func (w *workload) readTransactions(ctx context.Context) error {
 	return nil
 }
 
-// readCommittedRecords waits until all transactions have ended, and the copiers and the live reader have processed all
-// committed records. It reads the records and their copies into the history.
+// readCommittedRecords waits until all transactions have ended, and the copiers and the consumer in readTransactions
+// have processed all committed records. It reads the records and their copies into the history.
 func (w *workload) readCommittedRecords(ctx context.Context) error {
 	for ctx.Err() == nil {
 		records, ended, err := w.readTopic(ctx, transactionTopic)

@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// testConsumerGroups sends random sequences of requests to consumer groups (KIP-848) in both systems, and reports the
-// first difference in each sequence. Some members use the classic protocol.
+// testConsumerGroups sends random sequences of requests to consumer groups (KIP-848) in both Gregor and Kafka, and
+// reports the first difference in each sequence. Some members use the classic protocol.
 //
 // Kafka assigns partitions in hash map order, so chance decides which partitions a member gets, and sometimes which
 // member has to wait for another to revoke a partition. The test therefore reports only differences in error codes and

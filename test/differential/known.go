@@ -10,12 +10,13 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// known lists the deliberate differences. pattern matches their signatures, which look like this:
+// known lists the deliberate differences between Gregor and Kafka. pattern matches the signature of a difference, a
+// one-line summary that looks like this:
 //
 //	API field: Kafka's value -> Gregor's value
 //
-// reason explains the difference. docs/protocol.md lists the reasons without the signatures, so each reason must also say
-// what differs.
+// reason explains the difference. docs/protocol.md lists the reasons without the signatures, so each reason must also
+// say what differs.
 var known = []struct {
 	pattern *regexp.Regexp
 	reason  string

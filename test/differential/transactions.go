@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// testTransactions sends random sequences of requests to the transaction coordinators of both systems, and reports the
-// first difference in each sequence. Each sequence has its own transactional id. After each request, the test also
+// testTransactions sends random sequences of requests to the transaction coordinators of Gregor and Kafka, and reports
+// the first difference in each sequence. Each sequence has its own transactional id. After each request, the test also
 // compares the state of the transaction. If the coordinator is committing or aborting it, the test first waits until
 // that is complete.
 func (r *runner) testTransactions() (found int, err error) {
@@ -111,8 +111,8 @@ func (c *txnClient) producer(back int, change int16) kafka.Producer {
 	return p
 }
 
-// received describes a producer in a response. The two systems assign different ids, so it replaces the id with the
-// number of ids that appeared before it.
+// received formats a producer id and epoch from a response. The two systems assign different ids, so received numbers
+// the ids in order of first appearance, and prints that number instead of the id.
 func (c *txnClient) received(id int64, epoch int16) string {
 	for i, known := range c.ids {
 		if known == id {

@@ -52,8 +52,8 @@ func runSeed(seed uint64, o simulation.Options) simulation.Result {
 	return simulation.Run(seed, o)
 }
 
-// repeatedSeeds is how many seeds run a second time. Nondeterminism shows up in almost any seed, so the time for more
-// repeats is better spent on new seeds.
+// repeatedSeeds is how many seeds run a second time, to check for determinism. Nondeterminism shows up in almost any
+// seed, so trying new seeds is a better use of time than repeating more of them.
 const repeatedSeeds = 100
 
 // run runs n seeds and returns the exit code.

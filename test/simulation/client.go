@@ -79,7 +79,7 @@ func (c *client) send(to *conn, request kmsg.Request, version int16) (correlatio
 	return c.correlation
 }
 
-// received handles a response. It must belong to the oldest pending request.
+// received handles a response. The response must belong to the oldest pending request.
 func (c *client) received(from *conn, frame []byte) {
 	c.sim.expect(len(frame) >= 8 && int(binary.BigEndian.Uint32(frame)) == len(frame)-4,
 		"%s: a response of %d bytes has the wrong size prefix", c.name, len(frame))

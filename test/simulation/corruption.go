@@ -11,10 +11,10 @@ import (
 // corrupt kills the node of a random host and flips bits in its files. It then runs the node with these files for a few
 // seconds, and replaces the disk with an empty one.
 //
-// The node may notice the flipped bits when it opens a file, when it reads the file for a client, when a follower
-// rejects a batch, or never. It may also refuse to start. But no client may receive a record that differs from the
-// acknowledged one. No other fault occurs in the meantime, because the cluster may lose records when two of three disks
-// fail.
+// The node may notice the flipped bits when it opens a file, when it reads the file for a client, or when a follower
+// rejects a batch. It may never notice them at all. It may also refuse to start. In any case, no client may receive a
+// record that differs from the acknowledged one. No other fault occurs in the meantime, because the cluster may lose
+// records when two of three disks fail.
 func (i *injector) corrupt() {
 	if i.sim.replacing == nil && i.sim.corrupted == nil && !i.sim.healing {
 		i.sim.corrupted = i.randomHost()

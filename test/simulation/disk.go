@@ -180,7 +180,7 @@ func (fs *processFS) SyncDirs(names []string) error {
 	return nil
 }
 
-// SyncFiles syncs all files together, which takes only as long as a single sync.
+// SyncFiles syncs all files together, so they take only as much simulated time as a single sync.
 func (fs *processFS) SyncFiles(files []vfs.File) error {
 	for _, f := range files {
 		if err := fs.beforeChange("sync", f.Name()); err != nil {

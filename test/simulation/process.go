@@ -19,8 +19,8 @@ import (
 
 // process runs a node. It is the node's loop.Runtime and its network to other nodes.
 //
-// A node does not notice that its process has ended. Its functions may still be on the stack at that moment, so the
-// disk and the loops of a dead process must do nothing.
+// A node does not notice that its simulated process has ended. The node's functions may still be on the stack at that
+// moment, and they keep running, so the disk and the loops of a dead process must ignore all calls.
 type process struct {
 	*sim.Process
 	sim          *simulation
@@ -148,7 +148,8 @@ func (p *process) resume() {
 	}
 }
 
-// Call sends a request to another node. A planted bug may change it.
+// Call sends a request to another node. If the run has a deliberately planted bug (Options.Mutant), that bug may change
+// the request.
 func (p *process) Call(to peer.Address, class peer.Class, request kmsg.Request, answered func(kmsg.Response, error)) {
 	if m := p.sim.options.Mutant; m != nil && m.NodeRequest != nil {
 		m.NodeRequest(request)

@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// producer writes records whose values identify them. An idempotent producer resends a batch until it is
+// producer writes records, each of which has a unique value. An idempotent producer resends a batch until it is
 // acknowledged. Any other producer sends each batch once.
 type producer struct {
 	*client
@@ -255,8 +255,8 @@ func (p *producer) handleError(b *batch, code kafka.ErrorCode) {
 		q.unacked, q.abandoned = nil, true
 		return
 	}
-	// For the oldest unacknowledged batch, this error is always wrong. It is fatal for a producer, so even a former
-	// leader that lacks the latest records must not return it.
+	// A broker is always wrong to return this error for the oldest unacknowledged batch. The error is fatal for a
+	// producer, so even a former leader that lacks the latest records must not return it.
 	if b == q.unacked[0] {
 		p.sim.logPartition(q.TopicPartition)
 		p.sim.expect(false,

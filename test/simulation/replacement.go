@@ -53,10 +53,10 @@ func (s *simulation) allVotersRegistered() bool {
 	return false
 }
 
-// dispensable reports whether the cluster works without a host and will never need its data. That is the case when
-// all other nodes serve clients, one of them is the active controller, every partition has a leader, and the
-// controller cannot elect the host as the leader of any partition. The controller must also have fenced the host.
-// Otherwise, it could still place replicas of new topics there.
+// dispensable reports whether the cluster works without the given host and will never need that host's data. That is
+// the case when all other nodes serve clients, one of them is the active controller, every partition has a leader, and
+// the controller cannot elect the host as the leader of any partition. The controller must also have fenced the host.
+// Otherwise, the controller could still place replicas of new topics on the host.
 func (s *simulation) dispensable(down *host) bool {
 	id, dispensable, hasController := kafka.NodeID(down.number), true, false
 	for _, h := range s.hosts {

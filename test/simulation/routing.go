@@ -31,8 +31,8 @@ func (s *simulation) anyImage() *metadata.Image {
 	return nil
 }
 
-// leader returns the host of a partition's leader according to a random node. Sometimes it returns the wrong host on
-// purpose.
+// leader returns the host that leads a partition, according to the metadata of a random node. Sometimes it returns the
+// wrong host on purpose.
 func (s *simulation) leader(tp kafka.TopicPartition) *host {
 	if len(s.hosts) == 1 || s.rand.IntN(50) == 0 {
 		return s.anyHost()
@@ -45,7 +45,7 @@ func (s *simulation) leader(tp kafka.TopicPartition) *host {
 	return s.anyHost()
 }
 
-// coordinator returns the host of a group's coordinator according to a random node.
+// coordinator returns the host that coordinates a group, according to the metadata of a random node.
 func (s *simulation) coordinator(group string) *host {
 	h := s.anyHost()
 	if !h.serves() {

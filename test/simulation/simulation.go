@@ -30,7 +30,7 @@ type Options struct {
 	Nodes int
 	// Faults limits the number of faults. A negative value sets no limit.
 	Faults int
-	// Mutant is a bug to plant, or nil.
+	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
 	// Log receives the run's log, line by line. It may be nil.
 	Log func(line string)
@@ -70,8 +70,8 @@ type simulation struct {
 	faults        map[string]int              // by kind
 	delayed       map[[2]string]time.Duration // extra latency from one host name to another
 	healing       bool                        // the last fault has ended: no new faults, and no new work for the clients
-	replacing     *host                       // stays down until the injector starts it; nil for none
-	corrupted     *host                       // bit flip target or nil; no other faults until its disk is replaced
+	replacing     *host                       // host being replaced, or nil; it stays down until the injector starts it
+	corrupted     *host                       // host to corrupt, or nil; no other faults until its disk is replaced
 	noManualMoves bool                        // only the controller reassigns partitions
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ExpectRows reads a table's change records in Debezium's format. Column n must contain the numbers 0 to count-1, in
-// order.
+// ExpectRows reads a table's change records in Debezium's format. The column named "n" must contain the numbers 0 to
+// count-1, in order.
 func ExpectRows(t testing.TB, broker, topic string, count int) {
 	t.Helper()
 	next := 0
@@ -113,8 +113,8 @@ func Recorded(t testing.TB, file string, varying ...string) map[string][]Written
 }
 
 // ExpectRecords reads the topics that match a regular expression, and compares their records with want, which is keyed
-// by topic. The copied argument is the number of snapshot records, which come first. Once it has read them,
-// ExpectRecords calls change, which must modify the database to produce the remaining records. The fields listed in
+// by topic. copied is the number of snapshot records, which come first. Once ExpectRecords has read them,
+// it calls change, which must modify the database to produce the remaining records. The fields listed in
 // varying are not compared.
 func ExpectRecords(t testing.TB, broker, topics string, want map[string][]Written, copied int, change func(), varying ...string) {
 	t.Helper()

@@ -27,8 +27,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// Eventually waits until done returns true. It fails the test after two minutes. The timeout is that long because a
-// group waits 45 seconds for a killed worker.
+// Eventually waits until done returns true. It fails the test after two minutes. The timeout is that long because the
+// workers' group takes 45 seconds to notice that a worker was killed.
 func Eventually(t testing.TB, done func() bool, problem string) {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(50 * time.Millisecond) {
@@ -38,8 +38,8 @@ func Eventually(t testing.TB, done func() bool, problem string) {
 	}
 }
 
-// StartWorker starts a worker, and returns the address of its REST API. Its default key and value converter is
-// JsonConverter.
+// StartWorker starts a worker, and returns the address of its REST API. The worker's default converter for keys and
+// values is JsonConverter.
 func StartWorker(t testing.TB, broker string, plugins ...*connect.Plugin) (url string, stop func()) {
 	t.Helper()
 	return StartWorkerWith(t, broker, func(o *worker.Options) { o.Plugins = plugins })
@@ -202,7 +202,8 @@ func (p *Postgres) Start() {
 	}, "the database did not start")
 }
 
-// Query runs statements together, and returns the rows of the last one. Columns are separated by "|".
+// Query sends one or more statements in a single query, and returns the rows of the last one. Columns are separated by
+// "|".
 func (p *Postgres) Query(sql string) ([]string, error) {
 	conn, err := pgconn.Connect(context.Background(), fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable&connect_timeout=5", p.Port))
 	if err != nil {
@@ -309,8 +310,8 @@ func (m *MariaDB) Run(sql string) {
 	}
 }
 
-// StartS3 starts SeaweedFS, which is an S3-compatible store, and returns its port. The store accepts the given access key with
-// its secret, and has no buckets yet.
+// StartS3 starts SeaweedFS, which is an S3-compatible store, and returns its port. The store accepts the given access
+// key and secret, and has no buckets yet.
 func StartS3(t testing.TB, key, secret string) (port int) {
 	t.Helper()
 	if _, err := exec.LookPath("weed"); err != nil {

@@ -13,7 +13,7 @@ import (
 // Redis is a Redis server.
 type Redis struct{ server }
 
-// StartRedis starts a server without a password. It keeps its data when it is killed.
+// StartRedis starts a server without a password. The server keeps its data when it is killed.
 func StartRedis(t testing.TB) *Redis {
 	t.Helper()
 	if _, err := exec.LookPath("redis-server"); err != nil {

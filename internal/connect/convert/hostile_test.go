@@ -20,7 +20,8 @@ func repeated(n int, text, separator string) string {
 	return strings.Join(all, separator)
 }
 
-// TestHostileRecords reads records with attacker-chosen schemas. They must neither exhaust memory nor crash the worker.
+// TestHostileRecords reads records with attacker-chosen schemas. Reading them must neither exhaust memory nor crash the
+// worker.
 func TestHostileRecords(t *testing.T) {
 	url := startRegistry(t)
 	doubled := `{"type":"record","name":"R0","fields":[{"name":"a","type":"int"}]}`

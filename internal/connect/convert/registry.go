@@ -30,13 +30,13 @@ type registered struct {
 	key       bool
 	strategy  schema.Strategy
 	register  bool // new schemas are registered
-	latest    bool // the latest version of the subject describes all values
+	latest    bool // all values are written with the subject's latest schema
 	normalize bool
 
 	topics  map[string]*topicConverter
 	parsed  map[string]*schema.Schema // during load: the referenced schemas, by subject, version and name
 	written map[int]decoder           // by schema id
-	kept    cost                      // the cost of all schemas
+	kept    cost                      // estimated memory used by all cached schemas
 }
 
 // decoder reads values with one schema. If connectors do not support the schema, err says why.
@@ -50,7 +50,7 @@ type format interface {
 	name() schema.Format
 	// text returns a schema in this format.
 	text(*connect.Schema) (string, error)
-	// open returns a coder for a schema. It adds the cost of what the coder keeps to kept.
+	// open returns a coder for a schema. It adds the coder's estimated memory use to *kept.
 	open(s *schema.Schema, kept *cost) (coder, error)
 }
 
@@ -66,7 +66,8 @@ type coder interface {
 const (
 	// registryTimeout limits how long a registry may take to respond.
 	registryTimeout = 15 * time.Second
-	// maxReferences limits how many schemas a schema can refer to, and maxReferenceDepth how deeply.
+	// maxReferences limits how many schemas a schema can refer to. maxReferenceDepth limits how deeply the references
+	// can be nested.
 	maxReferences, maxReferenceDepth = 500, 50
 	// maxTopics is the number of topics for which a converter caches schemas.
 	maxTopics = 1000
@@ -194,7 +195,7 @@ func (t *topicConverter) Encode(s *connect.Schema, value any) ([]byte, error) {
 	return e.encode(append(make([]byte, 0, 128), e.header...), s, value)
 }
 
-// newEncoder finds or registers the schema for values.
+// newEncoder returns an encoder for values with the schema s. It looks up or registers the schema in the registry.
 func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), registryTimeout)
 	defer cancel()
@@ -298,8 +299,8 @@ func (r *registered) decoder(id int) decoder {
 	return c
 }
 
-// versioned returns a schema with its version in the topic's subject. Some sinks need the version to find out which of
-// two schemas is newer.
+// versioned returns s with its Version set to the version number that the schema has in the topic's subject. Some sinks
+// need the version to find out which of two schemas is newer.
 func (t *topicConverter) versioned(id int, s *connect.Schema) (*connect.Schema, error) {
 	if s == nil || s.Version != 0 {
 		return s, nil
@@ -363,8 +364,8 @@ func (r *registered) parse(ctx context.Context, found sr.Schema, name string, de
 }
 
 // explainRegistry returns a *connect.RetryError unless the registry rejects the schema or does not have it. In these
-// two cases, the record is the problem. After any other error, such as a wrong password, the worker must not skip the
-// record.
+// two cases, the record itself is at fault, and the worker may skip it. After any other error, such as a wrong
+// password, the worker must not skip the record.
 func explainRegistry(err error) error {
 	var refused *sr.ResponseError
 	if !errors.As(err, &refused) {

@@ -112,7 +112,7 @@ func TestRegistryConvertersKeepValues(t *testing.T) {
 			}
 			compared++
 			want := asJSON(t, s, value)
-			if class == "AvroConverter" { // it has sanitized invalid names
+			if class == "AvroConverter" { // this converter replaces invalid characters in names
 				want = strings.ReplaceAll(want, `"d.e"`, `"d_e"`)
 			}
 			if got := asJSON(t, gotSchema, got); !sameJSON([]byte(got), []byte(want)) {

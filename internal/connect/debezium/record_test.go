@@ -18,7 +18,8 @@ func orders(t *testing.T) (*Changes, *Table) {
 	return c, table
 }
 
-// TestTruncationHasNoKey converts the record for a truncated table, because converters reject a missing key that has a schema.
+// TestTruncationHasNoKey checks that the record for a truncated table can be converted. The record has no key, so it
+// must have no key schema either: converters reject a missing key that has a schema.
 func TestTruncationHasNoKey(t *testing.T) {
 	c, table := orders(t)
 	r := c.Records(table, "t", nil, nil, nil, connect.NewStruct(c.origin))[0]

@@ -21,7 +21,7 @@ func TestPostgreSQL(t *testing.T) {
 	t.Run("time zones", func(t *testing.T) { testTimeZones(t, s) })
 }
 
-// TestObjectsBecomeJSON writes an object with COPY, and another one with INSERT.
+// TestObjectsBecomeJSON checks that a nested struct is stored as JSON, whether the sink uses COPY or INSERT.
 func TestObjectsBecomeJSON(t *testing.T) {
 	p := connecttest.StartPostgres(t)
 	address := structOf(connect.Field{Name: "city", Schema: of(connect.TypeString)})

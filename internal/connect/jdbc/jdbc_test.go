@@ -376,7 +376,8 @@ func testSameTimes(t *testing.T, s system) {
 }
 
 // testTimeZones checks that a source reads times in db.timezone if they have no time zone of their own, and that it
-// resumes correctly after them. A new MariaDB server knows only UTC.
+// resumes correctly from a position with such a time. The test does not run on MariaDB, because a new MariaDB server
+// knows only UTC.
 func testTimeZones(t *testing.T, s system) {
 	schema := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt64)}, connect.Field{Name: "changed", Schema: connect.TimestampSchema()})
 	for table, zone := range map[string]string{"east": "Asia/Tokyo", "west": "America/New_York"} {

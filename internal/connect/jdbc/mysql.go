@@ -128,17 +128,18 @@ func (mysqlDialect) classify(err error) problem {
 	if slices.Contains([]uint16{1040, 1053, 1205, 1213}, refused.Number) {
 		return temporary
 	}
-	// The SQLSTATE classes 22 and 23 mean invalid values and violated constraints. Other record errors can have a more
-	// general class, so match them by number: missing values, invalid or overlong strings, and failed CHECK
-	// constraints.
+	// The SQLSTATE classes 22 and 23 mean invalid values and violated constraints. Other errors that a bad record
+	// causes can have a more general class, so match them by error number: missing values, invalid or overlong strings,
+	// and failed CHECK constraints.
 	if class := string(refused.SQLState[:2]); class == "22" || class == "23" || slices.Contains([]uint16{1264, 1265, 1364, 1366, 1406, 3819, 4025}, refused.Number) {
 		return badRecord
 	}
 	return permanent
 }
 
-// writeRows writes a batch with statements that have a parameter for each value. The most argument limits the number of
-// parameters in an INSERT. An upsert ends with the clause that onConflict returns for the quoted column names.
+// writeRows writes a batch with statements that have a parameter for each value. The argument named "most" is the
+// maximum number of parameters in one INSERT statement. An upsert ends with the clause that onConflict returns for the
+// quoted column names.
 func writeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, most int, onConflict func(names []string) string) error {
 	names := make([]string, len(b.names))
 	var equal, set []string

@@ -24,8 +24,8 @@ import (
 // copyChunk is how many bytes of COPY data are sent at a time.
 const copyChunk = 16 << 10
 
-// postgres writes new rows with COPY, and other changes with one statement that carries all rows as JSON. In both
-// cases, the database converts the text to the column types.
+// postgres is the dialect for PostgreSQL. It inserts rows with COPY. For upserts, updates and deletes, it uses one
+// statement that carries all rows as JSON. In both cases, the database converts the text to the column types.
 type postgres struct{}
 
 func (*postgres) open(a *address) (*sql.DB, error) {

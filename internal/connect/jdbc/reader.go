@@ -30,7 +30,7 @@ type reader struct {
 	rows    *sql.Rows // nil between queries
 	columns []readColumn
 	schema  *connect.Schema
-	held    *connect.SourceRecord // a row whose position depends on the next one
+	held    *connect.SourceRecord // held back, because its position depends on the next row
 	heldAt  time.Time
 }
 
@@ -73,8 +73,8 @@ func (r *reader) id() map[string]any {
 }
 
 // findColumns returns an error if the table lacks a column that is needed to track the position, or if that column is
-// nullable. Setting validate.non.null=false disables the second check. That check also skips timestamp columns if there
-// are several, because one non-null value is enough.
+// nullable. Setting validate.non.null=false allows nullable columns. If there are several timestamp columns, they may
+// always be nullable, because a row needs a value in only one of them.
 func (r *reader) findColumns(ctx context.Context) error {
 	columns, err := r.db.columns(ctx, r.db, r.table)
 	if err != nil {
@@ -181,7 +181,8 @@ func (r *reader) stop() {
 	}
 }
 
-// next returns the next batch of rows; most is the batch size. At the end of the query, it sets r.rows to nil.
+// next returns the next batch of rows. Its argument is the maximum number of rows. At the end of the query, it sets
+// r.rows to nil.
 func (r *reader) next(most int) ([]connect.SourceRecord, error) {
 	var records []connect.SourceRecord
 	values, into := make([]any, len(r.columns)), make([]any, len(r.columns))

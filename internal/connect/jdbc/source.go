@@ -173,8 +173,8 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	return records, nil
 }
 
-// turn compares two readers by whose turn it is: first the one that is still reading a result, then the one that has been due
-// for the longest time.
+// turn orders readers by which should read next. A reader that is in the middle of a query result comes first. The
+// others are ordered by when their next query is due.
 func turn(a, b *reader) int {
 	switch {
 	case a.rows != nil:

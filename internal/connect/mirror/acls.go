@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// copyACLs copies the ACLs of mirrored topics. Like MirrorMaker, it skips write permissions, and prefixed and wildcard
-// ACLs.
+// copyACLs copies the ACLs of mirrored topics. Like MirrorMaker, it skips prefixed ACLs, wildcard ACLs and ACLs that
+// allow writing.
 func (t *task) copyACLs(ctx context.Context) ([]connect.SourceRecord, error) {
 	wanted, err := admin.New(t.source, requestTimeout).ACLs(ctx, auth.Topic)
 	switch {
@@ -47,8 +47,8 @@ func (t *task) copyACLs(ctx context.Context) ([]connect.SourceRecord, error) {
 	return nil, target.CreateACLs(ctx, missing)
 }
 
-// remoteACL returns the ACL for the target, or false if there is none. A permission for all operations is downgraded to
-// read permission.
+// remoteACL converts an ACL from the source cluster to the corresponding ACL for the target. It returns false if the
+// ACL is not copied. A permission for all operations is downgraded to read permission.
 func (t *task) remoteACL(a auth.ACL) (auth.ACL, bool) {
 	allows := a.Permission == auth.Allow
 	if a.Pattern != auth.Literal || a.Name == "*" || !t.mirrors(a.Name) || allows && a.Operation == auth.Write {

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// TestFormats checks every byte, because MirrorMaker's tools read these records.
+// TestFormats checks the encoded records byte for byte, because MirrorMaker's tools read these records.
 func TestFormats(t *testing.T) {
 	p := admin.TopicPartition{Topic: "orders", Partition: 3}
 	for name, c := range map[string]struct {
@@ -62,8 +62,8 @@ func TestTopicNames(t *testing.T) {
 	}
 }
 
-// TestTranslation compares translated offsets with each record's actual offset on the target, where the offsets have
-// gaps.
+// TestTranslation compares translated offsets with each record's actual offset on the target cluster. The offsets on
+// the target have gaps.
 func TestTranslation(t *testing.T) {
 	const records = 100_000
 	r := &syncReader{partitions: map[admin.TopicPartition][]offsetSync{}}

@@ -72,7 +72,8 @@ type job struct {
 	works bool // whether it has ever succeeded
 }
 
-// start returns connect.Plugin.Source for a connector that consists of the given parts.
+// start returns the connect.Plugin.Source function for a connector. That function creates a task and calls each of
+// parts in order. Each part sets up one piece of the task's work, such as copying topics.
 func start(parts ...func(*task, context.Context) error) func(context.Context, connect.Config, func(map[string]any) map[string]any) (connect.Source, error) {
 	return func(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 		t := &task{naming: newNaming(config), config: config, host: worker.HostOf(ctx), positions: positions}
@@ -93,7 +94,7 @@ func start(parts ...func(*task, context.Context) error) func(context.Context, co
 	}
 }
 
-// openSource is the part that connects to the source. Each connector that reads from the source needs it. See start.
+// openSource connects the task to the source cluster. Each connector that reads from the source passes it to start.
 func (t *task) openSource(context.Context) (err error) {
 	if t.topics, err = newFilter(t.config.List("topics"), t.config.List("topics.exclude")); err != nil {
 		return err
@@ -105,7 +106,7 @@ func (t *task) openSource(context.Context) (err error) {
 	return nil
 }
 
-// connectSource returns a client for the source. It is an admin.Connect.
+// connectSource returns a client for the source. The method can be used as an admin.Connect function.
 func (t *task) connectSource(options ...kgo.Opt) (*kgo.Client, error) {
 	return connectSource(t.config, options...)
 }
@@ -220,7 +221,8 @@ func (t *task) Close() error {
 	return nil
 }
 
-// retriable returns a *connect.RetryError, unless the next attempt would fail too, for example because of missing permissions.
+// retriable wraps err in a *connect.RetryError, unless the next attempt would fail too, for example because of missing
+// permissions.
 func retriable(err error) error {
 	var code *kerr.Error
 	var retry *connect.RetryError
@@ -240,7 +242,7 @@ func createTopic(ctx context.Context, client *kgo.Client, name string, replicas 
 	return err
 }
 
-// emitHeartbeats is the part of a connector that writes heartbeats. See start.
+// emitHeartbeats creates the heartbeats topic, and adds a job that writes heartbeats to it. See start.
 func (t *task) emitHeartbeats(ctx context.Context) error {
 	if err := createTopic(ctx, t.target, heartbeatsTopic, t.config.Int("heartbeats.topic.replication.factor")); err != nil {
 		return err

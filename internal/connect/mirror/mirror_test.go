@@ -199,7 +199,7 @@ func testMove(t *testing.T, before broker) {
 	}, "the new partition is missing")
 }
 
-// TestClustersMirrorEachOther checks that no record comes back to its cluster.
+// TestClustersMirrorEachOther checks that no record is copied back to the cluster that it came from.
 func TestClustersMirrorEachOther(t *testing.T) {
 	a, b := gregortest.Start(t), gregortest.Start(t)
 	toB, _ := connecttest.StartWorker(t, b.Addr(), mirror.Plugins("1")...)
@@ -238,7 +238,8 @@ func TestClustersMirrorEachOther(t *testing.T) {
 	}
 }
 
-// TestSeparateConnectors uses the three MirrorMaker connectors, and reads what RemoteClusterUtils reads.
+// TestSeparateConnectors uses the three MirrorMaker connectors, and checks the heartbeat and checkpoint topics, which
+// Kafka's RemoteClusterUtils reads.
 func TestSeparateConnectors(t *testing.T) {
 	source, target := gregortest.Start(t), gregortest.Start(t)
 	createTopic(t, source, "orders", 1)
@@ -287,7 +288,8 @@ func TestReplacedTopic(t *testing.T) {
 	wantOnce(t, target, "orders", 1, 100)
 }
 
-// TestOnlyNewRecords checks that consumer.auto.offset.reset=latest skips the records that exist when the connector starts, and no others.
+// TestOnlyNewRecords checks that consumer.auto.offset.reset=latest skips only the records that exist when the connector
+// first starts.
 func TestOnlyNewRecords(t *testing.T) {
 	source, target := gregortest.Start(t), gregortest.Start(t)
 	createTopic(t, source, "orders", 1)
@@ -317,7 +319,7 @@ func TestOnlyNewRecords(t *testing.T) {
 	}
 }
 
-// TestRefusedTopic checks that a topic that the target rejects does not hold up the others.
+// TestRefusedTopic checks that the other topics are still copied when the target refuses to add a partition to one.
 func TestRefusedTopic(t *testing.T) {
 	source := gregortest.Start(t)
 	target := gregortest.Start(t, gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"), gregortest.With("allow.everyone.if.no.acl.found", "true"))

@@ -18,11 +18,11 @@ import (
 // Translating offsets
 //
 // A record rarely has the same offset on both clusters: the source may have removed older records, and transaction
-// markers take up offsets too. So the task that copies records periodically writes an offset sync, and the task for
-// consumer groups reads them.
+// markers take up offsets too. So the task that copies records periodically writes an offset sync, which maps a
+// record's offset on the source to its offset on the target. The task for consumer groups reads these syncs.
 //
-// If a group has committed an offset that has no sync, its next record is on the target somewhere after the last sync before that
-// offset. Starting right after this sync rereads some records, but skips none.
+// A group's committed offset often has no sync of its own. The group's next record is then somewhere after the closest
+// earlier sync. A consumer that starts on the target right after that sync rereads some records, but skips none.
 
 // syncWriter writes offset syncs.
 type syncWriter struct {
@@ -56,7 +56,7 @@ func (w *syncWriter) add(p admin.TopicPartition, s offsetSync) {
 }
 
 // flush writes a sync for the last record of each partition, so that a group that has read all records does not reread
-// any. It reports whether all of them could be written.
+// any of them. It reports whether all of the syncs could be written.
 func (w *syncWriter) flush() bool {
 	complete := true
 	for p, known := range w.partitions {
@@ -65,11 +65,12 @@ func (w *syncWriter) flush() bool {
 	return complete
 }
 
-// maxUnwritten is how many syncs can be buffered or in flight. The client rejects more than 50,000.
+// maxUnwritten is how many syncs can be buffered or in flight. The Kafka client rejects records once 50,000 are
+// buffered.
 const maxUnwritten = 10_000
 
-// write writes a sync, and reports whether it has done so. It writes nothing while too many syncs are waiting. A later call then writes a
-// newer one.
+// write writes a sync, and reports whether it has done so. It writes nothing while too many syncs are waiting. A later
+// call then writes a newer sync instead.
 func (w *syncWriter) write(p admin.TopicPartition, s offsetSync, known *synced) bool {
 	if w.client.BufferedProduceRecords() >= maxUnwritten {
 		return false
@@ -148,8 +149,9 @@ func (r *syncReader) apply(records []*kgo.Record) {
 }
 
 // addSync adds the latest sync of a partition to a list. If the list is full, it drops the sync that matters least: the
-// one whose neighbors are closest together relative to its age. Older syncs are therefore further apart, but the
-// records that a lagging group rereads amount to only a few percent of its lag.
+// one whose neighbors are closest together relative to its age. Older syncs are therefore further apart, and a group
+// that lags further behind rereads more records. Even so, the number of records that it rereads is only a few percent
+// of its lag.
 func addSync(list []offsetSync, s offsetSync) []offsetSync {
 	// If an offset has gone backward, one of the topics was recreated, or some records were written twice.
 	for len(list) > 0 && (list[len(list)-1].source >= s.source || list[len(list)-1].target >= s.target) {
@@ -167,8 +169,8 @@ func addSync(list []offsetSync, s offsetSync) []offsetSync {
 	return slices.Delete(list, drop, drop+1)
 }
 
-// translate returns the offset on the target from which a consumer reads all records that it has not read on the source. It
-// returns false if there is no sync at or before the offset.
+// translate converts a consumer's offset on the source to an offset on the target. A consumer that continues from the
+// returned offset skips no records. It returns false if there is no sync at or before the offset.
 func (r *syncReader) translate(p admin.TopicPartition, offset int64) (int64, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

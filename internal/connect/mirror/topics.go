@@ -60,7 +60,7 @@ func (c *copier) findPartitions(ctx context.Context) (positions []connect.Source
 
 // newPartitions returns the partitions that the task has to start reading, with their starting offsets. It creates
 // their topics on the target before the task copies records, so that those topics have the same number of partitions
-// and the same configs.
+// and the same configs as on the source.
 func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[string]map[int32]kgo.Offset, error) {
 	target := admin.New(c.target, requestTimeout)
 	listed, err := target.Topics(ctx)
@@ -93,7 +93,7 @@ func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[st
 			}
 			err := c.prepare(ctx, target, t, existing[c.remote(t.Name)], configs[t.Name])
 			var code *kerr.Error
-			if errors.As(err, &code) && !code.Retriable { // for example because the name is too long with the alias
+			if errors.As(err, &code) && !code.Retriable { // for example, the alias prefix makes the name too long
 				delete(added, t.Name)
 				refused, first = refused+1, cmp.Or(first, err)
 			} else if err != nil {
@@ -122,8 +122,9 @@ func (c *copier) newPartitionsOf(t admin.Topic) map[int32]kgo.Offset {
 	return offsets
 }
 
-// skipExisting changes the offsets in added to the ends of the partitions, and returns the positions to store. It is for tasks of a new
-// connector. A task that finds stored positions knows that the connector is not new, and reads all records of new partitions.
+// skipExisting changes the offsets in added to the ends of the partitions, and returns the positions to store. Only the
+// tasks of a new connector call it. A task that finds stored positions knows that the connector is not new, and reads
+// all records of new partitions.
 func (c *copier) skipExisting(ctx context.Context, added map[string]map[int32]kgo.Offset, ids map[string]string) (positions []connect.SourceRecord, err error) {
 	ends, err := admin.New(c.source, requestTimeout).EndOffsets(ctx, slices.Collect(maps.Keys(added))...)
 	if err != nil {
@@ -142,9 +143,9 @@ func (c *copier) skipExisting(ctx context.Context, added map[string]map[int32]kg
 	return positions, nil
 }
 
-// prepare makes sure that source topic t exists on the target and has enough partitions. The partitions argument is its
-// current partition count there, or 0 if it does not exist. A new topic is created with the given configs, which come
-// from the source.
+// prepare makes sure that source topic t exists on the target and has enough partitions. The partitions argument is the
+// topic's current partition count on the target, or 0 if the topic does not exist there. A new topic is created with
+// the given configs, which come from the source.
 func (c *copier) prepare(ctx context.Context, target *admin.Client, t admin.Topic, partitions int, configs map[string]kadm.Config) error {
 	name := c.remote(t.Name)
 	if partitions >= len(t.Partitions) {
@@ -239,7 +240,8 @@ func configChanges(source, target map[string]kadm.Config) (changes []admin.Confi
 		switch {
 		case !known || want.Sensitive:
 		case key == "max.message.bytes" && number(have.Value) >= number(want.Value):
-			// A record can need more space on the target, for example because it is not compressed there.
+			// Keep the target's larger limit: a record can need more space on the target, for example because it is not
+			// compressed there.
 		case want.Source == kmsg.ConfigSourceDefaultConfig && own:
 			changes = append(changes, admin.ConfigChange{Key: key})
 		case want.Source != kmsg.ConfigSourceDefaultConfig && want.Value != nil && (have.Value == nil || *have.Value != *want.Value):
@@ -257,7 +259,8 @@ func number(value *string) int {
 	return n
 }
 
-// changeConfigs changes the configs of a topic. If the target rejects some changes, it still applies the rest.
+// changeConfigs changes the configs of a topic. If the target rejects some changes, changeConfigs still applies the
+// rest.
 func (c *copier) changeConfigs(ctx context.Context, topic string, changes []admin.ConfigChange) {
 	target, resource := admin.New(c.target, requestTimeout), admin.TopicResource(topic)
 	if target.AlterConfigs(ctx, resource, changes, false) == nil {

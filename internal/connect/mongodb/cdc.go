@@ -8,8 +8,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 )
 
-// handlers contains a function for each Java class that change.data.capture.handler can name. The function returns what to write for a
-// change record, or nil if there is nothing to write.
+// handlers contains a function for each Java class that change.data.capture.handler can name. Each function returns
+// what to write for a change record, or nil if there is nothing to write.
 var handlers = map[string]func(*message) (mongo.WriteModel, error){
 	"com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.RdbmsHandler":             changeOfRow,
 	"com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.postgres.PostgresHandler": changeOfRow,
@@ -93,7 +93,7 @@ func changeEvent(m *message) (mongo.WriteModel, error) {
 		return nil, nil
 	}
 	var filter bson.D
-	for _, e := range key { // in a sharded collection, it also includes the shard key
+	for _, e := range key { // in a sharded collection, the key also includes the shard key
 		filter = append(filter, equals(e.Key, e.Value))
 	}
 	document, whole := lookup(m.value, "fullDocument").(bson.D)

@@ -14,8 +14,10 @@ import (
 // copier reads the existing documents. The source opens the change stream first, so the stream contains all changes
 // that the copier misses. Some changes can appear in both.
 //
-// If the task ends before all documents are copied, the next one copies all of them again. Its change stream has to begin where the first one
-// did, because documents that were already copied can be deleted in between. So the copier returns this position before the first document.
+// If the task ends before all documents are copied, the next task copies all of them again. That task's change stream
+// has to begin at the same position as the first task's. Otherwise it would miss the deletion of a document that the
+// first task had already copied. So the copier returns this position, for the worker to store, before it returns the
+// first document.
 type copier struct {
 	source      *source
 	position    map[string]any // nil after read has returned it

@@ -152,8 +152,8 @@ func project(document bson.D, fields []string, keep bool) bson.D {
 	return result
 }
 
-// cutField removes an element and the dot after it from the beginning of a field: "customer.id" without "customer" is "id". ok is
-// false if the field does not begin with them.
+// cutField removes an element name and the following dot from the start of a field path. For example,
+// cutField("customer.id", "customer") returns "id". ok is false if the path does not start with that prefix.
 func cutField(field, element string) (rest string, ok bool) {
 	if len(field) <= len(element)+1 || field[:len(element)] != element || field[len(element)] != '.' {
 		return "", false

@@ -1,6 +1,6 @@
 // Package mongodb implements connectors that copy changes from a MongoDB database to topics, and topics to MongoDB.
 //
-// They understand the configuration of MongoDB's own connectors, and write the same records.
+// The connectors accept the configuration of MongoDB's own connectors, and write the same records.
 package mongodb
 
 import (
@@ -117,12 +117,13 @@ func explain(err error) error {
 	if err == nil {
 		return nil
 	}
-	var refused mongo.ServerError // also for network errors
+	var refused mongo.ServerError // network errors implement this interface too
 	known := errors.As(err, &refused)
 	wrongLogin := known && refused.HasErrorCode(codeAuthenticationFailed)
 	temporary := mongo.IsTimeout(err) || known && (slices.ContainsFunc(temporaryLabels, refused.HasErrorLabel) || slices.ContainsFunc(temporaryCodes, refused.HasErrorCode))
 	switch {
-	case wrongLogin || !temporary && strings.Contains(err.Error(), "auth error"): // a server can also stop in the middle of a login
+	case wrongLogin || !temporary && strings.Contains(err.Error(), "auth error"):
+		// Transient errors are excluded, because an "auth error" also occurs if the server stops during the login.
 		return fmt.Errorf("the server rejected the login; check the user name and password in connection.uri: %w", err)
 	case temporary || !known:
 		return &connect.RetryError{Err: err}

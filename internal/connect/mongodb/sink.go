@@ -16,7 +16,7 @@ import (
 
 const (
 	documentGroup = "Documents"
-	// The prefixes of the options that choose the fields for an id.
+	// The prefixes of the options that choose which fields make up a document id.
 	keyProjection, valueProjection = "document.id.strategy.partial.key.projection.", "document.id.strategy.partial.value.projection."
 	overridePrefix                 = "topic.override."
 )
@@ -26,10 +26,10 @@ var sinkOptions = []connect.Option{
 	{Name: "collection", Importance: "HIGH", Group: documentGroup, Doc: "The collection to write to. The default is the topic name. To choose one for each topic, use topic.override.TOPIC.collection. The same works for all options in this group."},
 	{Name: "document.id.strategy", Default: "com.mongodb.kafka.connect.sink.processor.id.strategy.BsonOidStrategy", Importance: "HIGH", Group: documentGroup, Check: oneOf(idStrategies),
 		Doc: "Where the document id comes from: BsonOidStrategy or KafkaMetaDataStrategy for a new document for each record, FullKeyStrategy for the key, PartialKeyStrategy or PartialValueStrategy for some fields, and ProvidedInKeyStrategy or ProvidedInValueStrategy for the _id field."},
-	{Name: "document.id.strategy.overwrite.existing", Type: connect.BoolOption, Default: "false", Group: documentGroup, Doc: "Whether this id replaces an existing _id field in the value."},
+	{Name: "document.id.strategy.overwrite.existing", Type: connect.BoolOption, Default: "false", Group: documentGroup, Doc: "Whether the id from document.id.strategy replaces an existing _id field in the value."},
 	projectionType(keyProjection, "key"), projectionList(keyProjection, "key"), projectionType(valueProjection, "value"), projectionList(valueProjection, "value"),
 	{Name: "writemodel.strategy", Default: "com.mongodb.kafka.connect.sink.writemodel.strategy.DefaultWriteModelStrategy", Group: documentGroup, Check: oneOf(writeModels),
-		Doc: "Whether a record replaces its document (DefaultWriteModelStrategy), updates only the fields that it contains (UpdateOneDefaultStrategy), or deletes the document. With ReplaceOneBusinessKeyStrategy, the id's fields are used to find the document, which keeps its own id."},
+		Doc: "Whether a record replaces its document (DefaultWriteModelStrategy), updates only the fields that it contains (UpdateOneDefaultStrategy), or deletes the document. With ReplaceOneBusinessKeyStrategy, the fields of the id from document.id.strategy are used to find the document, and the document keeps its existing _id."},
 	{Name: "delete.on.null.values", Type: connect.BoolOption, Default: "false", Group: documentGroup, Doc: "Whether a record without a value deletes the document with its key."},
 	{Name: "change.data.capture.handler", Group: documentGroup, Check: checkHandler, Doc: "The kind of change records in the topic, such as com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.RdbmsHandler. The sink then applies these changes."},
 	{Name: "bulk.write.ordered", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: documentGroup, Doc: "Whether the server writes each collection's documents in record order."},
@@ -37,7 +37,7 @@ var sinkOptions = []connect.Option{
 }
 
 func projectionType(prefix, part string) connect.Option {
-	return connect.Option{Name: prefix + "type", Allowed: []string{"", "allowlist", "blocklist"}, Group: documentGroup, Doc: "Whether the list names the " + part + " fields to include in the id, or those to exclude."}
+	return connect.Option{Name: prefix + "type", Allowed: []string{"", "allowlist", "blocklist"}, Group: documentGroup, Doc: "Whether " + prefix + "list names the " + part + " fields to include in the id, or those to exclude."}
 }
 
 func projectionList(prefix, part string) connect.Option {
@@ -80,7 +80,7 @@ type settings struct {
 	most int
 }
 
-// keeps reports whether a projection lists the fields to keep rather than those to drop.
+// keeps reports whether a projection's list names the fields to keep (an allowlist) rather than those to drop.
 func (s *settings) keeps(projection string) bool { return s.Config[projection+"type"] != "blocklist" }
 
 // settingsFor returns the options for a topic.
@@ -157,8 +157,8 @@ type write struct {
 	model  mongo.WriteModel
 }
 
-// Put writes the records of each topic together. After a temporary error, the worker calls it again with the same records. Because each record
-// determines its document, writing it twice does not change the result.
+// Put writes the records of each topic together. After a temporary error, the worker calls Put again with the same
+// records. That is safe: a record always yields the same document, so writing it twice does not change the result.
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	rejected := connect.Rejected{}
 	writes := map[string][]write{}
@@ -231,7 +231,8 @@ func (s *settings) model(r *connect.Record) (mongo.WriteModel, error) {
 	return model, nil
 }
 
-// encode encodes a document. If the driver did that, an error would fail the whole batch and look like a temporary one.
+// encode converts a document to BSON. If this were left to the driver, an encoding error would fail the whole batch and
+// look like a temporary error.
 func encode(document any) (bson.Raw, error) {
 	encoded, err := bson.Marshal(document)
 	if err == nil && len(encoded) > largestDocument {
@@ -262,7 +263,7 @@ func (s *settings) document(m *message) (mongo.WriteModel, error) {
 
 // write writes to a topic's collection. Documents that the server does not accept are added to the rejected map.
 //
-// A request must not take longer than the timeout. If one does, for example because each document needs an unindexed
+// If a request times out, for example because each document needs an unindexed
 // search, later requests contain at most half as many documents. Otherwise, the worker would retry the same request
 // forever. After a success, the limit doubles.
 func (s *settings) write(ctx context.Context, writes []write, rejected connect.Rejected) error {

@@ -6,14 +6,14 @@ import (
 )
 
 const (
-	// inboxSize is how many bytes fill an inbox.
+	// inboxSize is the number of bytes at which an inbox is full.
 	inboxSize = 4 << 20
 	// messageSize is roughly how much memory a message needs in addition to its payload.
 	messageSize = 1 << 10
 )
 
-// inbox holds the messages that a task has received, until they are in Kafka. While the inbox is full, the task does not read from its
-// connections.
+// inbox holds the messages that a task has received, until they are in Kafka. While the inbox is full, the task does
+// not read from its connections.
 type inbox struct {
 	arrived chan struct{} // a signal that there are messages
 
@@ -60,7 +60,7 @@ func (i *inbox) release(taken []message) {
 	i.changed.Broadcast()
 }
 
-// awaitSpace waits until the inbox is not full, or until the connection that calls it is closed.
+// awaitSpace waits until the inbox is not full, or until the caller's connection is closed.
 func (i *inbox) awaitSpace(closed *atomic.Bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

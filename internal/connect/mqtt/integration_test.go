@@ -103,8 +103,8 @@ func open(t *testing.T, class string, config connect.Config, positions func(map[
 	return nil, nil, nil
 }
 
-// TestFewerTasks stops three tasks, and starts a single one with different topics. It has to receive the messages that
-// the server keeps for all three sessions.
+// TestFewerTasks stops three tasks, and starts a single task with different topics. The new task has to receive the
+// messages that the server has kept for the sessions of all three old tasks.
 func TestFewerTasks(t *testing.T) {
 	server := connecttest.StartMosquitto(t)
 	positions := map[any]map[string]any{}
@@ -186,7 +186,7 @@ func TestQualitiesOfService(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, r := range polled {
-				if r.Source != nil { // the position, before there is a subscription
+				if r.Source != nil { // a record with only a position, sent before the source subscribes
 					continue
 				}
 				if got := string(r.Value.([]byte)); got != strconv.Itoa(next) || r.Key != "t/"+qos {

@@ -1,7 +1,7 @@
 // Package mqtt implements connectors that copy messages between an MQTT server and Kafka.
 //
-// They understand the configuration of Confluent's connectors, but some defaults differ, so that no messages are lost. The server has to
-// support MQTT 5.
+// The connectors accept the same options as Confluent's MQTT connectors, but some defaults differ in order to avoid
+// losing messages. The server has to support MQTT 5.
 package mqtt
 
 import (
@@ -109,16 +109,16 @@ func dial(ctx context.Context, address string, secure *tls.Config) (net.Conn, er
 	return (&net.Dialer{}).DialContext(ctx, "tcp", host)
 }
 
-// Read waits while the inbox is full. The server then queues further messages. Read does not wait during the login,
-// because messages from other connections can fill the inbox before the task takes any.
+// Read waits while the inbox is full. The server then queues further messages. Read does not wait during the login:
+// other connections can fill the inbox before the task starts to empty it, and the login would then never finish.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.inbox != nil && c.loggedIn.Load() {
 		c.inbox.awaitSpace(&c.closed)
 	}
 	if !c.reading {
 		c.reading = true
-		// In MQTT 3, the CONNACK packet has 2 bytes after the header. In MQTT 5, it has more. The library only reports
-		// io.EOF.
+		// In MQTT 3, the CONNACK packet has 2 bytes after the header. In MQTT 5, it has more. The length is checked
+		// here because the library reports an MQTT 3 response only as io.EOF.
 		header, err := c.reader.Peek(2)
 		c.outdated.Store(err == nil && header[0] == packets.CONNACK<<4 && header[1] == 2)
 	}
@@ -139,7 +139,7 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// refusals explains the reason codes that mean that the server has permanently rejected the client.
+// refusals contains an explanation for each reason code with which the server permanently rejects a client.
 var refusals = map[byte]string{
 	packets.ConnackUnsupportedProtocolVersion: "the server does not support MQTT 5",
 	packets.ConnackInvalidClientID:            "the server does not accept the client id; set mqtt.client.id",
@@ -156,8 +156,8 @@ type client struct {
 	answer *paho.Connack
 }
 
-// login connects to the first server that works. It adds the user, the password and the keep-alive interval to request. The inbox is
-// nil for a sink. If a later attempt can succeed, login returns a *connect.RetryError.
+// login connects to the first server that works. It sets the user, the password and the keep-alive interval in request.
+// The inbox is nil for a sink. If a later attempt can succeed, login returns a *connect.RetryError.
 func login(ctx context.Context, config connect.Config, inbox *inbox, options paho.ClientConfig, request *paho.Connect) (*client, error) {
 	secure, err := keystore.ClientConfig(
 		keystore.File{Path: config["mqtt.ssl.trust.store.path"], Password: config["mqtt.ssl.trust.store.password"]},

@@ -156,7 +156,7 @@ func TestOutdatedServerStopsTask(t *testing.T) {
 	}
 }
 
-// TestLowerQoSStopsTask subscribes to a topic on a server that does not resend lost messages.
+// TestLowerQoSStopsTask subscribes to a topic on a server that grants only QoS 0, and so does not resend lost messages.
 func TestLowerQoSStopsTask(t *testing.T) {
 	address := listen(t, func(received packets.Packet) []io.WriterTo {
 		switch p := received.(type) {

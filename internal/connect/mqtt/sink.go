@@ -67,8 +67,8 @@ func (s *sink) Close() error {
 }
 
 // Put sends all records, and then waits for the acknowledgements. After a temporary error, the worker calls Put again
-// with the same records, and Put sends all of them again, so that the last message of each MQTT topic is the newest
-// one.
+// with the same records, and Put sends all of them again. Resending only the failed records could leave an older
+// message as the last one in its MQTT topic.
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	if err := s.connect(ctx); err != nil {
 		return err

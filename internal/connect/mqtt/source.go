@@ -78,7 +78,7 @@ type session struct {
 	client *client
 	state  *state.State
 	wanted []string // the subscriptions that the configuration asks for
-	stored []string // all subscriptions that the session may have, according to its position in Kafka
+	stored []string // all subscriptions that the session might have, as stored in Kafka; see position
 }
 
 // message is a message that has not been written to Kafka yet.
@@ -118,14 +118,15 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 // source returns the source partition of a session.
 func (n *session) source() map[string]any { return map[string]any{"client": n.id} }
 
-// position returns a record that only stores the subscriptions.
+// position returns a record that carries no message. It only saves the session's subscriptions as its source offset.
 func (n *session) position() connect.SourceRecord {
 	return connect.SourceRecord{Source: n.source(), Position: map[string]any{"topics": strings.Join(n.stored, ",")}}
 }
 
-// lateAcknowledgements is a session state that does nothing when the library wants to acknowledge a message. Commit
-// acknowledges it instead, once it has been written to Kafka. The library's EnableManualAcknowledgment option only
-// sends acknowledgements periodically, so the last few would be lost when the task stops.
+// lateAcknowledgements is a session state that does nothing when the MQTT library wants to acknowledge a message.
+// Commit acknowledges the message instead, once it has been written to Kafka. The library's EnableManualAcknowledgment
+// option is no substitute: it only sends acknowledgements periodically, so the last few would be lost when the task
+// stops.
 type lateAcknowledgements struct{ *state.State }
 
 func (lateAcknowledgements) Ack(*packets.Publish) error { return nil }
@@ -173,8 +174,9 @@ func (s *source) end(err error) {
 	}
 }
 
-// announce returns records that store new subscriptions, or none if all are stored. The server does not tell a client
-// which subscriptions its session has, so they must be stored in Kafka before they are sent to the server.
+// announce returns records that save the new subscriptions in Kafka, or nil if all are saved already. The server does
+// not tell a client which subscriptions its session has, so the task must keep track of them itself. It saves each
+// subscription before sending it to the server.
 func (s *source) announce() (records []connect.SourceRecord) {
 	for _, n := range s.sessions {
 		if missing := without(n.wanted, n.stored); len(missing) > 0 {
@@ -185,8 +187,8 @@ func (s *source) announce() (records []connect.SourceRecord) {
 	return records
 }
 
-// subscribe makes the subscriptions match the configuration. It returns records that store the remaining subscriptions
-// of each session from which it removed any.
+// subscribe makes the subscriptions match the configuration. For each session from which it removes a subscription, it
+// returns a record that saves the remaining subscriptions in Kafka.
 func (s *source) subscribe(ctx context.Context) (records []connect.SourceRecord, err error) {
 	for _, n := range s.sessions {
 		if err := n.client.subscribe(ctx, n.wanted, s.qos); err != nil {
@@ -243,8 +245,9 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		if records := s.announce(); len(records) > 0 {
 			return records, nil
 		}
-		// The server sends the session's queued messages before its response. If nothing drained the inbox, it could
-		// fill up and the response would never arrive, so Poll keeps returning messages in the meantime.
+		// The server sends the session's queued messages before it responds to the subscribe request. If the inbox
+		// filled up with them, the response would never arrive. So subscribe runs in the background, while Poll keeps
+		// draining the inbox.
 		s.subscribed = make(chan subscriptions, 1)
 		go func() {
 			records, err := s.subscribe(context.Background()) // fails once Close disconnects

@@ -57,7 +57,8 @@ func (s *source) openCatalog(ctx context.Context) (*catalog, error) {
 		err = found.readCharsets(ctx)
 	}
 	if err == nil {
-		// The binary log connection cannot fall back to plaintext on its own.
+		// The binary log connection cannot fall back to plaintext on its own, so it uses TLS only if this connection
+		// does.
 		var cipher string
 		cipher, err = status(ctx, found.db, "Ssl_cipher")
 		found.encrypted = cipher != ""
@@ -84,8 +85,8 @@ func (s *source) newSyncer(flavor string) (*replication.BinlogSyncer, error) {
 		User: s.config["database.user"], Password: s.config["database.password"], Localhost: "gregor", Logger: slog.New(slog.DiscardHandler),
 		HeartbeatPeriod: silence / 4, ReadTimeout: silence, DisableRetrySync: true, DiscardGTIDSet: true,
 		RawModeEnabled: true, // the stream only decodes the events that it needs
-		// Events can be very large. Buffering one is enough to read the next event while the stream processes the
-		// current one.
+		// Events can be very large, so buffer only one. That is enough to read the next event while the stream
+		// processes the current event.
 		EventCacheCount: 1,
 	}
 	if s.catalog.encrypted {

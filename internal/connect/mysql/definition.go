@@ -109,8 +109,8 @@ func loggedColumns(e *replication.TableMapEvent) (all []definition, key []string
 	return all, key
 }
 
-// unsignedColumns reports which columns are UNSIGNED, by index. The event has a bit for each numeric column; YEAR is
-// numeric, too.
+// unsignedColumns reports which columns are UNSIGNED, by index. The event has one signedness bit for each numeric
+// column, and it counts YEAR as numeric.
 func unsignedColumns(e *replication.TableMapEvent) map[int]bool {
 	unsigned, bit := map[int]bool{}, 0
 	for i, code := range e.ColumnType {

@@ -29,7 +29,7 @@ const (
 	deadlock           = 1213
 	missingPrivilege   = 1227
 	brokenLog          = 1236 // the server cannot send the binary log
-	tableChanged       = 1412 // the definition is newer than the snapshot
+	tableChanged       = 1412 // the table's definition is newer than the snapshot
 	connectionKilled   = 1927 // only in MariaDB; MySQL returns serverStops
 )
 
@@ -51,7 +51,7 @@ func explain(err error) error {
 	retry := false
 	switch {
 	case errors.As(err, &refused):
-		// After noSuchTable and tableChanged, the snapshot must restart, because a table changed while it was running.
+		// After noSuchTable and tableChanged, the snapshot must restart, because a table changed during the snapshot.
 		retry = hasNumber(err, noSuchTable, tableChanged, tooManyConnections, serverStops, connectionKilled, lockTimeout, deadlock)
 	case errors.As(err, &ended):
 		text := strings.ToLower(ended.Message)

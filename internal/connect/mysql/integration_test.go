@@ -51,7 +51,7 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	want := connecttest.Recorded(t, "testdata/debezium.jsonl.gz", varying...)
 	// Debezium also writes tombstones without a key, which have no effect.
 	want["m.test.nokey"] = slices.Delete(want["m.test.nokey"], 3, 4)
-	// During the snapshot, it omits trailing zeros from fractional seconds.
+	// During the snapshot, Debezium omits trailing zeros from fractional seconds.
 	copied := want["m.test.types"][0].Value.(map[string]any)["payload"].(map[string]any)["after"].(map[string]any)
 	copied["ts3"], copied["ts6"] = "2026-01-02T03:04:05.600Z", "2026-01-02T03:04:05.678900Z"
 	before, _ := os.ReadFile("testdata/before.sql")
@@ -64,7 +64,8 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	connecttest.ExpectRecords(t, broker.Addr(), `^m\..*`, want, 8, func() { d.Run(string(changes)) }, varying...)
 }
 
-// TestLogMatchesQueries compares the rows of the snapshot with the same rows in the binary log.
+// TestLogMatchesQueries compares the rows that the snapshot reads with SQL queries against the same rows in the binary
+// log.
 func TestLogMatchesQueries(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *connecttest.MariaDB) {
 		before, _ := os.ReadFile("testdata/before.sql")
@@ -114,7 +115,7 @@ func TestNoChangeIsLostOrRepeated(t *testing.T) {
 		insert(50)
 		follow(t, d, url, map[string]string{"max.batch.size": "7"}) // so that transactions are split
 		insert(20)
-		waitForStream(t, d)                                             // a crash during the snapshot would restart it
+		waitForStream(t, d)                                             // a crash would restart an unfinished snapshot
 		_, _ = d.Query("SET GLOBAL binlog_transaction_compression = 1") // only in MySQL, until it restarts
 		insert(20)
 		d.Kill()

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// Plugins returns the connectors. They only differ in their names, which are also part of the records.
+// Plugins returns the connectors. They differ only in their names, which also appear in the records that they write.
 func Plugins() []*connect.Plugin {
 	return []*connect.Plugin{
 		plugin("io.debezium.connector.mariadb.MariaDbConnector", "mariadb"),

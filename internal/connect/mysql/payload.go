@@ -27,7 +27,7 @@ func newPayload(event []byte, checksum int) (*payload, error) {
 	return &payload{decoder, checksum}, err
 }
 
-// next returns io.EOF after the last event.
+// next returns the next event, or io.EOF after the last one.
 func (p *payload) next() ([]byte, error) {
 	event := make([]byte, replication.EventHeaderSize)
 	if _, err := io.ReadFull(p.decoder, event); err != nil {

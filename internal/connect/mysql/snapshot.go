@@ -49,7 +49,7 @@ func (s *source) startSnapshot(ctx context.Context) error {
 		}
 		defer unlock()
 	}
-	limit := "max_execution_time" // per query; reading a large table takes a long time
+	limit := "max_execution_time" // disable the query time limit, because large tables take long to read
 	if s.catalog.mariadb {
 		limit = "max_statement_time"
 	}
@@ -63,8 +63,8 @@ func (s *source) startSnapshot(ctx context.Context) error {
 	if n.place, err = s.catalog.place(ctx, conn); err != nil {
 		return err
 	}
-	// A list read any earlier could miss a table whose first rows precede this log position, and the connector would
-	// never write those rows.
+	// List the tables only now. An earlier list could miss a table that was created just before this log position, and
+	// the connector would never copy the rows that the table already has.
 	n.tables, err = s.catalog.tables(ctx, s.follows)
 	return err
 }
@@ -105,7 +105,7 @@ func discard(conn *sql.Conn) {
 	_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
 }
 
-// read returns the next rows, or none after the last one.
+// read returns the next rows, or no rows once all tables have been copied.
 func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	s := n.source
 	for !s.batch.Full() && len(n.tables) > 0 {
@@ -154,7 +154,7 @@ func (n *snapshot) open(ctx context.Context) error {
 	if n.table, err = n.source.newTable(ctx, name, definitions, key); err != nil {
 		return err
 	}
-	columns := []string{"1"} // the filter may allow none of the columns
+	columns := []string{"1"} // SELECT needs a column even if the filter excludes all of them
 	for i := range n.table.columns {
 		n.table.columns[i].index = i + 1
 		columns = append(columns, identifier(n.table.columns[i].name))

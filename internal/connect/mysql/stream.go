@@ -25,19 +25,19 @@ type stream struct {
 
 	checksum int // the size of each event's checksum
 
-	resume   place // the stored position from which the connector resumed; zero after the first transaction
+	resume   place // the stored position from which the connector resumed; cleared after the first transaction
 	now      place // the position of the current event
-	reached  place // what the connector has written; ahead of s.now while the database resends changes
+	reached  place // how far the connector has written changes; ahead of s.now while the database resends changes
 	stored   place // the last position that read returned
 	storedAt time.Time
 
-	gtids  mysql.GTIDSet // of all transactions before the current one, or nil
-	gtid   mysql.GTIDSet // of the current transaction, or nil
+	gtids  mysql.GTIDSet // the GTIDs of all transactions before the current one, or nil
+	gtid   mysql.GTIDSet // the GTID of the current transaction, or nil
 	begun  bool          // whether a transaction has begun since the connector started
 	thread int64         // the connection that executed the current transaction, or 0
 
-	// The log can contain rolled-back changes, so the connector waits for the end of a transaction unless its changes
-	// do not fit in one batch.
+	// The log can contain rolled-back changes, so the connector holds back a transaction's changes until the
+	// transaction ends. If the changes do not fit in one batch, it returns them early.
 	changed    *table         // a table that the current transaction has changed, or nil
 	savepoints map[string]int // the batch length at each savepoint; "" is the point before the first change
 
@@ -122,7 +122,7 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 }
 
 // returned updates the savepoints when the first count records leave the batch. It drops savepoints that precede any of
-// those records, because a rollback can no longer remove them.
+// those records, because a rollback to such a savepoint could no longer remove the records.
 func (s *stream) returned(count int) {
 	for name, before := range s.savepoints {
 		if before < count {
@@ -183,8 +183,8 @@ func (s *stream) parse(event []byte) (parsed *replication.BinlogEvent, err error
 	return s.parser.Parse(event)
 }
 
-// cause returns the message of a library error without the event's contents, which must not be logged and can be long
-// enough to get the message truncated.
+// cause returns the message of a library error without the event's contents. The contents must not be logged, and they
+// can be so long that the useful part of the message would be cut off.
 func cause(err error) string {
 	message := err.Error()
 	var invalid *replication.EventError

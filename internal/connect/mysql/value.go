@@ -18,7 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// column converts the values of a column. Queries return them as int64, float32, float64 or []byte.
+// column converts the values of a table column. Queries return these values as int64, float32, float64 or []byte.
 type column struct {
 	definition
 	index   int // the column's index in a row
@@ -38,7 +38,7 @@ func (c *catalog) column(ctx context.Context, d definition) (column, error) {
 		}
 	}
 	result.schema = &own
-	if d.collation == 0 { // the values come from queries
+	if d.collation == 0 { // the values come from queries, not from the binary log
 		return result, nil
 	}
 	var err error
@@ -102,7 +102,7 @@ func (c *catalog) typeOf(d definition) (*connect.Schema, func(any) (any, error))
 		return debezium.Named(connect.TypeInt32, "time.Year"), integer(connect.TypeInt32)
 	case "float8":
 		return simple(connect.TypeFloat64), func(v any) (any, error) {
-			if f, ok := v.(float32); ok { // keeps the digits of the float32
+			if f, ok := v.(float32); ok { // convert via text, because float64(f) would add spurious digits
 				v = strconv.FormatFloat(float64(f), 'g', -1, 32)
 			}
 			return strconv.ParseFloat(text(v), 64)
@@ -157,10 +157,10 @@ func (c *catalog) typeOf(d definition) (*connect.Schema, func(any) (any, error))
 	case "json":
 		return debezium.Named(connect.TypeString, "data.Json"), func(v any) (any, error) {
 			document := text(v)
-			if document == "" { // INSERT IGNORE stores this instead of NULL; for MySQL, it is the same as null
+			if document == "" { // INSERT IGNORE stores "" instead of NULL; MySQL treats it as JSON null
 				document = "null"
 			}
-			var compact bytes.Buffer // JSON in the binary log has no spaces
+			var compact bytes.Buffer // to match JSON from the binary log, which has no spaces
 			err := json.Compact(&compact, []byte(document))
 			return compact.String(), err
 		}
@@ -265,7 +265,8 @@ func decodePoint(value any) (any, error) {
 	return s.Set("x", coordinate(header)).Set("y", coordinate(header+8)), nil
 }
 
-func init() { decimal.MarshalJSONWithoutQuotes = true } // for numbers in JSON, which the library decodes
+// The binary log library converts JSON columns to text. Decimals in that text must be numbers, not quoted strings.
+func init() { decimal.MarshalJSONWithoutQuotes = true }
 
 // fromLog converts a value in the binary log to what a query would return.
 func (c *column) fromLog(value any) (any, error) {

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// maxRecords and maxSize limit the size of one request to a sink, so that it can respond in time.
+	// maxRecords and maxSize limit the size of one request to a sink, so that the sink can respond before the request
+	// times out.
 	maxRecords, maxSize = 500, 1 << 20
 	// pollPause is how long the worker waits before polling again after a source returned no records.
 	pollPause = 100 * time.Millisecond
@@ -24,13 +25,14 @@ type connector struct {
 	*program
 	class     string
 	kind      string   // source or sink
-	supports  []string // optional requests
+	supports  []string // the optional requests that the connector implements
 	passwords []string // the names of the options that contain passwords
 }
 
 func (c *connector) can(request string) bool { return slices.Contains(c.supports, request) }
 
-// forWorker contains the prefixes of options that only concern the worker. Some of these options contain passwords.
+// forWorker contains the prefixes of options that only concern the worker. These options are not sent to the plugin,
+// because some of them contain passwords.
 var forWorker = []string{"key.converter", "value.converter", "header.converter", "transforms", "predicates", "errors.", "topic.creation.", "producer.override.",
 	"consumer.override.", "admin.override."}
 
@@ -76,7 +78,7 @@ func (c *connector) tasks(ctx context.Context, config connect.Config, most int) 
 	return configs, nil
 }
 
-// run is the process of a task.
+// run is the plugin process that runs one task.
 type run struct {
 	*process
 	connector *connector
@@ -134,8 +136,8 @@ func (s source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 // Commit implements connect.Committer.
 func (s source) Commit(ctx context.Context) error { return s.request(ctx, commit) }
 
-// sink sends records in several requests. If the worker calls Put again with the same records because a request failed,
-// Put resumes from that request.
+// sink sends records to a sink plugin. One call to Put may take several requests. If the worker calls Put again with
+// the same records because a request failed, Put resumes from that request.
 type sink struct {
 	*run
 	next     int // the first record not yet delivered to the plugin

@@ -59,7 +59,8 @@ type message struct {
 	Records []record          `json:"records,omitempty"`
 }
 
-// record is a record's metadata. The bytes of its parts follow the frame header, in field order.
+// record is a record's metadata. The bytes of its key, its value and its header values follow the frame header, in that
+// order.
 type record struct {
 	Topic     string         `json:"topic"`
 	Partition *int32         `json:"partition,omitempty"`

@@ -43,8 +43,8 @@ func newTestSource(t *testing.T, conn *pgconn.PgConn) *source {
 	}
 }
 
-// TestReportDuringFirstTransaction checks that the connector answers the database before it has read a whole
-// transaction.
+// TestReportDuringFirstTransaction checks that the connector answers the database's keepalive messages even if it has
+// not read a whole transaction yet.
 func TestReportDuringFirstTransaction(t *testing.T) {
 	conn, server := pipe(t)
 	answer := make(chan pgproto3.FrontendMessage)

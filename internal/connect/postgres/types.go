@@ -166,7 +166,8 @@ func withoutZeros(d connect.Decimal) connect.Decimal {
 	return d
 }
 
-// parseMoment parses a date or a timestamp in UTC. infinite is 1 or -1 for the values infinity and -infinity.
+// parseMoment parses a date or a timestamp in UTC. The result "infinite" is 1 for the value infinity, -1 for -infinity,
+// and otherwise 0.
 func parseMoment(s string) (t time.Time, infinite int, err error) {
 	switch s {
 	case "infinity":
@@ -188,7 +189,7 @@ func parseMoment(s string) (t time.Time, infinite int, err error) {
 	if !strings.Contains(rest, " ") {
 		layout = "2006-01-02"
 	}
-	if t, err = time.Parse(layout, "2000-"+rest); err != nil { // a leap year
+	if t, err = time.Parse(layout, "2000-"+rest); err != nil { // 2000 is a leap year, so February 29 is valid
 		return t, 0, err
 	}
 	return t.AddDate(y-2000, 0, 0), 0, nil
@@ -243,7 +244,7 @@ func decodeZonedTime(s string) (any, error) {
 	return t.UTC().Format("15:04:05.999999Z"), err
 }
 
-// intervalPattern matches an interval in ISO 8601 format, which the connector asks for.
+// intervalPattern matches an interval in ISO 8601 format, the format that the connector asks the server to use.
 var intervalPattern = regexp.MustCompile(`^P(?:(-?\d+)Y)?(?:(-?\d+)M)?(?:(-?\d+)D)?(?:T(?:(-?\d+)H)?(?:(-?\d+)M)?(?:(-?[\d.]+)S)?)?$`)
 
 // decodeInterval returns microseconds. Like Debezium, it counts a month as a twelfth of 365.25 days.
@@ -266,7 +267,8 @@ func decodeInterval(s string) (any, error) {
 	return int64(math.Round(total)), nil
 }
 
-// decodeBits returns the bits with the last one first, like Java's BitSet.
+// decodeBits packs a bit string into bytes in little-endian order, like Java's BitSet: the last bit of the string
+// becomes the lowest bit of the first byte.
 func decodeBits(s string) (any, error) {
 	b := make([]byte, (len(s)+7)/8)
 	for i := range s {

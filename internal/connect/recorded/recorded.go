@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// Line is a recorded call.
+// Line is one recorded call of a Java converter or transformation, with its input and result.
 type Line struct {
 	Kind    string // encode, decode or transform
 	Class   string
@@ -178,7 +178,7 @@ func value(t *testing.T, schema *connect.Schema, recorded []json.RawMessage) any
 	return nil
 }
 
-// Record returns a recorded record.
+// Record parses a Connect record from a recorded call.
 func Record(t *testing.T, text json.RawMessage) *connect.Record {
 	t.Helper()
 	var v struct {

@@ -71,7 +71,7 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// TestRefusedRecords writes to a key that holds a different type.
+// TestRefusedRecords uses HSET on a Redis key that holds a string, and with a record value that is not an object.
 func TestRefusedRecords(t *testing.T) {
 	server := connecttest.StartRedis(t)
 	server.Query("SET", "t:bad", "x")

@@ -29,7 +29,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/s3"
 )
 
-// The tests run in parallel, because a new store takes 17 seconds to accept its second file.
+// The tests run in parallel, because each of them starts its own store and has to wait for it: a new store takes 17
+// seconds to accept its second file.
 
 // bucket is a bucket on a real S3-compatible server.
 type bucket struct {
@@ -81,8 +82,9 @@ func (b *bucket) files() map[string][]byte {
 	return files
 }
 
-// produce writes the records with numbers in [from, to) to partition 0 of the orders topic. Records with a number >=
-// wider have an additional field. The timestamps start at midnight yesterday and are one minute apart.
+// produce writes the records with numbers in [from, to) to partition 0 of the orders topic. The argument named "wider"
+// is the number of the first record that has an additional field. The timestamps start at midnight yesterday and are
+// one minute apart.
 func produce(t testing.TB, broker string, from, to, wider int) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()))

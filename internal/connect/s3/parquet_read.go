@@ -25,7 +25,7 @@ const (
 // parquetDecoder reads a Parquet file. See parquetEncoder for an explanation of definition and repetition levels.
 type parquetDecoder struct {
 	root   *parquetField
-	groups []parquet.RowGroup // the groups that are not open yet
+	groups []parquet.RowGroup // the row groups that have not been opened yet
 	rows   parquet.Rows       // nil if no group is open
 	buffer []parquet.Row
 	filled []parquet.Row     // the records in buffer that have not been returned yet
@@ -218,7 +218,8 @@ func (f *parquetField) skip(values [][]parquet.Value) {
 	}
 }
 
-// readLeaf returns the schema for single values, and a function that converts them. It is the inverse of newLeaf.
+// readLeaf returns the Connect schema for a leaf column's type, and a function that converts the column's values. It is
+// the inverse of newLeaf.
 func readLeaf(t parquet.Type) (schema *connect.Schema, read func(parquet.Value) any, err error) {
 	of := func(t connect.Type) *connect.Schema { return &connect.Schema{Type: t} }
 	readInt64 := func(v parquet.Value) any { return v.Int64() }

@@ -44,8 +44,9 @@ type file struct {
 	encoder encoder // nil when the file is complete
 }
 
-// memory returns the file's approximate memory use. The result can determine when files are completed, so it depends
-// only on the records and not on which parts have already been uploaded.
+// memory returns the file's approximate memory use. The result can determine when files are completed, and file
+// boundaries must be the same after a crash. So the result must depend only on the records, and not on which parts have
+// already been uploaded.
 func (f *file) memory() int {
 	return min(f.object.size, f.object.store.partSize) + f.encoder.buffered()
 }

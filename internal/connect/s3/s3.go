@@ -1,15 +1,15 @@
 // Package s3 implements a connector that writes records to files in an S3-compatible store, and one that reads them
 // back.
 //
-// They accept the same configuration as Confluent's connectors and use the same file names. A file's name contains the
-// offset of its first record. When one file of a partition is complete, the connector completes all open files of the
-// partition. Only then does the worker commit the offsets of their records. After a crash, the connector resumes from
-// the last commit. It writes files with the same names as before, and so replaces those whose records were not
-// committed.
+// Both connectors accept the same configuration as Confluent's connectors and use the same file names. A file's name
+// contains the offset of its first record. When one file of a partition is full, the sink connector completes (closes
+// and uploads) all open files of that partition. Only then does the worker commit the offsets of their records. After a
+// crash, the connector resumes from the last commit. It writes files with the same names as before, and so replaces
+// those whose records were not committed.
 //
 // This only works if later files also start with the same records as they did before the crash, so between two commits,
-// file boundaries must depend on the records alone. When the clock or memory pressure requires files to be completed,
-// the connector does so in sink.Kept, because the worker commits right afterwards.
+// file boundaries must depend on the records alone. Files that have to be completed because of a wall-clock deadline or
+// memory pressure are therefore completed only in sink.Kept, which the worker calls right before it commits.
 package s3
 
 import (

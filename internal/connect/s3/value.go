@@ -58,7 +58,7 @@ func decimalSize(schema *connect.Schema) (scale, digits int, err error) {
 	return scale, digits, nil
 }
 
-// unscaled returns a decimal number times 10 to the power of scale.
+// unscaled returns the decimal value multiplied by 10^scale, as an integer.
 func unscaled(value any, scale, digits int) (*big.Int, error) {
 	d, ok := value.(connect.Decimal)
 	if !ok {

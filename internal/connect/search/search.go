@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/keystore"
 )
 
-// Plugins returns the connectors. They differ only in their names.
+// Plugins returns the Elasticsearch and OpenSearch connectors. They differ only in their class names.
 func Plugins(version string) []*connect.Plugin {
 	return []*connect.Plugin{
 		plugin("io.confluent.connect.elasticsearch.ElasticsearchSinkConnector", version),

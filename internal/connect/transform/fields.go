@@ -112,8 +112,8 @@ func flattenMap(flat map[string]any, prefix, delimiter string, m map[string]any)
 	}
 }
 
-// flattenFields appends the fields of a struct's schema to flat. optional says whether the struct can be missing, and
-// ifNull is its default.
+// flattenFields appends the fields of a struct's schema to flat. The optional argument says whether the struct can be
+// missing, and ifNull is the struct's default value.
 func flattenFields(flat []connect.Field, prefix, delimiter string, schema *connect.Schema, optional bool, ifNull any) ([]connect.Field, error) {
 	for _, f := range schema.Fields {
 		field := *f.Schema
@@ -410,7 +410,7 @@ type fieldChange struct {
 	schemas derived
 }
 
-// newName returns "" if the field must be removed.
+// newName returns the new name of a field, or "" if the field must be removed.
 func (c *fieldChange) newName(name string) string {
 	if len(c.only) > 0 && !slices.Contains(c.only, name) {
 		return ""
@@ -421,7 +421,8 @@ func (c *fieldChange) newName(name string) string {
 	return name
 }
 
-// apply changes the key or value of a record. Its current content is the struct s or the map m.
+// apply changes the key or value of a record. The current content of that key or value is either the struct s or the
+// map m.
 func (c *fieldChange) apply(r *connect.Record, p part, s *connect.Struct, m map[string]any, withDefaults defaults) (*connect.Record, error) {
 	if s == nil {
 		result := make(map[string]any, len(m))

@@ -53,7 +53,8 @@ const matchTimeout = time.Second
 // lookbehind, which package regexp does not support.
 func wholeName(o *options, option string) *regexp2.Regexp {
 	expression := o.required(option)
-	if _, err := regexp2.Compile(expression, regexp2.None); err != nil { // an expression such as a)|(b is valid only inside the group below
+	// Check the expression on its own first. An invalid one such as a)|(b would become valid inside the group below.
+	if _, err := regexp2.Compile(expression, regexp2.None); err != nil {
 		o.invalid(option, expression, err.Error())
 		return nil
 	}
@@ -113,7 +114,8 @@ func newRegexRouter(o *options) function {
 	}
 }
 
-// references matches the special sequences in a Java replacement string: \x stands for x, $1 and ${name} for groups.
+// references matches the special sequences in a Java replacement string: \x stands for the character x, and $1 and
+// ${name} stand for groups.
 var references = regexp.MustCompile(`\\(.)|\$\{(\w+)\}|\$(\d+)|[\\$]`)
 
 // expand returns the replacement string with its group references expanded from match.
@@ -129,7 +131,7 @@ func expand(match *regexp2.Match, replacement string) (string, error) {
 		case parts[2] != "":
 			group = match.GroupByName(parts[2])
 		case parts[3] != "":
-			// $12 is group 12, or group 1 and the digit 2 if there are fewer groups.
+			// $12 means group 12. If there is no group 12, it means group 1 followed by the digit 2.
 			for digits := parts[3]; group == nil && digits != ""; digits = digits[:len(digits)-1] {
 				n, _ := strconv.Atoi(digits)
 				group, rest = match.GroupByNumber(n), parts[3][len(digits):]

@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// A function returns a changed copy of a record, or nil to drop the record. It does not modify its argument: if a later
-// step fails, the original record may go to a dead letter queue.
+// A function is one transformation. It returns a changed copy of a record, or nil to drop the record. It does not
+// modify its argument: if a later step fails, the original record may go to a dead letter queue.
 type function func(*connect.Record) (*connect.Record, error)
 
 type predicate func(*connect.Record) bool
@@ -105,7 +105,7 @@ func New(config map[string]string) (Chain, error) {
 	return chain, errors.Join(errs...)
 }
 
-// create returns nil if there is no such class.
+// create returns the transformation that a class name refers to, or nil if there is no such class.
 func create(class string, o *options) function {
 	name, partName, hasPart := strings.Cut(strings.TrimPrefix(class, javaPackage), "$")
 	if newFunction := functions[name]; newFunction != nil && !hasPart {

@@ -10,8 +10,8 @@ import (
 //
 // The simple way to divide tasks among workers is to stop all tasks and assign them again. Each change would then
 // interrupt every connector. Instead, a running task stays where it is, unless its worker has too many. In that case
-// the worker stops it first, and another worker gets it in a second round, because it must not run on both at the same
-// time.
+// the worker first stops the task, and another worker gets it in a second round, because a task must not run on two
+// workers at the same time.
 //
 // A restarting worker is only gone briefly. If the other workers took over its tasks immediately, there would be two
 // interruptions instead of one, so the reassignment of a missing worker's tasks is delayed. There is no delay if a
@@ -41,8 +41,8 @@ type share struct {
 	Delay    time.Duration `json:"delay"`    // if not 0, the member rejoins after this delay
 }
 
-// assign divides the tasks among the members. The held map lists the tasks that each member is running. The released
-// callback reports whether a task's last owner stopped it cleanly.
+// assign divides the tasks among the members. The "held" map lists the tasks that each member is running. The
+// "released" callback reports whether a task's last owner stopped it cleanly.
 func (b *balancer) assign(now time.Time, tasks []taskID, held map[string][]taskID, released func(taskID) bool) map[string]*share {
 	shares := map[string]*share{}
 	holders := map[taskID]int{}

@@ -62,8 +62,9 @@ func checkName(name string) error {
 	return nil
 }
 
-// MaxTasks limits the number of tasks per connector, because each task has its own connections and buffers. The leader
-// plans all of them together, so a mistyped number could otherwise take down one worker after another.
+// MaxTasks limits the number of tasks per connector, because each task has its own connections and buffers. The
+// worker that leads the group creates the configurations of all tasks at once. Without a limit, a mistyped number could
+// crash that worker, and then each worker that takes over as leader.
 const MaxTasks = 1000
 
 func checkTasks(text string) error {
@@ -152,8 +153,8 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 			found[key] = append(found[key], fmt.Sprintf("Configuration %s is not supported: connectors use the worker's connection. Remove it.", key))
 		}
 	}
-	// invalid records a problem with an option, or with the options that its name prefixes. The message must not reveal
-	// resolved placeholder values.
+	// invalid records a problem with an option, or with the options whose names begin with that option's name. The
+	// message must not reveal resolved placeholder values.
 	invalid := func(option, reason string) {
 		value := config[option]
 		for key := range provided {
@@ -393,9 +394,9 @@ func fromProperties(path, key string) (string, error) {
 	return value, nil
 }
 
-// topicSettings returns the settings for a topic that a source creates: those of the first matching group, or else
-// those of the "default" group. A group that does not set a partition count or replication factor inherits it from
-// "default".
+// topicSettings returns the settings for a topic that a source creates: those of the first group in
+// topic.creation.groups that matches the topic, or else those of the "default" group. A group that does not set a
+// partition count or replication factor inherits it from "default".
 func topicSettings(config connect.Config, topic string) newTopic {
 	settings := newTopic{partitions: -1, replication: -1, configs: map[string]*string{}}
 	for _, group := range append(config.List("topic.creation.groups"), "default") {

@@ -100,7 +100,7 @@ func (r *Recent) Average() float64 {
 	return (r.current.sum + r.earlier.sum) / float64(max(r.current.count+r.earlier.count, 1))
 }
 
-// Rate returns the sum of the values per second.
+// Rate returns the sum of the values, divided by the number of seconds that they cover.
 func (r *Recent) Rate() float64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

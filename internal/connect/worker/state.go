@@ -25,7 +25,7 @@ const (
 	failed     = "FAILED"
 	unassigned = "UNASSIGNED"
 	restarting = "RESTARTING"
-	started    = "STARTED" // only as a target
+	started    = "STARTED" // used only as a connector's target state
 )
 
 // state is the content of the worker's three topics: configurations, offsets and statuses. The records use Kafka
@@ -39,22 +39,22 @@ type state struct {
 	statuses   map[string]status                    // by the part of the key after "status-"
 	topics     map[string][]string                  // the topics that a connector has used
 	positions  map[string]map[string]sourcePosition // by connector and canonical(source)
-	restarts   []restart                            // commands that have not been carried out yet
-	live       bool                                 // caught up with the topics; earlier commands are ignored
+	restarts   []restart                            // restart commands that have not been carried out yet
+	live       bool                                 // caught up with the topics; until then, restarts are ignored
 }
 
 // connector is the desired state of a connector.
 type connector struct {
 	config map[string]string
 	target string              // started, paused or stopped
-	tasks  []map[string]string // nil if they are not known
-	// generation changes when the tasks must restart. planned reports whether tasks were planned for the current
-	// config.
+	tasks  []map[string]string // the task configurations; nil if they are not known
+	// generation changes when the tasks must restart. planned reports whether the task configurations were generated
+	// from the current config.
 	generation int
 	planned    bool
 
 	written map[int]map[string]string // task configurations; they take effect with the next commit record
-	applied map[string]string         // the config for which tasks were planned
+	applied map[string]string         // the config from which the task configurations were generated
 }
 
 type status struct {
@@ -163,8 +163,8 @@ func (s *state) applyConfig(key string, value []byte) error {
 	return nil
 }
 
-// connector returns the named connector. It creates the connector if necessary, because a new connector's target state
-// precedes its configuration.
+// connector returns the named connector. It creates the connector if necessary, because the record with a new
+// connector's target state comes before the record with its configuration.
 func (s *state) connector(name string) *connector {
 	c := s.connectors[name]
 	if c == nil {
@@ -178,7 +178,7 @@ func (s *state) connector(name string) *connector {
 func (c *connector) commit(n int) {
 	tasks := make([]map[string]string, n)
 	for i := range tasks {
-		if c.written[i] == nil { // lost in compaction, after a commit was interrupted
+		if c.written[i] == nil { // compaction removed this configuration after an interrupted commit
 			c.tasks, c.planned = nil, false
 			return
 		}

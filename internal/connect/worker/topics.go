@@ -23,11 +23,11 @@ func createStateTopics(ctx context.Context, client *kgo.Client, config Options) 
 	compact := "compact"
 	for _, t := range config.stateTopics() {
 		_, err := cluster.CreateTopic(ctx, t.partitions, t.replication, map[string]*string{"cleanup.policy": &compact}, t.name)
-		if errors.Is(err, kerr.InvalidReplicationFactor) && !t.explicit { // a small cluster
+		if errors.Is(err, kerr.InvalidReplicationFactor) && !t.explicit { // too few brokers: use the default
 			_, err = cluster.CreateTopic(ctx, t.partitions, -1, map[string]*string{"cleanup.policy": &compact}, t.name)
 		}
 		if err == nil {
-			continue // Apache Kafka may not know the configs of the new topic yet
+			continue // skip the check: Apache Kafka may not know the configs of the new topic yet
 		} else if !errors.Is(err, kerr.TopicAlreadyExists) {
 			return fmt.Errorf("create topic %s: %w", t.name, admin.Explain(err, ""))
 		}

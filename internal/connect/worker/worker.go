@@ -1,9 +1,9 @@
-// Package worker runs connectors. Like Kafka Connect, it keeps everything in three topics, and shares the tasks with
-// the other workers of its group.
+// Package worker runs connectors. Like Kafka Connect, it keeps configurations, offsets and statuses in three topics,
+// and shares the tasks with the other workers of its group.
 //
 // One worker leads the group. Only the leader writes connector configurations, and it asks each connector how to divide
-// its work into tasks. Every worker reads the topics, and starts and stops the tasks assigned to it until they match
-// the state in the topics.
+// its work into tasks. Every worker reads the three topics, and starts or stops the tasks assigned to it so that they
+// match the state recorded there.
 package worker
 
 import (
@@ -108,9 +108,9 @@ type Worker struct {
 	leaderURL string
 	running   map[taskID]*run
 	plans     map[string]*plan
-	assigned  []taskID              // on the leader: the tasks in the last round
+	assigned  []taskID              // on the leader: all tasks as of the last rebalance
 	reported  map[string]status     // the latest status that this worker has written, by key
-	statuses  map[int32]*kgo.Record // the last status that it has written to each partition
+	statuses  map[int32]*kgo.Record // the last status record that this worker wrote to each partition
 }
 
 // run is a task that was started. It stays in Worker.running after it has failed, so that it does not restart
@@ -177,7 +177,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 		w.reconcileUntil(ctx)
 	}()
 	w.member.run(ctx, w)
-	<-tasks // the other workers take over the tasks immediately if they see that the tasks have stopped
+	<-tasks // stop the tasks before leaving, so that the other workers can take them over without a delay
 	w.member.leave()
 	w.end()
 	w.stopped.Wait()
@@ -202,7 +202,7 @@ func (w *Worker) wake() {
 	}
 }
 
-// allTasks implements decisions.
+// allTasks implements the decisions interface.
 func (w *Worker) allTasks(ctx context.Context) ([]taskID, error) {
 	if err := w.topics.Sync(ctx); err != nil {
 		return nil, err
@@ -230,7 +230,7 @@ func (s *state) tasks() []taskID {
 	return all
 }
 
-// released implements decisions.
+// released implements the decisions interface.
 func (w *Worker) released(t taskID) bool {
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
@@ -239,7 +239,7 @@ func (w *Worker) released(t taskID) bool {
 
 func (t taskID) statusKey() string { return fmt.Sprintf("task-%s-%d", t.Connector, t.Task) }
 
-// joined implements decisions.
+// joined implements the decisions interface.
 func (w *Worker) joined(ctx context.Context, r round, held []taskID) <-chan struct{} {
 	w.mu.Lock()
 	if r.leading && !w.leading {
@@ -269,14 +269,15 @@ func (w *Worker) joined(ctx context.Context, r round, held []taskID) <-chan stru
 	return stopped
 }
 
-// goLive makes the state accept commands from now on.
+// goLive records that the state has caught up with the topics. Restart commands that were read before this call are old
+// and were ignored; later ones are carried out.
 func (s *state) goLive() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.live = true
 }
 
-// lost implements decisions.
+// lost implements the decisions interface.
 func (w *Worker) lost(err error) {
 	w.logger.Warn("stopping all tasks, because the worker has lost its group membership", "group", w.options.Group, "error", err)
 	w.mu.Lock()
@@ -305,10 +306,10 @@ func (w *Worker) reconcileUntil(ctx context.Context) {
 	for _, task := range tasks {
 		<-task.done
 	}
-	w.reconcile() // reports that they have stopped
+	w.reconcile() // reports that the tasks have stopped
 	flush, cancel := context.WithTimeout(context.Background(), brokerTimeout)
 	defer cancel()
-	_ = w.client.Flush(flush) // the statuses
+	_ = w.client.Flush(flush) // sends the pending status records
 	w.mu.Lock()
 	last := slices.Collect(maps.Values(w.statuses))
 	w.mu.Unlock()

@@ -189,7 +189,7 @@ func TestFileToFile(t *testing.T) {
 	w.until("GET", "/connectors", "", `["sink"]`)
 }
 
-// TestResumeWhileTaskStops resumes connectors before their paused tasks have stopped.
+// TestResumeWhileTaskStops pauses connectors, and resumes them before their tasks have stopped.
 func TestResumeWhileTaskStops(t *testing.T) {
 	broker := gregortest.Start(t)
 	dir := t.TempDir()
@@ -515,7 +515,7 @@ type keepingSink struct {
 type keepingStore struct {
 	away    atomic.Bool  // Put gets stuck after the next file
 	refused atomic.Int32 // how many times Put has failed
-	crash   atomic.Bool  // the next task that keeps records fails, and loses them
+	crash   atomic.Bool  // the next task that has buffered records fails, and loses them
 }
 
 func keepingPlugin(store *keepingStore) *connect.Plugin {
@@ -587,7 +587,7 @@ func TestKeptRecords(t *testing.T) {
 	start := func() *testWorker {
 		return startWorkerWith(t, func(o *worker.Options) { o.Plugins = append(o.Plugins, keepingPlugin(store)) }, broker.Addr())
 	}
-	// complete waits for all files that the first n records of each partition fill.
+	// complete waits until each full group of 7 among the first n records of each partition has been written to a file.
 	complete := func(n int) {
 		t.Helper()
 		for partition := range partitions {
@@ -629,8 +629,8 @@ func TestKeptRecords(t *testing.T) {
 	}
 }
 
-// TestStoppedTaskDoesNotRemoveItsSuccessor stops a sink task that has not managed to join its consumer group. Another
-// worker has already joined the group with the same task.
+// TestStoppedTaskDoesNotRemoveItsSuccessor stops a sink task that has not managed to join its consumer group. The same
+// task has already joined the group from another worker, and must remain a member.
 func TestStoppedTaskDoesNotRemoveItsSuccessor(t *testing.T) {
 	broker := gregortest.Start(t)
 	successor, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.ConsumerGroup("connect-sink"), kgo.InstanceID("0"), kgo.ConsumeTopics("lines"),

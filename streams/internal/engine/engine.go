@@ -1,7 +1,7 @@
 // Package engine gives package streamstest access to the tasks of package streams, without exporting them to
 // applications.
 //
-// Both packages set a function variable here when they are initialized.
+// During initialization, package streams sets [NewTask] and package streamstest sets [Unwrap].
 //
 // A task is a pure state machine: records and clock ticks go in, and records and store updates come out. Package
 // streams implements it and runs it on a cluster; [Driver] runs it in tests, without a cluster.
@@ -45,7 +45,7 @@ type Task interface {
 	// Tick advances the wall clock and runs the punctuations that are due.
 	Tick(now time.Time) error
 	// Flush sends the records that were held back until the commit: cached updates and the changelog records of
-	// buffers.
+	// suppression buffers.
 	Flush() error
 	// Save commits the on-disk stores, together with the corresponding changelog offsets.
 	Save(offsets map[string]int64) error
@@ -68,8 +68,8 @@ type Options struct {
 	Partitions func(topic string) int // for sinks with a partitioner; nil means one partition per topic
 }
 
-// NewTask starts a task that runs all subtopologies of a *streams.Topology with a streams.Config. Package streams sets
-// it.
+// NewTask starts a task that runs all subtopologies of a topology. The topology argument must be a *streams.Topology,
+// and config a streams.Config. Package streams sets this variable.
 var NewTask func(topology, config any, o Options, out Output) (Task, error)
 
 // Unwrap returns the Driver underlying a *streamstest.Driver. Package streamstest sets it; the tests of package streams

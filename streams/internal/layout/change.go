@@ -15,7 +15,7 @@ const (
 )
 
 // Change encodes an update to a row in a repartition topic (Java's ChangedSerializer). Since KIP-904, one record can
-// contain both the new and the old value. A nil value is absent.
+// contain both the new and the old value. A value that is nil is left out.
 //
 //	old ...                              | 0
 //	new ...                              | 1
@@ -83,8 +83,11 @@ const (
 //
 //	time, 8 | offset, 8 | length, 4 | topic ... | partition, 4 |
 //	headers, 4 | (length, 4 | key ... | length, 4 | value ...) each |
-//	prior | old | new                        each: length, 4 | bytes; -1 absent; old: -2 same as prior
+//	prior | old | new |
 //	buffer time, 8
+//
+// The numbers are sizes in bytes. Each of prior, old and new is a 4-byte length followed by the value. A length of -1
+// means that the value is absent. For old, a length of -2 means that it is the same as prior.
 func (v *Buffered) Append(b []byte, bufferTime int64) []byte {
 	b = be.AppendUint64(b, uint64(v.Time))
 	b = be.AppendUint64(b, uint64(v.Offset))

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// WithHeaders prefixes a row with its headers (KIP-1271). Only stores contain headers in this form. In the changelog,
-// they are record headers.
+// WithHeaders prefixes a row with its headers (KIP-1271). This encoding is used only inside stores. In the changelog,
+// the headers are ordinary record headers.
 //
 //	length of the headers, a varint | count | (length | key ... | length, -1 for null | value ...) each | row ...
 //
@@ -59,7 +59,8 @@ func ParseWithHeaders(b []byte) (headers []Header, row []byte, err error) {
 	return headers, row, nil
 }
 
-// readLength decodes a length of at least min, where -1 stands for null, and checks that b is long enough.
+// readLength decodes a length and checks that b has that many more bytes. The smallest valid length is min: 0, or -1 if
+// the length may stand for null.
 func readLength(b []byte, min int64) (size int64, rest []byte, err error) {
 	size, n := binary.Varint(b)
 	if n <= 0 || size < min || size > int64(len(b)-n) {

@@ -67,7 +67,7 @@ type Instruction byte
 const (
 	DeleteNoPropagate  Instruction = 0 // unsubscribe
 	DeleteAndPropagate Instruction = 1 // unsubscribe and respond with null
-	PropagateAlways    Instruction = 2 // subscribe and respond, with null if there is no row
+	PropagateAlways    Instruction = 2 // subscribe and always respond, with null if there is no row
 	PropagateIfPresent Instruction = 3 // subscribe, and respond if there is a row
 )
 
@@ -135,8 +135,8 @@ func (r *Response) Append(b []byte) []byte {
 	return append(b, r.Value...)
 }
 
-// ParseResponse decodes a response. An empty value becomes nil, because the format does not distinguish between the
-// two.
+// ParseResponse decodes a response. An empty value becomes nil, because the format does not distinguish between an
+// empty value and a missing one.
 func ParseResponse(b []byte) (r Response, err error) {
 	if len(b) < 1 {
 		return r, errShort

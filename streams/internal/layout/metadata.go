@@ -14,11 +14,11 @@ type OffsetMetadata struct {
 	Emitted map[string]int64
 }
 
-// Encode encodes the metadata in Java's format, in base64:
+// Encode encodes the metadata in Java's format, in base64. The number after each field is its size in bytes:
 //
-//	version, 1 (always 2) | partition time, 8 | count, 4 | (length, 4 | store ... | time, 8) each
+//	version, 1 | partition time, 8 | count, 4 | (length, 4 | store ... | time, 8) each
 //
-// If there are no stores, the count is omitted.
+// The version is always 2. If there are no stores, the count is omitted.
 func (p OffsetMetadata) Encode() string {
 	b := be.AppendUint64([]byte{2}, uint64(p.Time))
 	if len(p.Emitted) > 0 {

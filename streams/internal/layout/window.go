@@ -92,8 +92,8 @@ func ParseTimeFirstKey(b []byte) (time int64, key []byte, seq int32, err error) 
 	return int64(be.Uint64(b[1:])), b[9:n], int32(be.Uint32(b[n:])), nil
 }
 
-// WithTimestamp prefixes a value with its timestamp. Only stores contain values in this form. In the changelog, the
-// time is the timestamp of the record.
+// WithTimestamp prefixes a value with its timestamp. Only stores contain values in this form. A changelog record has
+// the plain value, and carries the time in its own timestamp.
 //
 //	time, 8 | value ...
 func WithTimestamp(time int64, value []byte) []byte {

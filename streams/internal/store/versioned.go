@@ -14,17 +14,17 @@ type Version struct {
 
 // Versioned keeps the history of each key (KIP-889).
 type Versioned interface {
-	// Put sets a key's value as of the given time. kept is false if time is older than the history. latest is true if
-	// the key has no later version.
+	// Put sets a key's value as of the given time. kept is false if that time is before the start of the history,
+	// which is the highest time put so far minus the history length. latest is true if the key has no later version.
 	Put(key, value []byte, time int64) (kept, latest bool)
-	// Get returns the latest version of a key. ok is false if the key does not exist or was deleted.
+	// Get returns the latest version of a key. It returns false if the key does not exist or was deleted.
 	Get(key []byte) (Version, bool)
-	// GetAsOf returns the version that was valid at the given time. If that time is older than the history, GetAsOf
-	// finds the version only if it is still the latest.
+	// GetAsOf returns the version that was valid at the given time. If that time is before the start of the history,
+	// GetAsOf finds the version only if it is still the key's latest.
 	GetAsOf(key []byte, time int64) (Version, bool)
 }
 
-// NewVersioned returns an in-memory store that keeps versions for history milliseconds.
+// NewVersioned returns an in-memory store. history is how long it keeps old versions, in milliseconds.
 func NewVersioned(history int64) Versioned {
 	return &versioned{history: history, observed: -1, keys: map[string][]Version{}}
 }

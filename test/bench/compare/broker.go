@@ -18,7 +18,7 @@ import (
 	"github.com/gregorhq/gregor/test/bench/kafka"
 )
 
-// system is a broker that the benchmark can start.
+// system is a broker implementation (Gregor or Kafka) with particular settings, which the benchmark can start.
 type system struct {
 	name string
 	port int

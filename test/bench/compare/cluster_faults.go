@@ -19,8 +19,8 @@ import (
 func skipMemory(system string) bool { return strings.Contains(system, ",") }
 
 // metadataWait is the pause before each failover. franz-go requests metadata at most once every 5 s by default. Without
-// the pause, the producer would have to wait for the rest of that interval before it could look up the new leader,
-// which rarely happens in production.
+// the pause, the producer would have to wait for the rest of that interval before it could look up the new leader. Such
+// a wait is rare in production.
 const metadataWait = 2 * 5 * time.Second
 
 // failover measures how long producers pause after a partition leader is killed with SIGKILL.

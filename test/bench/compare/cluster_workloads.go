@@ -58,7 +58,7 @@ func runCluster(c config, head string, save func(string) error) (text string, fa
 	return text, failures
 }
 
-// measureCluster runs a workload on each system. If a system fails, it continues with the next one.
+// measureCluster runs a workload on each system. If one system fails, measureCluster continues with the next.
 func measureCluster(c config, w clusterWorkload, kinds []clusterKind) (map[string][]figures, error) {
 	results := map[string][]figures{}
 	var failures []error
@@ -118,10 +118,10 @@ func (w clusterWorkload) measure(cfg config, k clusterKind) (figures, error) {
 var clusterRates = []string{"records_per_s", "mb_per_s", "cpu_s_per_gb", "p50_ms", "p99_ms", "peak_mb"}
 
 // clusterRecords returns how many records of the given size a workload uses: about 250 MB, but at most 1.5 million
-// records, multiplied by the scale. Each node writes all of them.
+// records, multiplied by the benchmark's scale factor. Each node stores a replica of all these records.
 func (b builder) clusterRecords(size int) int { return b.scaled(min(2.5e8/float64(size), 1.5e6)) }
 
-// withTopic creates the "suite" topic, produces a fifth of the data to warm up the cluster, and calls produce.
+// withTopic creates the "suite" topic, produces n/5 records to warm up the cluster, and calls produce.
 func (b builder) withTopic(c *cluster, n, size int, produce func() (figures, error)) (figures, error) {
 	if err := c.createTopic("suite", suitePartitions); err != nil {
 		return nil, err

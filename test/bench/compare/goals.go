@@ -49,7 +49,7 @@ func goals() []goal {
 				})
 			}},
 		// With default settings, franz-go waits for up to 5 s before it refreshes metadata, and 3 s between heartbeats.
-		// Hence the goal of 8 s.
+		// The goal of 8 s is the sum of the two.
 		{"consumer group with repeated node kills, longest pause / longest wait for an acknowledged record",
 			"shorter than Kafka's / ≤ 8 s", func(m measured, system string) (string, bool) {
 				return m.each([]string{"cluster-group-kills"}, system, func(w string) (string, bool) {

@@ -122,7 +122,8 @@ func (g *heartbeatGroup) join(id string, leave chan struct{}) {
 	})
 }
 
-// waitUntilAssigned waits until all partitions are assigned, and the given number of members each own at least one.
+// waitUntilAssigned waits until all partitions are assigned, and the given number of members each own at least one
+// partition.
 func (g *heartbeatGroup) waitUntilAssigned(partitions, members int) error {
 	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		g.mu.Lock()

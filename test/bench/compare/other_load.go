@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// otherCores is the column with the number of cores that other programs used during a measurement.
+// otherCores names the result column that holds the number of cores that other programs used during a measurement.
 const otherCores = "other_cores"
 
 // measureOtherLoad starts a measurement. The returned function returns how many cores other programs have used since

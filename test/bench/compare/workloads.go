@@ -20,7 +20,7 @@ type workload struct {
 	columns    []string
 	prepare    func(r *broker) error // called once before any call to run; nil if each run needs a new broker
 	run        func(r *broker) (figures, error)
-	skip       func(system string) bool // nil to run on all systems; names of variants contain a comma
+	skip       func(system string) bool // nil to run on all systems; a system variant has a comma in its name
 	killed     bool                     // run kills and restarts the broker, so its peak memory is unknown
 	tls        bool                     // the broker has a second listener with TLS, which the load generators use
 }
@@ -96,7 +96,8 @@ func (b builder) javaProduce(size, producers int) workload {
 		}}
 }
 
-// perf runs several producers at once, with additional options. It adds up their rates and takes the highest latencies.
+// perf runs several ProducerPerformance processes at once, and passes options to each as extra arguments. It adds up
+// their rates and takes the highest latencies.
 func (b builder) perf(r *broker, topic string, n, size, producers int, options ...string) (figures, error) {
 	before := cputime.Seconds(r.pid())
 	outs, errs := make([]string, producers), make([]error, producers)

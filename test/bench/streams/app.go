@@ -26,8 +26,8 @@ var (
 // exactlyOnce is the count-disk workload with transactions.
 const exactlyOnce = "exactly-once"
 
-// build returns the topology of a workload. The topology calls seen for each input record, except in the "restore"
-// workload. Bench.java builds the same topologies.
+// build returns the topology of a workload. The topology calls the seen function for each input record, except in the
+// "restore" workload. Bench.java builds the same topologies.
 func build(load string, seen func()) (*streams.Topology, error) {
 	b := streams.NewBuilder()
 	store := streams.NewKVStore("st", serde.String, serde.Int64)

@@ -19,7 +19,7 @@ type checker struct {
 	seen    map[string]map[int]int // occurrence counts, by topic and input
 	sets    map[string][]byte
 	totals  map[string]string // latest total for each key
-	delays  []time.Duration   // time from each input to its first copy
+	delays  []time.Duration   // time from sending each input to its first record in the copies topic
 	failure error
 }
 
@@ -27,7 +27,7 @@ func newChecker() *checker {
 	return &checker{seen: map[string]map[int]int{copies.Name(): {}, joined.Name(): {}}, sets: map[string][]byte{}, totals: map[string]string{}}
 }
 
-// send registers a new input and returns it.
+// send registers a new input and returns it. Inputs are consecutive numbers.
 func (c *checker) send() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

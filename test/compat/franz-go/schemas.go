@@ -29,8 +29,8 @@ const (
 	protobufText = "syntax = \"proto3\";\npackage compat;\n\nmessage Person {\n  string name = 1;\n  int32 age = 2;\n}\n"
 )
 
-// schemas writes a person to each topic with franz-go's sr package. If action is "read", it instead prints the people
-// that all client libraries have written.
+// schemas writes a person record to each topic, using franz-go's sr package. If action is "read", it instead prints the
+// person records that all client libraries have written.
 func schemas(action, url string) {
 	registry, err := sr.NewClient(sr.URLs(url))
 	must(err)

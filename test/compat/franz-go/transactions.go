@@ -69,7 +69,8 @@ func transactions(adm *kadm.Client) {
 // hang writes a record in a transaction that the coordinator does not know about, so the transaction never ends. The
 // broker allows this only with transaction.partition.verification.enable=false.
 func hang(topic string) {
-	// In newer versions of Produce, the broker itself adds the partition to the transaction.
+	// Use old request versions: with newer versions of Produce, the broker itself would add the partition to the
+	// transaction.
 	c := client(kgo.TransactionalID("hanging"), kgo.MaxVersions(kversion.V3_5_0()))
 	defer c.Close()
 	id, epoch, err := c.ProducerID(ctx)
@@ -80,7 +81,7 @@ func hang(topic string) {
 
 	record := kmsg.NewRecord()
 	record.Value = []byte("hanging")
-	body := record.AppendTo(nil)[1:] // without the length, which is 0 here
+	body := record.AppendTo(nil)[1:] // skip the length field, which is still 0 and so takes one byte
 	record.Length = int32(len(body))
 	batch := kmsg.NewRecordBatch()
 	batch.Magic, batch.Attributes = 2, 1<<4

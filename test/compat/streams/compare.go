@@ -21,8 +21,9 @@ func (c *comparison) differ(format string, args ...any) {
 	c.differences = append(c.differences, fmt.Sprintf(format, args...))
 }
 
-// compare compares the output of two applications. Some records contain a length-prefixed topic name, in which compare
-// replaces gotApp with wantApp, so the two IDs must have the same length.
+// compare compares the output of two applications, whose application IDs are gotApp and wantApp. It replaces gotApp
+// with wantApp in topic names. Some records contain a length-prefixed topic name, so the two IDs must have the same
+// length.
 func compare(spec Spec, gotApp, wantApp string, got, want *contents) *comparison {
 	c := &comparison{}
 	rename := func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(gotApp), []byte(wantApp)) }
@@ -150,7 +151,7 @@ func or(s, otherwise string) string {
 	return s
 }
 
-// finalValues returns the last value of each key that was not deleted.
+// finalValues returns the last value of each key. It omits keys whose last record is a tombstone.
 func finalValues(records []*kgo.Record, rename func([]byte) []byte) map[string]string {
 	values := map[string]string{}
 	for _, r := range records {

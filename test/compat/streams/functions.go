@@ -8,7 +8,7 @@ import (
 )
 
 // These are the functions that topologies use, keyed by their names in a Spec. Functions.java defines the same
-// functions. Values are pointers, so that functions receive nulls, as in Java.
+// functions. Values are pointers, so that the functions can receive nulls, as in Java.
 
 type str = *string
 

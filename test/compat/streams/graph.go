@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A graph models how a topology is divided into tasks, and which topics they read. It rejects operators whose results
-// would depend on the speed of the tasks, so that two runs have the same results record by record.
+// A graph models how a topology is divided into tasks, and which topics the tasks read. The graph rejects operators
+// whose results would depend on the speed of the tasks, so that two runs have the same results record by record.
 type graph struct {
 	partitions int
 	nodes      []nodeInfo
@@ -30,9 +30,9 @@ type nodeInfo struct {
 	group   int    // index of the task group that runs it
 	rekeyed bool   // keys may have changed, so records may be in the wrong partition
 	nulls   bool   // keys can be null
-	loose   bool   // several tasks have written its input, so only each key's final result is deterministic
+	loose   bool   // several tasks write to its input, so only each key's final result is deterministic
 	raw     bool   // a table read directly from a topic
-	updates bool   // intermediate results of windows, which can be suppressed
+	updates bool   // it emits intermediate results of windows, which can be suppressed
 	history bool   // a table whose store keeps old versions
 }
 
@@ -96,10 +96,10 @@ func (g *graph) byKey(n nodeInfo) nodeInfo {
 }
 
 // isDeterministic reports whether the tasks process their records in the same order in each run. A task processes the
-// records of several topics in the order of their timestamps. Different input topics never contain the same timestamp,
-// but a repartition topic has the timestamps of its sources, so a task must not read it together with another topic
-// that has the same source. If another task is still writing to one of the topics, the reader has to wait for the
-// writer. The writer must therefore read only one topic, so that it never has to wait itself.
+// records of several topics in the order of their timestamps. Different input topics never contain the same timestamp.
+// A repartition topic, however, has the timestamps of its sources, so a task must not read it together with another
+// topic that has the same source. Also, if another task is still writing to one of the topics, the reading task has to
+// wait for it. The writing task must therefore read only one topic, so that it never has to wait for input itself.
 func (g *graph) isDeterministic() bool {
 	for i, c := range g.groups {
 		if c.joined != i || len(c.queues) < 2 {
@@ -219,15 +219,15 @@ func (g *graph) result(n Node, in []nodeInfo) (out nodeInfo, ok bool) {
 	return g.stateful(n, in, out)
 }
 
-// combine makes a and b the inputs of the output node, which it returns, and arranges for both to run in the same
-// tasks. It returns false if the order of an input's records is not deterministic.
+// combine makes a and b the inputs of the node out, and arranges for both to run in the same tasks. It returns the
+// updated node, and false if the order of an input's records is not deterministic.
 func (g *graph) combine(out, a, b nodeInfo) (nodeInfo, bool) {
 	out.group = g.unite(a.group, b.group)
 	out.sources = a.sources | b.sources
 	return out, !a.loose && !b.loose
 }
 
-// grouped returns node n with its records grouped by a new key, or by their existing key if by is "-".
+// grouped returns node n with its records grouped by a new key, or by their existing key if the "by" argument is "-".
 func (g *graph) grouped(n nodeInfo, by string) nodeInfo {
 	if by != "-" {
 		n.rekeyed = true

@@ -10,8 +10,8 @@ import (
 )
 
 // parts is the number of parts into which the input of an application is divided. The application is restarted for each
-// part, under either package streams or Kafka Streams, and resumes with the state that it had at the end of the
-// previous part.
+// part, on either Gregor's streams package or Java's Kafka Streams, and resumes with the state that it had at the end
+// of the previous part.
 const parts = 3
 
 // inputs generates the input for each part. The records usually have one of four keys. Some have no key, some have a
@@ -63,7 +63,8 @@ func inputs(seed uint64, number int, spec Spec, base int64, records int) [parts]
 func input(random *rand.Rand, spec Spec, at int64, n int) *kgo.Record {
 	topic := random.IntN(spec.Inputs)
 	r := &kgo.Record{Topic: "in" + strconv.Itoa(topic), Timestamp: time.UnixMilli(at)}
-	if spec.Partitions > 1 || random.IntN(25) > 0 { // records without a key could be in any partition
+	// With several partitions, every record gets a key, because a record without a key could go to any partition.
+	if spec.Partitions > 1 || random.IntN(25) > 0 {
 		r.Key = []byte{"abcd"[random.IntN(4)]}
 	}
 	if random.IntN(8) > 0 {

@@ -1,9 +1,9 @@
 // Command streams compares package streams with Java's Kafka Streams on a live cluster. It generates random topologies,
 // splits the input of each into three parts, and runs each topology four times. In the first run, which is the
-// reference, Java processes all parts. In the second run, Go does. In the third run, Java, Go and Java process one part
-// each, and in the fourth run, Go, Java and Go. Afterwards, everything on the cluster that does not depend on timing
-// must match byte for byte: results, changelogs, repartition topics, topic configs, and committed offsets with their
-// metadata.
+// reference, Java processes all parts. In the second run, Go processes all parts. In the third run, Java processes the
+// first and last parts and Go the middle one. In the fourth run, they swap roles. Afterwards, everything on the cluster
+// that does not depend on timing must match byte for byte: results, changelogs, repartition topics, topic configs, and
+// committed offsets with their metadata.
 //
 // It prints its seed, and exits with status 1 if anything differs. test/compat/run starts it.
 package main
@@ -84,6 +84,6 @@ func run(ctx context.Context) (equal bool, err error) {
 	return t.equal(), nil
 }
 
-// base returns the time that inputs start from. It is in the past, but recent enough that brokers do not delete the
-// records. It falls on the hour, so that window boundaries are the same whenever a seed is reused.
+// base returns the timestamp at which the input records start. It is in the past, but recent enough that brokers do not
+// delete the records. It falls on the hour, so that window boundaries are the same whenever a seed is reused.
 func base(now time.Time) int64 { return now.Add(-time.Hour).Truncate(time.Hour).UnixMilli() }
