@@ -34,7 +34,7 @@ func (r *apiError) Error() string { return r.code.Error() + ": " + r.message }
 
 func (r *apiError) Unwrap() error { return r.code }
 
-// toAPIError converts the error of a decision that could not be committed.
+// toAPIError converts the error from a failed metadata change into an error for the client.
 func toAPIError(err error) *apiError {
 	var r *apiError
 	if errors.As(err, &r) {
@@ -47,7 +47,7 @@ func toAPIError(err error) *apiError {
 	return errorf(code, "could not write to the metadata log: %v", err)
 }
 
-// setOn stores the error in the fields of a response. A nil error means success.
+// setOn stores the error in the fields of a response. If r is nil, it stores error code 0, which means success.
 func (r *apiError) setOn(code *int16, message **string) {
 	if r == nil {
 		*code = 0

@@ -115,7 +115,8 @@ func TestKeyValueMatchesMemory(t *testing.T) {
 	}
 }
 
-// After the database is reopened, uncommitted rows and numbers are gone, and the offset is that of the last commit.
+// After the database is reopened, it is in the state of the last commit. This applies to its rows, its changelog
+// offset, and the integers that a store keeps with database.Number, such as a sequence number.
 func TestReopenReturnsToLastCommit(t *testing.T) {
 	t.Parallel()
 	o := newTestDatabase(t)

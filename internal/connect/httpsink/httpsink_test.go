@@ -70,7 +70,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	}
 }
 
-// TestRefusedRecordsAreDeadLetters sends 1000 records one by one, and in batches.
+// TestRefusedRecordsAreDeadLetters sends 1000 records, once one by one and once in batches.
 func TestRefusedRecordsAreDeadLetters(t *testing.T) {
 	const count = 1000
 	for name, options := range map[string]map[string]string{"single": {}, "batches": {"batching.enabled": "true", "batch.max.size": "50"}} {
@@ -148,8 +148,8 @@ func put(t *testing.T, url, key string, options map[string]string) error {
 	return sink.Put(t.Context(), []*connect.Record{{Topic: "t", Partition: &partition, Offset: &offset, Key: key, Value: "x"}})
 }
 
-// TestRedirectsDoNotLoseRecords sends a record to a URL that redirects. After some redirects, HTTP clients send a GET
-// request without the record.
+// TestRedirectsDoNotLoseRecords sends a record to a URL that redirects. For some redirect status codes, HTTP clients
+// follow up with a GET request, which drops the record.
 func TestRedirectsDoNotLoseRecords(t *testing.T) {
 	for _, status := range []int{http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect} {
 		got := ""
