@@ -26,13 +26,11 @@ const (
 )
 
 // read returns records with at most maxBytes, but at least one if there are any. It waits for records with at least
-// options.minBytes, for at most the time wait.
+// options.minBytes, for at most the time wait. It returns the same records again until the caller advances s.at.
 func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) ([]*kgo.Record, error) {
 	deadline := time.Now().Add(wait)
-	var records []*kgo.Record
-	for size := 0; ; {
-		more, full := s.at.take(&size, maxBytes)
-		records = append(records, more...)
+	for {
+		records, size, full := s.at.peek(maxBytes)
 		left := time.Until(deadline)
 		if len(records) > 0 && size >= s.options.minBytes {
 			left = min(left, gatherTime)
@@ -52,11 +50,11 @@ func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) (
 		err := browse.FetchError(fetches)
 		switch {
 		case ctx.Err() != nil:
-			s.at.giveBack(records)
 			return nil, ctx.Err()
 		case err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && len(records)+len(fetched) == 0:
 			return nil, err
 		case len(fetched) == 0 && len(records) > 0 && size >= s.options.minBytes:
+			records, _, _ = s.at.peek(maxBytes) // a rebalance may have removed some
 			return records, nil
 		}
 	}
@@ -69,7 +67,6 @@ func (s *consumer) encode(ctx context.Context, records []*kgo.Record) ([]byte, [
 	for i, r := range records {
 		text, err := s.encodeRecord(ctx, r)
 		if err != nil || i > 0 && len(answer)+len(text) > maxAnswer {
-			s.at.giveBack(records[i:])
 			if i == 0 {
 				return nil, nil, err
 			}

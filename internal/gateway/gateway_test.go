@@ -119,12 +119,12 @@ func TestResponseIsLimited(t *testing.T) {
 	}
 	s.at.add(records)
 	for next := int64(0); next < 8; {
-		size := 0
-		taken, _ := s.at.take(&size, maxResponse)
+		taken, _, _ := s.at.peek(maxResponse)
 		answer, sent, err := s.encode(t.Context(), taken)
 		if err != nil || len(answer) > maxAnswer+2 || len(sent) == 0 || sent[0].Offset != next {
 			t.Fatalf("%d bytes, %d records from %d: %v", len(answer), len(sent), next, err)
 		}
+		s.at.advance(sent)
 		next += int64(len(sent))
 		if s.at.next[admin.TopicPartition{Topic: "orders"}] != next {
 			t.Fatal(s.at.next, next)
@@ -134,8 +134,7 @@ func TestResponseIsLimited(t *testing.T) {
 		r.Value, r.Headers = nil, []kgo.RecordHeader{{Value: make([]byte, maxResponse/2)}}
 	}
 	s.at.add(records)
-	size := 0
-	if taken, full := s.at.take(&size, maxResponse); len(taken) != 2 || !full {
+	if taken, _, full := s.at.peek(maxResponse); len(taken) != 2 || !full {
 		t.Errorf("%d records with large headers, %t", len(taken), full)
 	}
 }

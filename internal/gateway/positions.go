@@ -21,7 +21,7 @@ type positions struct {
 	// next contains the offset of the next record for the client, or -1 if the client has to choose one first.
 	next      map[admin.TopicPartition]int64
 	committed map[admin.TopicPartition]int64
-	fetched   []*kgo.Record // for later requests
+	fetched   []*kgo.Record // that the client has not received yet
 }
 
 func newPositions() *positions {
@@ -75,14 +75,9 @@ func (at *positions) forget(lost map[string][]int32) {
 			delete(at.committed, admin.TopicPartition{Topic: topic, Partition: number})
 		}
 	}
-	at.fetched = at.ours(at.fetched)
-}
-
-// ours returns the records whose partitions the consumer still reads.
-func (at *positions) ours(records []*kgo.Record) []*kgo.Record {
-	return slices.DeleteFunc(slices.Clone(records), func(r *kgo.Record) bool {
-		_, ok := at.next[partitionOf(r)]
-		return !ok
+	at.fetched = slices.DeleteFunc(at.fetched, func(r *kgo.Record) bool {
+		_, ours := at.next[partitionOf(r)]
+		return !ours
 	})
 }
 
@@ -153,9 +148,9 @@ func (at *positions) add(records []*kgo.Record) {
 	at.fetched = append(at.fetched, records...)
 }
 
-// take returns fetched records and adds their sizes to *size, as long as *size does not exceed maxBytes. If *size is 0, take returns the
-// first record even if it is larger. full means that no more records fit.
-func (at *positions) take(size *int, maxBytes int) (taken []*kgo.Record, full bool) {
+// peek returns the first fetched records and their size, which is at most maxBytes unless the first record is larger. full means that
+// no more records fit. The records stay in at until the caller passes them to advance.
+func (at *positions) peek(maxBytes int) (records []*kgo.Record, size int, full bool) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
 	for i, r := range at.fetched {
@@ -163,24 +158,25 @@ func (at *positions) take(size *int, maxBytes int) (taken []*kgo.Record, full bo
 		for _, h := range r.Headers {
 			n += len(h.Key) + len(h.Value)
 		}
-		if *size > 0 && *size+n > maxBytes {
-			taken, at.fetched = at.fetched[:i:i], at.fetched[i:]
-			return taken, true
+		if size > 0 && size+n > maxBytes {
+			return slices.Clone(at.fetched[:i]), size, true
 		}
-		*size += n
-		at.next[partitionOf(r)] = r.Offset + 1
+		size += n
 	}
-	taken, at.fetched = at.fetched, nil
-	return taken, *size >= maxBytes
+	return slices.Clone(at.fetched), size, size >= maxBytes
 }
 
-// giveBack makes the next request get records that the client has not received.
-func (at *positions) giveBack(records []*kgo.Record) {
+// advance moves the positions past the first records from peek, which the client has received. It must not happen earlier: a
+// rebalance can commit the positions at any time, and the next owner of a partition would skip records that were never sent.
+func (at *positions) advance(sent []*kgo.Record) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
-	records = at.ours(records)
-	for _, r := range slices.Backward(records) {
-		at.next[partitionOf(r)] = r.Offset
+	n := 0
+	for _, r := range sent {
+		if n < len(at.fetched) && at.fetched[n] == r { // otherwise, forget has removed the record
+			at.next[partitionOf(r)] = r.Offset + 1
+			n++
+		}
 	}
-	at.fetched = append(records, at.fetched...)
+	at.fetched = slices.Delete(at.fetched, 0, n)
 }

@@ -438,8 +438,8 @@ func (c *call) readRecords(s *consumer) error {
 		return err
 	}
 	c.w.Header().Set("Content-Type", contentType)
-	if _, err := (&deadlineWriter{c.w, http.NewResponseController(c.w)}).Write(answer); err != nil {
-		s.at.giveBack(records)
+	if _, err := (&deadlineWriter{c.w, http.NewResponseController(c.w)}).Write(answer); err == nil {
+		s.at.advance(records)
 	}
 	return nil
 }
