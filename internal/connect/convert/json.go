@@ -6,19 +6,21 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"reflect"
 	"slices"
 	"strconv"
 	"time"
-	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
 )
 
-// maxSchemas is the number of schemas that a converter keeps.
-const maxSchemas = 1000
+const (
+	// maxSchemas is the number of schemas that a converter keeps.
+	maxSchemas = 1000
+	// maxBuffer limits the buffer that a converter keeps, in bytes.
+	maxBuffer = 256 << 10
+)
 
 var (
 	errNull       = errors.New("null, although the schema is not optional")
@@ -39,6 +41,11 @@ type jsonConverter struct {
 	decoded map[string]*connect.Schema
 	kept    cost // the cost of the schemas in decoded
 	spent   cost // the cost of the value that is being converted
+
+	buffer []byte // for Encode, which then allocates only once
+	// start is what comes before the payload in records with the schema last, which is that of the last decoded record.
+	start []byte
+	last  *connect.Schema
 }
 
 func newJSON(config map[string]string) (Converter, error) {
@@ -69,11 +76,22 @@ func (c *jsonConverter) Encode(schema *connect.Schema, value any) ([]byte, error
 	if schema == nil && value == nil {
 		return nil, nil
 	}
-	if !c.schemas || c.content != nil {
-		return c.appendValue(nil, schema, value)
-	}
-	b, err := c.appendSchema(append(make([]byte, 0, 512), `{"schema":`...), schema)
+	b, err := c.appendRecord(c.buffer[:0], schema, value)
 	if err != nil {
+		return nil, err
+	}
+	if cap(b) > maxBuffer {
+		return b, nil
+	}
+	c.buffer = b
+	return bytes.Clone(b), nil
+}
+
+func (c *jsonConverter) appendRecord(b []byte, schema *connect.Schema, value any) (_ []byte, err error) {
+	if !c.schemas || c.content != nil {
+		return c.appendValue(b, schema, value)
+	}
+	if b, err = c.appendSchema(append(b, `{"schema":`...), schema); err != nil {
 		return nil, err
 	}
 	if b, err = c.appendValue(append(b, `,"payload":`...), schema, value); err != nil {
@@ -316,35 +334,6 @@ func appendBase64(b, data []byte) []byte {
 	return append(base64.StdEncoding.AppendEncode(append(b, '"'), data), '"')
 }
 
-func appendString(b []byte, s string) []byte {
-	b = append(b, '"')
-	for i := 0; i < len(s); {
-		ch := s[i]
-		if ch < utf8.RuneSelf {
-			switch {
-			case ch == '"' || ch == '\\':
-				b = append(b, '\\', ch)
-			case ch >= ' ':
-				b = append(b, ch)
-			case ch == '\n':
-				b = append(b, `\n`...)
-			case ch == '\r':
-				b = append(b, `\r`...)
-			case ch == '\t':
-				b = append(b, `\t`...)
-			default:
-				b = fmt.Appendf(b, `\u%04X`, ch)
-			}
-			i++
-			continue
-		}
-		r, size := utf8.DecodeRuneInString(s[i:])
-		b = utf8.AppendRune(b, r) // invalid bytes become U+FFFD
-		i += size
-	}
-	return append(b, '"')
-}
-
 func (c *jsonConverter) Decode(data []byte) (*connect.Schema, any, error) {
 	if data == nil {
 		return nil, nil, nil
@@ -361,6 +350,12 @@ func (c *jsonConverter) Decode(data []byte) (*connect.Schema, any, error) {
 		value, err := c.valueOf(c.content, parsed)
 		return c.content, value, err
 	}
+	if rest, same := bytes.CutPrefix(data, c.start); same && c.start != nil && bytes.HasSuffix(rest, []byte("}")) {
+		if parsed, ok := parseQuickly(rest[:len(rest)-1]); ok {
+			value, err := c.valueOf(c.last, parsed)
+			return c.last, value, err
+		}
+	}
 	var envelope map[string]json.RawMessage
 	if err := json.Unmarshal(data, &envelope); err != nil && !json.Valid(data) {
 		return nil, nil, fmt.Errorf("invalid JSON: %w", err)
@@ -374,6 +369,7 @@ func (c *jsonConverter) Decode(data []byte) (*connect.Schema, any, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("invalid schema: %w", err)
 	}
+	c.start, c.last = fmt.Appendf(c.start[:0], `{"schema":%s,"payload":`, []byte(text)), schema
 	parsed, err := parseJSON(payload)
 	if err != nil {
 		return nil, nil, err
@@ -399,21 +395,6 @@ func (c *jsonConverter) schemaOf(text []byte) (*connect.Schema, error) {
 	}
 	c.decoded[string(text)] = schema
 	return schema, nil
-}
-
-// parseJSON returns a value as json.Unmarshal does, but with numbers as json.Number.
-func parseJSON(data []byte) (value any, err error) {
-	d := json.NewDecoder(bytes.NewReader(data))
-	d.UseNumber()
-	if err = d.Decode(&value); err == nil {
-		if _, end := d.Token(); end != io.EOF {
-			err = errors.New("there is text after the value")
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("invalid JSON: %w", err)
-	}
-	return value, nil
 }
 
 // valueOf converts a value of parseJSON to the type of a schema, which can be nil.
@@ -560,7 +541,6 @@ func plainValue(value any) any {
 
 // scalarOf converts a number, string or boolean.
 func scalarOf(schema *connect.Schema, value any) (any, error) {
-	invalid := jsonMismatch(schema, value)
 	number, isNumber := value.(json.Number)
 	text, isText := value.(string)
 	switch schema.Type {
@@ -593,7 +573,7 @@ func scalarOf(schema *connect.Schema, value any) (any, error) {
 		}
 		f, err := strconv.ParseFloat(string(number), bits)
 		if !isNumber || err != nil {
-			return nil, invalid
+			return nil, jsonMismatch(schema, value)
 		}
 		if bits == 32 {
 			return float32(f), nil
@@ -604,7 +584,7 @@ func scalarOf(schema *connect.Schema, value any) (any, error) {
 			return integerOf(schema, number)
 		}
 	}
-	return nil, invalid
+	return nil, jsonMismatch(schema, value)
 }
 
 func integerOf(schema *connect.Schema, number json.Number) (any, error) {
@@ -617,7 +597,7 @@ func integerOf(schema *connect.Schema, number json.Number) (any, error) {
 		}
 		n = whole.Unscaled.Int64()
 	}
-	bits := map[connect.Type]int{connect.TypeInt8: 8, connect.TypeInt16: 16, connect.TypeInt32: 32, connect.TypeInt64: 64}[schema.Type]
+	bits := [...]int{connect.TypeInt8: 8, connect.TypeInt16: 16, connect.TypeInt32: 32, connect.TypeInt64: 64}[schema.Type]
 	if n>>(bits-1) != 0 && n>>(bits-1) != -1 {
 		return nil, fmt.Errorf("the number %s is out of range for the schema type %s", number, typeNames[schema.Type])
 	}

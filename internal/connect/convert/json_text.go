@@ -1,0 +1,215 @@
+package convert
+
+// Most of the time of connectors goes into reading and writing JSON. Package encoding/json reads each byte several times, through
+// a state machine, and needs about 30 µs for a record of 1 KB. So this file has a parser of its own. That parser only says yes or
+// no: for everything that it does not accept, parseJSON asks encoding/json, which also explains errors.
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"unicode/utf8"
+)
+
+// plainPrefix returns the number of ASCII characters at the start of a text that JSON strings contain unchanged.
+func plainPrefix[T string | []byte](s T) int {
+	const ones, high = 0x0101010101010101, 0x8080808080808080
+	i := 0
+	for ; i+8 <= len(s); i += 8 {
+		b := s[i : i+8]
+		w := uint64(b[0]) | uint64(b[1])<<8 | uint64(b[2])<<16 | uint64(b[3])<<24 | uint64(b[4])<<32 | uint64(b[5])<<40 | uint64(b[6])<<48 | uint64(b[7])<<56
+		// A high bit is set if a byte is not ASCII, is less than a space, or is a quotation mark or a backslash.
+		if (w|(w-ones*' ')|((w^ones*'"')-ones)|((w^ones*'\\')-ones))&high != 0 {
+			break
+		}
+	}
+	for i < len(s) && s[i] >= ' ' && s[i] < utf8.RuneSelf && s[i] != '"' && s[i] != '\\' {
+		i++
+	}
+	return i
+}
+
+func appendString(b []byte, s string) []byte {
+	b = append(b, '"')
+	for {
+		n := plainPrefix(s)
+		if b, s = append(b, s[:n]...), s[n:]; s == "" {
+			return append(b, '"')
+		}
+		r, size := utf8.DecodeRuneInString(s)
+		switch s = s[size:]; {
+		case r == '"' || r == '\\':
+			b = append(b, '\\', byte(r))
+		case r == '\n':
+			b = append(b, `\n`...)
+		case r == '\r':
+			b = append(b, `\r`...)
+		case r == '\t':
+			b = append(b, `\t`...)
+		case r < ' ':
+			b = fmt.Appendf(b, `\u%04X`, r)
+		default:
+			b = utf8.AppendRune(b, r) // invalid bytes become U+FFFD
+		}
+	}
+}
+
+// parseJSON returns a value as json.Unmarshal does, but with numbers as json.Number.
+func parseJSON(data []byte) (any, error) {
+	if value, ok := parseQuickly(data); ok {
+		return value, nil
+	}
+	return parseWithLibrary(data)
+}
+
+func parseWithLibrary(data []byte) (value any, err error) {
+	d := json.NewDecoder(bytes.NewReader(data))
+	d.UseNumber()
+	if err = d.Decode(&value); err == nil {
+		if _, end := d.Token(); end != io.EOF {
+			err = errors.New("there is text after the value")
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("invalid JSON: %w", err)
+	}
+	return value, nil
+}
+
+// parseQuickly is like parseWithLibrary. ok is false if the text is invalid, or has more than maxNesting levels.
+func parseQuickly(data []byte) (value any, ok bool) {
+	p := jsonParser{data}
+	value, ok = p.value(maxNesting)
+	p.skipSpace()
+	return value, ok && len(p.rest) == 0
+}
+
+// jsonParser reads values from the start of rest.
+type jsonParser struct{ rest []byte }
+
+func (p *jsonParser) skipSpace() {
+	for len(p.rest) > 0 && (p.rest[0] == ' ' || p.rest[0] == '\n' || p.rest[0] == '\t' || p.rest[0] == '\r') {
+		p.rest = p.rest[1:]
+	}
+}
+
+// accept skips white space, and then a token if it follows.
+func (p *jsonParser) accept(token string) bool {
+	p.skipSpace()
+	found := len(p.rest) >= len(token) && string(p.rest[:len(token)]) == token
+	if found {
+		p.rest = p.rest[len(token):]
+	}
+	return found
+}
+
+func (p *jsonParser) value(levels int) (value any, ok bool) {
+	if p.skipSpace(); len(p.rest) == 0 || levels == 0 {
+		return nil, false
+	}
+	switch p.rest[0] {
+	case '"':
+		return p.string()
+	case '{':
+		return p.object(levels)
+	case '[':
+		return p.array(levels)
+	case 't':
+		return true, p.accept("true")
+	case 'f':
+		return false, p.accept("false")
+	case 'n':
+		return nil, p.accept("null")
+	}
+	return p.number()
+}
+
+func (p *jsonParser) object(levels int) (map[string]any, bool) {
+	object := map[string]any{}
+	for p.accept("{"); !p.accept("}"); {
+		if len(object) > 0 && !p.accept(",") {
+			return nil, false
+		}
+		p.skipSpace()
+		key, ok := p.string()
+		if !ok || !p.accept(":") {
+			return nil, false
+		}
+		if object[key], ok = p.value(levels - 1); !ok {
+			return nil, false
+		}
+	}
+	return object, true
+}
+
+func (p *jsonParser) array(levels int) ([]any, bool) {
+	items := []any{}
+	for p.accept("["); !p.accept("]"); {
+		if len(items) > 0 && !p.accept(",") {
+			return nil, false
+		}
+		item, ok := p.value(levels - 1)
+		if !ok {
+			return nil, false
+		}
+		items = append(items, item)
+	}
+	return items, true
+}
+
+func (p *jsonParser) string() (string, bool) {
+	text := p.rest
+	if len(text) == 0 || text[0] != '"' {
+		return "", false
+	}
+	ascii, escaped := true, false
+	for i := 1; i < len(text); i++ {
+		switch i += plainPrefix(text[i:]); {
+		case i == len(text) || text[i] < ' ':
+			return "", false
+		case text[i] == '\\':
+			escaped = true
+			i++
+		case text[i] == '"':
+			p.rest = text[i+1:]
+			if !escaped && (ascii || utf8.Valid(text[1:i])) {
+				return string(text[1:i]), true
+			}
+			var s string
+			err := json.Unmarshal(text[:i+1], &s)
+			return s, err == nil
+		default:
+			ascii = false
+		}
+	}
+	return "", false
+}
+
+func (p *jsonParser) number() (json.Number, bool) {
+	text, i := p.rest, 0
+	skip := func(characters string) bool {
+		found := i < len(text) && strings.IndexByte(characters, text[i]) >= 0
+		if found {
+			i++
+		}
+		return found
+	}
+	digits := func() bool {
+		from := i
+		for i < len(text) && text[i] >= '0' && text[i] <= '9' {
+			i++
+		}
+		return i > from
+	}
+	skip("-")
+	ok := (skip("0") || digits()) && (!skip(".") || digits())
+	if ok && skip("eE") {
+		skip("+-")
+		ok = digits()
+	}
+	p.rest = text[i:]
+	return json.Number(text[:i]), ok
+}
