@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,5 +41,23 @@ func TestOnlyInvalidRecordsAreRejected(t *testing.T) {
 		if invalid := i%10 == 3; invalid != errors.Is(rejected[r], kerr.InvalidRecord) {
 			t.Errorf("record %d: %v", i, rejected[r])
 		}
+	}
+}
+
+// TestProduceDoesNotLinger checks that the records of a batch do not wait for more records, which cannot come.
+func TestProduceDoesNotLinger(t *testing.T) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.ProducerLinger(time.Minute), kgo.AllowAutoTopicCreation())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	started := time.Now()
+	for range 2 { // the client only knows the topic in the second call
+		if _, err := worker.Produce(t.Context(), client, []*kgo.Record{{Topic: "orders"}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if time.Since(started) >= time.Minute {
+		t.Error("the client has waited for more records")
 	}
 }

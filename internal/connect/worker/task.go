@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -227,13 +228,10 @@ var errNoTopic = errors.New("the connector returned a record without a topic")
 func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Config, polled []connect.SourceRecord) error {
 	var records []*kgo.Record
 	converted := make([]*kgo.Record, len(polled)) // nil for those that are not written
-	latest := map[string]connect.SourceRecord{}   // the last position in each source
+	latest := lastOfEachSource(polled)
 	read, written := 0, 0
 	for i := range polled {
 		r := &polled[i]
-		if r.Source != nil {
-			latest[canonical(r.Source)] = *r
-		}
 		if r.Topic == "" {
 			if r.Key != nil || r.Value != nil {
 				return errNoTopic
@@ -283,6 +281,18 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 	t.activity.wrote(written)
 	t.activity.committed(started)
 	return nil
+}
+
+// lastOfEachSource returns the records whose positions the task has to store.
+func lastOfEachSource(polled []connect.SourceRecord) map[string]connect.SourceRecord {
+	latest := map[string]connect.SourceRecord{}
+	for i, r := range polled {
+		// Usually, the next record has the same map. That is much cheaper to find out than the text of the map.
+		if r.Source != nil && (i+1 == len(polled) || reflect.ValueOf(r.Source).Pointer() != reflect.ValueOf(polled[i+1].Source).Pointer()) {
+			latest[canonical(r.Source)] = r
+		}
+	}
+	return latest
 }
 
 // prepareTopic creates a topic that does not exist, before the task first writes to it.
@@ -379,6 +389,7 @@ func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (re
 			}
 		})
 	}
+	_ = client.Flush(ctx) // otherwise, the client would wait 10 ms for more records; errors reach the function above
 	sent.Wait()
 	if len(rejected) < 2 {
 		return rejected, err
