@@ -18,23 +18,26 @@ const maxExponent = 1<<31 - 1
 
 // ParseDecimal parses a number such as "-10.50" or "1e400".
 func ParseDecimal(s string) (Decimal, error) {
-	invalid := fmt.Errorf("invalid decimal number %q", s)
+	invalid := func() error { return fmt.Errorf("invalid decimal number %q", s) }
 	digits, exponent := s, 0
 	if i := strings.IndexAny(s, "eE"); i >= 0 {
 		n, err := strconv.Atoi(s[i+1:])
 		if err != nil || n > maxExponent || n < -maxExponent {
-			return Decimal{}, invalid
+			return Decimal{}, invalid()
 		}
 		digits, exponent = s[:i], n
 	}
 	whole, fraction, _ := strings.Cut(digits, ".")
 	sign := strings.TrimLeft(whole, "+-")
 	if sign+fraction == "" || len(whole)-len(sign) > 1 || strings.Trim(sign+fraction, "0123456789") != "" {
-		return Decimal{}, invalid
+		return Decimal{}, invalid()
+	}
+	if n, err := strconv.ParseInt(whole+fraction, 10, 64); err == nil { // much faster than SetString
+		return Decimal{big.NewInt(n), len(fraction) - exponent}, nil
 	}
 	unscaled, _ := new(big.Int).SetString(whole+fraction, 10)
 	if unscaled == nil {
-		return Decimal{}, invalid
+		return Decimal{}, invalid()
 	}
 	return Decimal{unscaled, len(fraction) - exponent}, nil
 }
@@ -42,10 +45,14 @@ func ParseDecimal(s string) (Decimal, error) {
 // String returns the number in the format of Java's BigDecimal. The result has an exponent if the scale is negative or
 // the number is very small.
 func (d Decimal) String() string {
-	digits := new(big.Int).Abs(d.Unscaled).String()
-	sign := ""
+	var digits, sign string
+	if d.Unscaled.IsInt64() { // much faster than String
+		digits = strconv.FormatInt(d.Unscaled.Int64(), 10)
+	} else {
+		digits = d.Unscaled.String()
+	}
 	if d.Unscaled.Sign() < 0 {
-		sign = "-"
+		sign, digits = "-", digits[1:]
 	}
 	exponent := len(digits) - 1 - d.Scale
 	switch {
