@@ -45,7 +45,8 @@ type Committer interface {
 	Commit(ctx context.Context) error
 }
 
-// SourceRecord is a record with its place in the other system. If it has no topic, the worker only stores the position.
+// SourceRecord is a record with its place in the other system. If it has no topic, the worker only stores the position. Of the
+// records that one Poll returns, only the last one of each source needs a position.
 type SourceRecord struct {
 	Record
 	Source   map[string]any // the source partition in Kafka Connect's terms, for example {"filename": "/var/log/x"}

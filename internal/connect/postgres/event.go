@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"fmt"
 	"strconv"
 	"time"
 
@@ -31,8 +30,8 @@ type moment struct {
 func (s *source) origin(t *table, m moment) *connect.Struct {
 	previous := "null"
 	if m.previous != "" {
-		previous = strconv.Quote(m.previous)
+		previous = `"` + m.previous + `"`
 	}
-	return s.changes.Origin(m.time, m.snapshot, s.database).Set("sequence", fmt.Sprintf(`[%s,"%d"]`, previous, uint64(m.lsn))).
+	return s.changes.Origin(m.time, m.snapshot, s.database).Set("sequence", "["+previous+`,"`+strconv.FormatUint(uint64(m.lsn), 10)+`"]`).
 		Set("schema", t.schema).Set("table", t.name).Set("txId", int64(m.xid)).Set("lsn", int64(m.lsn))
 }

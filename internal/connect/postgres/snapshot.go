@@ -59,7 +59,7 @@ func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error
 
 // read returns the next rows, or none after the last one.
 func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
-	s := n.source
+	s, position := n.source, n.position(false)
 	for !s.batch.Full() && n.current < len(n.tables) {
 		t := n.tables[n.current]
 		if n.rows == nil {
@@ -91,7 +91,7 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		m := n.moment
 		m.snapshot = n.copy.Mark()
 		record := s.changes.Records(t.Table, "r", nil, row, nil, s.origin(t, m))[0]
-		record.Position = n.position(false)
+		record.Position = position
 		s.batch.Add(size, n.copy.Next(record)...)
 	}
 	if !s.batch.Full() {

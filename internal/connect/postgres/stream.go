@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -45,12 +46,20 @@ func (p progress) position(messageType string, at time.Time) map[string]any {
 	}
 }
 
+// lastChange contains the position of the last change that has become a record.
+type lastChange struct {
+	progress
+	messageType string
+	committed   time.Time
+}
+
 // stream follows the log.
 type stream struct {
 	source  *source
 	resume  progress // the stored position at which the connector has started
 	now     progress // the position of the current change
 	reached progress // what the connector has written; later than the field now while the database repeats changes
+	last    lastChange
 	tables  map[uint32]*table
 
 	transaction *pglogrepl.BeginMessage // nil between two transactions
@@ -77,6 +86,9 @@ func (s *source) follow(ctx context.Context, position map[string]any) error {
 func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	s.confirmed = s.returned
 	batch, changes := s.source.batch, s.source.changes
+	// A context with a timeout for each message would take a tenth of the time.
+	socket := s.source.replication.Conn()
+	defer context.AfterFunc(ctx, func() { _ = socket.SetReadDeadline(time.Now()) })()
 	for !batch.Full() {
 		wait := time.Until(s.reported.Add(reportInterval))
 		if len(batch.Records) > 0 {
@@ -92,13 +104,14 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		} else {
 			wait = changes.UntilHeartbeat(wait)
 		}
-		received, cancel := context.WithTimeout(ctx, wait)
-		message, err := s.source.replication.ReceiveMessage(received)
-		cancel()
+		if err := cmp.Or(socket.SetReadDeadline(time.Now().Add(wait)), ctx.Err()); err != nil {
+			return nil, err
+		}
+		message, err := s.source.replication.ReceiveMessage(context.Background())
 		switch {
 		case pgconn.Timeout(err) && ctx.Err() == nil:
 			if len(batch.Records) > 0 {
-				return batch.Take(), nil
+				return s.take(), nil
 			}
 			continue
 		case err != nil:
@@ -113,7 +126,16 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 			return nil, pgconn.ErrorResponseToPgError(m)
 		}
 	}
-	return batch.Take(), nil
+	return s.take(), nil
+}
+
+// take returns the records of the batch. Only the last one gets a position, because the worker stores no others.
+func (s *stream) take() []connect.SourceRecord {
+	records := s.source.batch.Take()
+	if last := &records[len(records)-1]; last.Position == nil { // a heartbeat has one
+		last.Position = s.last.position(s.last.messageType, s.last.committed)
+	}
+	return records
 }
 
 // report tells the database how far the connector is. Without reports, the database closes the connection after a minute
@@ -265,9 +287,7 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 		m.previous = strconv.FormatUint(uint64(s.now.commit), 10)
 	}
 	records := s.source.changes.Records(t.Table, op, before, after, oldKey, s.source.origin(t, m))
-	for i := range records {
-		records[i].Position = s.now.position(messageType, s.transaction.CommitTime)
-	}
+	s.last = lastChange{s.now, messageType, s.transaction.CommitTime}
 	s.source.batch.Add(0, records...)
 	s.reached = s.now
 	return nil
