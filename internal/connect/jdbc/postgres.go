@@ -249,19 +249,16 @@ func appendCopied(b *bytes.Buffer, value any) {
 		b.WriteString(`\\x`)
 		b.Write(hex.AppendEncode(b.AvailableBuffer(), v))
 	case string:
-		for {
-			i := strings.IndexAny(v, "\\\t\n\r")
-			if i < 0 {
-				break
-			}
-			b.WriteString(v[:i])
-			b.WriteByte('\\')
-			b.WriteByte(map[byte]byte{'\\': '\\', '\t': 't', '\n': 'n', '\r': 'r'}[v[i]])
-			v = v[i+1:]
+		// Four searches for a byte are much faster than one search for any of them.
+		if strings.Contains(v, `\`) || strings.Contains(v, "\t") || strings.Contains(v, "\n") || strings.Contains(v, "\r") {
+			_, _ = copyEscapes.WriteString(b, v) // a buffer returns no errors
+		} else {
+			b.WriteString(v)
 		}
-		b.WriteString(v)
 	}
 }
+
+var copyEscapes = strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`)
 
 func (*postgres) classify(err error) problem {
 	var refused *pgconn.PgError

@@ -1,6 +1,7 @@
 package jdbc
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -37,7 +38,7 @@ func (c *values) convert(schema *connect.Schema, value any, dataType string) (an
 			case "time":
 				return t.UTC().Format(clockLayout), nil
 			}
-			return t.In(c.zone).Format(timestampLayout), nil
+			return c.timestamp(t), nil
 		}
 	}
 	switch v := value.(type) {
@@ -59,7 +60,7 @@ func (c *values) convert(schema *connect.Schema, value any, dataType string) (an
 	case connect.Decimal:
 		return v.String(), nil
 	case time.Time:
-		return v.In(c.zone).Format(timestampLayout), nil
+		return c.timestamp(v), nil
 	case []any:
 		if strings.HasSuffix(dataType, "[]") {
 			return c.array(schema, v, dataType)
@@ -67,6 +68,15 @@ func (c *values) convert(schema *connect.Schema, value any, dataType string) (an
 	}
 	text, err := c.objects.Encode(schema, value)
 	return string(text), err
+}
+
+// timestamp formats a time with timestampLayout. Package time is several times faster with RFC 3339, which is almost the same.
+func (c *values) timestamp(t time.Time) string {
+	_, offset := t.In(c.zone).Zone()
+	local := time.Unix(t.Unix()+int64(offset), int64(t.Nanosecond()/1000*1000)).UTC()
+	text := local.AppendFormat(make([]byte, 0, 40), time.RFC3339Nano)
+	text[bytes.IndexByte(text, 'T')] = ' '
+	return string(text[:len(text)-len("Z")])
 }
 
 func isJSON(dataType string) bool { return dataType == "json" || dataType == "jsonb" }
