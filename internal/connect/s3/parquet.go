@@ -9,8 +9,10 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
+	"github.com/parquet-go/parquet-go/compress/snappy"
 
 	"github.com/gregorhq/gregor/connect"
 )
@@ -35,7 +37,7 @@ const (
 func parquetCodec(name string) (string, compress.Codec) {
 	switch name {
 	case "snappy":
-		return ".snappy.parquet", &parquet.Snappy
+		return ".snappy.parquet", &fastSnappy{}
 	case "gzip":
 		return ".gz.parquet", &parquet.Gzip
 	case "zstd":
@@ -43,6 +45,12 @@ func parquetCodec(name string) (string, compress.Codec) {
 	}
 	return ".parquet", &parquet.Uncompressed
 }
+
+// fastSnappy compresses about as much as other implementations of Snappy. The library's codec needs twice the time for files that
+// are a little smaller.
+type fastSnappy struct{ snappy.Codec }
+
+func (*fastSnappy) Encode(dst, src []byte) ([]byte, error) { return s2.EncodeSnappy(dst, src), nil }
 
 // parquetEncoder writes a Parquet file. It divides records among the columns itself, because the library can only do that
 // for Go's types.
