@@ -207,24 +207,29 @@ func (c *call) find() (*route, error) {
 		}
 		parts = parts[2:]
 	}
-	missing := &Error{codeNotFound, "unknown path " + path}
+	known := false
 	for i := range routes {
-		if c.matches(strings.Split(routes[i].path, "/"), parts) {
+		if c.matches(routes[i].path, parts) {
 			if routes[i].method == c.Method {
 				return &routes[i], nil
 			}
-			missing = &Error{codeMethodNotSupported, fmt.Sprintf("%s does not support the method %s", path, c.Method)}
+			known = true
 		}
 	}
-	return nil, missing
+	if known {
+		return nil, &Error{codeMethodNotSupported, fmt.Sprintf("%s does not support the method %s", path, c.Method)}
+	}
+	return nil, &Error{codeNotFound, "unknown path " + path}
 }
 
 // matches reports whether a path matches a pattern. It stores the variable parts of the path in c.
-func (c *call) matches(pattern, parts []string) bool {
-	if len(pattern) != len(parts) {
+func (c *call) matches(pattern string, parts []string) bool {
+	if strings.Count(pattern, "/")+1 != len(parts) {
 		return false
 	}
-	for i, p := range pattern {
+	for i := range parts {
+		var p string
+		p, pattern, _ = strings.Cut(pattern, "/")
 		switch p {
 		case "{subject}":
 			c.subject = qualify(c.context, parts[i])

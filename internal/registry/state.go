@@ -39,6 +39,9 @@ func bySubject(a, b *version) int {
 }
 
 func byID(a, b *version) int {
+	if a.ID != b.ID && !strings.HasPrefix(a.Subject, contextPrefix) && !strings.HasPrefix(b.Subject, contextPrefix) {
+		return cmp.Compare(a.ID, b.ID) // the usual case, and much faster
+	}
 	one, _ := splitSubject(a.Subject)
 	other, _ := splitSubject(b.Subject)
 	return cmp.Or(strings.Compare(one, other), cmp.Compare(a.ID, b.ID), bySubject(a, b))
