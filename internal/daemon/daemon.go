@@ -731,6 +731,11 @@ func tune() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.NumCPU() + 2)
 	}
+	TuneHeap()
+}
+
+// TuneHeap makes garbage collections less frequent, unless the heap is close to the available memory.
+func TuneHeap() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(200)
 	}
