@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -82,13 +83,32 @@ func StartWorkerWith(t testing.TB, broker string, edit func(*worker.Options)) (u
 // Create creates a connector, or changes it.
 func Create(t testing.TB, url, name string, config map[string]string) {
 	t.Helper()
-	body, _ := json.Marshal(config)
-	request, _ := http.NewRequestWithContext(t.Context(), "PUT", url+"/connectors/"+name+"/config", bytes.NewReader(body))
-	response, err := http.DefaultClient.Do(request)
-	if err != nil || response.StatusCode >= 300 {
-		t.Fatalf("create connector: %v %v", response, err)
+	if err := Call("PUT", url+"/connectors/"+name+"/config", config); err != nil {
+		t.Fatal(err)
 	}
-	response.Body.Close()
+}
+
+// Call sends a request with a body in JSON. It returns an error unless the request succeeds within 30 seconds.
+func Call(method, url string, body any) error {
+	text, err := json.Marshal(body)
+	if err != nil {
+		return err
+	}
+	request, err := http.NewRequest(method, url, bytes.NewReader(text))
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	response, err := (&http.Client{Timeout: 30 * time.Second}).Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode >= 300 {
+		reason, _ := io.ReadAll(response.Body)
+		return fmt.Errorf("%s %s: %s: %s", method, url, response.Status, reason)
+	}
+	return nil
 }
 
 // server is a process with its own data directory.
@@ -185,6 +205,16 @@ func StartPostgres(t testing.TB) *Postgres {
 // Command returns a command that runs one of PostgreSQL's programs, such as initdb.
 func (p *Postgres) Command(name string, args ...string) *exec.Cmd {
 	return p.command(filepath.Join(p.bin, name), args...)
+}
+
+// Psql runs one command of psql, such as \copy, with the given standard input.
+func (p *Postgres) Psql(input io.Reader, command string) {
+	p.t.Helper()
+	c := p.Command("psql", "-h", "127.0.0.1", "-p", strconv.Itoa(p.Port), "-U", "postgres", "-c", command)
+	c.Stdin = input
+	if out, err := c.CombinedOutput(); err != nil {
+		p.t.Fatalf("%s: %v\n%s", command, err, out)
+	}
 }
 
 // Start starts the server. Tests can call it after Kill.

@@ -112,11 +112,7 @@ func BenchmarkCopy(b *testing.B) {
 	})
 	b.Run("psql", func(b *testing.B) {
 		for b.Loop() {
-			c := p.Command("psql", "-h", "127.0.0.1", "-p", fmt.Sprint(p.Port), "-U", "postgres", "-c", `\copy b from stdin`)
-			c.Stdin = bytes.NewReader(bytes.Repeat(text.Bytes(), batches))
-			if out, err := c.CombinedOutput(); err != nil {
-				b.Fatalf("%v\n%s", err, out)
-			}
+			p.Psql(bytes.NewReader(bytes.Repeat(text.Bytes(), batches)), `\copy b from stdin`)
 		}
 		b.ReportMetric(float64(batch*batches*b.N)/b.Elapsed().Seconds(), "rows/s")
 	})

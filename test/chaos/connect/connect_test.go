@@ -8,16 +8,9 @@
 package connect
 
 import (
-	"bytes"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"net"
-	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,91 +25,11 @@ var (
 	seed     = flag.Uint64("seed", 0, "seed of the changes and faults; 0 means a random one")
 )
 
-// node is a process of a cluster.
-type node struct {
-	args    []string
-	host    string // the address of the HTTP port
-	command *exec.Cmd
-}
-
-func (n *node) start(t *testing.T, log string) {
+// cluster starts three nodes, which also run connectors.
+func cluster(t *testing.T) []*connecttest.Process {
 	t.Helper()
-	file, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	n.command = exec.Command(*gregor, n.args...)
-	n.command.Stdout, n.command.Stderr = file, file
-	if err := n.command.Start(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func (n *node) kill() {
-	_ = n.command.Process.Kill()
-	_ = n.command.Wait()
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
-// cluster starts three nodes, which also run connectors. The function restart starts a node again after kill.
-func cluster(t *testing.T) (nodes []*node, restart func(*node)) {
-	t.Helper()
-	dir := t.TempDir()
-	log := filepath.Join(dir, "log")
-	t.Cleanup(func() {
-		if text, err := os.ReadFile(log); err == nil && t.Failed() {
-			t.Logf("the end of the log of all nodes:\n%s", text[max(0, len(text)-20_000):])
-		}
-	})
-	restart = func(n *node) { n.start(t, log) }
-	first := freeAddress(t)
-	for i := range 3 {
-		address, http := first, freeAddress(t)
-		n := &node{host: http}
-		if i > 0 {
-			address = freeAddress(t)
-		}
-		n.args = []string{"start", "--data-dir", filepath.Join(dir, fmt.Sprint("node-", i)), "--listen", address, "--http", http}
-		if i > 0 {
-			n.args = append(n.args, "--join", first)
-		}
-		restart(n)
-		t.Cleanup(n.kill)
-		nodes = append(nodes, n)
-		connecttest.Eventually(t, func() bool { return call(http, "GET", "/connect/connectors", nil) == nil }, "a node does not start")
-	}
-	return nodes, restart
-}
-
-// call sends a request to the REST API of a node.
-func call(host, method, path string, body any) error {
-	text, err := json.Marshal(body)
-	if err != nil {
-		return err
-	}
-	request, err := http.NewRequest(method, "http://"+host+path, bytes.NewReader(text))
-	if err != nil {
-		return err
-	}
-	response, err := (&http.Client{Timeout: 10 * time.Second}).Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode >= 300 {
-		return fmt.Errorf("%s %s: %s", method, path, response.Status)
-	}
-	return nil
+	first := connecttest.StartNode(t, *gregor)
+	return []*connecttest.Process{first, connecttest.StartNode(t, *gregor, "--join", first.Address), connecttest.StartNode(t, *gregor, "--join", first.Address)}
 }
 
 var tables = []string{"orders", "customers"}
@@ -157,7 +70,7 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 		database.Run("CREATE TABLE " + table + " (id serial PRIMARY KEY, n int, note text)")
 		database.Run("INSERT INTO " + table + " (n, note) SELECT n, 'old' FROM generate_series(1, 20000) n")
 	}
-	nodes, restart := cluster(t)
+	nodes := cluster(t)
 	login := map[string]string{"database.hostname": "127.0.0.1", "database.port": fmt.Sprint(database.Port), "database.user": "postgres", "database.password": "x", "database.dbname": "postgres"}
 	converters := map[string]string{"key.converter": "JsonConverter", "value.converter": "JsonConverter"}
 	for name, config := range map[string]map[string]string{
@@ -171,9 +84,7 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 			"transforms": "name", "transforms.name.type": "org.apache.kafka.connect.transforms.RegexRouter", "transforms.name.regex": `shop\.public\.(.*)`, "transforms.name.replacement": "$1",
 		}),
 	} {
-		if err := call(nodes[0].host, "PUT", "/connect/connectors/"+name+"/config", config); err != nil {
-			t.Fatal(err)
-		}
+		connecttest.Create(t, nodes[0].URL, name, config)
 	}
 
 	// The database cannot be changed while it is down, so a single goroutine makes the changes and injects the faults.
@@ -191,14 +102,14 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 		n := nodes[random.IntN(len(nodes))]
 		switch fault := []string{"killed a node", "killed a node", "paused a node", "killed the database", "restarted a connector"}[random.IntN(5)]; fault {
 		case "killed a node":
-			n.kill()
+			n.Kill()
 			work(pause(10 * time.Second))
-			restart(n)
+			n.Start()
 			faults[fault]++
 		case "paused a node":
-			_ = n.command.Process.Signal(syscall.SIGSTOP)
+			n.Signal(syscall.SIGSTOP)
 			work(pause(15 * time.Second))
-			_ = n.command.Process.Signal(syscall.SIGCONT)
+			n.Signal(syscall.SIGCONT)
 			faults[fault]++
 		case "killed the database":
 			database.Kill()
@@ -207,7 +118,7 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 			faults[fault]++
 		default:
 			connector := []string{"source", "sink"}[random.IntN(2)]
-			if call(n.host, "POST", "/connect/connectors/"+connector+"/restart?includeTasks=true", nil) == nil {
+			if connecttest.Call("POST", n.URL+"/connectors/"+connector+"/restart?includeTasks=true", nil) == nil {
 				faults[fault]++
 			}
 		}

@@ -1,0 +1,121 @@
+package connecttest
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Process is a node or a worker in a process of its own. If the test fails, it shows the end of the process's log.
+type Process struct {
+	URL     string // of the REST API for connectors
+	Address string // of a node's Kafka listener
+
+	t       testing.TB
+	args    []string
+	log     string
+	command *exec.Cmd
+}
+
+// startProcess runs a command until the test ends, and waits until its REST API answers.
+func startProcess(t testing.TB, url string, args ...string) *Process {
+	t.Helper()
+	p := &Process{URL: url, t: t, args: args, log: filepath.Join(t.TempDir(), "log")}
+	p.Start()
+	t.Cleanup(func() {
+		p.Kill()
+		if text, err := os.ReadFile(p.log); err == nil && t.Failed() {
+			t.Logf("the end of the log of %s:\n%s", url, text[max(0, len(text)-8000):])
+		}
+	})
+	client := &http.Client{Timeout: 10 * time.Second}
+	Eventually(t, func() bool {
+		response, err := client.Get(url + "/health")
+		if err != nil {
+			return false
+		}
+		response.Body.Close()
+		return response.StatusCode == http.StatusOK
+	}, "the process does not start: "+strings.Join(args, " "))
+	return p
+}
+
+// Start starts the process again after Kill. It does not wait until the process is ready.
+func (p *Process) Start() {
+	p.t.Helper()
+	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	defer log.Close()
+	p.command = exec.Command(p.args[0], p.args[1:]...)
+	p.command.Stdout, p.command.Stderr = log, log
+	if err := p.command.Start(); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// Kill ends the process with SIGKILL.
+func (p *Process) Kill() {
+	_ = p.command.Process.Kill()
+	_ = p.command.Wait()
+}
+
+// Signal sends a signal to the process.
+func (p *Process) Signal(s os.Signal) { _ = p.command.Process.Signal(s) }
+
+// PID returns the id of the process.
+func (p *Process) PID() int { return p.command.Process.Pid }
+
+func freeAddress(t testing.TB) string { return fmt.Sprintf("127.0.0.1:%d", FreePort(t)) }
+
+// StartNode runs "gregor start" with free ports and more flags. The parameter gregor is the path of the binary.
+func StartNode(t testing.TB, gregor string, flags ...string) *Process {
+	t.Helper()
+	address, host := freeAddress(t), freeAddress(t)
+	p := startProcess(t, "http://"+host+"/connect", append([]string{gregor, "start", "--data-dir", t.TempDir(), "--listen", address, "--http", host}, flags...)...)
+	p.Address = address
+	return p
+}
+
+// StartGregorConnect runs "gregor connect". The properties are additional lines for its configuration file.
+func StartGregorConnect(t testing.TB, gregor, broker string, properties ...string) *Process {
+	t.Helper()
+	url, file := workerProperties(t, broker, "gregor", properties)
+	return startProcess(t, url, gregor, "connect", "--config", file)
+}
+
+// StartKafkaConnect is like StartGregorConnect, but runs a worker of Kafka Connect. The worker has the connectors for files and
+// Debezium's connector for PostgreSQL. Its JVM has the options of Kafka's script connect-distributed.sh.
+func StartKafkaConnect(t testing.TB, broker string, properties ...string) *Process {
+	t.Helper()
+	jars := os.Getenv("GREGOR_CONNECT_JARS")
+	if jars == "" {
+		t.Fatal("Kafka Connect is not installed; use make integration")
+	}
+	url, file := workerProperties(t, broker, "java", append([]string{"plugin.discovery=service_load",
+		"config.storage.replication.factor=-1", "offset.storage.replication.factor=-1", "status.storage.replication.factor=-1"}, properties...))
+	return startProcess(t, url, "java", "-Xms256M", "-Xmx2G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
+		"-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", filepath.Join(jars, "*"),
+		"org.apache.kafka.connect.cli.ConnectDistributed", file)
+}
+
+// workerProperties writes the configuration file of a worker. The default converters are StringConverter.
+func workerProperties(t testing.TB, broker, group string, more []string) (url, file string) {
+	t.Helper()
+	url, file = "http://"+freeAddress(t), filepath.Join(t.TempDir(), "worker.properties")
+	lines := append([]string{
+		"bootstrap.servers=" + broker, "listeners=" + url, "group.id=" + group,
+		"config.storage.topic=" + group + "-configs", "offset.storage.topic=" + group + "-offsets", "status.storage.topic=" + group + "-status",
+		"key.converter=org.apache.kafka.connect.storage.StringConverter", "value.converter=org.apache.kafka.connect.storage.StringConverter",
+	}, more...)
+	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return url, file
+}
