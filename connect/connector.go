@@ -51,6 +51,11 @@ type SourceRecord struct {
 	Record
 	Source   map[string]any // the source partition in Kafka Connect's terms, for example {"filename": "/var/log/x"}
 	Position map[string]any // the source offset: where to continue after the record, for example {"position": 17}
+	// Provisional means that a new task cannot continue after the record, and returns it again, like the rows of an unfinished
+	// snapshot. If the last record of a Poll is provisional, the worker keeps its transaction open for the next records, so that
+	// consumers of committed records see each of them once. It does so for up to 3/4 of producer.override.transaction.timeout.ms.
+	// The field has no effect in plugins.
+	Provisional bool
 }
 
 // Sink is a task that writes to another system. The worker calls its methods one at a time.

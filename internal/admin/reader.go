@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -130,6 +132,45 @@ func (r *Reader) Sync(ctx context.Context) error {
 		case <-time.After(readerPause):
 		}
 	}
+}
+
+// AwaitTransactions waits until the transactions that are open in a topic have ended. Before that, Sync does not wait for the
+// records that follow such a transaction in its partition, even if they are committed.
+func (r *Reader) AwaitTransactions(ctx context.Context, topic string) error {
+	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
+	defer cancel()
+	var ends kadm.ListedOffsets
+	for pause := time.Millisecond; ; pause = min(2*pause, readerPause) {
+		var err error
+		if ends == nil {
+			ends, err = complete(r.Cluster.admin.ListEndOffsets(ctx, topic))
+		}
+		var stable kadm.ListedOffsets
+		if err == nil {
+			stable, err = complete(r.Cluster.admin.ListCommittedOffsets(ctx, topic))
+		}
+		for id, end := range ends[topic] {
+			if err == nil && stable[topic][id].Offset < end.Offset {
+				err = fmt.Errorf("partition %d has an open transaction at offset %d", id, stable[topic][id].Offset)
+			}
+		}
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("wait for the transactions in %s: %w", topic, Explain(err, ""))
+		case <-time.After(pause):
+		}
+	}
+}
+
+// complete returns offsets only if no partition has an error.
+func complete(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
+	if err = cmp.Or(err, listed.Error()); err != nil {
+		return nil, err
+	}
+	return listed, nil
 }
 
 // AwaitRecords waits until the reader has applied the given records, which must be committed. Call it instead of Sync right

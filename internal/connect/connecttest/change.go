@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -24,6 +25,23 @@ func ExpectRows(t testing.TB, broker, topic string, count int) {
 		next++
 		return next == count
 	})
+}
+
+// AwaitRecords waits until the first partition of a topic has at least count records, including those of open and aborted
+// transactions. It returns their number.
+func AwaitRecords(t testing.TB, broker, topic string, count int64) (end int64) {
+	t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.MetadataMinAge(50*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	Eventually(t, func() bool {
+		offsets, _ := kadm.NewClient(client).ListEndOffsets(t.Context(), topic)
+		end = offsets[topic][0].Offset
+		return end >= count
+	}, "the topic "+topic+" does not grow")
+	return end
 }
 
 // Change is the value of a change record.

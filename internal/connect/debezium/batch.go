@@ -59,11 +59,12 @@ func (c *Copy) Mark() string {
 	return mark
 }
 
-// Next holds back a record, and returns the previous one, if there is one.
+// Next holds back a record, and returns the previous one, if there is one. All records but the last one are provisional.
 func (c *Copy) Next(r connect.SourceRecord) (previous []connect.SourceRecord) {
 	if c.held != nil {
 		previous = []connect.SourceRecord{*c.held}
 	}
+	r.Provisional = true
 	c.held = &r
 	return previous
 }
@@ -91,7 +92,7 @@ func (c *Copy) End(source, position map[string]any) []connect.SourceRecord {
 		last = *c.held
 		c.held = nil
 	}
-	last.Source, last.Position = source, position
+	last.Source, last.Position, last.Provisional = source, position, false
 	return []connect.SourceRecord{last}
 }
 

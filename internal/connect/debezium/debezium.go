@@ -31,6 +31,7 @@ func Options(container, table string) []connect.Option {
 		{Name: "skipped.operations", Default: "t", Group: database, Doc: "Changes to leave out: c, u, d and t for rows that are created, updated or deleted, and for truncated tables; or none."},
 		{Name: "tombstones.on.delete", Type: connect.BoolOption, Default: "true", Group: database, Doc: "Whether a record without a value follows each deletion, so that compaction can remove the key."},
 		{Name: "max.batch.size", Type: connect.IntOption, Default: "2048", Importance: "LOW", Group: database, Doc: "The largest number of records that the connector writes at a time."},
+		{Name: "producer.override.transaction.timeout.ms", Type: connect.IntOption, Default: "600000", Importance: "LOW", Group: database, Doc: "The first copy is a single transaction if it takes less than 3/4 of this time. Brokers limit it with transaction.max.timeout.ms."},
 		{Name: "heartbeat.interval.ms", Type: connect.IntOption, Default: "0", Importance: "LOW", Group: database, Doc: "The time between two records in the topic __debezium-heartbeat.prefix. 0 turns them off."},
 	}
 }

@@ -32,6 +32,8 @@ type task struct {
 	pipeline *pipeline
 	topics   map[string]bool // topics that the task has used
 	limits   sync.Map        // by topic: max.message.bytes, as an int32
+
+	transaction transaction
 }
 
 // kafkaError is an error that may go away when the task starts again.
@@ -52,6 +54,7 @@ func (t *task) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.transaction.longest = timeoutOf(config) * 3 / 4
 	for {
 		t.topics = map[string]bool{}
 		if t.pipeline, err = newPipeline(config, t.worker.options.Registry, t.logger, t.activity); err != nil {
@@ -163,15 +166,20 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 	w := t.worker
 	options := []kgo.Opt{kgo.RecordPartitioner(newPartitioner()), kgo.ProducerBatchCompression(compression(config)), kgo.ProducerBatchMaxBytesFn(t.limit)}
 	if w.options.ExactlyOnce {
-		options = append(options, kgo.TransactionalID(w.transactionalID(t.id)), kgo.TransactionTimeout(time.Minute))
+		options = append(options, kgo.TransactionalID(w.transactionalID(t.id)), kgo.TransactionTimeout(timeoutOf(config)))
 	}
 	client, err := w.options.Client(options...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+	defer t.abort(client)
 	if w.options.ExactlyOnce {
 		if _, _, err := client.ProducerID(ctx); err != nil { // fences the previous task, which may still run on another worker
+			return &kafkaError{err}
+		}
+		// An open transaction of another task would hide the later positions in its partition.
+		if err := w.topics.AwaitTransactions(ctx, w.options.OffsetTopic); err != nil {
 			return &kafkaError{err}
 		}
 	}
@@ -204,7 +212,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 		if err := t.write(ctx, client, config, polled); err != nil {
 			return err
 		}
-		if c, ok := source.(connect.Committer); ok {
+		if c, ok := source.(connect.Committer); ok && t.transaction.held == nil {
 			if err := c.Commit(ctx); err != nil {
 				return err
 			}
@@ -260,8 +268,8 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 	t.activity.Active.Store(int64(read))
 	defer t.activity.Active.Store(0)
 	started := time.Now()
-	for len(records)+len(latest) > 0 {
-		rejected, err := t.commit(ctx, client, records, latest)
+	for len(records)+len(latest) > 0 || t.transaction.held != nil {
+		rejected, err := t.commit(ctx, client, records, latest, polled[len(polled)-1].Provisional)
 		if err != nil {
 			return err
 		}
@@ -330,41 +338,6 @@ func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records 
 		}
 	}
 	return again, nil
-}
-
-// commit writes records and positions. It returns the records that brokers never accept, for example because they are too
-// large. If there are any, commit aborts the transaction. Without transactions, it has written the other records, but no
-// positions.
-func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Record, latest map[string]connect.SourceRecord) (rejected map[*kgo.Record]error, err error) {
-	transactional := t.worker.options.ExactlyOnce
-	if transactional {
-		if err := client.BeginTransaction(); err != nil {
-			return nil, &kafkaError{err}
-		}
-	}
-	rejected, err = produce(ctx, client, records)
-	if err == nil && len(rejected) == 0 {
-		var positions []*kgo.Record
-		for _, r := range latest {
-			p := &kgo.Record{Topic: t.worker.options.OffsetTopic, Partition: anyPartition}
-			if p.Key, err = t.worker.state.positionKey(t.id.Connector, r.Source); err != nil {
-				return nil, err
-			}
-			if p.Value, err = marshal(r.Position); err != nil {
-				return nil, err
-			}
-			positions = append(positions, p)
-		}
-		if _, err = produce(ctx, client, positions); err == nil && transactional {
-			err = client.EndTransaction(ctx, kgo.TryCommit)
-		}
-	} else if err == nil && transactional {
-		err = client.EndTransaction(ctx, kgo.TryAbort)
-	}
-	if err != nil {
-		return nil, &kafkaError{err}
-	}
-	return rejected, nil
 }
 
 // produce writes records and waits for the answers. rejected contains the records that brokers never accept. err is any other

@@ -4,7 +4,7 @@
 //
 // A source connector captures the changes of the tables, and a sink connector writes them to copies. Meanwhile, random
 // transactions change the tables, nodes are killed or paused, and the database crashes. In the end, the copies must
-// equal the tables. "make connect-kills" runs the test.
+// equal the tables. "make connect-kills" runs the test, and another one with kills during a snapshot.
 package connect
 
 import (
