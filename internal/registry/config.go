@@ -173,3 +173,8 @@ func clusterID(c *call) (any, error) {
 		Scope scope `json:"scope"`
 	}{scope{[]string{}, clusters{c.registry.ClusterID(), transactionalID}}}, nil
 }
+
+// release returns the version of Confluent Schema Registry whose API this registry has, because tools compare it.
+func release(*call) (any, error) {
+	return map[string]string{"version": "8.0.0", "commitId": "gregor"}, nil
+}

@@ -185,6 +185,7 @@ var routes = []route{
 	{"DELETE", "mode/{subject}", auth.Alter, deleteMode},
 	{"GET", "contexts", auth.Describe, listContexts},
 	{"GET", "v1/metadata/id", 0, clusterID},
+	{"GET", "v1/metadata/version", 0, release},
 }
 
 // find returns the route of a request. It stores the query and the variable parts of the path in c.

@@ -1,6 +1,7 @@
 package registry_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -82,6 +83,7 @@ func TestREST(t *testing.T) {
 		{"GET /subjects", "", `200 []`},
 		{"GET /contexts", "", `200 ["."]`},
 		{"GET /v1/metadata/id", "", `200 {"scope":{"path":[],"clusters":{"kafka-cluster":"c","schema-registry-cluster":"schema-registry"}}}`},
+		{"GET /v1/metadata/version", "", `200 {"commitId":"gregor","version":"8.0.0"}`},
 		{"GET /subjects/orders-value/versions", "", `404 {"error_code":40401,"message":"Subject 'orders-value' not found."}`},
 		{"GET /schemas/ids/1", "", `404 {"error_code":40403,"message":"Schema not found"}`},
 		{"POST /compatibility/subjects/orders-value/versions/latest", order, `200 {"is_compatible":true}`},
@@ -163,6 +165,31 @@ func TestREST(t *testing.T) {
 		{"POST /subjects/bad/versions", strings.Repeat(" ", 5<<20), `422 {"error_code":42209,…`},
 		{"GET /nothing", "", `404 {"error_code":404,…`},
 		{"PUT /subjects", "", `405 {"error_code":405,…`},
+	})
+}
+
+func TestGUIDsAndNormalForms(t *testing.T) {
+	url := start(t, gregortest.Start(t), nil)
+	const reordered = `{"schemaType":"JSON","schema":"{\"type\":\"object\",\"title\":\"A\"}"}`
+	run(t, url, []step{
+		{"POST /subjects/a/versions?normalize=true", `{"schemaType":"JSON","schema":"{\"title\":\"A\",\"type\":\"object\"}"}`, `200 {"version":1,"id":1,…`},
+		{"POST /subjects/a", reordered, `404 {"error_code":40403,…`},
+		{"POST /subjects/a?normalize=true", reordered, `200 {"subject":"a","version":1,"id":1,…`},
+		{"POST /subjects/a/versions?normalize=true", reordered, `200 {"version":1,"id":1,…`},
+	})
+	response, err := http.Get(url + "/subjects/a/versions/1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	var version struct{ GUID string }
+	if err := json.NewDecoder(response.Body).Decode(&version); err != nil {
+		t.Fatal(err)
+	}
+	run(t, url, []step{
+		{"GET /schemas/guids/" + version.GUID, "", `200 {"subject":"a","version":1,"id":1,"schemaType":"JSON",…`},
+		{"GET /schemas/guids/" + version.GUID + "/ids", "", `200 [{"context":".","id":1}]`},
+		{"GET /schemas/guids/00000000-0000-0000-0000-000000000000", "", `404 {"error_code":40403,…`},
 	})
 }
 
