@@ -1,35 +1,43 @@
 package worker_test
 
 import (
+	"cmp"
 	"encoding/json"
-	"flag"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gregorhq/gregor/gregortest"
 )
 
-var record = flag.String("record", "", "write the responses of the Kafka Connect worker at this `URL` to testdata/rest.txt")
+const script = "testdata/rest.txt"
 
-// TestRESTMatchesKafkaConnect sends the requests of testdata/rest.txt, and compares the responses. To record them again,
-// start Kafka Connect with the file connectors and StringConverter, and use the flag -record.
+// TestRESTMatchesKafkaConnect sends the requests of testdata/rest.txt, and compares the responses. "make integration" sends them
+// to Kafka Connect, too.
 func TestRESTMatchesKafkaConnect(t *testing.T) {
-	const name = "testdata/rest.txt"
-	text, err := os.ReadFile(name)
+	w := startWorker(t, gregortest.Start(t).Addr())
+	w.until("GET", "/health", "", "healthy")
+	w.replay(func(request, got, java, ours string) {
+		if want := cmp.Or(ours, java); !sameResponse(got, want) {
+			t.Errorf("%s\n got %s\nwant %s", request, got, want)
+		}
+	})
+}
+
+// replay sends the requests of the script. It calls check with each response, the recorded response of Kafka Connect, and the one of
+// Gregor if that deliberately differs. It returns the script with the new responses as those of Kafka Connect.
+func (w *testWorker) replay(check func(request, got, java, ours string)) string {
+	t := w.t
+	text, err := os.ReadFile(script)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
 	appendTo(t, filepath.Join(dir, "in"), []byte("hello\nworld\n"))
-	w := &testWorker{t: t, url: *record}
-	if *record == "" {
-		w = startWorker(t, gregortest.Start(t).Addr())
-		w.until("GET", "/health", "", "healthy")
-	}
 	var recorded strings.Builder
 	all := strings.Split(string(text), "\n")
 	for i, line := range all {
@@ -43,25 +51,28 @@ func TestRESTMatchesKafkaConnect(t *testing.T) {
 		request, wait, _ := strings.Cut(line, " | ")
 		method, path, _ := strings.Cut(request, " ")
 		path, body, _ := strings.Cut(path, " ")
-		status, response := w.wait(method, path, strings.ReplaceAll(body, "$DIR", dir), wait)
-		got := strconv.Itoa(status) + " " + strings.ReplaceAll(mask(response), dir, "$DIR")
-		if *record != "" {
-			recorded.WriteString("< " + got + "\n")
-			continue
+		wait, partly := strings.CutSuffix(wait, "…")
+		java := strings.TrimPrefix(all[i+1], "< ")
+		ours, differs := strings.CutPrefix(all[i+2], "> ")
+		if !differs {
+			ours = ""
 		}
-		want := strings.TrimPrefix(all[i+1], "< ")
-		if ours, ok := strings.CutPrefix(all[i+2], "> "); ok {
-			want = ours
+		got := ""
+		// Workers change the states of a connector and of its tasks one after the other.
+		for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+			status, response := w.wait(method, path, strings.ReplaceAll(body, "$DIR", dir), wait)
+			if partly {
+				response = "…"
+			}
+			got = strconv.Itoa(status) + " " + strings.ReplaceAll(mask(response), dir, "$DIR")
+			if !strings.HasSuffix(path, "/status") || sameResponse(got, java) || time.Now().After(deadline) {
+				break
+			}
 		}
-		if !sameResponse(got, want) {
-			t.Errorf("%s\n got %s\nwant %s", line, got, want)
-		}
+		recorded.WriteString("< " + got + "\n")
+		check(line, got, java, ours)
 	}
-	if *record != "" {
-		if err := os.WriteFile(name, []byte(recorded.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
+	return recorded.String()
 }
 
 func sameResponse(got, want string) bool {
@@ -93,7 +104,7 @@ func mask(response string) string {
 		case map[string]any:
 			for key := range v {
 				switch key {
-				case "worker_id", "version":
+				case "worker_id", "version", "commit", "kafka_cluster_id":
 					v[key] = "*"
 				default:
 					visit(v[key])
