@@ -1,9 +1,20 @@
 # Gregor's own client commands. AGAINST=kafka shows that they also work with Apache Kafka.
 
 case_add gregor gregor - quick install_gregor gregor_commands 120
+case_add gregor-connect gregor - quick install_gregor gregor_connect 240
 
 install_gregor() { [ -n "${BIN:-}" ] || [ -x "$ROOT/bin/gregor" ] || make -s -C "$ROOT" build; }
 gregor() { GREGOR_BOOTSTRAP=$BOOTSTRAPS "${BIN:-$ROOT/bin/gregor}" "$@"; }
+
+# http_node starts another node, because the node of a case serves no HTTP. It sets HTTP to the address of the new node's HTTP port,
+# and makes BOOTSTRAP and the function gregor use this node. Its connectors may use the directory "files".
+http_node() {
+	BOOTSTRAP=127.0.0.1:$(free_port) HTTP=http://127.0.0.1:$(free_port)
+	BOOTSTRAPS=$BOOTSTRAP
+	mkdir files
+	"${BIN:-$ROOT/bin/gregor}" start --data-dir "$WORK/node" --listen "$BOOTSTRAP" --http "${HTTP#http://}" --set connector.files.dir="$WORK/files" 2>node.log &
+	until_true 60 curl -fsS "$HTTP/readyz"
+}
 
 gregor_commands() {
 	gregor version | awk 'NR == 1 { print $2 }' >"$WORK/version"
@@ -61,5 +72,45 @@ gregor_commands() {
 	has "$(gregor consume people -e 2>&1 || true)" 'topic "people" does not exist'
 	gregor bench produce --records 20000 --size 100 >/dev/null
 }
+
+# gregor_connect copies a growing file to a topic and from there to another file, with "gregor connect". It kills the worker three
+# times while the source writes. The topic must have each line once. The sink may repeat lines, but must not miss any.
+gregor_connect() {
+	gregor version | awk 'NR == 1 { print $2 }' >"$WORK/version"
+	local round worker size=0 lines=20000
+	export GREGOR_CONNECT=http://127.0.0.1:$(free_port)
+	cat >worker.properties <<-END
+		bootstrap.servers=$BOOTSTRAPS
+		listeners=$GREGOR_CONNECT
+		key.converter=org.apache.kafka.connect.storage.StringConverter
+		value.converter=org.apache.kafka.connect.storage.StringConverter
+		session.timeout.ms=6000
+		heartbeat.interval.ms=500
+		scheduled.rebalance.max.delay.ms=0
+	END
+	gregor topic create lines -p 1
+	for round in 0 1 2 3; do
+		seq $((round * lines + 1)) $(((round + 1) * lines)) >>in
+		"${BIN:-$ROOT/bin/gregor}" connect --config worker.properties 2>>worker.log &
+		worker=$!
+		if [ $round = 0 ]; then
+			until_true 60 curl -fs -o /dev/null "$GREGOR_CONNECT/health"
+			gregor connector create name=write connector.class=FileStreamSink file="$PWD/out" topics=lines
+			gregor connector create name=read connector.class=FileStreamSource file="$PWD/in" topic=lines batch.size=100 exactly.once.support=required
+		fi
+		[ $round -lt 3 ] || break
+		until_true 60 more_lines "$size"
+		kill -KILL $worker
+		wait $worker || true
+		size=$(gregor consume lines -e | wc -l)
+		step "killed the worker after $size records"
+	done
+	until_true 120 grep -qsx $((4 * lines)) out
+	gregor connector list
+	gregor consume lines -e --isolation committed >back
+	same in back
+	same in <(sort -nu out)
+}
+more_lines() { [ "$(gregor consume lines -e | wc -l)" -gt "$1" ]; }
 
 source "$COMPAT/gregor/session.sh"

@@ -34,14 +34,10 @@ schemas_client() {
 
 schemas() {
 	[ "$AGAINST" = gregor ] || skip "Apache Kafka has no schema registry"
-	local port client
-	# The node of the case serves no HTTP.
-	BOOTSTRAP=127.0.0.1:$(free_port) port=$(free_port)
-	mkdir files
-	"${BIN:-$ROOT/bin/gregor}" start --data-dir "$WORK/node" --listen "$BOOTSTRAP" --http "127.0.0.1:$port" --set connector.files.dir="$WORK/files" 2>node.log &
-	until_true 60 curl -fsS "http://127.0.0.1:$port/readyz"
-	REGISTRY=http://127.0.0.1:$port/registry
-	for client in avro json protobuf; do GREGOR_BOOTSTRAP=$BOOTSTRAP "${BIN:-$ROOT/bin/gregor}" topic create "people-$client" -p 1; done
+	local client
+	http_node
+	REGISTRY=$HTTP/registry
+	for client in avro json protobuf; do gregor topic create "people-$client" -p 1; done
 	for client in python javascript go; do
 		step "write with $client"
 		schemas_client $client write
@@ -52,7 +48,7 @@ schemas() {
 	done
 	step "connectors read what the clients have written"
 	for client in avro.Avro json.JsonSchema protobuf.Protobuf; do
-		curl -fsS -X PUT -H 'Content-Type: application/json' "http://127.0.0.1:$port/connect/connectors/${client%.*}/config" -d "{\"connector.class\": \"FileStreamSink\",
+		curl -fsS -X PUT -H 'Content-Type: application/json' "$HTTP/connect/connectors/${client%.*}/config" -d "{\"connector.class\": \"FileStreamSink\",
 			\"topics\": \"people-${client%.*}\", \"file\": \"$WORK/files/${client%.*}\", \"value.converter\": \"io.confluent.connect.${client}Converter\"}" >connector.log
 		until_true 60 has_lines 3 "files/${client%.*}"
 		is "$(sed 's/.*name\W*\([A-Za-z]*\).*/\1/' "files/${client%.*}" | sort | xargs)" 'Go JavaScript Python'
