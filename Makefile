@@ -9,7 +9,7 @@ DURATION ?= 20m
 
 export CGO_ENABLED = 0
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams cross clean
+.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -63,7 +63,7 @@ streams-kills: build ## kill and restart instances of a streams application for 
 	bin/streams-kills $(if $(EXACTLY_ONCE),-exactly-once) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
 connect-kills: build ## kill nodes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
-	test/integration -timeout 3h -v ./test/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
+	SYSTEMS=postgres test/integration -timeout 3h -v ./test/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
 
 compat: build ## test with other Kafka clients; CASES=name,… selects cases, QUICK=1 runs only the quick ones
 	test/compat/run
@@ -77,7 +77,7 @@ compat-streams: build ## compare streams with Java Kafka Streams on random topol
 record-streams: ## record the expected results of the streams tests with Java Kafka Streams
 	test/recorder/run
 
-integration: ## test connectors with the systems that they connect to, such as PostgreSQL
+integration: build ## test connectors with the systems that they connect to, such as PostgreSQL
 	test/integration
 
 record-connect: ## record the expected results of the converters and transformations with Java's Kafka Connect
@@ -88,6 +88,9 @@ bench: build ## compare with Apache Kafka on this machine; WORKLOADS=name,… se
 
 bench-streams: build ## benchmark streams against Java Kafka Streams; BENCH_FLAGS="-loads join,restore" selects loads
 	test/bench/streams/run $(BENCH_FLAGS)
+
+bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects loads and their size
+	SYSTEMS=postgres,s3,java test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
 
 TARGETS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARCHITECTURE selects one
