@@ -36,7 +36,7 @@ var layers = [][]string{
 }
 
 // outside lists packages that no other package imports: tests of the built product, examples and scripts.
-var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate", "abuse", "differential", "upgrade", "examples", "scripts"}
+var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate", "abuse", "differential", "tour", "upgrade", "examples", "scripts"}
 
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure, so a
 // whole node can run in one goroutine, and a seed determines everything that it does.
