@@ -734,6 +734,11 @@ func tune() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2) // the default respects the CPU limit of a container
 	}
+	TuneHeap()
+}
+
+// TuneHeap makes garbage collections less frequent, unless the heap is close to the available memory.
+func TuneHeap() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(200)
 	}

@@ -28,12 +28,11 @@ const (
 
 // read returns records totaling at most maxBytes, but at least one record if any are available. It waits up to the
 // given duration for options.minBytes of records to arrive.
+// It returns the same records again until the caller advances s.at.
 func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) ([]*kgo.Record, error) {
 	deadline := time.Now().Add(wait)
-	var records []*kgo.Record
-	for size := 0; ; {
-		more, full := s.at.take(&size, maxBytes)
-		records = append(records, more...)
+	for {
+		records, size, full := s.at.peek(maxBytes)
 		left := time.Until(deadline)
 		if len(records) > 0 && size >= s.options.minBytes {
 			left = min(left, gatherTime)
@@ -53,11 +52,11 @@ func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) (
 		err := browse.FetchError(fetches)
 		switch {
 		case ctx.Err() != nil:
-			s.at.giveBack(records)
 			return nil, ctx.Err()
 		case err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && len(records)+len(fetched) == 0:
 			return nil, err
 		case len(fetched) == 0 && len(records) > 0 && size >= s.options.minBytes:
+			records, _, _ = s.at.peek(maxBytes) // a rebalance may have removed some
 			return records, nil
 		}
 	}
@@ -71,7 +70,6 @@ func (s *consumer) encode(ctx context.Context, records []*kgo.Record) ([]byte, [
 	for i, r := range records {
 		text, err := s.encodeRecord(ctx, r)
 		if err != nil || i > 0 && len(answer)+len(text) > maxAnswer {
-			s.at.giveBack(records[i:])
 			if i == 0 {
 				return nil, nil, err
 			}
