@@ -18,8 +18,8 @@ type Cluster struct {
 }
 
 // StartCluster starts a cluster with the given number of brokers, which stop when the test ends. By default, topics
-// have three replicas. In a smaller cluster, they have one replica on each broker. With [OnDisk], each broker uses a
-// subdirectory of the given directory.
+// have three replicas. In a cluster with fewer than three brokers, they have one replica on each broker. With [OnDisk],
+// each broker uses a subdirectory of the given directory.
 func StartCluster(t testing.TB, brokers int, options ...Option) *Cluster {
 	t.Helper()
 	c := &Cluster{}

@@ -31,8 +31,8 @@ type Config struct {
 	// joins. The default is one second. If it is negative, each record triggers a check.
 	EmitInterval time.Duration
 	// SessionTimeout is how long an instance can be unresponsive before its tasks move to other instances
-	// (session.timeout.ms). The default is 8 seconds. Java waits 45 seconds, but a stalled task usually costs more than
-	// one that moves unnecessarily.
+	// (session.timeout.ms). The default is 8 seconds. Java waits 45 seconds, but leaving a task stalled that long
+	// usually does more harm than moving it unnecessarily.
 	SessionTimeout time.Duration
 	// MetadataMaxAge is the time between checks for new, deleted or expanded source topics (metadata.max.age.ms). The
 	// default is 30 seconds; in Java it is 5 minutes.
@@ -60,8 +60,8 @@ type Config struct {
 	// uses a subdirectory. Instances must not share a directory.
 	StateDir string
 	// StateCleanupDelay is how long a task's directory is kept after the task has moved to another instance
-	// (state.cleanup.delay.ms). If the task returns in the meantime, it only reads the part of its changelogs that it
-	// has missed. The default is 10 minutes. If it is negative, directories are never deleted.
+	// (state.cleanup.delay.ms). If the task moves back to this instance in the meantime, it only reads the part of its
+	// changelogs that it has missed. The default is 10 minutes. If it is negative, directories are never deleted.
 	StateCleanupDelay time.Duration
 	// CacheMaxBytes is the combined size limit for all store caches (statestore.cache.max.bytes). The default is 10
 	// MiB. If it is negative, caching is disabled.

@@ -196,7 +196,7 @@ func (d *topicLayout) matchPatterns(t *Topology, existing kadm.TopicDetails) err
 
 // resolvePartitions determines the partition count of each repartition topic. Unless a count is configured, it uses the
 // highest count among the topics that feed the repartition topic. Repartition topics can feed each other, so this takes
-// several passes. Joined topics are aligned afterward, as in Java.
+// several passes. Afterward, it gives topics that are joined with each other the same count, as Java does.
 func (d *topicLayout) resolvePartitions(t *Topology, c Config) error {
 	configured := map[string]bool{}
 	for _, in := range t.repartitions {
@@ -367,7 +367,8 @@ func (d *topicLayout) createInternalTopics(ctx context.Context, admin *kadm.Clie
 }
 
 // repartitionConfig returns the settings that Java uses for repartition topics (RepartitionTopicConfig). Records never
-// expire, and small segments free disk space soon after a purge.
+// expire. Instead, the application deletes the records that it has processed, and the small segments let brokers free
+// the disk space soon afterward.
 func repartitionConfig() map[string]*string {
 	return map[string]*string{"cleanup.policy": ptr("delete"), "retention.ms": ptr("-1"), "segment.bytes": ptr("52428800"),
 		"message.timestamp.type": ptr("CreateTime")}

@@ -9,8 +9,8 @@ import (
 )
 
 // cleanStateDirs periodically deletes the state directories of tasks that moved to other instances, once the
-// directories have not changed for Config.StateCleanupDelay. Old directories take up space and are of little use: a
-// task that returns has to read much of its changelogs anyway.
+// directories have not changed for Config.StateCleanupDelay. Old directories take up space and are of little use: if a
+// task moves back to this instance after so long, it has to restore much of its state from the changelogs anyway.
 func (a *App) cleanStateDirs(ctx context.Context) {
 	if a.config.StateDir == "" || a.config.StateCleanupDelay < 0 {
 		return
@@ -51,7 +51,7 @@ func (a *App) cleanStateDir(id TaskID) {
 		return
 	}
 	select {
-	case free <- struct{}{}: // no task uses the directory, and none can open it until it is deleted
+	case free <- struct{}{}: // no task uses the directory, and the lock keeps tasks out during the deletion
 		defer func() { <-free }()
 		_ = os.RemoveAll(dir) // retried at the next cleanup
 	default:
@@ -100,7 +100,7 @@ func (a *App) lockStateDir(ctx context.Context, id TaskID) (release func(), err 
 	}
 }
 
-// stateDir returns a task's state directory, which is named as in Java.
+// stateDir returns a task's state directory, which has the same name as in Java's Kafka Streams.
 func (a *App) stateDir(id TaskID) string {
 	if a.config.StateDir == "" {
 		return ""

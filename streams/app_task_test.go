@@ -7,10 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A task waits for records that the broker has, even if their input has been empty for a long time.
+// A task waits for records that the broker has but that have not been fetched yet, even if the input that they belong
+// to has been empty for a long time.
 func TestTaskWaitsForRecordsOnIdleInput(t *testing.T) {
 	idle := newQueue()
-	task := &runningTask{lagCheckedAt: time.Now().Add(time.Hour), // so that the test sets the end offsets
+	task := &runningTask{lagCheckedAt: time.Now().Add(time.Hour), // so only the test sets the end offsets
 		queues: map[partition]*inputQueue{{"L", 0}: {waiting: []*kgo.Record{{}}}, {"R", 0}: idle}}
 	for _, step := range []struct {
 		name  string

@@ -160,7 +160,7 @@ func (a *App) extend(ctx context.Context, t *runningTask, inputs ...partition) {
 	a.deliverEarly(t)
 }
 
-// early contains the fetched records of an input whose task is still starting.
+// early holds the records that were fetched from an input partition while its task was still starting.
 type early struct {
 	records []*kgo.Record
 	paused  bool
@@ -181,7 +181,7 @@ func (a *App) keepEarly(p partition, r *kgo.Record) {
 	}
 }
 
-// deliverEarly passes the early records to a task that is ready.
+// deliverEarly passes the records that keepEarly has buffered to their task, once the task is ready.
 func (a *App) deliverEarly(t *runningTask) {
 	for p, q := range t.queues {
 		e := a.early[p]

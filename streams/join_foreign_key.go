@@ -31,7 +31,7 @@ const foreignPrefix = "KTABLE-FK-JOIN-"
 // foreignJoin holds the state shared by the nodes of a foreign-key join. These methods add the nodes, listed in
 // processing order:
 //
-//   - addSubscribe: when a left row changes, it subscribes to the right row that it refers to.
+//   - addSubscribe: when a left row changes, its task subscribes to the right row that the left row refers to.
 //   - addReceive: the right row's task stores the subscription.
 //   - addLookUp: the right row's task responds with the current row.
 //   - addRespondToAll: when a right row changes, its task sends the new row to all subscribers.
@@ -49,7 +49,7 @@ type foreignJoin[K, V, FK, FV, R any] struct {
 	store       string
 }
 
-// foreignResponse is a response to a subscription, and the partition of the left row that it belongs to.
+// foreignResponse holds a response to a subscription, together with the partition of the left row that subscribed.
 type foreignResponse struct {
 	response  layout.Response
 	partition int32

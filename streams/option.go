@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// An Option configures an operator. A [KVStore] is an Option, too: if the result of the operator is a table, it is
-// materialized in this store.
+// An Option configures an operator. A [KVStore] is an Option, too: if the result of the operator is a table, the table
+// is materialized in the given store.
 type Option interface{ apply(*options) }
 
 type options struct {
@@ -28,17 +28,17 @@ type optionFunc func(*options)
 
 func (f optionFunc) apply(o *options) { f(o) }
 
-// WithName names an operator's node, as well as any repartition topic and stores whose names Java derives from it
-// (Java's Named, Grouped.as, StreamJoined.as and so on).
+// WithName names an operator's node, and determines the names of the operator's repartition topic and stores wherever
+// Java derives those from the node's name (Java's Named, Grouped.as, StreamJoined.as and so on).
 func WithName(name string) Option { return optionFunc(func(o *options) { o.name = name }) }
 
 // WithStoreName names the stores of a stream-stream join, and therefore their changelog topics
 // (StreamJoined.withStoreName).
 func WithStoreName(name string) Option { return optionFunc(func(o *options) { o.storeName = name }) }
 
-// WithPartitions sets the number of partitions of a repartition topic (Repartitioned.withNumberOfPartitions). The
-// default is the number that a join with another topic requires, or otherwise the highest partition count among the
-// upstream topics.
+// WithPartitions sets the number of partitions of a repartition topic (Repartitioned.withNumberOfPartitions). By
+// default, a repartition topic that is joined with another topic gets the same number of partitions as that topic. Any
+// other repartition topic gets the highest partition count among its upstream topics.
 func WithPartitions(n int) Option { return optionFunc(func(o *options) { o.partitions = n }) }
 
 // WithJoinGrace makes a stream-table join wait for late updates to the table: it buffers the stream's records until

@@ -69,7 +69,7 @@ func nilable[T any]() bool {
 // value on the heap.
 func isNil[T any](v T) bool { return *(*unsafe.Pointer)(unsafe.Pointer(&v)) == nil }
 
-// nulls caches whether T is nilable. Each node creates its own when it starts.
+// nulls caches whether T is nilable. Each node creates its own nulls value when it starts.
 type nulls[T any] struct{ nilable bool }
 
 func nullsOf[T any]() nulls[T] { return nulls[T]{nilable[T]()} }
@@ -82,8 +82,8 @@ func (n nulls[T]) some(v T) opt[T] {
 	return opt[T]{v, true}
 }
 
-// canShow reports whether a function with a parameter of type T can be called with o. It cannot if o is null and T
-// cannot be nil.
+// canShow reports whether a function with a parameter of type T can be called with o. The call is impossible if o is
+// null and T cannot be nil.
 func (n nulls[T]) canShow(o opt[T]) bool { return o.ok || n.nilable }
 
 func (o opt[T]) pointer() *T {

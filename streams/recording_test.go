@@ -75,8 +75,8 @@ func printed(s *string) string {
 	return *s
 }
 
-// recordingDirs returns the directories with recordings: testdata, and those in GREGOR_STREAMS_RECORDINGS. The second
-// result contains only the latter.
+// recordingDirs returns the directories with recordings: testdata, and those in GREGOR_STREAMS_RECORDINGS. named
+// contains only the directories from the environment variable.
 func recordingDirs() (all []string, named map[string]bool) {
 	named = map[string]bool{}
 	all = append(all, "testdata")
@@ -117,7 +117,7 @@ func TestRecordingsMatch(t *testing.T) {
 // seeds is how many of the 20 recordings of each topology in testdata are replayed.
 var seeds = 4 * rounds
 
-// read calls visit for each recording in a file whose name and seed satisfy want.
+// read reads a file of recordings, and calls visit for each recording whose name and seed satisfy want.
 func read(t *testing.T, file string, want func(name string, seed int) bool, visit func(recording)) {
 	f, err := os.Open(file)
 	if err != nil {
@@ -147,8 +147,8 @@ func read(t *testing.T, file string, want func(name string, seed int) bool, visi
 	}
 }
 
-// nameAndSeed returns the first fields of a recording without decoding all of it, which would take most of the test's
-// time.
+// nameAndSeed extracts the name and the seed from the start of a recording's line. It does not decode the whole line,
+// because that would take most of the test's time.
 func nameAndSeed(line string) (name string, seed int, ok bool) {
 	line, ok = strings.CutPrefix(line, `{"name":"`)
 	name, line, found := strings.Cut(line, `","seed":`)
@@ -177,7 +177,8 @@ func hasUnstableOrder(topic string) bool {
 	return strings.Contains(topic, "KTABLE-SUPPRESS-STATE-STORE")
 }
 
-// loadFinalResults returns the RocksDB recordings that stand in for those for which losesFinalResult returns true.
+// loadFinalResults returns the RocksDB recordings that the test uses instead of the in-memory recordings in which Java
+// can lose final results. See losesFinalResult.
 func loadFinalResults(t *testing.T, files []string, count int) map[scenario]recording {
 	found := map[scenario]recording{}
 	for _, file := range files {

@@ -44,7 +44,7 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// runScript returns the script with the current results.
+// runScript runs a script and returns its text, with the expected results replaced by the actual ones.
 func runScript(t *testing.T, text string) string {
 	var out strings.Builder
 	var d *streamstest.Driver
@@ -102,7 +102,7 @@ func printOutput(out *strings.Builder, d *streamstest.Driver) {
 	}
 }
 
-// printWindows writes windows with keys "key start-end".
+// printWindows writes a windowed table to the topic "out", with keys of the form "key start-end".
 func printWindows(t *streams.Table[streams.Windowed[string], string]) {
 	streams.ToStreamWithKey(t, func(w streams.Windowed[string]) string {
 		return fmt.Sprintf("%s %d-%d", w.Key, w.Start.UnixMilli(), w.End.UnixMilli())

@@ -31,8 +31,8 @@ func (k storeOptions) backendOr(b *Builder) StoreBackend {
 	return b.backend
 }
 
-// define calls add to add a store, unless the topology already has one with this name. It records an error if the
-// existing store has different types. It returns the name.
+// define adds a store by calling the add function, unless the topology already has a store with this name. It records
+// an error if the existing store has different types. It returns the name.
 func define(b *Builder, name string, kind reflect.Type, add func()) string {
 	switch n := b.stores[name]; {
 	case name == "":

@@ -13,7 +13,8 @@ import (
 )
 
 // A KVStore describes a key-value store, which keeps a value and its timestamp for each key (Java's Materialized with a
-// TimestampedKeyValueStore). The With methods return modified copies. If the name is empty, the topology generates one.
+// TimestampedKeyValueStore). The With methods return modified copies. If the store's name is empty, the topology
+// generates a name.
 //
 // Pass a KVStore to an operator to materialize its result, or to [WithStores] to use it in a processor.
 type KVStore[K, V any] struct {
@@ -75,7 +76,7 @@ func (s KVStore[K, V]) WithHeaders() KVStore[K, V] {
 }
 
 // WithoutChangelog disables the changelog topic (Materialized.withLoggingDisabled). Rows in memory are then lost when
-// the task stops, and rows on disk when it moves to another instance.
+// the task stops, and rows on disk are lost when the task moves to another instance.
 func (s KVStore[K, V]) WithoutChangelog() KVStore[K, V] {
 	s.unlogged = true
 	return s
@@ -323,8 +324,8 @@ func (s *typedKV[K, V]) headers(key K) []Header {
 }
 
 // put sets or deletes a row. It takes two timestamps: the value's (time) and the current record's (at). In an
-// unversioned store, a deletion uses the current record's timestamp, and both results are always true. In a versioned
-// store, the results are those of [store.Versioned].Put.
+// unversioned store, a deletion uses the current record's timestamp, and kept and latest are always true. In a
+// versioned store, kept and latest come from [store.Versioned].Put.
 func (s *typedKV[K, V]) put(key K, value opt[V], time, at int64, headers ...Header) (kept, latest bool) {
 	k, v := encoded(s.keys, key), encode(s.values, value)
 	if s.history != nil {

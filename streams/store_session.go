@@ -12,7 +12,7 @@ import (
 )
 
 // A SessionStore describes a session store, which keeps a value for each key and session (Java's Materialized with a
-// SessionStore). The With methods return modified copies. If the name is empty, the topology generates one.
+// SessionStore). The With methods return modified copies. If the store's name is empty, the topology generates a name.
 type SessionStore[K, V any] struct {
 	storeOptions
 	keys   serde.Serde[K]
@@ -38,7 +38,8 @@ func (s SessionStore[K, V]) WithBackend(backend StoreBackend) SessionStore[K, V]
 	return s
 }
 
-// WithCaching holds back changes; see [KVStore.WithCaching]. It has no effect if results are emitted on close.
+// WithCaching holds back changes; see [KVStore.WithCaching]. It has no effect if results are emitted only when a window
+// closes.
 func (s SessionStore[K, V]) WithCaching() SessionStore[K, V] {
 	s.cached = true
 	return s

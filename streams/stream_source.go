@@ -12,7 +12,7 @@ import (
 )
 
 // StreamFrom reads a topic as a stream (StreamsBuilder.stream). All streams of the same topic share one source, so they
-// must have the same settings. If they have timestamp extractors, the first one applies to all of them.
+// must have the same settings. If they have timestamp extractors, the first stream's extractor applies to all of them.
 func StreamFrom[K, V any](b *Builder, topic Topic[K, V], opts ...Option) *Stream[K, V] {
 	return StreamFromTopics(b, []Topic[K, V]{topic}, opts...)
 }
@@ -154,7 +154,8 @@ func decode[T any](s serde.Serde[T], n nulls[T], b []byte) opt[T] {
 	return n.some(v)
 }
 
-// encode returns nil for null only; an empty encoding is an empty slice.
+// encode encodes v. It returns nil only if v is null. A value that encodes to zero bytes yields an empty, non-nil
+// slice.
 func encode[T any](s serde.Serde[T], v opt[T]) []byte {
 	if !v.ok {
 		return nil

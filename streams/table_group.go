@@ -172,8 +172,8 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], s tableStep[K, V, A], re
 	return &Table[K, A]{b, n, results.keys, results.values, table}
 }
 
-// through adds a repartition topic whose records carry the old and the new value, and returns its source. It uses the
-// given key serde if g does not have one yet.
+// through adds a repartition topic whose records carry the old and the new value, and returns the source node that
+// reads from that topic. It uses the given key serde if g does not have one yet.
 func (g *GroupedTable[K, V]) through(sink, source, topic string, keys serde.Serde[K]) *node {
 	if g.keys == nil {
 		g.keys = keys

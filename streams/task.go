@@ -101,11 +101,11 @@ type streamTask struct {
 // source is a source node in a task.
 type source struct {
 	receive func(m engine.Message)
-	time    func(m engine.Message) int64 // extracts a queued record's timestamp; nil means use it as is
+	time    func(m engine.Message) int64 // extracts a queued record's timestamp; if nil, m's timestamp is used
 	pattern *regexp.Regexp
 }
 
-// nodeInstance is a node in a task.
+// nodeInstance is one task's instance of a topology node.
 type nodeInstance struct {
 	task      *streamTask
 	node      *node
@@ -341,7 +341,7 @@ func (o *forwarder[K, V]) forward(r *rec[K, V]) {
 	}
 }
 
-// run passes a record to a child. It also handles the child's errors, so that the record still reaches the other
+// run passes a record to a child. It also handles any error in that child, so that the record still reaches the other
 // children (KIP-1033).
 func (k *childNode[K, V]) run(r *rec[K, V]) {
 	defer k.at.recoverNode()

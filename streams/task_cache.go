@@ -51,7 +51,7 @@ func newRecordCache[K, A any](t *streamTask, cached bool, log *changelog) *recor
 	return c
 }
 
-// setForwarder sets the forwarder for changes, and whether it needs old values.
+// setForwarder sets the forwarder for changes. *old says whether the downstream nodes need old values.
 func (c *recordCache[K, A]) setForwarder(out *forwarder[K, change[A]], old *bool) {
 	if c != nil {
 		c.out, c.old = out, old

@@ -376,8 +376,8 @@ func TestSinkRetriesRecordsIfSystemIsUnavailable(t *testing.T) {
 	}
 }
 
-// TestSinkRejectsRecordsEvenIfProcessorsCatchErrors uses the catch method, which would normally make Bento write all
-// messages.
+// TestSinkRejectsRecordsEvenIfProcessorsCatchErrors uses a mapping that calls Bloblang's catch method. That would
+// normally make Bento write all messages, including those on which the mapping failed.
 func TestSinkRejectsRecordsEvenIfProcessorsCatchErrors(t *testing.T) {
 	o := &table{}
 	register(t, "catching_table", o)

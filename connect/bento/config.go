@@ -38,8 +38,8 @@ func (e *optionError) Unwrap() error { return e.err }
 // invalid wraps err as an error in the component's configuration.
 func (c *configuration) invalid(err error) error { return &optionError{c.side.prefix() + c.name, err} }
 
-// check returns the result of connect.Plugin.Check. It does not create the component, because an input would start
-// reading messages.
+// check validates a configuration and returns the errors by option name, as connect.Plugin.Check requires. It does not
+// create the component, because an input would start reading messages.
 func check(s side, name string, config connect.Config) map[string]string {
 	c, err := read(s, name, config)
 	if err == nil {
@@ -174,8 +174,9 @@ func (c *configuration) build(config connect.Config) error {
 	return c.setName(strings.TrimSuffix(s.prefix(), "."))
 }
 
-// value returns the value of the field with the given name. options contains the options that set it, keyed by name
-// suffix: "" stands for the option NAME itself, and "tls.enabled" for NAME.tls.enabled.
+// value returns the value of the field with the given name. The options argument contains the options that set the
+// field, keyed by the part that follows the field's name. For a field NAME, the key "" stands for the option NAME
+// itself, and "tls.enabled" for NAME.tls.enabled.
 func (f *field) value(name string, options map[string]string) (any, error) {
 	text, whole := options[""]
 	switch {

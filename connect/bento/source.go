@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// maxRecords and maxSize limit what a Poll returns. A single message can be larger.
+	// maxRecords and maxSize limit the number of records and bytes that Poll returns. A single message can exceed
+	// maxSize.
 	maxRecords, maxSize = 2000, 4 << 20
 	// linger is how long Poll waits for each further message, and maxLinger how long it collects messages in total.
 	linger, maxLinger = 5 * time.Millisecond, 100 * time.Millisecond
@@ -38,7 +39,7 @@ func checkTemplate(text string) error {
 type source struct {
 	input      *service.OwnedInput
 	log        *logger
-	topic, key *service.InterpolatedString // key is nil if records have none
+	topic, key *service.InterpolatedString // key is nil if records have no key
 	headers    []string
 
 	started  bool                   // whether the input has read something
@@ -98,7 +99,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			return nil, nil
 		case err != nil && len(s.records) == 0 && ctx.Err() == nil:
 			// A RetryError makes the worker restart the task. Once the input has read something, a restart could lose
-			// its position, so Poll ignores such errors.
+			// its position, so from then on Poll ignores the errors that the input logs.
 			if last := s.log.takeError(); last != "" && !s.started {
 				return nil, &connect.RetryError{Err: errors.New("the input has not read anything yet; its last error was: " + last)}
 			}

@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/streams"
 )
 
-// generator generates the readings. One machine is hot for a while, and another falls silent. One reading in ten
-// arrives up to two seconds late, and one in fifty much later.
+// generator generates the readings. For a while, one machine reports a high CPU load, and another sends no readings.
+// One reading in ten arrives up to two seconds late, and one in fifty much later.
 type generator struct {
 	s     *demo.Demo
 	began time.Time

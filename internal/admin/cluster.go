@@ -282,8 +282,8 @@ func (c *Client) RemoveVoter(ctx context.Context, id int32) error {
 	}
 }
 
-// AddVoter allows a node that was removed with RemoveVoter to vote again. It becomes a voter only if the quorum needs
-// another one.
+// AddVoter allows a node that was removed with RemoveVoter to vote again. The node becomes a voter only if the quorum
+// needs another voter.
 func (c *Client) AddVoter(ctx context.Context, id int32) error {
 	request := kmsg.NewPtrAddRaftVoterRequest()
 	request.VoterID, request.TimeoutMillis = id, int32(c.timeout.Milliseconds())

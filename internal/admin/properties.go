@@ -64,7 +64,8 @@ func tlsProperties(keys map[string]string) (*TLS, error) {
 	return t, nil
 }
 
-// JavaProperties returns the connection as a Java client's properties file, which ParseClientProperties reads.
+// JavaProperties returns the connection as a Java client's properties file, in the format that ParseClientProperties
+// reads.
 func (c Connection) JavaProperties() string {
 	var b strings.Builder
 	set := func(key, value string) { fmt.Fprintf(&b, "%s=%s\n", key, config.EscapeProperty(value)) }

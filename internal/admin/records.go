@@ -260,9 +260,9 @@ func (c *Client) Ranges(ctx context.Context, partitions []TopicPartition, from P
 }
 
 // Unread returns the ranges that still contain records, and moves the start of each one to its first record. Offsets
-// alone do not show whether there are any: compaction can remove the last records of a range, and the markers that end
-// transactions have offsets but are not records. Unread therefore fetches batches from each range until it finds a
-// record. A range whose leader does not respond counts as unread.
+// alone do not show whether a range contains records: compaction can remove the last records of a range, and the
+// markers that end transactions have offsets but are not records. Unread therefore fetches batches from each range
+// until it finds a record. A range whose leader does not respond counts as unread.
 func (c *Client) Unread(ctx context.Context, ranges []Range, committed bool) ([]Range, error) {
 	var partitions []TopicPartition
 	for _, r := range ranges {

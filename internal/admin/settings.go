@@ -44,7 +44,8 @@ func (c Connection) WriteSettings(dir string, replace bool) error {
 	return nil
 }
 
-// writePrivate creates or replaces a file that only the owner can read, even if other users could read the old one.
+// writePrivate creates or replaces a file that only the owner can read, even if other users could read the file that it
+// replaces.
 func writePrivate(name, text string) error {
 	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*") // with mode 0600
 	if err != nil {

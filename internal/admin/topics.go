@@ -20,7 +20,7 @@ import (
 type Topic struct {
 	Name       string
 	ID         string
-	Internal   bool // Kafka itself uses it
+	Internal   bool // the brokers use the topic for their own state, like __consumer_offsets
 	Partitions []Partition
 }
 

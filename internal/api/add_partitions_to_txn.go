@@ -33,7 +33,8 @@ func handleAddPartitionsToTxn(a *API, r *request) {
 }
 
 // refusedPartitions replies with errors if the producer may not use the transactional id or may not write to one of the
-// topics. It reports whether it replied. As in Kafka, none of the partitions is then added to the transaction.
+// topics. It reports whether it replied. If it did, then as in Kafka, none of the partitions is added to the
+// transaction.
 func (r *request) refusedPartitions(req *kmsg.AddPartitionsToTxnRequest) bool {
 	resp, mayUse := kmsg.NewPtrAddPartitionsToTxnResponse(), r.may(auth.Write, auth.TransactionalID, req.TransactionalID)
 	refused := !mayUse // even without topics, the request begins a transaction

@@ -71,7 +71,8 @@ type Options struct {
 	Authorizer func() *auth.Authorizer
 	// RackAware directs consumers to replicas in their own racks (replica.selector.class).
 	RackAware bool
-	// Serving reports whether the node serves clients. A starting node serves other nodes first. nil means always.
+	// Serving reports whether the node serves clients. A starting node serves other nodes before it serves clients. If
+	// Serving is nil, the node always serves clients.
 	Serving func() bool
 	// Admit issues the secrets for a new node with an invitation. It is called only in secure clusters, and may be nil
 	// otherwise.
@@ -104,8 +105,8 @@ type API struct {
 	local      loop.Loop  // handles requests that this node sends to itself
 	creating   nameSet    // topics that are being created automatically
 	refusals   refusals
-	// withoutLogin contains the clients that have not logged in. It is separate from refusals, so that a flood of
-	// entries in one list does not evict entries from the other.
+	// withoutLogin lists the clients that have not logged in. It is separate from refusals, the list of denied
+	// operations, so that a flood of entries in one list does not evict entries from the other.
 	withoutLogin refusals
 	observed     atomic.Int64 // caches the result of a.observes, along with the metadata version
 }
@@ -223,7 +224,7 @@ func (s *session) identify(peer server.Peer) {
 	}
 }
 
-// Drained is called when every request that has arrived has been dispatched. It appends the batches collected from
+// Drained is called once the server has dispatched all requests received so far. It appends the batches collected from
 // produce requests.
 func (s *session) Drained() { s.records.Flush() }
 
@@ -308,8 +309,8 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 		s.api.decoding.Lock()
 		defer s.api.decoding.Unlock()
 	}
-	// The frame is valid only during this call. The decoded request may outlive it, and its byte fields would point
-	// into the frame.
+	// Decode a copy, because the frame is valid only during this call. The decoded request may live longer, and its
+	// byte slices point into the buffer that it was decoded from.
 	body, err := wire.Decode(h.Key, h.Version, bytes.Clone(h.Body))
 	if err != nil {
 		return err

@@ -39,8 +39,8 @@ func (s *session) identity() auth.Client {
 }
 
 // mayActAsNode reports whether the client may use the inter-node APIs. Without an authorizer, those APIs are open on
-// unauthenticated listeners, where nodes cannot prove their identity. An invited node can only join, because
-// invitedSession refuses everything else.
+// unauthenticated listeners, where nodes cannot prove their identity. A node that has logged in with an invitation also
+// passes this check, but it can only join the cluster, because invitedSession refuses all its other requests.
 func (s *session) mayActAsNode() bool {
 	if s.api.Authorizer == nil && !s.peer.TLS && s.peer.User == "" {
 		return true
@@ -62,7 +62,7 @@ func (a *API) MayUse(peer server.Peer, o auth.Operation, resource auth.ResourceT
 	return s.may(o, resource, name)
 }
 
-// MayUseCluster is like MayUse for the cluster.
+// MayUseCluster calls MayUse with the cluster as the resource.
 func (a *API) MayUseCluster(peer server.Peer, o auth.Operation) bool {
 	return a.MayUse(peer, o, auth.Cluster, auth.ClusterName, false)
 }
@@ -74,15 +74,15 @@ func (r *request) may(o auth.Operation, resource auth.ResourceType, name string)
 // maxUsedTopics limits the size of mayUse's per-connection cache.
 const maxUsedTopics = 1024
 
-// mayUse is like may for a topic. id is the topic id, or zero if there is none. The decision is cached until the ACLs
-// change, because clients name the same topics in every produce or fetch request. The cache is not guarded by a lock,
-// so only Produce and Fetch may call mayUse, and only while the request is being dispatched.
+// mayUse is like may, but only for topics. id is the topic id, or zero if there is none. The decision is cached until
+// the ACLs change, because clients name the same topics in every produce or fetch request. The cache is not guarded by
+// a lock, so only Produce and Fetch may call mayUse, and only while the request is being dispatched.
 func (s *session) mayUse(o auth.Operation, name string, id kafka.TopicID) bool {
 	if s.api.Authorizer == nil {
 		return true
 	}
 	a := s.api.Authorizer()
-	version := a.Version() // read first, because the decision below may see newer ACLs
+	version := a.Version() // read first, so that a cached decision is never older than its version
 	if operations, known := s.topics[id]; known && s.aclVersion == version {
 		return operations&(1<<o) != 0 || s.refuse(o, auth.Topic, name)
 	}
@@ -104,7 +104,7 @@ func (r *request) mayUseCluster(o auth.Operation) bool {
 	return r.may(o, auth.Cluster, auth.ClusterName)
 }
 
-// serve handles a request if the client is allowed the cluster operation that the API requires, and refuses it
+// serve handles a request if the client may perform the cluster operation that the API requires, and refuses it
 // otherwise. For inter-node APIs, session.Request has already made this check.
 func (row *row) serve(a *API, r *request) {
 	if a.Audit != nil && (row.controller || row.changes) {

@@ -15,7 +15,8 @@ import (
 // In Kafka, a small request could exhaust memory by declaring a huge array (CVE-2026-111108) or by carrying many tags
 // (CVE-2026-111115).
 func TestDecodedRequestsAreLimited(t *testing.T) {
-	// The decoder allocates an array if the rest of the frame holds at least one byte per element.
+	// The decoder allocates an array as long as the rest of the frame holds at least one byte per element. A decoded
+	// element must therefore not be larger than maxDecodedRatio bytes.
 	var check func(api string, r reflect.Type)
 	check = func(api string, r reflect.Type) {
 		for i := range r.NumField() {
@@ -44,7 +45,7 @@ func TestDecodedRequestsAreLimited(t *testing.T) {
 	if err != nil || request.(*kmsg.ApiVersionsRequest).UnknownTags.Len() != tags {
 		t.Fatal(err)
 	}
-	// A growing map also leaves garbage behind.
+	// Allow twice the ratio, because the map of tags leaves garbage behind as it grows.
 	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 2*maxDecodedRatio*uint64(len(body)) {
 		t.Errorf("decoding %d bytes allocated %d bytes", len(body), allocated)
 	}

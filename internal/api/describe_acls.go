@@ -11,8 +11,8 @@ import (
 // encoding.
 const describedACLBytes = 200
 
-// handleDescribeACLs lists the ACLs that match a filter. Without an authorizer, it returns SECURITY_DISABLED as Kafka
-// does, which tools such as MirrorMaker 2 rely on.
+// handleDescribeACLs lists the ACLs that match a filter. Without an authorizer, it returns SECURITY_DISABLED, as Kafka
+// does. Tools such as MirrorMaker 2 rely on that error.
 func handleDescribeACLs(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeACLsRequest)
 	f := auth.Filter{Type: auth.ResourceType(req.ResourceType), Pattern: auth.PatternType(req.ResourcePatternType), Name: req.ResourceName,

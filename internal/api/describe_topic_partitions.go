@@ -108,8 +108,8 @@ func cursorAt(topic string, partition int32) *kmsg.DescribeTopicPartitionsRespon
 	return &cursor
 }
 
-// describeTopic describes up to limit partitions, starting at partition number first. The result next is the number of
-// the following partition, or -1 if there is none.
+// describeTopic describes up to limit partitions, starting with the partition whose number is in first. It also returns
+// the number of the partition at which the next page starts, or -1 if the topic has no more partitions.
 func (r *request) describeTopic(image *metadata.Image, name string, first int32, limit int) (topic kmsg.DescribeTopicPartitionsResponseTopic, next int32) {
 	topic = kmsg.NewDescribeTopicPartitionsResponseTopic()
 	topic.Topic, topic.AuthorizedOperations = kmsg.StringPtr(name), r.authorizedOperations(auth.Topic, name)

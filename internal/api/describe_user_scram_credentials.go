@@ -18,8 +18,8 @@ func handleDescribeUserScramCredentials(a *API, r *request) {
 	}
 }
 
-// describedUserBytes is the estimated memory per user, assuming two credentials or an error. It covers both the
-// response struct and its encoding.
+// describedUserBytes is the estimated memory per user in a response, assuming that the user's entry holds two
+// credentials or an error message. It covers both the response struct and its encoding.
 const describedUserBytes = 600
 
 // describedUsersSize estimates the size of the response. A request that names no users asks for all of them.

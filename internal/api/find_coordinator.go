@@ -25,7 +25,8 @@ func handleFindCoordinator(a *API, r *request) {
 	}
 	mayFind := func(key string) bool { return r.checkCoordinator(req.CoordinatorType, key) == kafka.None }
 	if topic == nil || a.Image().Topic(topic.Name) != nil || !slices.ContainsFunc(keys, mayFind) {
-		// If the response named a coordinator that has just died, the client would wait before retrying.
+		// If a broker is suspected of having failed, delay the response until that is resolved. A client that is sent
+		// to a dead coordinator would back off before it retries.
 		a.Liveness.Settled(func() { r.reply(a.coordinators(r, req)) })
 		return
 	}
@@ -33,8 +34,8 @@ func handleFindCoordinator(a *API, r *request) {
 }
 
 // ensureInternalTopic asks the active controller to create an internal topic if it does not exist. It calls done once
-// the topic is in this node's metadata or creation has failed. If the active controller is on another node, a
-// FindCoordinator request makes that node create the topic.
+// the topic is in this node's metadata or creation has failed. If the active controller is on another node, this node
+// sends it a FindCoordinator request, which makes it create the topic.
 func (a *API) ensureInternalTopic(peer server.Peer, topic *config.InternalTopic, done func()) {
 	request := kmsg.NewPtrFindCoordinatorRequest()
 	request.Version, request.CoordinatorType = 3, topic.Coordinator

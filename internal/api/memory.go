@@ -17,7 +17,7 @@ const (
 	maxDecodedRatio = 100
 	// largeRequest is the frame size above which a request may need a lot of memory.
 	largeRequest = 32 << 10
-	// singleRequest is the frame size at which requests start being decoded and dispatched one at a time. Requests of
+	// Requests whose frames are larger than singleRequest are decoded and dispatched one at a time. Requests of
 	// this size can name a hundred topics. If many clients sent them at once, other clients' requests would have to
 	// wait.
 	singleRequest = 1 << 10
@@ -25,7 +25,7 @@ const (
 	// Produce or to requests from other nodes.
 	maxFrame    = 16 << 20
 	minMaxFrame = 1 << 20
-	// largeResponse is the estimated size at which responses start being built one at a time.
+	// Responses whose estimated size is at least largeResponse are built one at a time.
 	largeResponse = 64 << 10
 )
 
@@ -55,7 +55,7 @@ func (s *session) CheckSize(start []byte, size int) error {
 	}
 	h, err := wire.ParseHeader(start)
 	if err != nil || h.Key == wire.KeyProduce {
-		return nil // if the header is invalid, Request reports that once all of it has arrived
+		return nil // if the header is invalid, Request reports the error once the whole frame has arrived
 	}
 	if row := s.api.rows[h.Key]; row != nil && !s.fromClient(row, h) {
 		return nil

@@ -143,7 +143,8 @@ func answerInvalidMetadata(r *request, req *kmsg.MetadataRequest, code kafka.Err
 
 // toCreate returns the topics in the request that do not exist and may be created.
 func (a *API) toCreate(req *kmsg.MetadataRequest) []string {
-	// Versions before 4 always allow auto-creation. They lack the AllowAutoTopicCreation field, so it is false here.
+	// Versions before 4 always allow auto-creation. They lack the AllowAutoTopicCreation field, so the field is always
+	// false for them.
 	if req.Version >= 4 && !req.AllowAutoTopicCreation || !a.Layers(a.Image(), "").Bool("auto.create.topics.enable") {
 		return nil
 	}
@@ -221,7 +222,7 @@ func (a *API) metadata(r *request, req *kmsg.MetadataRequest) *kmsg.MetadataResp
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	resp.ClusterID = kmsg.StringPtr(image.ClusterID())
-	// Every broker accepts controller requests and forwards them.
+	// Name this node as the controller: every broker accepts requests for the controller and forwards them.
 	resp.ControllerID = int32(a.Node)
 	if req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = r.clusterOperations()
@@ -259,7 +260,7 @@ func (r *request) namedTopic(image *metadata.Image, want *kmsg.MetadataRequestTo
 	}
 	topic := kmsg.NewMetadataResponseTopic()
 	topic.ErrorCode, topic.Topic, topic.TopicID = missing.Code(), want.Topic, want.TopicID
-	if missing == kafka.UnknownTopicID { // a request with both a name and an id is answered by id
+	if missing == kafka.UnknownTopicID { // if the request has both a name and an id, the name is ignored
 		topic.Topic = nil
 	}
 	if topic.Topic == nil && req.Version < 12 {

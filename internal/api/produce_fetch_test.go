@@ -87,7 +87,7 @@ func (p *peer) deleteRecords(topic string, before int64) kmsg.DeleteRecordsRespo
 }
 
 // A client that sends the leader epoch of its last record learns where its log diverges from the leader's (KIP-595). An
-// epoch that the leader does not know is out of range, even if the log is empty.
+// epoch that the leader does not know results in OFFSET_OUT_OF_RANGE, even if the log is empty.
 func TestFetchComparesLastFetchedEpoch(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	p.createTopic("empty", 1)

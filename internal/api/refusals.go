@@ -39,7 +39,7 @@ type refusalCount struct {
 
 const (
 	maxRefusals     = 1000
-	maxWithoutLogin = 5000 // clients that have not logged in
+	maxWithoutLogin = 5000 // the length limit for the list of clients that have not logged in
 	// maxRefusedName is longer than any name that an ACL can contain.
 	maxRefusedName = 2048
 )
@@ -78,7 +78,7 @@ func (s *session) refuse(o auth.Operation, resource auth.ResourceType, name stri
 	return granted
 }
 
-// withoutLoginInterval is the minimum time between two counts of the same unauthenticated session.
+// withoutLoginInterval limits how often an unauthenticated session is counted: at most once per interval.
 const withoutLoginInterval = time.Minute
 
 // countWithoutLogin records an unauthenticated client, so that administrators can find it before they require all
@@ -128,7 +128,8 @@ func (f *refusals) count() int {
 	return len(f.all)
 }
 
-// refusals describes a resource of type auth.RefusalsResource.
+// refusals returns the DescribeConfigs result for a resource of type auth.RefusalsResource, whose name is a principal.
+// Each of the principal's refused operations becomes one config entry.
 func (d *describer) refusals() (all describedConfigs) {
 	add := func(c *refusalCount, name string) {
 		one := kmsg.NewDescribeConfigsResponseResourceConfig()

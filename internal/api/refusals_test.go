@@ -63,7 +63,7 @@ func TestDescribeProducersRefusesInvalidTopicName(t *testing.T) {
 	want(t, "an invalid name", got.ErrorCode, kafka.InvalidTopicException)
 }
 
-// Only -1 means that the client does not know the leader epoch.
+// A leader epoch of -1 means that the client does not know the epoch. Other negative values count as outdated epochs.
 func TestOtherNegativeLeaderEpochsAreFenced(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	p.createTopic("t", 1)

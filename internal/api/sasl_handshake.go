@@ -6,9 +6,10 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleSaslHandshake lets a client re-authenticate before its login expires (KIP-368). Its other requests are served
-// as usual in the meantime. A connection's first login is handled by Login instead. If the listener does not use SASL,
-// or the login does not expire, the client gets an error, but the connection stays open.
+// handleSaslHandshake lets a client re-authenticate before its login expires (KIP-368). While the client
+// re-authenticates, its other requests are served as usual. A connection's first login is handled by Login instead. If
+// the listener does not use SASL, or the login does not expire, the client gets an error, but the connection stays
+// open.
 func handleSaslHandshake(_ *API, r *request) {
 	s := r.session
 	if s.login == nil || s.end.IsZero() || r.header.Version == 0 {

@@ -13,12 +13,12 @@ import (
 type row struct {
 	key      kmsg.Key
 	min, max int16 // the versions that ApiVersions advertises
-	// serves is the lowest version that the node accepts, if it is above min.
+	// serves is the lowest version that the node accepts, for APIs where that is higher than min; 0 otherwise.
 	serves int16
 	handle func(a *API, r *request)
 
-	// callers is set to nodes for APIs that only nodes call. Such APIs are not advertised, accept requests of any size,
-	// and are available before the node starts serving clients.
+	// callers says who may call the API. Its value is the constant nodes for APIs that only other nodes call. Such APIs
+	// are not advertised, accept requests of any size, and are available before the node starts serving clients.
 	callers callers
 	// nodesFrom is the first version of an advertised API that is meant for nodes, not for clients; 0 for none. If a
 	// node sends this version or a later one, the request is treated like a request to a node-only API.
@@ -58,7 +58,8 @@ const (
 )
 
 // table lists every supported API. The versions match those that Apache Kafka 4.4 advertises on a broker listener.
-// Clients depend on them: they use whatever is advertised, and some of them look for exact ranges.
+// Clients depend on these ranges: a client may use any version that is advertised, and some clients look for exact
+// ranges.
 var table = []row{
 	// If the range does not begin at 0, librdkafka before 2.11 concludes that the broker does not support compression
 	// (KAFKA-18659). So versions 0 to 2 of Produce are advertised but not served, as in Kafka. Produce has no handler
@@ -109,7 +110,8 @@ var table = []row{
 	{key: kmsg.DescribeClientQuotas, min: 0, max: 1, handle: handleDescribeClientQuotas, cluster: auth.DescribeConfigs},
 	{key: kmsg.DescribeUserSCRAMCredentials, min: 0, max: 0, handle: handleDescribeUserScramCredentials, cluster: auth.Describe},
 	{key: kmsg.AlterUserSCRAMCredentials, min: 0, max: 0, handle: handleAlterUserScramCredentials, controller: true, cluster: auth.Alter},
-	// An operator should find out quickly that the quorum has no leader, so the request does not wait long for one.
+	// An operator should find out quickly that the quorum has no leader, so the request does not wait long for an
+	// election.
 	{key: kmsg.DescribeQuorum, min: 0, max: 2, handle: handleDescribeQuorum, controller: true, timeout: time.Second, cluster: auth.Describe},
 	{key: kmsg.UpdateFeatures, min: 0, max: 2, handle: handleUpdateFeatures, controller: true, cluster: auth.Alter},
 	{key: kmsg.DescribeCluster, min: 0, max: 2, handle: handleDescribeCluster},

@@ -8,7 +8,7 @@ import (
 )
 
 // handleTxnOffsetCommit stores offsets that are committed as part of a transaction. Since version 5, clients rely on
-// the broker to add the offsets partition to the transaction (KIP-890).
+// the broker to add the group's partition of __consumer_offsets to the transaction (KIP-890).
 func handleTxnOffsetCommit(a *API, r *request) {
 	req := r.body.(*kmsg.TxnOffsetCommitRequest)
 	mayCommit, refused := r.refuseTxnCommits(req)

@@ -21,7 +21,7 @@ func TestEveryAdvertisedVersionIsAnswered(t *testing.T) {
 			switch r := req.(type) {
 			case *kmsg.ProduceRequest:
 				if version < 3 {
-					continue // Kafka advertises these for librdkafka, but does not support them either
+					continue // advertised only for librdkafka; Kafka does not support these versions either
 				}
 				r.Acks = -1
 			case *kmsg.ApiVersionsRequest:

@@ -64,7 +64,7 @@ func Named(name string) Assignor {
 // Range gives each member a contiguous range of partitions from each topic. If two topics have the same number of
 // partitions and the same subscribers, a member gets the same partitions of both, so that it can join their records.
 //
-// Static members come first, so they often keep their partitions when dynamic members join or leave.
+// Static members get the first ranges, so they often keep their partitions when dynamic members join or leave.
 func Range(members []Member) [][]Partition {
 	p := newPlan(members, func(a, b *Member) int {
 		return cmp.Or(cmp.Compare(min(len(b.InstanceID), 1), min(len(a.InstanceID), 1)),
@@ -102,7 +102,7 @@ type plan struct {
 type plannedTopic struct {
 	id          kafka.TopicID
 	subscribers []int // never empty
-	owners      []int // the owner of each partition, or free
+	owners      []int // the owner of each partition; the constant free if it has none
 }
 
 const free = -1
@@ -130,7 +130,7 @@ func sameTopics(a, b []Topic) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
 }
 
-// addTopics adds the topics of members with different subscriptions.
+// addTopics adds the topics of all members. It is used when the members do not all have the same subscription.
 func (p *plan) addTopics() {
 	index := map[kafka.TopicID]int{}
 	for _, m := range p.order {

@@ -5,6 +5,6 @@
 //   - the server side of SCRAM, PLAIN and OAUTHBEARER authentication
 //   - ACLs, and an Authorizer that applies them
 //
-// Callers provide random bytes and the stored credentials. They also limit how many passwords are verified
+// Callers provide random bytes and the stored credentials. Callers must also limit how many passwords are verified
 // concurrently, because each verification takes a few milliseconds of CPU time.
 package auth

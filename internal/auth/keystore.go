@@ -130,8 +130,8 @@ func parsePEMKey(block *pem.Block, password string) (any, error) {
 	return x509.ParsePKCS8PrivateKey(block.Bytes)
 }
 
-// errDamaged is returned when the checksum of a JKS file, or of a key in it, is wrong. The checksum also covers the
-// password.
+// errDamaged is returned when the checksum of a JKS file, or of a key in it, is wrong. The password is an input to the
+// checksum, so a wrong password looks the same as a damaged file.
 var errDamaged = errors.New("wrong password or damaged file")
 
 func (s Store) loadJKS() (keystore.KeyStore, error) {
@@ -145,8 +145,9 @@ func (s Store) loadJKS() (keystore.KeyStore, error) {
 	return store, nil
 }
 
-// hasJKSChecksum reports whether the checksum at the end of a JKS file is correct. The library checks it only after it
-// has read the entries. If an entry's length were corrupt, the library would allocate more memory than the machine has.
+// hasJKSChecksum reports whether the checksum at the end of a JKS file is correct. The library verifies the checksum
+// too, but only after it has read the entries. By then, a corrupt entry length could have made it allocate more memory
+// than the machine has.
 func (s Store) hasJKSChecksum() bool {
 	end := len(s.Data) - sha1.Size
 	if end < 0 {

@@ -17,7 +17,7 @@ func testStore(t *testing.T, file, password, keyPassword string) Store {
 	return Store{data, password, keyPassword}
 }
 
-// The files were generated with keytool 17 and OpenSSL 3.0. Their keys protect nothing.
+// The files were generated with keytool 17 and OpenSSL 3.0. The keys in them are used only for these tests.
 func TestKeyPairsInAllFormats(t *testing.T) {
 	for _, c := range []struct{ file, password, keyPassword, err string }{
 		{"key.p12", "changeit", "", ""}, {"key.jks", "changeit", "secret1", ""}, {"openssl.p12", "changeit", "", ""}, {"key.pem", "", "secret1", ""},
@@ -52,7 +52,7 @@ func TestTrustedCertificatesInAllFormats(t *testing.T) {
 	}
 }
 
-// The lines of PEM text in a properties file may be joined.
+// In a properties file, the lines of PEM text may be joined into a single line.
 func TestPEMOnOneLine(t *testing.T) {
 	s := testStore(t, "key.pem", "", "secret1")
 	text := string(s.Data)

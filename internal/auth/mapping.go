@@ -14,12 +14,13 @@ type NameRules []nameRule
 
 // nameRule is one rule. It is DEFAULT if pattern is nil.
 //
-// A rule searches for one match at a time. It cannot use ReplaceAllString, because Java finds more matches: after a
-// match, it also accepts an empty match at the same position. For example, (.*) matches "abc" twice.
+// A rule searches for one match at a time. It cannot use ReplaceAllString, because Java finds more matches: it also
+// accepts an empty match that starts where the previous match ended. For example, in "abc", Java finds two matches of
+// (.*): "abc", and the empty string at the end.
 type nameRule struct {
 	pattern     *regexp.Regexp
 	whole       *regexp.Regexp // matches if pattern matches the whole name
-	next        *regexp.Regexp // matches any character and then pattern, so that ^ and \b in the pattern see what precedes a match
+	next        *regexp.Regexp // like pattern, but skips the first character, which is only context for ^ and \b
 	replacement string         // in Go's syntax
 	changeCase  func(string) string
 }
@@ -78,7 +79,7 @@ func newNameRule(pattern, replacement, letterCase string) (r nameRule, err error
 }
 
 // convertReplacement converts a replacement from Java's syntax to Go's. As in Kafka, if the pattern has one group, $12
-// is that group followed by the literal "2", and $5 is literal text.
+// is that group followed by the literal "2", and $5 is literal text because there is no group 5.
 func convertReplacement(text string, pattern *regexp.Regexp) (converted string, err error) {
 	groups := pattern.NumSubexp()
 	converted = reference.ReplaceAllStringFunc(text, func(s string) string {

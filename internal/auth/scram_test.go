@@ -105,7 +105,7 @@ func TestFirstScramMessage(t *testing.T) {
 	}
 }
 
-// prove returns the proof of a client that signs text.
+// prove returns the SCRAM client proof for a password. text is the message to sign (the AuthMessage of RFC 5802).
 func prove(t testing.TB, c Credential, password, text string) string {
 	salted, err := pbkdf2.Key(c.Mechanism.newHash, password, c.Salt, c.Iterations, c.Mechanism.newHash().Size())
 	if err != nil {

@@ -156,7 +156,7 @@ func TestParseBearer(t *testing.T) {
 	}
 }
 
-// No input may make a login panic, or be accepted without a valid signature.
+// A login must never panic, whatever the input, and must never accept a token without a valid signature.
 func FuzzBearer(f *testing.F) {
 	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	set, _ := json.Marshal(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public(), KeyID: "a"}}})

@@ -138,7 +138,8 @@ func (d *Decoder) AppendJSON(ctx context.Context, to []byte, r *kgo.Record) ([]b
 	return append(to, d.line.Bytes()...), nil
 }
 
-// field returns a key or value for a JSON record, either directly in value or base64-encoded in base.
+// field returns a key or value for a JSON record, in one of two results: value holds the data itself, and base holds
+// its base64 encoding.
 func (d *Decoder) field(ctx context.Context, data []byte) (value any, base string, err error) {
 	shown, isJSON, err := d.Decode(ctx, data)
 	switch {

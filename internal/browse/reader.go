@@ -69,7 +69,8 @@ func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) 
 		if q.Resume != nil {
 			one.From = q.Resume[one.Partition]
 		}
-		// A group may resume at any offset before the end, so any non-empty partition may have unread records.
+		// A group resumes from its committed offsets, which may be lower than one.From. With a group, any non-empty
+		// partition may therefore have unread records.
 		if q.To != nil && (one.From < one.To || q.Group != "" && one.To > 0) {
 			r.unread[one.TopicPartition] = *one
 		}
@@ -80,7 +81,7 @@ func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) 
 // Finished reports whether everything before the end of the query has been read.
 func (r *Reader) Finished() bool { return r.query.To != nil && len(r.unread) == 0 }
 
-// Open connects with a client that dial creates. The caller must close the client.
+// Open calls dial to create the Kafka client, and stores it in r.Client. The caller must close the client.
 func (r *Reader) Open(dial func(...kgo.Opt) (*kgo.Client, error), options ...kgo.Opt) (err error) {
 	options = append(options, kgo.KeepControlRecords(), kgo.FetchMaxWait(r.wait))
 	if r.query.Committed {
@@ -124,7 +125,7 @@ func (r *Reader) Poll(ctx context.Context) ([]Batch, error) {
 		r.progressed = time.Now()
 		b := Batch{admin.TopicPartition{Topic: p.Topic, Partition: p.Partition}, p.Records}
 		if r.query.To != nil {
-			end := r.unread[b.TopicPartition].To // 0 if it was read to the end
+			end := r.unread[b.TopicPartition].To // 0 if the partition has already been read to the end
 			if i := slices.IndexFunc(b.Records, func(one *kgo.Record) bool { return one.Offset >= end }); i >= 0 {
 				b.Records = b.Records[:i]
 			}
@@ -135,7 +136,7 @@ func (r *Reader) Poll(ctx context.Context) ([]Batch, error) {
 	return batches, nil
 }
 
-// FetchError returns the first error of a poll. It ignores timeouts and cancellation.
+// FetchError returns the first error in the result of a poll. It ignores timeouts and cancellation.
 func FetchError(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
 		if errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled) {

@@ -63,8 +63,9 @@ func (d *positiveDuration) Set(text string) error {
 const clientVariable = "GREGOR_CLIENT"
 
 // resolve determines which connection to use. It overrides a saved connection's address only if the user gives both
-// --context and another address, so that a saved password is never sent to a different cluster by accident. Without any
-// settings, it connects as the admin of the secure cluster on this machine, if there is one.
+// --context and --bootstrap, so that a saved password is never sent to a different cluster by accident. If the user has
+// given no connection settings and this machine runs a node of a secure cluster, resolve uses the settings of that
+// cluster's admin.
 func (c *connection) resolve() (admin.Connection, error) {
 	var found admin.Connection
 	var err error
@@ -113,8 +114,9 @@ type service struct {
 	user, password string      // "" for none
 }
 
-// service returns the service whose URL is the value of flag or, if that is empty, of the named environment variable.
-// If neither is set, it falls back to usual, a HOST:PORT address.
+// service returns the URL and credentials of an HTTP service. The URL is the value of flag or, if that is empty, of the
+// named environment variable. If neither is set, the URL points to the service's default HOST:PORT address, which is
+// the last argument.
 func (c *connection) service(flag, variable, usual string) (s service, err error) {
 	conn, err := c.resolve()
 	if err != nil {

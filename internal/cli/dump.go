@@ -237,7 +237,7 @@ func plain(v reflect.Value) any {
 	return v.Interface()
 }
 
-// pairs returns the alternating names and values of a struct's fields, as line expects them.
+// pairs returns the alternating names and values of a struct's fields, in the form that dumper.line expects.
 func pairs(v any) []any {
 	s := reflect.Indirect(reflect.ValueOf(v))
 	var all []any

@@ -13,8 +13,8 @@ import (
 const pollMillis = 250
 
 // watchReader calls closed() when the process reading from the pipe exits, as head does in "gregor consume t | head
-// -1". A command that is waiting for records writes nothing, so it would not notice otherwise. The returned function
-// stops watching.
+// -1". A command that is waiting for records writes nothing, so without watchReader it would not notice that the pipe
+// has closed. The returned function stops watching.
 func watchReader(out io.Writer, closed func()) (stop func()) {
 	file, ok := out.(*os.File)
 	if !ok {

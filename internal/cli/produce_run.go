@@ -72,8 +72,8 @@ var errNoAcknowledgement = errors.New("no acknowledgement")
 // stalledAfter is how long the command waits for an acknowledgement before it investigates the delay.
 const stalledAfter = 2 * time.Second
 
-// watch fails the command if records are pending and none is acknowledged within the timeout. The client has its own
-// timeout, but measures it from the record's timestamp, which can be arbitrary.
+// watch fails the command if records are pending and none is acknowledged within the timeout. The Kafka client's own
+// timeout is not suitable, because it counts from the record's timestamp, which can be arbitrary.
 func (p *production) watch(work context.Context, fail context.CancelCauseFunc) {
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
@@ -98,8 +98,8 @@ func (p *production) watch(work context.Context, fail context.CancelCauseFunc) {
 	}
 }
 
-// explainStall prints a message for each disk that is full or has failed. The client itself reports no error: it keeps
-// retrying, because the partition may get a new leader or disk space may be freed.
+// explainStall prints a message for each disk that is full or has failed. The Kafka client reports no error in these
+// cases: it keeps retrying, because the partition may get a new leader or disk space may be freed.
 func (p *production) explainStall(work context.Context) {
 	for _, problem := range p.diskProblems(work) {
 		fmt.Fprintf(p.notices, "gregor: %s; retrying for %v\n", problem, p.o.timeout)
@@ -112,7 +112,7 @@ func (p *production) diskProblems(ctx context.Context) []string {
 	return admin.New(p.client, stalledAfter).DiskProblems(ctx)
 }
 
-// send passes all records to the client, which blocks while its buffer is full.
+// send passes all records to the Kafka client, which blocks while its buffer is full.
 func (p *production) send(work context.Context, source recordSource, done func(*kgo.Record, error)) error {
 	var headers []kgo.RecordHeader
 	for _, h := range p.o.headers {
@@ -175,7 +175,7 @@ func (p *production) complete(r *kgo.Record, headers []kgo.RecordHeader) {
 	}
 }
 
-// encode converts the key and the value if they have schemas.
+// encode encodes the key and the value, each with its schema if it has one.
 func (p *production) encode(r *kgo.Record) (err error) {
 	if r.Key, err = p.keys.encode(r.Key); err != nil {
 		return fmt.Errorf("key: %w", err)

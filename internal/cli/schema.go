@@ -77,8 +77,8 @@ func (r *registryFlags) command(c *cobra.Command, run func(s *registrySession, a
 	return c
 }
 
-// explainRegistry replaces an error code with the accompanying message. If no registry is listening at the address, it
-// suggests what to do.
+// explainRegistry turns an error response from the registry into an error that contains just the response's message. If
+// no registry is listening at the address, it suggests what to do.
 func explainRegistry(err error) error {
 	var response *sr.ResponseError
 	var answer struct {

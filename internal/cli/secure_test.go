@@ -112,8 +112,8 @@ func (h host) options(file string) []kgo.Opt {
 	return options
 }
 
-// TestSecureCluster repeatedly kills each of three nodes during its first startup. Afterwards, the nodes must form a
-// cluster, and a new user must be able to use it.
+// TestSecureCluster repeatedly kills each of three nodes at a random point in its first startup. Afterwards, the nodes
+// must form a cluster, and a new user must be able to use it.
 func TestSecureCluster(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -323,8 +323,8 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 	}
 
 	salt := hosts[0].adminSalt()
-	// delegationTokens creates the given number of delegation tokens as the admin, and returns how many the admin then
-	// has.
+	// delegationTokens creates the given number of delegation tokens as the admin, and returns the total number of
+	// tokens that the admin has afterwards.
 	delegationTokens := func(more int) int {
 		t.Helper()
 		client, err := kgo.NewClient(hosts[0].options(".local/share/gregor/secrets/admin.properties")...)
@@ -356,7 +356,7 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 	if hosts[0].adminSalt() == salt {
 		t.Error("the admin still has the credentials that were sent over the unencrypted network")
 	}
-	restart(1) // with its old configuration
+	restart(1) // the node restarts with the flags from before the cluster was secured
 	for i, address := range addresses {
 		if open, err := openAddresses(t.Context(), []string{address}); err != nil || len(open) > 0 {
 			t.Errorf("node %d may accept clients without a login; error %v", i, err)

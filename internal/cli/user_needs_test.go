@@ -9,7 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// A client that asks for the group "*,x" must not gain access to all groups when an administrator grants what it needs.
+// A client that asks for the group "*,x" must not gain access to all groups when an administrator runs the command that
+// "gregor user needs" prints for that client.
 func TestListItemIsOneName(t *testing.T) {
 	for _, name := range []string{"orders", "*,x", `a"b`, `"a",b`, "it's"} {
 		g, cmd := admin.Grant{}, &cobra.Command{}

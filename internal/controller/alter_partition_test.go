@@ -47,7 +47,8 @@ func (c *cluster) expectAlter(what string, r *kmsg.AlterPartitionRequest, want k
 	}
 }
 
-// heartbeats runs the simulation while only the given brokers send a heartbeat each second.
+// heartbeats runs the simulation for a number of seconds. The given brokers send a heartbeat each second, and the other
+// brokers send none.
 func (c *cluster) heartbeats(seconds int, brokers ...kafka.NodeID) {
 	c.t.Helper()
 	for range seconds {

@@ -70,11 +70,11 @@ func (m *machine) removeFromISRs(id kafka.NodeID) []metadata.Record {
 // failover counts the new leaders that chooseLeader has chosen for the partitions of one topic.
 type failover struct {
 	moved int                  // partitions with a new leader
-	given map[kafka.NodeID]int // how many of them each recently started broker leads
+	given map[kafka.NodeID]int // how many of these partitions went to each recently started broker
 }
 
-// recentStart is the time after which clients have noticed that a broker has restarted. franz-go closes connections
-// that it has not used for 20 s.
+// recentStart is how long a broker counts as recently started. After this time, clients no longer have connections to
+// its previous process: franz-go, for example, closes connections that it has not used for 20 s.
 const recentStart = 30 * time.Second
 
 // chooseLeader chooses a new leader from the ISR when a leader has failed or cannot append.
@@ -82,8 +82,8 @@ const recentStart = 30 * time.Second
 // The simple choice is the first live in-sync replica in assignment order. But in a rolling restart, this is often the
 // broker that has just restarted. Clients still have connections to its previous process. They notice that such a
 // connection is closed only when they use it, and then wait for their retry backoff (250 ms). The broker's page cache
-// is also cold. So a broker that started within the last 30 s, and later than the other in-sync replicas, takes over
-// only one in eight of a topic's partitions that need a new leader.
+// is also cold. Therefore, if a broker started within the last 30 s, and later than the other in-sync replicas, it
+// takes over only one in eight of the partitions that need a new leader in each topic.
 func (m *machine) chooseLeader(h *failover, p *metadata.Partition, o outcome, live func(kafka.NodeID) bool) kafka.NodeID {
 	started := m.options.Runtime.Now() // start time of the longest-running broker
 	for _, id := range o.isr {
@@ -143,9 +143,9 @@ func (m *machine) electAfterUnfencing(id kafka.NodeID) []metadata.Record {
 	return records
 }
 
-// removeReplicas removes a broker from all ISRs and ELRs because its data is lost. A fenced broker, in contrast,
-// can move to the ELR. If no other replica is eligible, the broker stays in the ELR: only an operator can decide to
-// accept the data loss.
+// removeReplicas removes a broker from all ISRs and ELRs because its data is lost. (A broker that is merely fenced can
+// move from the ISR to the ELR instead.) As an exception, if a partition has no other eligible replica, the broker
+// stays in its ELR: only an operator can decide to accept the data loss.
 func (m *machine) removeReplicas(id kafka.NodeID) []metadata.Record {
 	var records []metadata.Record
 	image := m.image()

@@ -18,7 +18,7 @@ func (c *cluster) updateFeature(name string, level int16, kind int8) string {
 	got := "no response"
 	c.UpdateFeatures(req, func(r *kmsg.UpdateFeaturesResponse) {
 		got = kafka.ErrorCode(r.ErrorCode).Error()
-		// In this version, the response contains per-feature results only on success.
+		// In version 1, the response contains per-feature results only on success.
 		if want := map[bool]int{true: 1}[r.ErrorCode == 0]; len(r.Results) != want {
 			c.t.Errorf("got %s with %d results", got, len(r.Results))
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// reservationTime is how long an assigned node id stays reserved. A node that loses its new data directory before
-// registering retries with a new raft id, and finds its node id blocked by its own earlier reservation. The reservation
-// must therefore expire before the node gives up retrying.
+// reservationTime is how long an assigned node id stays reserved. If a joining node loses its new data directory before
+// it has registered, it retries with a new raft id, and finds its node id blocked by its own earlier reservation. The
+// reservation must therefore expire before the node gives up retrying.
 const reservationTime = 10 * time.Second
 
 // JoinRequest is a node's request to join the cluster. The node has no metadata: its data directory is new, or contains
@@ -63,8 +63,8 @@ func (c *Controller) AssignNodeID(a JoinRequest, reply func(node kafka.NodeID, e
 // invitation.
 const invitationMemory = 3 * time.Hour
 
-// useInvitation returns the records that reserve an invitation for the first machine that uses it, or that revoke it.
-// The same machine may retry its request.
+// useInvitation returns the records that reserve an invitation for the first machine that uses it, or that revoke the
+// invitation. The same machine may retry its request.
 func (m *machine) useInvitation(a *JoinRequest) (records []metadata.Record, apiErr *apiError) {
 	const create = "create a new one with \"gregor cluster invite\""
 	used := m.image().Invitation(a.RaftID)

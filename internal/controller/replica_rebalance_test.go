@@ -22,8 +22,8 @@ func newRebalancingCluster(t *testing.T, brokers int) *cluster {
 	return c
 }
 
-// completeReassignments proposes ISRs with all new replicas, as if they had copied the logs. It returns the number of
-// reassignments that this completes.
+// completeReassignments adds the new replicas of every reassignment to the ISR, as if they had caught up. It returns
+// the number of reassignments that this completes.
 func (c *cluster) completeReassignments() (moved int) {
 	c.t.Helper()
 	var all []metadata.PartitionID

@@ -27,9 +27,9 @@ const (
 // the broker.
 //
 // Sessions are not replicated. A new controller starts a session for each broker as soon as it has loaded the
-// metadata. So if a broker fails together with the old controller, its partitions get new leaders only after the
-// controller election plus a full session timeout. To make up for the election, these first sessions are an eighth
-// shorter.
+// metadata. So if a broker fails together with the old controller, its partitions would get new leaders only after the
+// controller election plus a full session timeout. To make up for the time that the election took, these first sessions
+// are one eighth shorter.
 type session struct {
 	epoch          int64     // the broker's registration epoch
 	registered     time.Time // zero if the broker registered before this controller became active
@@ -41,7 +41,7 @@ type session struct {
 	diskFull       bool          // as of the last heartbeat
 }
 
-// session returns a broker's session. A broker that is new to this controller gets a full session.
+// session returns a broker's session. If this controller has no session for the broker's current epoch, it starts one.
 func (m *machine) session(b *metadata.Broker) *session {
 	s := m.sessions[b.ID]
 	if s == nil || s.epoch != b.Epoch {
@@ -191,8 +191,9 @@ func (m *machine) untilNextExpiry() time.Duration {
 // fenceExpired fences one broker whose session has expired. If there are more, later calls fence them, so that each
 // decision stays small.
 //
-// It does not fence the controller's own node while no other broker is alive. That node's heartbeats stop when its
-// process or its disk hangs, but no other broker could lead its partitions.
+// It does not fence the controller's own node while no other broker is alive. That node's session can expire if its
+// process or its disk hangs for a while, but fencing it would not help, because no other broker could lead its
+// partitions.
 func (m *machine) fenceExpired() (records []metadata.Record) {
 	m.image().Brokers(func(b *metadata.Broker) bool {
 		if !b.Fenced && !m.alive(b) && (b.ID != m.options.Node || m.otherBrokerAlive()) {

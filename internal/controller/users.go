@@ -97,7 +97,7 @@ func (c *Controller) AlterUserScramCredentials(
 
 // tokensOfDeletedUsers returns the records that remove the delegation tokens of every user whose last credential is
 // being deleted. This includes other users' tokens that a deleted user requested or could renew, because the deleted
-// user may know their passwords.
+// user may know the passwords of those tokens.
 func (m *machine) tokensOfDeletedUsers(changes []metadata.Record) []metadata.Record {
 	left := map[string]int{} // number of remaining credentials, by user
 	for _, r := range changes {

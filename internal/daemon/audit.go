@@ -21,7 +21,7 @@ import (
 )
 
 // auditLog writes events to files in the data directory, and to a topic. Requests never wait for it: if it cannot keep
-// up, it drops events, and a later entry records how many.
+// up, it drops events, and a later entry records how many were dropped.
 type auditLog struct {
 	fs       vfs.FS
 	name     string // the name of the current file; older files have the suffixes .1, .2 and so on
@@ -146,7 +146,8 @@ func (l *auditLog) run() {
 	}
 }
 
-// handle writes an event. A denial or failed login that was already written in the last auditInterval is only counted.
+// handle writes an event. If an identical denial or failed login was already written in the last auditInterval, handle
+// only counts the event, and writeRepeated writes the count later.
 func (l *auditLog) handle(e queued) {
 	if e.Type == api.AuditAuthorization || e.Type == api.AuditAuthentication {
 		if known := l.refused[e.AuditEvent]; known != nil {

@@ -88,8 +88,8 @@ type Config struct {
 	Secure bool
 	// Insecure allows a new cluster to have listeners that clients on other machines can use without a login.
 	Insecure bool
-	// Secrets is the directory that holds a secure node's keys, always on the real disk. If empty, it defaults to the
-	// secrets directory inside the data directory.
+	// Secrets is the directory that holds a secure node's keys. It is always on the real disk, even if FS is set. If
+	// empty, it defaults to the secrets directory inside the data directory.
 	Secrets string
 
 	invitation       *auth.Invitation // from the join setting
@@ -249,7 +249,7 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 			o.Config = c.Static
 		}
 	}
-	own := o.Endpoints[len(o.Endpoints)-len(listens)] // the inter-node endpoint; any openEndpoints precede it
+	own := o.Endpoints[len(o.Endpoints)-len(listens)] // the inter-node endpoint; openEndpoints may add others before it
 	if d.audit, err = d.openAudit(c, layers, own); err != nil {
 		return err
 	}
@@ -268,7 +268,8 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 	}
 	switch {
 	case formatted:
-		// The node already belongs to a cluster. The cluster may predate the Insecure option, so only warn.
+		// The node already belongs to a cluster. That cluster may have been created before the Insecure option existed,
+		// so log a warning instead of refusing to start.
 		if len(open) > 0 {
 			d.logger.Warn("clients on other machines need no login: run \"gregor cluster secure\" to require logins without downtime, or add --insecure to accept the risk", "listeners", open)
 		}
@@ -331,8 +332,8 @@ func (d *Daemon) authenticates(l listener) bool {
 	return usesSASL(l.protocol) || usesTLS(l.protocol) && d.tls[l.name].current.Load().ClientAuth == tls.RequireAndVerifyClientCert
 }
 
-// checkVoters refuses to start a new cluster from the configuration of a multi-node Kafka cluster. Otherwise, each of
-// these nodes would start its own cluster.
+// checkVoters refuses to start a new cluster from the configuration of a multi-node Kafka cluster. Otherwise, each node
+// with such a configuration would start its own cluster.
 func checkVoters(static config.Static, l config.Layers) error {
 	const join = "start it with --join HOST:PORT, pointing at a node in that cluster"
 	if roles := l.List("process.roles"); len(roles) > 0 && !slices.Contains(roles, "controller") {
@@ -624,8 +625,8 @@ func (d *Daemon) Close() error {
 // response.
 const firstResponseTimeout = 500 * time.Millisecond
 
-// leaveTimeout limits how long the leadership transfer may take. The node itself has a shorter timeout, but that does
-// not help if the node hangs.
+// leaveTimeout limits how long the leadership transfer may take. Node.Leave has its own, shorter timeout, but that
+// timeout does not fire if the node hangs.
 const leaveTimeout = 30 * time.Second
 
 // leave transfers leadership of this node's partitions to other nodes while the node is still serving.
@@ -680,9 +681,9 @@ func Run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	}
 }
 
-// minInterruptDelay is how long further Ctrl-Cs are ignored after the first signal. After that, Ctrl-C exits the
-// process without a clean shutdown. Programs such as timeout(1) send their signal twice in quick succession, but expect
-// a clean shutdown.
+// minInterruptDelay is how long further Ctrl-Cs are ignored after the first signal. After this delay, Ctrl-C exits the
+// process without a clean shutdown. The delay is for programs such as timeout(1), which send their signal twice in
+// quick succession but expect a clean shutdown.
 const minInterruptDelay = 300 * time.Millisecond
 
 // run runs a node until ctx is done or the node fails.

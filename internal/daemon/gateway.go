@@ -35,7 +35,8 @@ const (
 	// in its connection memory budget, up to maxStreams.
 	streamMemory = 4 << 20
 	maxStreams   = 128
-	// forwardTimeout limits how long another node may take to answer a request, which may wait for records.
+	// forwardTimeout limits how long another node may take to answer a forwarded request, including any time that the
+	// request spends waiting for records.
 	forwardTimeout = time.Minute
 )
 
@@ -92,8 +93,8 @@ func (d *Daemon) dialAs(c gateway.Client) admin.Dial {
 // serveGateway serves the gateway, with the same authentication and authorization as the Kafka port.
 func (d *Daemon) serveGateway(w http.ResponseWriter, r *http.Request) {
 	conn, secure := r.Context().Value(httpConnKey{}).(*httpConn)
-	// Check accepts all GET requests, because cross-origin pages cannot read the responses. But such pages could still
-	// use up the user's streams, so check every request as if it were a POST.
+	// otherSites.Check accepts all GET requests, because cross-origin pages cannot read the responses. But such pages
+	// could still exhaust the user's limit on open streams, so check every request as if it were a POST.
 	strict := r.WithContext(r.Context())
 	strict.Method = http.MethodPost
 	if err := otherSites.Check(strict); err != nil {
@@ -132,7 +133,8 @@ func (d *Daemon) consumersOf(group string, s gateway.Session) http.RoundTripper 
 }
 
 // otherGateway is an http.RoundTripper for requests to another node's gateway. Each request uses its own connection,
-// because it may block waiting for records, and nodes answer the requests on a connection in order.
+// because nodes answer the requests on a connection in order, and a request that waits for records would hold up the
+// others.
 type otherGateway struct {
 	*Daemon
 	to      peer.Address
@@ -213,10 +215,10 @@ func (d *Daemon) answerForGateway(path string, r *wire.RegistryRequest) *wire.Re
 	return &wire.RegistryResponse{Status: int16(cmp.Or(w.status, http.StatusOK)), Body: w.body.Bytes(), Header: []string{"Content-Type", w.header.Get("Content-Type")}}
 }
 
-// localName reports whether a request over the loopback interface uses a name that always belongs to this machine. The
-// owner of any other name can point it at 127.0.0.1 (DNS rebinding). A web page under that name could then read records
-// and change schemas and connectors without a login, because the browser would treat this node as part of the same
-// site. For requests over other interfaces, localName returns true.
+// localName reports whether a request over the loopback interface uses a host name that always belongs to this machine.
+// The owner of any other host name can point it at 127.0.0.1 (DNS rebinding). A web page under that name could then
+// read records and change schemas and connectors without a login, because the browser would treat this node as part of
+// the same site. For requests over other interfaces, localName returns true.
 func localName(r *http.Request) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if local == nil || !local.IP.IsLoopback() {

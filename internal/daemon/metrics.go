@@ -167,7 +167,7 @@ func (c *collector) partitions(gauge gaugeFunc) {
 func (c *collector) lag(gauge gaugeFunc) {
 	c.d.node.Groups.Offsets(func(group string, tp kafka.TopicPartition, offset int64) {
 		if !utf8.ValidString(group) {
-			return // older versions accepted such ids; a single one would fail the whole scrape
+			return // older versions accepted such group ids, but one invalid label would fail the whole scrape
 		}
 		number := strconv.Itoa(int(tp.Partition))
 		gauge(descGroupOffset, offset, group, tp.Topic, number)

@@ -22,14 +22,16 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// An open cluster is secured in three steps, throughout which every node stays reachable by clients and other nodes:
+// An open cluster is one that requires no logins. It is secured in three steps, throughout which every node stays
+// reachable by clients and other nodes:
 //
 //  1. PrepareSecrets creates a node's secrets next to its data while the node is running.
-//  2. The node finds them when it restarts. From then on, each of its ports accepts two kinds of connections:
+//  2. The node finds the secrets when it restarts. From then on, each of its ports accepts two kinds of connections:
 //     authenticated TLS connections, and plaintext ones from clients and nodes that do not use TLS yet.
 //  3. Setting the loginRequired config shuts off plaintext connections on all nodes.
 //
-// Each kind has its own listener name, so that a client is only given the addresses of nodes that it can connect to.
+// Each kind of connection has its own listener name, so that a client is only given the addresses of nodes that it can
+// connect to.
 
 const (
 	// preparedSuffix is appended to the secrets directory's name until the node restarts, because commands on this
@@ -44,9 +46,10 @@ const (
 	loginRequired = "login.required"
 )
 
-// PrepareSecrets creates secrets for the node whose data directory is dir, so that it becomes secure when it restarts.
-// The node must belong to the cluster with the given id. The invitation comes from a node that has already restarted,
-// and is empty for the first node. PrepareSecrets returns the admin password and whether the secrets already existed.
+// PrepareSecrets creates secrets for the node whose data directory is dir, so that the node becomes secure when it
+// restarts. The node must belong to the cluster with the given id. The invitation comes from a node that has already
+// restarted, and is empty for the first node. PrepareSecrets returns the admin password and whether the secrets already
+// existed.
 func PrepareSecrets(ctx context.Context, dir, cluster, invitation string, logger *slog.Logger) (password string, existed bool, err error) {
 	c := Config{FS: vfs.OS(false), Dir: dir, Secrets: filepath.Join(dir, secretsName), Static: config.Static{"join": invitation}}
 	own, ok, err := storage.ReadMeta(c.FS, path.Join(dir, "logs"))
@@ -124,7 +127,8 @@ func secureAddresses(static config.Static) {
 	}
 }
 
-// openEndpoints returns the addresses for clients and nodes that connect without TLS, while the node accepts them.
+// openEndpoints returns a plaintext copy of each secure endpoint. Clients and nodes that connect without TLS use these
+// copies for as long as the node accepts plaintext connections.
 func openEndpoints(secure []metadata.Endpoint) []metadata.Endpoint {
 	var all []metadata.Endpoint
 	for _, e := range secure {
@@ -152,7 +156,7 @@ func (d *Daemon) awaitLoginRequired() {
 			d.server.CloseConnections(protocolPlaintext)
 			d.logger.Info("all clients must now log in")
 		case required:
-			d.server.CloseConnections(protocolPlaintext) // connections that were just being accepted
+			d.server.CloseConnections(protocolPlaintext) // again, for connections accepted during the first call
 			return
 		}
 		select {
@@ -192,8 +196,8 @@ const (
 	// firstByteTimeout is how long the port waits for a client's first byte. After that, the connection is treated as
 	// plaintext, because a TLS client sends its first message immediately.
 	firstByteTimeout = 5 * time.Second
-	// maxUndecided limits the number of connections that have not sent anything yet. At the limit, the oldest is
-	// immediately treated as plaintext, so that silent clients cannot lock out other clients.
+	// maxUndecided limits the number of connections that have not sent anything yet. At the limit, the oldest
+	// connection is immediately treated as plaintext, so that silent clients cannot lock out other clients.
 	maxUndecided = 1024
 	// maxWaiting limits the number of connections waiting to start a TLS handshake. Beyond that, new connections are
 	// closed.

@@ -21,7 +21,8 @@ import (
 
 // tokenIssuer is the OAuth provider whose tokens a listener accepts. One goroutine fetches the provider's keys. Logins
 // use the most recently fetched keys. If a token is signed with an unknown key, the login requests a refresh and waits
-// briefly. This lets providers rotate their keys without letting clients with invalid tokens trigger many requests.
+// briefly. This lets the provider rotate its keys. The goroutine pauses between fetches, so clients with invalid tokens
+// cannot make it flood the provider with requests.
 type tokenIssuer struct {
 	rules      auth.TokenRules
 	keysURL    string        // the provider's JWKS URL; "" to use discovery
@@ -42,7 +43,8 @@ const (
 	maxFetched   = 1 << 20
 )
 
-// newTokenIssuer returns the provider described by a listener's settings. If the keys are in a file, it loads them.
+// newTokenIssuer returns the provider described by a listener's settings. If the provider's keys are in a local file,
+// it loads them immediately.
 func newTokenIssuer(l config.Layers) (*tokenIssuer, error) {
 	ms := func(key string) time.Duration { return time.Duration(l.Int(key)) * time.Millisecond }
 	t := &tokenIssuer{

@@ -129,7 +129,8 @@ func TestRegistryInCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	// A new node becomes a voter only after a while. Until then, the other nodes cannot continue without the first one.
+	// It takes a while for new nodes to become voters. Until they do, the cluster cannot survive the loss of the first
+	// node.
 	voters := func() (n int) {
 		if quorum := admin.New(client, time.Minute).Quorum(t.Context()); quorum != nil {
 			for _, m := range quorum.Members {

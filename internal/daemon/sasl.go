@@ -115,8 +115,8 @@ func (d *Daemon) tokenSecret(l config.Layers) auth.TokenSecret {
 	return code.Sum(nil)
 }
 
-// revocationDelay is the delay between a change to users and the closing of their connections. It lets a client that
-// changed its own password receive the response first.
+// revocationDelay is how long the node waits after a user is changed or deleted before it closes that user's
+// connections. It lets a client that has changed its own password receive the response first.
 const revocationDelay = 250 * time.Millisecond
 
 // watchUsers closes the connections of users who have been deleted or whose password has changed.

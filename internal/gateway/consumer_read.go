@@ -22,7 +22,7 @@ const (
 	// maxAnswer limits the size of a JSON response, unless a single record is larger. With a schema, a few bytes can
 	// decode to megabytes.
 	maxAnswer = 2 * maxResponse
-	// gatherTime is how long a consumer that has records waits for more.
+	// gatherTime is how long a consumer that already has enough records for a response waits for more.
 	gatherTime = 50 * time.Millisecond
 )
 

@@ -23,7 +23,7 @@ const (
 	textContent   = "STRING"
 )
 
-// schemaTypes maps the other types to the formats of their schemas.
+// schemaTypes maps each type that has a schema to the format of that schema.
 var schemaTypes = map[string]schema.Format{"AVRO": schema.Avro, "JSONSCHEMA": schema.JSON, "PROTOBUF": schema.Protobuf}
 
 // content is a key or value in a request.
@@ -163,8 +163,8 @@ type schemaCache struct {
 	size  int
 }
 
-// limit waits until the caller may parse or encode input of the given size. That can take a second and use 50 times the
-// input's size in memory. The caller must call done afterwards.
+// limit waits until the caller may parse or encode input of the given size. Parsing or encoding can take a second and
+// use 50 times the input's size in memory. The caller must call done afterwards.
 func (s *schemaCache) limit(size int) (done func()) {
 	if size > largeData {
 		s.large.Lock()

@@ -30,9 +30,9 @@ const (
 	// batch.
 	maxFetch = 256 << 10
 	maxBatch = 16 << 20
-	// maxIDPartitions is the maximum number of partitions for which every event carries an ID, which says where to
-	// resume. If a stream has more partitions, only the last event of each fetch carries an ID, because the IDs would
-	// be larger than the records.
+	// maxIDPartitions is the maximum number of partitions for which every server-sent event carries an ID. The ID lists
+	// the next offset of each partition, so that the client can resume from there. If a stream has more partitions,
+	// only the last event of each fetch carries an ID, because the IDs would be larger than the records.
 	maxIDPartitions = 32
 )
 
@@ -119,8 +119,8 @@ func (c *call) stream() error {
 	return nil
 }
 
-// enter counts a client's new stream, or a consumer that starts reading records. It returns an error if there are too
-// many.
+// enter counts a client's new stream, or a consumer that starts reading records. It returns an error if the client or
+// the node already has too many streams and consumers.
 func (g *Gateway) enter(c Client) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -221,7 +221,7 @@ type output interface {
 // open starts the response in the format that the client requested. The returned context is canceled when the client
 // disconnects.
 func (c *call) open(next map[int32]int64) (output, context.Context, error) {
-	if strings.EqualFold(c.r.Header.Get("Upgrade"), "websocket") { // other upgrades, such as those to HTTP/2, are optional
+	if strings.EqualFold(c.r.Header.Get("Upgrade"), "websocket") { // other upgrades, such as to HTTP/2, are ignored
 		conn, err := websocket.Accept(c.w, c.r, nil) // rejects cross-origin requests
 		if err != nil {
 			return nil, nil, err

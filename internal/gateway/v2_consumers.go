@@ -47,7 +47,7 @@ func (g *Gateway) handleGroup(pattern string, answer func(*call) error) {
 	})
 }
 
-// forward sends the request to another node, and its response to the client.
+// forward sends the request to another node, and passes that node's response on to the client.
 func (c *call) forward(to http.RoundTripper) error {
 	body, release, err := c.gateway.requests.Read(c.w, c.r)
 	if err != nil {
@@ -73,7 +73,8 @@ func (c *call) forward(to http.RoundTripper) error {
 	return nil
 }
 
-// consumerKey returns the key of the client's own consumer with this name, in the group that the path names.
+// consumerKey returns the key of the named consumer in the group from the request path. The key includes the client's
+// principal, so a client can reach only its own consumers.
 func (c *call) consumerKey(name string) consumerKey {
 	principal := c.Principal.String()
 	if c.Principal == auth.Anonymous {
@@ -158,7 +159,8 @@ func (c *call) createConsumer() error {
 	return c.replyV2(object{"instance_id": name, "base_uri": c.URL + "/consumers/" + url.PathEscape(c.r.PathValue("group")) + "/instances/" + url.PathEscape(name)})
 }
 
-// addConsumer creates a consumer, which connects to the brokers only when the client has chosen topics or partitions.
+// addConsumer creates a consumer, which does not connect to the brokers until the client subscribes to topics or
+// assigns partitions.
 func (c *call) addConsumer(name string, o consumerOptions) error {
 	g := c.gateway
 	s := &consumer{gateway: g, key: c.consumerKey(name), client: c.Client, options: o, turn: make(chan struct{}, 1), used: time.Now(), at: newPositions()}
@@ -444,8 +446,9 @@ func (c *call) readRecords(s *consumer) error {
 	return nil
 }
 
-// mayRead reports whether the client may read its consumer's topics. The consumer has the permissions of the address
-// from which it was created, and the client's address may have changed since.
+// mayRead reports whether the client may read its consumer's topics. Permissions can depend on the client's address.
+// The consumer keeps the permissions of the address from which it was created, but the client may now be connecting
+// from a different address.
 func (c *call) mayRead(s *consumer) bool {
 	return c.Client == s.client || !slices.ContainsFunc(s.at.partitions(), func(p admin.TopicPartition) bool { return !c.gateway.MayRead(c.Client, p.Topic) })
 }

@@ -63,7 +63,7 @@ func (c *call) listGroups() error {
 	})
 }
 
-// group returns the group in the path, with its offsets.
+// group returns the group that the URL path names, with its offsets.
 func (c *call) group() (admin.Group, error) {
 	return c.brokers.Group(c.r.Context(), c.r.PathValue("group"))
 }
@@ -135,7 +135,7 @@ func instance(g admin.Group, member string) *string {
 	return nil
 }
 
-// lags returns the group in the path, with only those offsets whose lag is known.
+// lags returns the group that the URL path names, with only those offsets whose lag is known.
 func (c *call) lags() (admin.Group, error) {
 	g, err := c.group()
 	g.Offsets = slices.DeleteFunc(g.Offsets, func(o admin.GroupOffset) bool { return o.Committed == nil || o.Lag == nil })

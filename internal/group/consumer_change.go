@@ -37,8 +37,8 @@ func (c *consumerChange) write(records ...Record) { c.records = append(c.records
 const batchBytes = 900_000
 
 // commit appends the records to a decision, in several batches if necessary. After a crash, the log may contain only
-// the first batches. The group epoch or some member epochs are then behind, and the next heartbeats redo the missing
-// changes.
+// the first batches. The group epoch or some member epochs are then out of date, and the next heartbeats redo the
+// missing changes.
 func (c *consumerChange) commit(d *decision) {
 	if len(c.records) == 0 {
 		return
@@ -90,7 +90,8 @@ func (c *consumerChange) updateEpoch(force bool) {
 }
 
 // metadataHash returns a hash of the ids and partition counts of all subscribed topics, or 0 if there are none. Kafka
-// computes its hash differently, so a group written by Kafka has its epoch bumped once. No partitions move as a result.
+// computes its hash differently, so if a group's records were written by Kafka, Gregor bumps the group's epoch once.
+// That bump does not move any partitions.
 func (c *consumerChange) metadataHash() (sum int64) {
 	seen := map[kafka.TopicID]bool{}
 	counted := map[*subscription]bool{}
@@ -164,8 +165,8 @@ func (g *consumerGroup) canAssign() bool {
 }
 
 // isRecent reports whether a timestamp from the log is less than limitMs old. A timestamp in the future is not recent:
-// the clock was set back, or the previous coordinator's clock was fast. Waiting for that time could stall a group for
-// hours.
+// the clock was set back, or the previous coordinator's clock was fast. Waiting for the clock to reach such a timestamp
+// could stall a group for hours.
 func (m *Machine) isRecent(timestampMs, limitMs int64) bool {
 	age := m.nowMs() - timestampMs
 	return age >= 0 && age < limitMs

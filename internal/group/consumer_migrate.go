@@ -100,7 +100,8 @@ func (g *consumerGroup) convert(m *member) (*consumerMember, error) {
 }
 
 // downgrade replaces the group with a classic group if all remaining members use the classic protocol and the
-// configuration allows it. Otherwise, it returns false. If rebalance is set, the members have to rejoin.
+// configuration allows it. Otherwise, it returns false. If rebalance is set, the new classic group starts a rebalance,
+// so its members have to rejoin.
 func (c *consumerChange) downgrade(d *decision, rebalance bool) bool {
 	g, members := c.group, c.members()
 	config := g.machine.config
@@ -137,7 +138,7 @@ func (c *consumerChange) settled() bool {
 	return !slices.ContainsFunc(c.members(), func(m *consumerMember) bool { return m.state != memberStable || m.epoch != c.epoch })
 }
 
-// convertBack converts a classic member of the consumer group to a classic group member.
+// convertBack converts a consumer group member that uses the classic protocol to a member of a classic group.
 func (g *consumerGroup) convertBack(m *consumerMember) *member {
 	return &member{
 		id: m.id, instanceID: nullable(m.instanceID), clientID: m.clientID, host: m.clientHost,

@@ -9,8 +9,9 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// checkCommit accepts a member's current epoch. It also accepts an older epoch if the member has owned every partition
-// in the request since then, because the client may not know its new epoch yet (KIP-1251).
+// checkCommit returns an error code if an offset commit must be rejected. It accepts a commit with the member's current
+// epoch. It also accepts an older epoch if the member has owned every partition in the request since that epoch,
+// because the client may not know its new epoch yet (KIP-1251).
 func (g *consumerGroup) checkCommit(c committer) kafka.ErrorCode {
 	if c.generation < 0 && (len(g.members) == 0 || c.transactional && c.memberID == "" && c.instanceID == nil) {
 		return kafka.None // as in a classic group

@@ -100,8 +100,8 @@ func (a memberAssignment) unsubscribe(r *reconciliation) memberAssignment {
 	return a
 }
 
-// owns reports whether the client may still own one of the partitions. It returns true if the request does not say
-// what the client owns.
+// owns reports whether the client might still own any of the given partitions. It returns true if the request does not
+// say what the client owns.
 func (r *reconciliation) owns(partitions []ownedPartition) bool {
 	return r.owned == nil || slices.ContainsFunc(r.owned, func(p assign.Partition) bool { return contains(partitions, p) })
 }

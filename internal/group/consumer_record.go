@@ -14,7 +14,7 @@ import (
 // format: compact strings and arrays, and tagged fields at the end of each struct. New versions of Kafka only add tags.
 // Unknown tags in group epoch and member records are preserved when the record is rewritten.
 
-// The type of a record is stored as the version of its key, as for all records of __consumer_offsets.
+// These are the record types. As in all records of __consumer_offsets, the version field of the key holds the type.
 const (
 	keyConsumerGroup    = 3  // the group epoch
 	keySubscribedTopics = 4  // written by Kafka before 4.1; Gregor only deletes these records
@@ -52,8 +52,8 @@ func (g *consumerGroup) replayEpoch(r *kbin.Reader) {
 	}
 }
 
-// targetRecord returns the record for the epoch of the target assignment. assignedAt is in Unix milliseconds, or 0 if
-// the next assignment does not have to wait.
+// targetRecord returns the record for the epoch of the target assignment. assignedAt is when the assignment was
+// computed, in Unix milliseconds, or 0 if the next assignment does not have to wait for the assignment interval.
 func (g *consumerGroup) targetRecord(epoch int32, assignedAt int64) Record {
 	value := kbin.AppendInt32([]byte{0, 0}, epoch)
 	return Record{Key: consumerKey(keyTarget, g.id), Value: appendTags(value, optionalInt64(assignedAt), nil)}

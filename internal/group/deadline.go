@@ -2,17 +2,18 @@ package group
 
 import "time"
 
-// deadline runs a decision when it expires. It is meant for deadlines that are usually extended before then, such as a
-// member's session timeout. Extending a deadline only stores the new time, because resetting a timer on every heartbeat
-// would be expensive. If the timer fires early, it is restarted.
+// deadline is a timer that runs a state machine decision when it expires. It is meant for deadlines that are usually
+// extended before they expire, such as a member's session timeout. Extending a deadline only stores the new time,
+// because resetting a timer on every heartbeat would be expensive. If the underlying timer fires before the new time,
+// it is restarted.
 type deadline struct {
 	at, timerAt time.Time
 	stopTimer   func()
 }
 
 // set moves the deadline to d from now. When the deadline is reached, expire runs as a decision, unless set or clear is
-// called first. All calls for one deadline must pass the same expire function, because a running timer keeps the
-// earlier one.
+// called first. All calls for one deadline must pass the same expire function, because a timer that is already running
+// keeps the function that it was started with.
 func (t *deadline) set(h host, d time.Duration, expire func(*decision)) {
 	t.at = h.Now().Add(d)
 	if t.stopTimer == nil || t.at.Before(t.timerAt) {

@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// maxTombstones limits the tombstones in a batch, which must not exceed max.message.bytes (1 MiB by default). With
-// maximum-length group and topic names, a tombstone takes 1.3 KB.
+// maxTombstones limits the number of tombstones in a batch, because a batch must not exceed max.message.bytes (1 MiB by
+// default). With maximum-length group and topic names, a tombstone takes 1.3 KB.
 const maxTombstones = 500
 
 func (m *Machine) scheduleExpiry() {
@@ -21,8 +21,8 @@ func (m *Machine) scheduleExpiry() {
 	})
 }
 
-// expireOffsets deletes the expired offsets of a group (KIP-211), and the group if it has neither members
-// nor offsets left.
+// expireOffsets deletes the expired offsets of a group (KIP-211), and then deletes the group itself if it has neither
+// members nor offsets left.
 func (m *Machine) expireOffsets(d *decision, id string) {
 	g := m.groups[id]
 	if g == nil {

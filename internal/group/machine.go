@@ -16,18 +16,18 @@ import (
 
 // Machine is the state of one partition of __consumer_offsets: its groups and their offsets.
 //
-// Offsets change only in Replay. A classic group in memory can be ahead of the log: during a rebalance, decisions change
-// its members and start the next generation. These changes are written to the log only at the end of the rebalance,
-// once the group leader has sent the assignments. Members that leave or fail are recorded immediately; see
-// recordDeparture. As in Kafka, a new coordinator starts from the log. It knows nothing about a rebalance in progress,
-// such as which members have joined and which requests are waiting.
+// Offsets change only in Replay. A classic group in memory can be ahead of the log: during a rebalance, the coordinator
+// changes the group's members and starts the next generation in memory. These changes are written to the log only at
+// the end of the rebalance, once the group leader has sent the assignments. Members that leave or fail are recorded
+// immediately; see recordDeparture. As in Kafka, a new coordinator starts from the log. It knows nothing about a
+// rebalance in progress, such as which members have joined and which requests are waiting.
 type Machine struct {
 	config Config
 	topics Topics
 	host   host
 	pacer  *pattern.Pacer // shared by all machines of the node
-	// leading is false while the log is being loaded. Replayed records then define the members of a classic group.
-	// Later they only set the assignments of members that the group already has.
+	// leading is false while the log is being loaded. During the load, replayed records define the members of a classic
+	// group. Afterwards, they only set the assignments of members that the group already has.
 	leading  bool
 	replayed int64 // the offset of the last record that was replayed
 
@@ -41,8 +41,8 @@ type Machine struct {
 	// to confirm the transaction.
 	unconfirmed map[int64]*kmsg.TxnOffsetCommitRequest
 
-	// mu guards the maps below. All methods that change them run on one loop (see statemachine.Shard), which holds mu to
-	// write. Other goroutines hold mu to read.
+	// mu guards the maps below. All methods that change them run on one loop (see statemachine.Shard), and hold mu for
+	// writing. Other goroutines hold mu for reading.
 	mu      sync.RWMutex
 	groups  map[string]group
 	offsets map[string]topicOffsets // by group; contains no empty maps
@@ -51,7 +51,8 @@ type Machine struct {
 // host provides time, randomness and timers.
 type host = statemachine.Host[Record]
 
-// decision collects the records and callbacks of one decision.
+// decision collects the effects of handling one request or timer: the records to append to the log, and the callbacks
+// to run once those records are committed.
 type decision = statemachine.Decision[Record]
 
 func newMachine(config Config, topics Topics, pacer *pattern.Pacer, h host) *Machine {
@@ -106,7 +107,8 @@ func (m *Machine) replayGroup(id string, value []byte) {
 	g.replay(&v)
 }
 
-// removeGroup applies the tombstone of a group. If the group still has offsets, it becomes a simple group.
+// removeGroup applies the tombstone of a group. If the group still has offsets, it becomes a simple group, which has
+// offsets but no members.
 func (m *Machine) removeGroup(id string) {
 	m.dropGroup(id)
 	if m.offsets[id] != nil {

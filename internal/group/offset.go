@@ -94,8 +94,8 @@ func checkExists(topics Topics, topic string, partition int32) kafka.ErrorCode {
 	return kafka.None
 }
 
-// checkMemory returns an error if there is not enough memory for a new offset. Existing offsets can always be replaced
-// outside of transactions.
+// checkMemory returns an error if there is not enough memory for a new offset. A commit that replaces an existing
+// offset is always allowed, unless it is part of a transaction.
 func (m *Machine) checkMemory(at groupPartition, transactional bool) kafka.ErrorCode {
 	share := int64(maxForOffsets)
 	if _, exists := m.offsets[at.group][at.Topic][at.Partition]; exists {

@@ -4,10 +4,10 @@ import "github.com/gregorhq/gregor/internal/kafka"
 
 // Offsets in transactions (KIP-98)
 //
-// A client can commit offsets in the same transaction as its results. These offsets are written in transactional
-// batches. Machine keeps the offsets as pending until the transaction ends. A commit marker turns them into committed
-// offsets, and an abort marker removes them. If the offset of a partition was also committed outside of the
-// transaction, the later record wins.
+// A client can commit offsets in the same transaction as the records that it produces. These offsets are written in
+// transactional batches. Machine keeps the offsets as pending until the transaction ends. A commit marker turns them
+// into committed offsets, and an abort marker removes them. If the offset of a partition was also committed outside of
+// the transaction, the later record wins.
 
 // topicOffsets contains a group's offsets by topic and partition.
 type topicOffsets map[string]map[int32]partitionOffset

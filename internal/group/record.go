@@ -87,14 +87,14 @@ func (codec) Decode(offset int64, batch []byte, visit func(int64, Record)) error
 
 // offset is an offset that a client has committed, possibly in a transaction that is still open.
 type offset struct {
-	record int64 // the offset of the record in the log
+	record int64 // the offset of this commit's record in __consumer_offsets
 
 	offset      int64
 	leaderEpoch int32
 	metadata    string
 	committed   int64         // Unix milliseconds
 	expires     int64         // Unix milliseconds; -1 to use offsets.retention.minutes
-	topicID     kafka.TopicID // zero if the client committed by name
+	topicID     kafka.TopicID // zero if the client identified the topic by name
 }
 
 func offsetKey(group string, tp kafka.TopicPartition) []byte {

@@ -6,7 +6,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // below estimate how many bytes such a response uses while it is built and sent, so that the caller can wait until
 // there is enough memory. They may be called from any goroutine.
 //
-// The constants cover both the decoded response, whose slices double in size when they grow, and the encoded one.
+// The constants cover both the response struct, whose slices double in size when they grow, and its encoded bytes.
 const (
 	listedGroupBytes   = 350
 	fetchedGroupBytes  = 250
@@ -66,7 +66,7 @@ func (m *Machine) offsetsSize(version int16, req *kmsg.OffsetFetchRequestGroup) 
 	return bytes
 }
 
-// metadataSize returns the length of the metadata, or 0 if o is nil.
+// metadataSize returns the length of the metadata string that was committed with the offset, or 0 if o is nil.
 func (o *offset) metadataSize() int64 {
 	if o == nil {
 		return 0

@@ -63,8 +63,8 @@ func (s *Service) DeleteGroups(req *kmsg.DeleteGroupsRequest, reply func(*kmsg.D
 	})
 }
 
-// ListGroups lists the groups that this node coordinates. It returns an error while some of them are still being
-// loaded, and clients retry.
+// ListGroups lists the groups that this node coordinates. While some of the groups are still being loaded, it returns
+// an error, which makes clients retry.
 func (s *Service) ListGroups(req *kmsg.ListGroupsRequest, reply func(*kmsg.ListGroupsResponse)) {
 	type listed struct {
 		groups []kmsg.ListGroupsResponseGroup

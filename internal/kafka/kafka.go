@@ -62,7 +62,7 @@ type Producer struct {
 	Epoch int16
 }
 
-// NoProducer is the value in batches that were not written by an idempotent producer.
+// NoProducer is the Producer of batches that were not written by an idempotent producer.
 var NoProducer = Producer{ID: -1, Epoch: -1}
 
 // Internal topics.

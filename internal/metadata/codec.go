@@ -35,9 +35,10 @@ var ErrCorrupt = errors.New("invalid batch of metadata records")
 // Codec encodes and decodes batches of records.
 //
 // Base returns the offset of the last batch that was replayed. The controller's decision is based on the metadata up to
-// that offset, so Encode stores the offset in the batch. If another batch was replayed in between, the decision was
-// based on stale metadata, and Decode skips the batch. All nodes skip the same batches. The order of the raft log
-// and the epoch check in raft.Node.Append should already prevent such batches; this is a second line of defence.
+// that offset, so Encode stores the offset in the batch. If the log has another batch between that offset and the new
+// batch, the decision was based on stale metadata, and Decode skips the new batch. All nodes skip the same batches. The
+// order of the raft log and the epoch check in raft.Node.Append should already prevent such batches; this is a second
+// line of defence.
 type Codec struct{ Base func() int64 }
 
 // BatchNumbered implements statemachine.BatchNumbered: in the metadata log, each batch has one offset, however many
@@ -50,7 +51,7 @@ func (c Codec) Encode(records []Record, now int64) ([]byte, error) {
 }
 
 // Decode calls visit for each record of a batch. It does not visit any records if there is an error, or if the batch's
-// base is not the offset that Base returns. The latter does not apply to the batches of a snapshot.
+// base is not the offset that Base returns. It does not check the base of a batch that is part of a snapshot.
 func (c Codec) Decode(offset int64, batch []byte, visit func(offset int64, record Record)) error {
 	b, err := parseBatch(batch)
 	if err != nil {
@@ -299,7 +300,8 @@ func (d *decoder) int(bits int) int64 {
 	return v
 }
 
-// count reads the length of a list whose elements take at least one byte each.
+// count reads the length of a list whose elements take at least one byte each, and fails if the remaining bytes cannot
+// hold that many elements.
 func (d *decoder) count() int {
 	n := d.uvarint()
 	if n > uint64(len(d.bytes)) {

@@ -13,8 +13,8 @@ const (
 	BrokerResource        ResourceType = 4 // the name is a broker id, or "" for all brokers
 	ClientMetricsResource ResourceType = 16
 	GroupResource         ResourceType = 32
-	// RoleResource is for roles, which are specific to Gregor. The keys are the members, such as User:alice, and
-	// RoleExists.
+	// RoleResource is for roles, which are specific to Gregor. A role has one config key for each of its members, such
+	// as User:alice, plus the key RoleExists.
 	RoleResource ResourceType = 100
 )
 
@@ -24,7 +24,7 @@ type Resource struct {
 	Name string
 }
 
-// RoleExists is set on every role, so that a role can exist without members.
+// RoleExists is a config key that is set on every role, so that a role can exist without members.
 const RoleExists = "exists"
 
 // key returns a map key that sorts by type, then by name.

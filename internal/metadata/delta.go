@@ -15,8 +15,8 @@ import (
 // or partition is copied the first time that the delta changes it. Later records of the same delta change that copy in
 // place.
 //
-// Subscribers use a delta to find out what they have to do. They compare the images only where the delta reports a
-// change, not the whole cluster.
+// Subscribers use a delta to find out what they have to do. Instead of comparing the two images in full, they compare
+// only the parts that the delta reports as changed.
 //
 // A delta is not safe for concurrent use until Image is called. After that it is read-only, and any goroutine may use
 // it.

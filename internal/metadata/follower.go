@@ -29,9 +29,9 @@ func NewFollower() *Follower {
 // Image returns the latest published image.
 func (f *Follower) Image() *Image { return f.image.Load() }
 
-// Subscribe registers a function that Publish calls with each delta, in order. By then, Image already returns the
-// new image. If the follower already has metadata, Subscribe itself calls the function immediately, with a delta that
-// reports everything as new.
+// Subscribe registers a function that Publish calls with each delta, in order. When the function is called, Image
+// already returns the new image. If the follower already has metadata, Subscribe itself calls the function immediately,
+// with a delta that reports everything as new.
 func (f *Follower) Subscribe(changed func(*Delta)) {
 	f.mu.Lock()
 	f.subscribers = append(f.subscribers, changed)
@@ -55,7 +55,7 @@ func (f *Follower) Reset() {
 	f.delta = d
 }
 
-// Apply replays a committed batch. It skips the batch if the controller's decision was based on stale metadata (see
+// Apply replays a committed batch. It skips the batch if the controller computed it from stale metadata (see
 // Codec).
 func (f *Follower) Apply(offset int64, batch []byte) error {
 	if f.delta == nil {
@@ -92,7 +92,7 @@ func (f *Follower) Snapshot(now time.Time) func(visit func(batch []byte) error) 
 }
 
 // markAll marks everything in an image as changed. After a snapshot, the delta therefore also reports some things that
-// have not changed. Subscribers ignore them.
+// have not changed. Subscribers ignore such entries.
 func (d *Delta) markAll(i *Image) {
 	d.users = true
 	i.Topics(func(t *Topic) bool {

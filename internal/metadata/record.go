@@ -46,8 +46,8 @@ type NoOp struct{}
 
 // RegisterBroker registers a broker, or replaces its registration when it has restarted.
 type RegisterBroker struct {
-	// Broker.Epoch is -1 in the log, where the actual epoch is the offset of the record's batch. A snapshot stores the
-	// actual epoch.
+	// In the log, Broker.Epoch is -1, and the actual epoch is the offset of the record's batch. In a snapshot,
+	// Broker.Epoch holds the actual epoch.
 	Broker Broker
 }
 
@@ -150,8 +150,9 @@ type ACLRecord struct {
 	Removed bool
 }
 
-// InvitationRecord records that an invitation to a secure cluster was used or revoked. With Removed set, it deletes
-// that entry once the invitation has expired. Nodes that do not support InvitationFeature cannot read this record.
+// InvitationRecord records that an invitation to a secure cluster was used or revoked. Once the invitation has expired,
+// a second record with Removed set deletes this information. Nodes that do not support InvitationFeature cannot read
+// this record.
 type InvitationRecord struct {
 	RaftID uint64 // identifies the invitation
 	// Machine identifies the machine that may join: it is the hash of the machine's certificate request. It is zero
@@ -168,8 +169,8 @@ type DelegationToken struct {
 	Owner     auth.Principal // the user that the token's bearer authenticates as
 	Requester auth.Principal
 	Renewers  []auth.Principal
-	// Issued, End and MaxEnd are in Unix milliseconds. The token expires at End. Renewals can postpone that until
-	// MaxEnd.
+	// Issued, End and MaxEnd are in Unix milliseconds. The token expires at End. Renewals can postpone the expiry, but
+	// not beyond MaxEnd.
 	Issued, End, MaxEnd int64
 }
 

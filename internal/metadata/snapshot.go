@@ -77,7 +77,7 @@ func (i *Image) Snapshot(now int64, visit func(batch []byte) error) error {
 		}
 		batch = appendRecords(batch, []Record{r})
 	})
-	// Replaying a record sets the offset. Without this record, an image with no content would lose its offset.
+	// Replaying a record sets the offset. Without this NoOp record, an image with no content would lose its offset.
 	batch = appendRecords(batch, []Record{&NoOp{}})
 	flush()
 	return err

@@ -45,7 +45,8 @@ func TestProduceDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// testAllocations checks the allocations for Produce, and returns those for Fetch.
+// testAllocations checks the number of allocations per Produce request, and returns the number of allocations per Fetch
+// request.
 func testAllocations(t *testing.T, static config.Static) (fetch float64) {
 	n, err := node.Open(node.Options{Runtime: loop.Real(), FS: vfs.OS(false), Dir: t.TempDir(), Config: static,
 		Advertised: func(server.Peer) (string, int32) { return "127.0.0.1", 9092 }})

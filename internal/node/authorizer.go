@@ -21,9 +21,9 @@ type authorizer struct {
 	mu      sync.Mutex // held while the authorizer's ACLs are updated
 }
 
-// newAuthorizer returns a function that returns the configured authorizer with the current ACLs. The function is nil if
-// authorization is disabled. The ACLs come from the committed metadata, even before this node has applied it to its
-// replicas, so revoking a permission takes effect immediately.
+// newAuthorizer returns a function that returns the configured authorizer with the current ACLs. The returned function
+// is nil if authorization is disabled. The ACLs come from the committed metadata, even before this node has applied it
+// to its replicas, so revoking a permission takes effect immediately.
 func newAuthorizer(l config.Layers, image func() *metadata.Image) (func() *auth.Authorizer, error) {
 	switch class := l.String("authorizer.class.name"); class {
 	case standardAuthorizer:

@@ -38,7 +38,7 @@ func (l layers) of(image *metadata.Image, topic string) config.Layers {
 	return all
 }
 
-// topicSettings provides the topic configs of one image to the replicas.
+// topicSettings provides the replicas with the topic configs from one metadata image.
 type topicSettings struct {
 	layers layers
 	image  *metadata.Image
@@ -129,9 +129,9 @@ func (c configs) NumPartitions(image *metadata.Image) int32 {
 // maxDefaultReplicas is the default replication factor in a cluster with enough nodes.
 const maxDefaultReplicas = 3
 
-// ReplicationFactor returns the replication factor of topics that are created without one: default.replication.factor
-// if it is set, and otherwise the number of nodes, up to 3 (docs/decisions/0031). With Kafka's default of 1, a topic is
-// lost when one disk fails.
+// ReplicationFactor returns the replication factor for topics whose creation request does not specify it:
+// default.replication.factor if it is set, and otherwise the number of nodes, up to 3 (docs/decisions/0031). Gregor
+// does not use Kafka's default of 1, because a single disk failure would then lose a topic's data.
 func (c configs) ReplicationFactor(image *metadata.Image) int16 {
 	l, key := c.layers.of(image, ""), config.BrokerKey("default.replication.factor")
 	if l.Values(key, false)[0].Source != config.FromDefault {

@@ -56,7 +56,7 @@ func (n *Node) consumerGroupSettings(id string) group.ConsumerSettings {
 		value := broker.Int("group.consumer." + name)
 		if text, ok := own.Get("consumer." + name); ok {
 			if configured, err := strconv.ParseInt(text, 10, 32); err == nil {
-				// The bounds may have changed since the value was set.
+				// Clamp the value, because the broker's minimum and maximum may have changed since it was set.
 				value = min(max(configured, broker.Int("group.consumer.min."+name)), broker.Int("group.consumer.max."+name))
 			}
 		}

@@ -81,8 +81,8 @@ func TestOversizedRequestIsRejectedByItsHeader(t *testing.T) {
 	}
 }
 
-// A partition may hold transactional batches for seconds, until the coordinator has confirmed their transaction. So the
-// memory for them must be reserved.
+// A partition may hold transactional batches for seconds, until the coordinator has confirmed their transaction. The
+// node must therefore reserve memory for these batches.
 func TestTransactionalBatchesReserveMemory(t *testing.T) {
 	send := openSession(t)
 	produce := kmsg.NewPtrProduceRequest()

@@ -37,7 +37,8 @@ func transactionConfig(l config.Layers) txn.Config {
 	}
 }
 
-// transactionCluster finds partition leaders, and sends requests between them and transaction coordinators.
+// transactionCluster finds partition leaders, and carries the requests that partition leaders and transaction
+// coordinators send to each other.
 type transactionCluster struct {
 	groupTopics
 	node *Node

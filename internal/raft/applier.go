@@ -9,9 +9,10 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// applier applies committed batches to the machine, in order and exactly once, even though they come from two sources:
-// raft on members, and the puller on all other nodes. A node that is joining or leaving the quorum may receive a batch
-// from both, so applier skips batches that the machine already has.
+// applier applies committed batches to the state machine, in order and exactly once, even though they come from two
+// sources. Members of the quorum receive them from raft, and all other nodes receive them from the puller, which
+// fetches them from another node. A node that is joining or leaving the quorum may receive a batch from both, so
+// applier skips batches that the machine already has.
 type applier struct {
 	machine Machine
 	// advanced is called after more batches have been committed and applied.
@@ -124,7 +125,7 @@ type recentBatches struct {
 	size    int
 }
 
-// add adds a batch. When there are too many, it drops the older half.
+// add adds a batch. When the batches exceed maxRecentBytes, it drops the older half.
 func (r *recentBatches) add(index uint64, batch []byte) {
 	r.batches = append(r.batches, wire.MetadataBatch{Offset: int64(index), Bytes: batch})
 	r.size += len(batch) + entryHeader

@@ -109,8 +109,8 @@ func (o *Options) formatObserver() (identity, error) {
 	return i, o.writeFiles(i, snapshot{})
 }
 
-// writeFiles writes the first snapshot and an empty log after it. The identity comes last, because it marks the
-// directory as formatted.
+// writeFiles writes the first snapshot and an empty log after it. It writes the identity file last, because it marks
+// the directory as formatted.
 func (o *Options) writeFiles(i identity, first snapshot) error {
 	if err := writeSnapshot(o.FS, o.Dir, first.id, first.members, visitAll(first.batches)); err != nil {
 		return err
@@ -125,7 +125,7 @@ func (o *Options) writeFiles(i identity, first snapshot) error {
 	return writeIdentity(o.FS, o.Dir, i)
 }
 
-// Identity is the owner of a metadata directory.
+// Identity names the cluster and the node that own a metadata directory.
 type Identity struct {
 	Cluster string
 	Node    kafka.NodeID
@@ -141,8 +141,8 @@ func Identify(fs vfs.FS, dir string) (id Identity, ok bool, err error) {
 }
 
 // clearUnfinished removes the empty log that an interrupted format left behind. It fails if the log has entries,
-// because that means the directory was in use and has lost its identity, and formatting it could discard committed
-// metadata.
+// because that means the directory was in use and has lost its identity file. Formatting such a directory could discard
+// committed metadata.
 func (o *Options) clearUnfinished() error {
 	sequences, err := walSequences(o.FS, o.Dir)
 	if err != nil {

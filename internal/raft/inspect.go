@@ -50,7 +50,7 @@ func InspectLog(fs vfs.FS, name string, visit func(LogItem) error) error {
 	return nil
 }
 
-// itemSize returns the size of the first item, or len(items) if the first one is invalid.
+// itemSize returns the size of the first item, or len(items) if that item is invalid.
 func itemSize(items []byte) int {
 	size := len(items)
 	switch items[0] {

@@ -47,7 +47,7 @@ type Node struct {
 
 	// The fields below are used on the raft loop only.
 
-	leader    uint64 // the most recently logged leader
+	leader    uint64 // the leader that logLeader last reported
 	ticks     int
 	stopTicks func()
 }
@@ -64,7 +64,7 @@ type env struct {
 	fail func(error) // stops the node after a fatal error
 }
 
-// Open opens a metadata directory, or formats a new one, and loads the newest snapshot into the machine. The node
+// Open opens a metadata directory, or formats a new one, and loads the newest snapshot into the state machine. The node
 // takes part in the quorum after Start.
 func Open(o Options) (*Node, error) {
 	if o.SnapshotBytes == 0 {
@@ -306,7 +306,7 @@ func (n *Node) step(message []byte) error {
 	return nil
 }
 
-// handleFailure stops the node permanently. It acknowledges nothing after this.
+// handleFailure stops the node permanently. From then on, the node acknowledges nothing.
 func (n *Node) handleFailure(err error) {
 	if !n.core.fail() {
 		return
@@ -363,9 +363,9 @@ func (n *Node) OnCommitted(listener func(offset int64)) { n.applier.listen(liste
 // Committed returns the offset after the last entry that is committed and applied on this node.
 func (n *Node) Committed() int64 { return n.applier.committed() }
 
-// Read visits the batches of the log: first those of the newest snapshot, which have negative offsets, and then the
-// later ones. An offset of 0 starts at the beginning. If visit returns an error, Read stops, and a later call can
-// continue at the offset of that batch. The later call uses the same snapshot as the first one.
+// Read visits the batches of the log: first those of the newest snapshot, which have negative offsets, and then those
+// that follow the snapshot. An offset of 0 starts at the beginning. If visit returns an error, Read stops, and a later
+// call can continue at the offset of that batch. The later call uses the same snapshot as the first call.
 func (n *Node) Read(from int64, visit func(offset int64, batch []byte) error) error {
 	return n.reader.read(from, visit)
 }
@@ -377,8 +377,9 @@ func (n *Node) Leader() (kafka.NodeID, peer.Address) {
 }
 
 // ConfirmLeader asks a majority of the voters whether this node leads. It calls answer once, on the raft loop: with
-// true when they have confirmed it and this node has applied everything that was committed before the call; with
-// false if the node does not lead. A leader that cannot reach a majority steps down within two election timeouts.
+// true once the majority has confirmed the leadership and this node has applied everything that was committed before
+// the call, or with false if the node does not lead. A leader that cannot reach a majority steps down within two
+// election timeouts.
 func (n *Node) ConfirmLeader(answer func(leads bool)) { n.confirmations.request(answer) }
 
 // TransferLeadership makes another voter the leader, if this node leads and another voter is ready. It calls done when
@@ -391,8 +392,8 @@ func (n *Node) TransferLeadership(done func()) {
 // may start an election early.
 func (n *Node) Disconnected(id uint64) { n.elections.disconnected(id) }
 
-// FetchMetadata sends committed batches to another node. It replies when there are new ones, when the leader changes,
-// or when the request times out.
+// FetchMetadata sends committed batches to another node. It replies when there are new batches, when the leader
+// changes, or when the request times out.
 func (n *Node) FetchMetadata(request *wire.FetchMetadataRequest, reply func(*wire.FetchMetadataResponse)) {
 	n.raftLoop.Do(func() { n.pulls.handle(request, reply) })
 }

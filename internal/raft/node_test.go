@@ -290,8 +290,8 @@ func TestSnapshotReplacesLog(t *testing.T) {
 	}
 }
 
-// A resumed read must use the snapshot that it started with. A newer one lacks the batches that were deleted in
-// the meantime.
+// A resumed read must use the snapshot that it started with. The test removes batches from the machine between the
+// steps, so a newer snapshot would lack them.
 func TestReadInSteps(t *testing.T) {
 	world, fs := sim.New(1), vfs.NewMemory()
 	m := open(t, world, fs, smallSnapshots)
@@ -414,7 +414,7 @@ func TestDamagedLogIsRefused(t *testing.T) {
 }
 
 // TestNewerFormatIsNotDamage opens directories that a newer version has written, as happens after a downgrade. The
-// error must not advise the operator to remove them.
+// error must not advise the operator to remove the directory.
 func TestNewerFormatIsNotDamage(t *testing.T) {
 	world, fs := sim.New(1), vfs.NewMemory()
 	m := open(t, world, fs, nil)

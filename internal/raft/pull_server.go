@@ -13,7 +13,7 @@ import (
 const (
 	// maxParkedTime limits how long a request may wait for new entries.
 	maxParkedTime = 30 * time.Second
-	// observerTimeout is how long Status includes an observer after its last request.
+	// observerTimeout is how long Status keeps listing an observer after the observer's last request.
 	observerTimeout = 5 * time.Minute
 )
 
@@ -133,7 +133,7 @@ func (s *pullServer) releaseParked() {
 // observe records how far the sender of a request has read.
 func (s *pullServer) observe(r *wire.FetchMetadataRequest) {
 	if r.Node < 0 {
-		return // the sender only compares cluster ids
+		return // the sender is not an observer: it only wants to check the cluster id
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// reader reads the log from the beginning, in one or several steps.
+// reader reads the log from the beginning. A read can stop and continue later, and each call of read is one step.
 type reader struct {
 	core *core
 	fs   vfs.FS

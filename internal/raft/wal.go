@@ -98,12 +98,12 @@ type wal struct {
 
 type walFile struct {
 	sequence uint64
-	last     uint64 // the highest index of an entry in it; 0 if there is none
+	last     uint64 // the highest index of any entry in the file; 0 if there is none
 }
 
 // walContents holds what was read from a log.
 type walContents struct {
-	entries []entry // without gaps, each index once
+	entries []entry // in index order, without gaps or duplicates
 	hard    hardState
 }
 
@@ -133,8 +133,8 @@ func (w *wal) createFile(sequence uint64) error {
 	w.file, w.size, w.full = file, 0, 0
 	w.files = append(w.files, walFile{sequence: sequence})
 	_ = file.Preallocate(0, maxWALFile) // only an optimization
-	// Write the header and the first frame at once. If a power failure kept the frame but lost the header, the file
-	// would look damaged.
+	// Write the header and the first frame in a single write. If a power failure kept the frame but lost the header,
+	// the file would look damaged.
 	if err := w.write(header, appendSnapshotItem(appendHardState(nil, w.hard), w.base)); err != nil {
 		return err
 	}
@@ -152,8 +152,8 @@ func (w *wal) createFile(sequence uint64) error {
 	return nil
 }
 
-// append writes entries and the hard state, in one frame with one sync. Only entries that are too large for one frame
-// take several.
+// append writes entries and the hard state, in one frame with one sync. It writes several frames only if the entries
+// together are too large for one.
 func (w *wal) append(entries []entry, hard hardState) error {
 	if w.size > maxWALFile {
 		if err := w.createFile(w.files[len(w.files)-1].sequence + 1); err != nil {
@@ -201,7 +201,7 @@ func (w *wal) snapshotted(base snapshotID, keepAfter uint64) error {
 
 func (w *wal) writeFrame(items []byte) error { return w.write(nil, items) }
 
-// write writes a frame with the items, and syncs the file. For a new file, the first argument is the file header, which
+// write writes a frame with the items, and syncs the file. For a new file, before contains the file header, which
 // goes to disk in the same write as the frame.
 func (w *wal) write(before, items []byte) error {
 	frame := make([]byte, frameHeader, frameHeader+len(items))
@@ -280,8 +280,9 @@ func openWAL(fs vfs.FS, dir string, id uint64, log *slog.Logger) (*wal, walConte
 	return w, found, w.sync()
 }
 
-// sync syncs the last file and the directory. The previous process may have been killed between a write and its sync,
-// but from now on, this node may acknowledge all entries that it has read.
+// sync syncs the last file and the directory. From now on, this node may acknowledge any entry that it has read from
+// the log, so all entries must be durable. They may not be yet, if the previous process was killed between a write and
+// its sync.
 func (w *wal) sync() error {
 	if err := w.file.Sync(); err != nil {
 		return fmt.Errorf("sync %s: %w", w.file.Name(), err)

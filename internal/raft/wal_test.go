@@ -10,7 +10,7 @@ import (
 )
 
 // TestOpenSyncsUnfinishedWrites kills a process between a write and the sync of the file or directory. The next
-// process reads what was written, and then the power fails. Everything that it read must survive.
+// process reads what was written, and then the power fails. Everything that this second process read must survive.
 func TestOpenSyncsUnfinishedWrites(t *testing.T) {
 	for seed := range uint64(40) {
 		memory := vfs.NewMemory()

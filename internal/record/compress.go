@@ -30,8 +30,8 @@ type Decompression struct {
 // maxDecompressed is the maximum size of a batch after decompression, regardless of its topic's configs.
 const maxDecompressed = 1 << 30
 
-// DecompressionFor returns the limits for a topic that allows batches of maxBytes. They are large enough for real data,
-// but stop decompression bombs.
+// DecompressionFor returns the limits for a topic that allows batches of maxBytes. The limits are large enough for real
+// data, but stop decompression bombs.
 func DecompressionFor(maxBytes int, gate *memory.Gate) Decompression {
 	limit := min(max(int64(maxBytes)*16, 64<<20), maxDecompressed)
 	if gate != nil {
@@ -71,8 +71,8 @@ func (d Decompression) decompress(codec Codec, src []byte) (out []byte, release 
 	}
 }
 
-// Buffers are reused. Those above largeBuffer have a separate pool. With a single pool, small batches would keep many
-// large buffers in use.
+// Buffers are reused. Those that are larger than largeBuffer have a separate pool. With a single pool, small batches
+// would keep many large buffers in use.
 const largeBuffer = 8 << 20
 
 var buffers, largeBuffers = sync.Pool{New: newBuffer}, sync.Pool{New: newBuffer}
@@ -136,7 +136,7 @@ func decompressGzip(dst, src []byte, limit int) ([]byte, error) {
 	return readBounded(dst, reader, limit)
 }
 
-// readBounded appends the content of r to dst. It fails if that exceeds limit.
+// readBounded appends the content of r to dst. It fails if the result is longer than limit bytes.
 func readBounded(dst []byte, r io.Reader, limit int) ([]byte, error) {
 	for {
 		if len(dst) == cap(dst) {
@@ -317,8 +317,8 @@ func compressLZ4(level int, dst, src []byte) []byte {
 	return out.Bytes()
 }
 
-// lz4Level translates compression.lz4.level (KIP-390). Its default, 9, stands for the fast compressor, and all other
-// positive levels for the high compression mode.
+// lz4Level translates compression.lz4.level (KIP-390) to the library's level. The config's default, 9, selects the fast
+// compressor, and all other positive levels select the high compression mode.
 func lz4Level(level int) lz4.CompressionLevel {
 	switch {
 	case level <= 0 || level == 9:

@@ -31,8 +31,8 @@ func NewMarkerBatch(options BatchOptions, m Marker, timestamp int64) Batch {
 	return b.Build()
 }
 
-// Marker returns the marker in a control batch. ok is false if the batch has none. Other types of control batch exist,
-// which clients ignore.
+// Marker returns the marker in a control batch. ok is false if the batch has none. Not every control batch is a marker:
+// there are other types, which clients ignore.
 func (b Batch) Marker() (m Marker, ok bool) {
 	if !b.Control() || b.Codec() != Uncompressed || b.Size() > int64(len(b)) {
 		return Marker{}, false

@@ -21,7 +21,7 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	image := delta.Image()
 	m.image.Store(image)
 	updates := m.ownChanges(delta.PartitionsChanged())
-	if m.register(image) { // until now, no replica could lead or follow
+	if m.register(image) { // no replica could lead or follow before the registration, so update all of them
 		updates = m.ownPartitions(image)
 	}
 	left := new(atomic.Int64)
@@ -39,7 +39,8 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 			continue
 		}
 		opener := m.openers[i%len(m.openers)]
-		// Until this process is registered, Old is also nil for partitions that the previous process already had.
+		// A nil Old means that the partition is new, but only once this process is registered. Before that, Old is also
+		// nil for partitions that the previous process already had.
 		if update.Old == nil && m.registered.Load() {
 			opener = m.creator
 		}
@@ -220,7 +221,7 @@ func (p *Partition) configure(settings *Settings) {
 	p.settings.Store(settings)
 	if log := p.log.Load(); log != nil {
 		log.SetOptions(settings.Storage)
-		p.manager.directory.Flush(log) // a stricter durability applies to existing records too
+		p.manager.directory.Flush(log) // a stricter durability setting applies to existing records too
 		p.advance(log, &done)
 	}
 	p.mu.Unlock()

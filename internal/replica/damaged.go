@@ -11,17 +11,17 @@ import (
 )
 
 // A replica with a damaged log, on a disk that otherwise works, is replaced by a new copy from its leader. Deleting the
-// log immediately would be wrong: the replica may be in the ISR because of the records that it had, and may still be
-// elected.
+// log immediately would be wrong: the replica may still be in the ISR, so the controller would assume that it has all
+// committed records and could elect it as leader.
 //
 // The node therefore reports the damage to the controller first. The controller removes the replica from the ISR and
 // the eligible leader replicas, and starts a new leader epoch. In that epoch, the leader adds a replica to the ISR only
-// after it has fetched, and a damaged replica does not fetch. The node waits until its metadata has the new epoch, and
-// the replica is neither in the ISR nor among the eligible leader replicas. At that point no committed record depends
-// on the log, and the node deletes it.
+// after that replica has fetched, and a damaged replica does not fetch. The node waits until its metadata shows that
+// the new epoch has begun and that the replica is neither in the ISR nor among the eligible leader replicas. At that
+// point no committed record depends on the log, and the node deletes it.
 //
-// If no other replica has all committed records, the controller refuses. The log then stays as it is until an operator
-// decides what to do.
+// If no other replica has all committed records, the controller refuses to remove the damaged one. The log then stays
+// as it is until an operator decides what to do.
 
 const (
 	// damageReportInterval is the delay before a damaged replica is reported again, if the metadata has not changed.

@@ -13,9 +13,10 @@ import (
 // Deletion deletes a partition's records before Offset, or before the high watermark if Offset is -1 (KIP-107).
 //
 // It differs from Kafka in two ways. First, it waits until the records are committed. Kafka rejects the request if they
-// are not, although a client that has just produced them with acks=1 cannot know that. Second, it waits until every
-// replica that is live or could be elected has deleted the records durably, while Kafka waits only for live ones: an
-// eligible replica that returns and becomes the leader would bring the records back.
+// are not, although a client that has just produced them with acks=1 cannot know whether they are committed yet.
+// Second, it waits until every replica that is live or could be elected has deleted the records durably, whereas Kafka
+// waits only for live replicas. Without this wait, an eligible replica that returns and becomes the leader would bring
+// the records back.
 type Deletion struct {
 	Partition *Partition
 	Offset    int64
@@ -56,13 +57,14 @@ func (d *Deletion) awaitCommit(timeout time.Duration) bool {
 	return true
 }
 
-// commitTimeout fails a deletion whose records were not committed in time, with the error that Kafka returns
-// immediately.
+// commitTimeout fails a deletion whose records were not committed in time, with OFFSET_OUT_OF_RANGE. Kafka returns the
+// same error, but without waiting.
 func (d *Deletion) commitTimeout() {
 	d.timeout(&d.Partition.uncommittedDeletions, kafka.OffsetOutOfRange)
 }
 
-// timeout removes a deletion from one of its partition's lists and fails it, if it is still there.
+// timeout removes a deletion from the given list of its partition and fails the deletion. It does nothing if the
+// deletion is no longer in the list.
 func (d *Deletion) timeout(list *[]*Deletion, code kafka.ErrorCode) {
 	p := d.Partition
 	p.mu.Lock()
@@ -209,8 +211,8 @@ func (d *Deletion) complete() {
 	d.Done(d.low, d.code)
 }
 
-// logStarts persists new log start offsets, in batches, for the partitions that this node follows. Only then does the
-// node report them to the leaders.
+// logStarts persists new log start offsets, in batches, for the partitions that this node follows. The node reports the
+// offsets to the leaders only after they are saved.
 type logStarts struct {
 	manager *Manager
 	loop    loop.Loop

@@ -25,7 +25,7 @@ const (
 // contains only the partitions that have changed (KIP-227).
 //
 // A request waits at the leader until there are new records. If a partition is added while a request is waiting, the
-// fetcher immediately sends another one, and the leader then answers the waiting one.
+// fetcher immediately sends a second request, which makes the leader answer the first.
 //
 // Everything runs on the fetcher's loop.
 type fetcher struct {
@@ -53,10 +53,10 @@ type fetchedPartition struct {
 	partition *Partition
 	key       sessionKey
 	requested logState // the log state last sent to the leader in this session
-	since     int      // the first request with that state; responses to earlier ones are stale
+	since     int      // the number of the first request with that state; earlier responses are stale
 	inSession bool
-	notBefore time.Time // the partition waits until then
-	watermark int64     // the leader's last known high watermark; -1 for none
+	notBefore time.Time // the partition is not fetched before this time
+	watermark int64     // the high watermark that the leader last reported; -1 for none
 }
 
 // pendingFetch is a request in flight.

@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// A leader whose log starts inside a batch sends the whole batch. Its first records overlap with those of a follower
-// whose log ends where the leader's log starts.
+// If the leader's log start offset is inside a batch, the leader still sends the whole batch. If the follower's log
+// ends at that offset, the first records of the batch overlap with the follower's log.
 func TestFollowerStartsInsideBatch(t *testing.T) {
 	s := newFixture(t, 1, []kafka.NodeID{1}, nil)
 	s.send(s.produce(1, 1000, 9, 0))

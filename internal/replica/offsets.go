@@ -37,8 +37,8 @@ func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool
 		return nothingFound, code
 	}
 	log, end := p.log.Load(), p.watermark.Load()
-	// A new leader does not know yet what was committed before its epoch. Its answer could be lower than the previous
-	// leader's (KIP-207).
+	// A new leader does not know yet what was committed before its epoch. It could return a lower offset than the
+	// previous leader did (KIP-207).
 	lags := end < epochStart
 	if committed {
 		end = p.LastStableOffset()
@@ -100,7 +100,8 @@ func (p *Partition) hasBatches(id int64) bool {
 	return log != nil && log.HasBatches(id)
 }
 
-// Producers returns the idempotent producers that the log remembers. As in Kafka, any replica returns its own state.
+// Producers returns the idempotent producers that the log remembers. As in Kafka, the replica does not have to be the
+// leader: a follower answers from its own log.
 func (p *Partition) Producers() ([]storage.ActiveProducer, kafka.ErrorCode) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

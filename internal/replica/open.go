@@ -46,7 +46,8 @@ func (p *Partition) openFailed() bool {
 	return p.failed != ""
 }
 
-// reopen tries to open a log again. While it does, the partition cannot be deleted and the directory cannot be closed.
+// reopen tries to open a log again. While reopen runs, the partition cannot be deleted and the directory cannot be
+// closed.
 func (m *Manager) reopen(p *Partition) {
 	m.reopening.Lock()
 	defer m.reopening.Unlock()
@@ -65,7 +66,7 @@ func (m *Manager) reopen(p *Partition) {
 func (p *Partition) reapply() {
 	var done completions
 	p.mu.Lock()
-	p.leading = false // this starts a new leadership
+	p.leading = false // if this node is the leader, changeState then treats it as newly elected
 	p.changeState(p.state, &done)
 	p.mu.Unlock()
 	p.manager.follow(p)

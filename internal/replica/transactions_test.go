@@ -31,8 +31,8 @@ func (s *fixture) marker(producer kafka.Producer, commit bool, version int8) *ka
 }
 
 // confirmations replaces the transaction coordinator, which has to confirm that the partition belongs to a transaction.
-// It returns a list to which a callback is appended for each request that the partition makes. A test calls the
-// callback to respond.
+// Each request that the partition makes appends a callback to the returned list. A test responds to the request by
+// calling that callback.
 func (s *fixture) confirmations() *[]func(kafka.ErrorCode) {
 	var asked []func(kafka.ErrorCode)
 	s.manager.confirmTransaction = func(id string, _ kafka.Producer, _ kafka.TopicPartition, add bool, done func(kafka.ErrorCode)) {
@@ -192,8 +192,8 @@ func TestMarkerDoesNotReorderRefusedBatches(t *testing.T) {
 	s.expect(second, 1, kafka.ConcurrentTransactions)
 }
 
-// After a marker for a client that uses transaction version 2, the log knows the epoch of the next transaction, but
-// none of its batches.
+// With transaction version 2, a marker carries the producer epoch of the next transaction. The log then knows that
+// epoch but has no batch from it yet, so the next batch must have sequence number 0.
 func TestTransactionBeginsWithFirstSequence(t *testing.T) {
 	s := newFixture(t, 1, []kafka.NodeID{1}, nil)
 	asked := s.confirmations()
@@ -252,8 +252,8 @@ func TestLeaderChangeInvalidatesConfirmation(t *testing.T) {
 	s.expect(r, 1, kafka.NotLeaderOrFollower)
 }
 
-// A new leader returns offsets as soon as its high watermark has reached the start of its epoch, even if an older
-// transaction is still open.
+// A new leader answers offset lookups as soon as its high watermark has reached the start of its epoch, even if an
+// older transaction is still open.
 func TestNewLeaderReturnsLastStableOffset(t *testing.T) {
 	s := newFixture(t, 1, []kafka.NodeID{1, 2}, nil)
 	s.send(s.produce(-1, 1000, 1, 0), s.transactional(kafka.Producer{ID: 1}, 0))

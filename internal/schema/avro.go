@@ -34,7 +34,7 @@ type avroName struct{ space, short string }
 
 func (n avroName) String() string { return n.within("") }
 
-// within returns the name as it is written in a namespace.
+// within returns the name as it is written inside the given namespace: without the namespace, if it is the name's own.
 func (n avroName) within(space string) string {
 	if n.space == space || n.space == "" {
 		return n.short
@@ -295,8 +295,9 @@ func (s *avroSchema) parseFields(t *avroType, v *value) error {
 	return nil
 }
 
-// defaults checks and normalizes default values. It counts its steps: each branch of a union can contain the same
-// fields with the same unions, so a small schema can have a huge number of ways to read a default.
+// defaults checks and normalizes default values. It counts its steps and gives up after maxSteps. The limit is needed
+// because every branch of a union can contain further unions, so even a small schema can offer a huge number of
+// combinations of branches to try for one default.
 type defaults struct{ steps int }
 
 func (d *defaults) exhausted() bool { return d.steps > maxSteps }
@@ -336,7 +337,7 @@ func (d *defaults) accept(t *avroType, v *value) bool {
 	})
 }
 
-// branch returns the first type of a union that accepts a default, or nil.
+// branch returns the first branch of the union for which v is a valid default, or nil.
 func (d *defaults) branch(union *avroType, v *value) *avroType {
 	for _, t := range union.types {
 		if d.accept(t, v) {

@@ -131,7 +131,8 @@ func fuzz(f *testing.F, format Format) {
 	})
 }
 
-// A client can send a descriptor instead of Protobuf source. It need not be one that a compiler would produce.
+// A client can send a descriptor instead of Protobuf source. Such a descriptor can be malformed in ways that a
+// compiler's output never is.
 func TestInvalidDescriptorsAreRejected(t *testing.T) {
 	groups := `name: "G"`
 	for range 40 {

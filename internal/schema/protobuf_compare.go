@@ -130,7 +130,7 @@ func (c *protobufComparison) field(f, g fieldType, at *path) {
 		c.report("FIELD_SCALAR_KIND_CHANGED", at, fmt.Sprintf("the type changed from %s to %s", f.Kind(), g.Kind()))
 		return
 	}
-	// Fields without a label, as in proto3, can become repeated.
+	// A field that has no label (optional, required or repeated), as proto3 allows, can become repeated.
 	text := f.Kind() == protoreflect.StringKind || f.Kind() == protoreflect.BytesKind
 	if f.Cardinality() != g.Cardinality() && !text && labelled(f) && labelled(g) {
 		c.report("FIELD_NUMERIC_LABEL_CHANGED", at, fmt.Sprintf("the label changed from %s to %s", f.Cardinality(), g.Cardinality()))

@@ -16,8 +16,8 @@ import (
 )
 
 // protobufPrinter prints files without comments, in the layout that Confluent Schema Registry uses. Two schemas are
-// considered identical if they print the same. The normal form also sorts everything whose order is insignificant.
-// Messages are not reordered, because clients refer to them by position.
+// considered identical if they print the same. If normal is set, the printer produces the normal form, which also sorts
+// everything whose order is insignificant. Messages are not reordered, because clients refer to them by position.
 type protobufPrinter struct {
 	file   *descriptorpb.FileDescriptorProto
 	source parser.Result // nil if the file comes from a compiled descriptor

@@ -32,7 +32,7 @@ func (t *avroType) Kind() string {
 	return t.kind
 }
 
-// Name returns the full name of a record, enum or fixed, or "" for any other type.
+// Name returns the full name of a record, enum or fixed type, or "" for any other type.
 func (t *avroType) Name() string { return t.name.String() }
 
 // Fields returns the fields of a record.
@@ -44,7 +44,7 @@ func (t *avroType) Types() []*AvroType { return t.types }
 // Symbols returns the values of an enum.
 func (t *avroType) Symbols() []string { return t.symbols }
 
-// Size returns the size of a fixed in bytes.
+// Size returns the size, in bytes, of an Avro "fixed" type.
 func (t *avroType) Size() int {
 	size, _ := strconv.Atoi(t.size) // already validated by the parser
 	return size

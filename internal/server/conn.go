@@ -28,7 +28,8 @@ const (
 	yieldTime  = 100 * time.Microsecond
 	// unknownSize is the assumed size of a request whose size prefix has not arrived.
 	unknownSize = 512
-	// restTimeout is how long a connection keeps a pooled buffer for an incomplete request.
+	// restTimeout is how long a connection keeps a pooled buffer while it waits for the rest of a request. After that,
+	// it moves the incomplete request to a smaller buffer.
 	restTimeout = 100 * time.Millisecond
 	// frameTimeout is how long a client may pause in the middle of a request.
 	frameTimeout = 30 * time.Second
@@ -151,7 +152,7 @@ func (c *conn) drain() error {
 		if !more {
 			return c.compact()
 		}
-		c.holdPartial(int64(len(c.buffer))) // the connection keeps the buffer while it waits, so charge for it
+		c.holdPartial(int64(len(c.buffer))) // the buffer stays in use during the wait, so charge it to the memory pool
 		if !c.awaitCapacity() {
 			return net.ErrClosed
 		}
@@ -298,8 +299,8 @@ func (c *conn) requestSize() int {
 	return unknownSize
 }
 
-// shrink moves an incomplete request from the pooled buffer to one that is at most twice as large as the part that has
-// arrived.
+// shrink moves an incomplete request from the pooled buffer to a new buffer that is at most twice as large as the part
+// that has arrived.
 func (c *conn) shrink() {
 	part := c.to - c.from
 	c.replaceBuffer(make([]byte, max(min(2*part, c.requestSize()), part+1)))
@@ -376,7 +377,7 @@ func (c *conn) read() error {
 		c.holdRest()
 		c.readN, c.readErr = c.nc.Read(c.buffer[c.to:])
 	}
-	if c.readN <= 0 { // otherwise, the next read returns the error again
+	if c.readN <= 0 { // an error that comes with data is ignored here; the next read returns it again
 		if c.readErr != nil {
 			return c.readErr
 		}
@@ -411,7 +412,7 @@ func (c *conn) readOnce(fd uintptr) bool {
 }
 
 // holdRest charges the buffer to the memory pool while the connection waits for the rest of a request. If memory is
-// short, the request gets a smaller buffer.
+// low, it moves the incomplete request to a smaller buffer.
 func (c *conn) holdRest() {
 	switch {
 	case c.held.partial != 0:

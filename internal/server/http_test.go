@@ -28,7 +28,7 @@ func startHTTP(t *testing.T, h http.HandlerFunc) string {
 }
 
 // TestIdleHTTPConnectionsAreClosed opens more connections than the server accepts, and closes none of them. To accept
-// new ones, the server has to close idle ones.
+// the later connections, the server has to close idle ones.
 func TestIdleHTTPConnectionsAreClosed(t *testing.T) {
 	address := startHTTP(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })
 	for i := range 600 {
@@ -74,7 +74,7 @@ func TestHTTPRefusesOtherSites(t *testing.T) {
 	}
 }
 
-// TestBodies sends more large bodies at once than are allowed in memory.
+// TestBodies sends more large bodies at once than the server allows in memory at the same time.
 func TestBodies(t *testing.T) {
 	const most = 100_000
 	bodies := server.NewBodies(most)
@@ -126,7 +126,8 @@ func (d *deadlines) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// TestLargePartsHaveOneDeadline checks that a client cannot hold the memory for a large part by sending it very slowly.
+// TestLargePartsHaveOneDeadline checks that a client cannot hold the memory for a large part of a streamed request body
+// by sending that part very slowly.
 func TestLargePartsHaveOneDeadline(t *testing.T) {
 	w := &deadlines{ResponseWriter: httptest.NewRecorder()}
 	parts := server.NewBodies(1<<20).Parts(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(strings.Repeat("x", 1<<20))), time.Hour)

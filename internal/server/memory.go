@@ -12,10 +12,11 @@ import (
 // its limit, the server behaves as follows:
 //
 //   - Connections that hold little memory are served as usual, so most clients notice nothing.
-//   - All others get no more memory, except for one of them, the favored connection. Without this exception, they would
-//     all wait for each other.
+//   - The other connections get no more memory, except for one, the favored connection. Without this exception, they
+//     would all wait for each other to free memory.
 //   - The server closes connections that hold a lot of memory and wait on their client, unless the client sends or
-//     receives enough data. It also closes those whose requests take too long. The clients can reconnect.
+//     receives enough data. It also closes connections that hold a lot of memory while the node takes too long to
+//     answer their requests. The clients can reconnect.
 //
 // Connections from other nodes are exempt until twice the limit is in use, because the cluster depends on them.
 const (
@@ -29,7 +30,8 @@ const (
 	minProgress   = 16 << 10
 	progressShare = 100
 	maxStalls     = 3
-	// maxWaits is how many consecutive intervals a connection may wait for this node before it is closed.
+	// maxWaits is for how many consecutive intervals a connection may wait for this node's responses. After that, the
+	// connection is closed.
 	maxWaits = 300
 	// reserveTimeout is how long a request waits for memory.
 	reserveTimeout = 5 * time.Second
@@ -51,7 +53,7 @@ type holding struct {
 
 	// Guarded by Server.mu, and used while memory is short.
 	movedBefore   int64 // the value of moved at the last check
-	stalls, waits int   // consecutive checks that found it waiting for its client, or for this node
+	stalls, waits int   // consecutive checks that found the connection waiting for its client, or for this node
 }
 
 // holdPartial sets the number of bytes for the request that is being read.
@@ -137,7 +139,7 @@ func (s *Server) memoryShort() {
 	}
 }
 
-// relieve checks connections until the pool has free memory. Then it resumes those that were paused.
+// relieve checks connections until the pool has free memory. Then it resumes the connections that were paused.
 func (s *Server) relieve() {
 	ticker := time.NewTicker(reliefInterval)
 	defer ticker.Stop()

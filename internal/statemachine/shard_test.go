@@ -379,7 +379,7 @@ func TestDecisionsWaitWhileTooMuchIsUncommitted(t *testing.T) {
 	f.expect(t, "d=<nil>")
 }
 
-// A decision's timeout includes the time it spends deferred.
+// A decision's timeout includes the time for which it is deferred because too much of the log is uncommitted.
 func TestDeferredDecisionTimesOut(t *testing.T) {
 	const timeout = 10 * time.Second
 	f := &shardTest{manualRuntime: &manualRuntime{}, log: &memoryLog{epoch: 1}}

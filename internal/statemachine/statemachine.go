@@ -1,22 +1,23 @@
 // Package statemachine runs replicated state machines: the controller on the metadata log, and Kafka's coordinators
 // on the partitions of their internal topics.
 //
-// A machine decides by returning records, and its state changes when those records are replayed. A Shard appends the
-// records to the machine's log, replays them, and sends the response once the log has committed them. As a result, a
-// response never depends on state that can still be lost. Responses are linearizable: even a decision without records
-// waits until everything before it is committed. DESIGN.md has the details.
+// A machine handles a request by making a decision: a function that reads the state and returns the records that
+// describe the change. The state itself changes when those records are replayed. A Shard appends the records to the
+// machine's log, replays them, and sends the response once the log has committed them. As a result, a response never
+// depends on state that can still be lost. Responses are linearizable: even a decision without records waits until
+// everything before it is committed. DESIGN.md has the details.
 //
 // The machine in package group is an exception: its decisions also change groups directly, ahead of the log. A new
 // coordinator does not see changes that were never written to the log.
 //
 // Replay receives each record of the log once, in order. Decisions, replays and timers of one shard never run
-// concurrently. Each decision is answered exactly once, with an error if the shard has ended.
+// concurrently. Each decision gets exactly one response, which is an error if the shard has ended.
 //
 // A Coordinator runs one shard for each partition of an internal topic that this node leads.
 package statemachine
 
 // Machine is state that can be rebuilt by replaying records. Replay cannot fail, whatever the record contains. offset
-// is the offset of the record, or of its batch if the log only numbers batches.
+// is the offset of the record, or of its batch if the log assigns offsets only to batches.
 type Machine[R any] interface {
 	Replay(offset int64, record R)
 }
@@ -44,5 +45,5 @@ type Codec[R any] interface {
 }
 
 // BatchNumbered is implemented by the codec of a log in which each batch has one offset, like the metadata log. In
-// other logs, each record has one.
+// other logs, each record has its own offset.
 type BatchNumbered interface{ BatchNumbered() }

@@ -18,12 +18,12 @@ import (
 // Compaction
 //
 // Compaction keeps only the last record of each key. Offsets never change, so it leaves gaps. The simple approach is to
-// build a map from every key in the log to its last offset, and then copy the log without the older records. The map
-// would grow with the log, and a crash during the copy must not lose anything.
+// build a map from every key in the log to its last offset, and then copy the log without the older records. But that
+// map would grow with the log. Also, a crash during the copy must not lose anything.
 //
 // The map therefore has a fixed size, and holds the keys of the part that compaction has not processed yet (the "dirty"
-// part). That is enough: in the part before it, each key is already unique. If the map fills up, this run ends at the
-// offset that it has reached, and the next run continues from there. A run has three steps:
+// part). That is enough, because each key is already unique in the part that has been compacted. If the map fills up,
+// this run ends at the offset that it has reached, and the next run continues from there. A run has three steps:
 //
 //  1. Read the keys of the dirty part into the map.
 //  2. Copy all segments up to the end of the part that was read, without the records whose key has a later offset in the
@@ -32,10 +32,10 @@ import (
 //     If the process crashes earlier, the old segments are still there. If it crashes later, the next start completes
 //     the replacement.
 //
-// Compaction also removes the records of aborted transactions, so it never goes beyond the last stable offset, and a
-// rewritten segment needs no index of aborted transactions. A marker is kept as long as any batch of its transaction
-// remains, and then for another delete.retention.ms, because consumers that have read such a batch still need the
-// marker.
+// Compaction also removes the records of aborted transactions. To do so, it must know the outcome of each transaction,
+// so it never goes beyond the last stable offset. A rewritten segment contains no aborted records, and therefore needs
+// no index of aborted transactions. A marker is kept as long as any batch of its transaction remains, and then for
+// another delete.retention.ms, because consumers that have read such a batch still need the marker.
 //
 // Compaction works on sealed segments below an offset that the caller knows to be committed. It runs concurrently with
 // the writer and readers.
@@ -56,7 +56,7 @@ var errTooManyKeys = errors.New("a single batch has more keys than compaction ca
 
 // CleanerStats is the result of one compaction.
 type CleanerStats struct {
-	Segments         int // that were rewritten
+	Segments         int // the number of segments that were rewritten
 	BytesBefore      int64
 	BytesAfter       int64
 	FirstDirtyOffset int64 // the first offset that has not been compacted
@@ -118,8 +118,9 @@ func (l *Log) cleanable(list []*segment, nowMs, upTo int64) (int, error) {
 	return 0, nil
 }
 
-// Clean compacts the log below upTo. The caller need not hold the partition's mutex. Clean waits for another compaction
-// of the same log to finish. If the log is truncated or deleted during the compaction, Clean stops without an error.
+// Clean compacts the log below upTo. The caller need not hold the partition's mutex. If another compaction of the same
+// log is running, Clean waits for it to finish. If the log is truncated or deleted during the compaction, Clean stops
+// without an error.
 func (l *Log) Clean(nowMs, upTo int64) (CleanerStats, error) {
 	l.cleaning.Lock()
 	defer l.cleaning.Unlock()
@@ -267,8 +268,8 @@ func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error
 	w := newScanner(file, 0, s.size.Load())
 	defer w.close()
 	now := c.log.dir.runtime.Now
-	// The pauses are proportional to the work. GOMAXPROCS would be the wrong measure: a node sets it higher than the
-	// number of cores.
+	// Each pause is proportional to the time spent working. The factor uses NumCPU instead of GOMAXPROCS, because a
+	// node sets GOMAXPROCS higher than the number of cores.
 	pauses := max(float64(compactionShare)/float64(runtime.NumCPU())-1, 0)
 	began, bytes := now(), 0
 	return w.each(func(_ int64, b record.Batch) error {
@@ -340,8 +341,8 @@ func (c *compaction) rewrite(group []*segment) error {
 }
 
 // writeRetained writes what remains of a batch: all of it, some of its records, only its header, or nothing. At or
-// above c.end, it removes only aborted records. These cannot stay, because the rewritten segment has no index of
-// aborted transactions, so consumers would see them.
+// above c.end, it removes only aborted records. If those stayed, consumers would see them, because the rewritten
+// segment has no index of aborted transactions.
 func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 	switch {
 	case !b.Control() && c.isAborted(b):
@@ -400,8 +401,9 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 	return c.write(file, builder.Build())
 }
 
-// writeEmptied writes the header of a batch that has no records left, if it is its producer's last batch. Without it
-// the producer's sequence numbers would be lost (KIP-98). If the producer has expired, the header is not needed.
+// writeEmptied writes the header of a batch that has no records left, if it is its producer's last batch. Without that
+// header, the producer's sequence numbers would be lost (KIP-98). If the producer has expired, the header is not
+// needed.
 func (c *compaction) writeEmptied(file vfs.File, b record.Batch) error {
 	id := b.Producer().ID
 	if id < 0 || c.last[id] != b.LastOffset() || c.nowMs-b.MaxTimestamp() >= c.options.ProducerExpirationMs {

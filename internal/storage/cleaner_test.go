@@ -135,7 +135,7 @@ func TestCompactionReportsBatchWithTooManyKeys(t *testing.T) {
 }
 
 // TestCompactionLag checks that max.compaction.lag.ms limits the age of the first record, not of the last one, and that
-// the active segment does not stay open any longer than that.
+// the active segment does not stay open for longer than this lag.
 func TestCompactionLag(t *testing.T) {
 	o := DefaultOptions()
 	o.Compact, o.Delete, o.MaxCompactionLagMs, o.MinCleanableDirtyRatio = true, false, 1000, 2

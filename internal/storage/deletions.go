@@ -15,7 +15,8 @@ import (
 // file.delete.delay.ms. There are two cases:
 //
 // A segment that retention dropped may be removed only after a checkpoint with the new log start offset. A crash can
-// undo any removal that was not synced. If the next process still used the old start, it would find a log with holes.
+// undo any removal that was not synced. If the next process still used the old log start offset, it would find a log
+// with holes.
 //
 // The directory of a deleted log was renamed, so no log depends on its files. They are removed without a checkpoint,
 // which frees space even on a disk that is too full to write one. Only the empty directory stays until the checkpoint
@@ -25,8 +26,8 @@ import (
 // deletions lists the files and directories that will be removed.
 //
 // Removing a directory can take minutes, because file systems are slow to free large files. During that time, other
-// logs must be able to delete and truncate files, so the mutex is not held, and cancel waits only for files whose names
-// it needs.
+// logs must be able to delete and truncate files, so the mutex is not held during a removal. For the same reason,
+// cancel waits for a removal only if its caller may reuse the name that is being removed.
 type deletions struct {
 	fs     vfs.FS
 	health *health
@@ -42,7 +43,7 @@ type deletion struct {
 	name      string
 	directory bool
 	dueMs     int64
-	covered   bool // set by RemoveDeleted before its checkpoint, so that files added later wait for the next one
+	covered   bool // added before RemoveDeleted's checkpoint; items added later wait for the next checkpoint
 	emptied   bool // of a directory: its files have been removed
 	unlisted  bool // of a directory: the checkpoint files no longer list its log
 }
@@ -169,7 +170,7 @@ func (d *deletions) finish() {
 }
 
 // removeDirectory removes the files of a deleted log, and then its directory, unless the checkpoint files still list
-// the log. It stops when the log directory is closed; the next process finishes the job.
+// the log. It stops early if the Directory is closed; the next process finishes the job.
 func (d *deletions) removeDirectory(item deletion) error {
 	names, err := d.fs.List(item.name)
 	if err != nil {
@@ -204,7 +205,7 @@ func (d *deletions) close() {
 }
 
 // RemoveDeleted removes the files and directories whose delay has passed. If the disk is almost full, it ignores the
-// delay: readers keep the files that they have open, and the space is needed now.
+// delay, because the space is needed now. That is safe, because a reader can still use a removed file that it has open.
 func (d *Directory) RemoveDeleted(nowMs int64) error {
 	if d.Failed() != nil {
 		return kafka.KafkaStorageError
@@ -230,7 +231,7 @@ func (d *Directory) RemoveDeleted(nowMs int64) error {
 }
 
 // lowOnSpace reports whether the disk is full or nearly so. Small writes may still succeed on a disk that refused a
-// large one, so the result of the last write is not enough.
+// large one, so lowOnSpace checks the free space as well as the result of the last write.
 func (d *Directory) lowOnSpace() bool {
 	total, free, err := d.Usage()
 	return d.Full() || err == nil && free < total/50

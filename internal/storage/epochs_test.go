@@ -28,8 +28,9 @@ func TestEndOffsetForEpoch(t *testing.T) {
 	}
 }
 
-// TestTruncateToEndForgetsEmptyEpoch covers a follower that was the leader for a moment and wrote nothing. If it kept
-// the epoch, its leader would keep telling it to truncate the log to where it already ends.
+// TestTruncateToEndForgetsEmptyEpoch covers a follower that was the leader for a moment and wrote nothing. If the
+// follower kept that empty epoch, its leader would tell it again and again to truncate its log to the offset at which
+// the log already ends.
 func TestTruncateToEndForgetsEmptyEpoch(t *testing.T) {
 	_, _, _, l := newLog(t, DefaultOptions())
 	mustAppend(t, l, 4, batch(1, kv{"a", "v"}))
@@ -48,8 +49,8 @@ func TestTruncateToEndForgetsEmptyEpoch(t *testing.T) {
 }
 
 // TestRecoveryForgetsEmptyEpoch covers a leader that wrote nothing in its epoch, and then copied records of an older
-// epoch from the next leader. After a kill, the leader epoch file still lists the epoch in which nothing was written.
-// Recovery must not mistake the copied records for leftovers of an earlier log.
+// epoch from the next leader. After the process is killed, the leader epoch file still lists the epoch in which nothing
+// was written. Recovery must not mistake the copied records for leftovers of an earlier log.
 func TestRecoveryForgetsEmptyEpoch(t *testing.T) {
 	rt, fs, d, l := newLog(t, DefaultOptions())
 	mustAppend(t, l, 4, batch(1, kv{"a", "v"}))

@@ -81,8 +81,8 @@ func (x *index) prefix(position int64) *index {
 	return p
 }
 
-// encode returns the contents of both index files for the entries x[from:]. The last argument is the largest timestamp
-// in the skipped entries, x[:from].
+// encode returns the contents of both index files for the entries x[from:]. The argument named before is the largest
+// timestamp in the skipped entries, x[:from].
 func (x *index) encode(from, before int64) (offsets, times []byte) {
 	for i := from; i < x.len(); i++ {
 		e := x.at(i)
@@ -167,7 +167,7 @@ func appendFile(fs vfs.FS, name string, data []byte, position int64) error {
 }
 
 // indexCache limits the memory used by the indexes of sealed segments, which can be reloaded from disk. When memory is
-// low, it evicts the indexes that have not been used since it last checked them.
+// low, the cache goes through its queue and evicts the indexes that have not been used since its previous pass.
 type indexCache struct {
 	memory *memory.Pool
 

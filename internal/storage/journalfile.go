@@ -16,7 +16,7 @@ import (
 //
 //	 0  magic     "gjf1"
 //	 4  checksum  CRC-32C of the rest of the header and of the list of entries
-//	 8  number    frame number; increases by at least 1
+//	 8  number    frame number; at least 1 higher than the previous frame's number
 //	16  previous  number of the previous frame
 //	24  synced    frames up to this number were synced before this one was written
 //	32  first     the oldest frame that recovery needs

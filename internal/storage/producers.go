@@ -145,7 +145,7 @@ func (p *producers) apply(b record.Batch) (ended endedTransaction, ok bool) {
 	return endedTransaction{}, false
 }
 
-// replay is like apply, but for a batch that is already in the log. undo does not revert it.
+// replay is like apply, but for a batch that is already in the log. The undo method does not revert this change.
 func (p *producers) replay(b record.Batch) (ended endedTransaction, ok bool) {
 	if ended, ok = p.apply(b); ok {
 		p.ended = append(p.ended, ended)
@@ -221,9 +221,10 @@ const (
 )
 
 // limitProducers bounds the memory used for producer state, because clients can use any number of producer ids. If the
-// directory's logs together exceed the limit and this log uses more than its fair share, it evicts the producers that
-// wrote least recently. An evicted producer can keep writing, but the log no longer detects its retries as duplicates.
-// limitProducers must be called whenever the number of producers changes. The caller must hold the partition's mutex.
+// directory's logs together exceed the memory limit and this log uses more than its fair share, limitProducers evicts
+// the producers that wrote least recently. An evicted producer can keep writing, but the log no longer detects its
+// retries as duplicates. limitProducers must be called whenever the number of producers changes. The caller must hold
+// the partition's mutex.
 func (l *Log) limitProducers() {
 	p, pool := l.producers, l.dir.producers
 	l.countProducers(len(p.byID))
@@ -232,7 +233,7 @@ func (l *Log) limitProducers() {
 	}
 	share := max(int(pool.Limit()/producerBytes)/max(l.dir.openLogs(), 1), minProducers)
 	if len(p.byID) > share {
-		p.keepLatest(share / 2) // leave headroom, because keepLatest is slow
+		p.keepLatest(share / 2) // evict more than necessary, so that the slow keepLatest runs rarely
 		l.countProducers(len(p.byID))
 	}
 }

@@ -84,9 +84,9 @@ func (r *recovery) checkNext(w *walker, s *segment, end int64) (b record.Batch, 
 	return whole, "", nil
 }
 
-// invalidBatch handles the first invalid batch of a segment. If the batch is below r.promised, durable data is lost:
-// the log is damaged, and its files are not changed. Otherwise, the segment is truncated there. If the removed tail
-// contains valid batches, a copy of it is kept for inspection.
+// invalidBatch handles the first invalid batch of a segment. If the batch is below r.promised, it had been made
+// durable, so data has been lost: the log is damaged, and its files are not changed. Otherwise, the segment is
+// truncated at the batch. If the removed tail contains valid batches, a copy of the tail is kept for inspection.
 func (r *recovery) invalidBatch(s *segment, file vfs.File, position, end int64, reason string) error {
 	l := r.log
 	size := s.size.Load()

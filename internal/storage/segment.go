@@ -28,8 +28,8 @@ const (
 var errRetired = errors.New("segment is retired")
 
 // segment is one .log file of a log, with its index. The last segment of a log is active: it receives appends. The
-// others are sealed. Compaction never modifies a sealed segment; it replaces it with a new segment and new files. A
-// truncation also creates a new segment, which continues to use the truncated file.
+// others are sealed. Compaction never modifies a sealed segment, but replaces it with a new segment that has new files.
+// A truncation also creates a new segment value, which continues to use the truncated file.
 type segment struct {
 	fs    vfs.FS
 	cache *indexCache
@@ -184,10 +184,10 @@ func (s *segment) maintain(file vfs.File, size int64, o *Options) error {
 	}
 	switch {
 	case o.Preallocate && s.reserved < o.SegmentBytes:
-		_ = file.Preallocate(0, o.SegmentBytes) // a hint: if there is no space, the write will fail
+		_ = file.Preallocate(0, o.SegmentBytes) // ignore errors: if the disk is full, a later write fails
 		s.reserved = o.SegmentBytes
 	case size >= reserveThreshold && s.reserved-size < reserveThreshold/4 && s.reserved < o.SegmentBytes:
-		// Reserve at most the segment's current size, so that small partitions reserve little.
+		// Reserve no more additional space than the segment already uses, so that small partitions reserve little.
 		ahead := min(size, maxReserve, o.SegmentBytes-s.reserved)
 		_ = file.Preallocate(s.reserved, ahead)
 		s.reserved += ahead

@@ -180,7 +180,8 @@ func (l *Log) snapshotIfDue() {
 }
 
 // pruneSnapshots removes snapshots that are no longer useful. It keeps the last two, and those at the start of a
-// segment, which truncations use. Of the snapshots at or below the log start offset, it keeps only the last.
+// segment, which are needed to rebuild the producer state after a truncation. Of the snapshots at or below the log
+// start offset, it keeps only the last.
 func (l *Log) pruneSnapshots() error {
 	list := l.list()
 	start := l.logStart.Load()

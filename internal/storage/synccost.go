@@ -10,19 +10,20 @@ type syncCosts struct {
 }
 
 const (
-	// perFile is sampled from groups that average at most fewBytes per file, and perByte from groups that total at
-	// least manyBytes.
+	// The flusher syncs appends in groups. perFile is sampled from groups that average at most fewBytes per file, and
+	// perByte from groups that total at least manyBytes.
 	fewBytes  = 16 << 10
 	manyBytes = 256 << 10
-	// The second write may cost at most 1/costShare of a sync. It also consumes memory bandwidth and disk cache, which
-	// the timings do not reflect.
+	// The extra write to the journal may take at most 1/costShare of the time of a sync. The share is small because
+	// that write also consumes memory bandwidth and disk cache, which the timings do not reflect.
 	costShare = 8
 	// journalLimit returns a size within these bounds.
 	minJournalLimit = 4 << 10
 	maxJournalLimit = 32 << 10
 )
 
-// journalLimit returns how many bytes of new records a log may have for the flusher to write them to the journal.
+// journalLimit returns a size in bytes. The flusher writes a log's new records to the journal only if they do not
+// exceed this size.
 func (c *syncCosts) journalLimit() int {
 	if c.perByte == 0 || c.perFile == 0 {
 		return maxJournalLimit

@@ -32,8 +32,8 @@ import (
 //	version int16 0, producerId int64, firstOffset int64, lastOffset int64, lastStableOffset int64
 //
 // lastOffset is the offset of the marker. lastStableOffset is the lowest offset of the transactions that were still
-// open after the marker, or the offset after the marker if there were none. If it is at or above the end of the range
-// that a consumer reads, later entries are irrelevant to that range.
+// open after the marker, or the offset after the marker if there were none. If lastStableOffset is at or above the end
+// of the range that a consumer reads, later entries are irrelevant to that range.
 //
 // An entry is written before its marker. The flusher syncs the file together with the segment. Recovery rewrites the
 // entries for all markers above the recovery point.
@@ -178,7 +178,7 @@ func (l *Log) writeAborted(s *segment, ended []endedTransaction) error {
 	}
 	s.abortedSize.Store(size + int64(len(entries)))
 	if f := s.aborted.Load(); f == nil || f.File != file {
-		return file.Sync() // closeIdle has released the file during this write; see appender.write
+		return file.Sync() // closeIdle released the file during this write; see appender.write
 	}
 	return nil
 }
@@ -289,7 +289,7 @@ func (l *Log) ReadCommitted(from int64, maxBytes int, limit int64, atLeastOne bo
 			return Range{}, nil, l.unreadable((*segments)[findSegment(*segments, from)], err)
 		}
 		// The segment list changed in the meantime. Compaction removes aborted records together with their entries,
-		// so both must come from the same list.
+		// so the records and the entries must come from the same segment list.
 	}
 }
 

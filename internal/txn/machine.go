@@ -11,7 +11,7 @@ import (
 )
 
 // Machine is the state of one partition of __transaction_state: its transactional ids. The state changes only in
-// Replay, except for lastEpoch, which is not in the log.
+// Replay, except for each transaction's lastEpoch field, which is not in the log.
 type Machine struct {
 	config    Config
 	host      host
@@ -55,7 +55,7 @@ func (m *Machine) Lead() {
 	m.removeUnused()
 	// Build the list now, not in the callback below. Requests may be handled before the callback runs, and they call
 	// finish for the transactions that they end. If such a transaction were also in the list, its markers would be sent
-	// twice, and the duplicates could end the next transaction.
+	// twice, and the duplicates could end the producer's next transaction.
 	prepared := slices.DeleteFunc(slices.Sorted(maps.Keys(m.ids)), func(id string) bool { return !m.ids[id].state.prepared() })
 	m.host.After(0, func(d *decision) {
 		for _, id := range prepared {
@@ -79,7 +79,8 @@ func (m *Machine) change(d *decision, id string, next *transaction) {
 		return
 	}
 	if old := m.ids[id]; old != nil {
-		// Records do not contain lastEpoch, so Replay copies it from the previous state.
+		// Records do not contain lastEpoch, so Replay copies it from the previous state. Store the new value there for
+		// Replay to find.
 		previous := *old
 		previous.lastEpoch = next.lastEpoch
 		m.ids[id] = &previous
@@ -93,8 +94,9 @@ func (m *Machine) change(d *decision, id string, next *transaction) {
 // commitRetryDelay is how long the coordinator waits before it checks again whether an outcome is committed.
 const commitRetryDelay = 100 * time.Millisecond
 
-// finish completes a prepared transaction: once the outcome is committed, it sends the markers to all partitions. If
-// the markers were sent earlier, the outcome could still be lost, and the next coordinator might decide differently.
+// finish completes a prepared transaction: once the outcome is committed, it sends the markers to all partitions. The
+// markers must not be sent any earlier: an uncommitted outcome can still be lost, and the next coordinator might decide
+// differently.
 func (m *Machine) finish(d *decision, id string) {
 	d.Answer(func(err error) {
 		t := m.ids[id]
@@ -113,7 +115,8 @@ func (m *Machine) finish(d *decision, id string) {
 	})
 }
 
-// confirm writes the state of a prepared transaction again. That fails if another node has become the coordinator.
+// confirm checks that this node is still the coordinator, by writing the state of a prepared transaction again. The
+// write fails if another node has become the coordinator.
 func (m *Machine) confirm(d *decision, id string, done func(error)) {
 	d.Append(Record{id, m.ids[id].repeat(m.now())})
 	d.Answer(done)
@@ -126,8 +129,8 @@ func (m *Machine) complete(d *decision, id string) {
 	}
 }
 
-// initProducer handles an InitProducerId request and returns the resulting producer. newID is a freshly allocated
-// producer id.
+// initProducer handles an InitProducerId request and returns the producer id and epoch for the client. newID is a
+// freshly allocated producer id.
 func (m *Machine) initProducer(d *decision, id string, given kafka.Producer, newID int64, timeout int32) (kafka.Producer, kafka.ErrorCode) {
 	t := m.ids[id]
 	if t == nil {
@@ -168,9 +171,9 @@ func (m *Machine) add(d *decision, a *addition) []kafka.ErrorCode {
 	return a.all(code)
 }
 
-// end decides the outcome of a transaction, and returns the producer that the client uses next. If the client's epoch
-// is exhausted, newID must be a new producer id. version is the client's transaction version. Before version 2, the
-// client keeps its producer id and epoch, so the result is kafka.NoProducer.
+// end decides the outcome of a transaction, and returns the producer id and epoch that the client uses next. If the
+// client's epoch is exhausted, newID must be a new producer id. version is the client's transaction version. Before
+// version 2, the client keeps its producer id and epoch, so the result is kafka.NoProducer.
 func (m *Machine) end(d *decision, id string, producer kafka.Producer, commit bool, version int16, newID int64) (kafka.Producer, kafka.ErrorCode) {
 	t := m.ids[id]
 	if t == nil {

@@ -110,8 +110,8 @@ func (s *Service) add(a *addition, done func([]kafka.ErrorCode)) {
 }
 
 // addWhenComplete is like add, but waits up to Backoff.Max for the client's previous transaction to complete. Requests
-// from partition leaders do not wait here, because each of them covers many transactions. Instead, the leader's
-// Verifier retries.
+// from partition leaders do not wait here, because each such request covers many transactions, and waiting for one
+// would delay the others. Instead, the leader's Verifier retries.
 func (s *Service) addWhenComplete(a *addition, done func([]kafka.ErrorCode)) {
 	began := s.now()
 	var try func()
@@ -129,7 +129,7 @@ func (s *Service) addWhenComplete(a *addition, done func([]kafka.ErrorCode)) {
 	try()
 }
 
-// checkExist returns an error for each partition if any of them does not exist. Otherwise, it returns nil.
+// checkExist returns nil if all partitions exist. Otherwise, it returns an error code for each partition.
 func (s *Service) checkExist(a *addition) []kafka.ErrorCode {
 	codes, missing := a.all(kafka.OperationNotAttempted), false
 	for i, tp := range a.partitions {

@@ -75,8 +75,8 @@ func (s *Service) ListTransactionsSize() (bytes int64) {
 	return bytes
 }
 
-// ListTransactions lists the transactional ids that this node coordinates. It returns an error while some of them are
-// still being loaded, and clients retry.
+// ListTransactions lists the transactional ids that this node coordinates. While some ids are still being loaded, it
+// returns an error, which makes clients retry.
 func (s *Service) ListTransactions(req *kmsg.ListTransactionsRequest, reply func(*kmsg.ListTransactionsResponse)) {
 	resp := kmsg.NewPtrListTransactionsResponse()
 	resp.Version = req.Version

@@ -146,8 +146,9 @@ func TestTransactionsTimeOutAfterStalledLog(t *testing.T) {
 	expect(t, "state", c.describe("a"), "CompleteAbort 1000/1 []")
 }
 
-// A partition leader verifies many transactions in one request. If the log for one of them cannot commit, the response
-// must still arrive in time. Otherwise, the leader would lose the results for all of them.
+// A partition leader verifies many transactions in one request. If the coordinator cannot commit the log record for one
+// of these transactions, the response must still arrive before the request times out. Otherwise, the leader would lose
+// the results for all of the transactions.
 func TestStalledLogDoesNotDelayVerification(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.initProducer("a", kafka.NoProducer)
@@ -234,7 +235,7 @@ func TestNewCoordinatorCompletesTransactions(t *testing.T) {
 	c.unreachable[1] = false
 	before := c.requests
 	c.world.Run(time.Minute)
-	if c.requests > before+1 { // one may have been in flight
+	if c.requests > before+1 { // one request may have been in flight
 		t.Errorf("the old coordinator sent %d more requests", c.requests-before)
 	}
 	expect(t, "a node that is not the coordinator", c.initProducer("a", kafka.NoProducer), "NOT_COORDINATOR")
@@ -268,7 +269,7 @@ func TestTransactionsTimeOut(t *testing.T) {
 	c.initProducer("idle", kafka.NoProducer)
 	c.add("a", first, 0)
 	c.world.Run(50 * time.Second)
-	c.add("a", first, 1) // the timeout counts from the first partition
+	c.add("a", first, 1) // the timeout starts when the first partition is added
 	expect(t, "state", c.describe("a"), "Ongoing 1000/0 [t-0 t-1]")
 	c.world.Run(21 * time.Second)
 	expect(t, "state", c.describe("a"), "CompleteAbort 1000/1 []")

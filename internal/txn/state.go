@@ -31,5 +31,5 @@ func prepare(commit bool) state {
 	return prepareAbort
 }
 
-// complete returns the state that follows a prepared one.
+// complete returns completeCommit for prepareCommit, and completeAbort for prepareAbort.
 func (s state) complete() state { return s + completeCommit - prepareCommit }

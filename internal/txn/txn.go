@@ -1,12 +1,12 @@
 // Package txn is Kafka's transaction coordinator (KIP-98, KIP-890). It gives transactional producers their ids and
-// epochs, stores which partitions belong to a transaction, decides the outcome of the transaction, and writes it to all
-// of these partitions.
+// epochs, stores which partitions belong to a transaction, decides the outcome of the transaction, and writes that
+// outcome to all of these partitions.
 //
 // The state is stored in __transaction_state, in Kafka's own format. A response waits until the records that it is
 // based on are committed. Once the outcome of a transaction is committed, every partition gets a commit or abort
 // marker, even after failures: the coordinator retries, and a new coordinator picks up where the old one left off.
 //
-// Package api calls a Service, which has one method per API. Package node tells it which partitions of
+// Package api calls a Service, which has one method per API. Package node tells the Service which partitions of
 // __transaction_state this node leads. The leaders of data partitions use a Verifier to add their partitions to
 // transactions. The coordinator does not check permissions. Callers must not change a request until it is answered.
 //
@@ -60,8 +60,8 @@ func DefaultConfig() Config {
 	}
 }
 
-// commitTimeout is how long a request waits for the log to commit before it fails. Clients retry such requests. The
-// timeout is shorter than the time that another node waits for a response.
+// commitTimeout is how long a request waits for the log to commit before it fails. Clients retry such requests. If the
+// request comes from another node, this timeout expires before that node gives up waiting for the response.
 const commitTimeout = 3 * time.Second
 
 // Cluster gives the coordinator and the Verifier access to metadata and to other nodes. Its methods may be called from

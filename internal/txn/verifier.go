@@ -11,12 +11,12 @@ import (
 	"github.com/gregorhq/gregor/internal/loop"
 )
 
-// Verifier is the client that partition leaders use to call the coordinator. Before a leader appends the first records
-// of a transaction, it makes sure that its partition belongs to this transaction (KIP-890). Otherwise the partition
-// might not get a marker when the transaction ends, and consumers would wait forever.
+// Verifier is the client that partition leaders use to call the transaction coordinator. Before a leader appends the
+// first records of a transaction, it makes sure that its partition belongs to this transaction (KIP-890). Otherwise the
+// partition might not get a marker when the transaction ends, and consumers would wait forever.
 //
-// It sends one request at a time to each coordinator. Calls that arrive while a request is in flight go into the next
-// one.
+// A Verifier sends one request at a time to each coordinator. Calls to Verify that arrive while a request is in flight
+// are batched into the next request.
 type Verifier struct {
 	cluster Cluster
 	backoff Backoff
@@ -30,8 +30,8 @@ type Verifier struct {
 // NewVerifier returns a Verifier. It uses coordinator, which is the Service of this node, only for its settings and to
 // find the node that coordinates a transaction.
 //
-// enabled reports whether transaction.partition.verification.enable is set. If it is not, partitions are still added to
-// transactions, but not verified.
+// enabled reports whether transaction.partition.verification.enable is set. If it is not, Verify still adds partitions
+// to transactions, but calls that would only verify a partition succeed without asking the coordinator.
 func NewVerifier(rt loop.Runtime, cluster Cluster, coordinator *Service, enabled func() bool) *Verifier {
 	find := func(id string) kafka.NodeID {
 		return cluster.Leader(kafka.TopicPartition{Topic: kafka.TransactionStateTopic, Partition: coordinator.PartitionFor(id)})
@@ -43,8 +43,8 @@ func NewVerifier(rt loop.Runtime, cluster Cluster, coordinator *Service, enabled
 // the partition. It calls done exactly once, asynchronously and from any goroutine. The error codes are suitable for a
 // Produce response:
 //
-//   - NOT_ENOUGH_REPLICAS if the coordinator is not available. All clients retry it.
-//   - CONCURRENT_TRANSACTIONS if the previous transaction is still not complete after some time.
+//   - NOT_ENOUGH_REPLICAS if the coordinator is not available. All clients retry on this error.
+//   - CONCURRENT_TRANSACTIONS if the previous transaction is still not complete after several retries.
 //   - INVALID_PRODUCER_EPOCH if the producer is fenced.
 //   - TRANSACTION_ABORTABLE if the partition is not in the transaction. Clients that predate this error (those
 //     before Produce v11 and TxnOffsetCommit v4) need INVALID_TXN_STATE instead.
@@ -119,8 +119,8 @@ func (v *Verifier) next(node kafka.NodeID, q *verifierQueue) {
 const maxVerified = 1000
 
 // take removes the calls for the next request from the queue, and returns them sorted by transactional id and
-// partition. A request can contain a transactional id only once, so if calls with the same id have different producers,
-// or if only some of them add the partition, the later ones wait for another request.
+// partition. A request can contain a transactional id only once, with one producer and one value of add. A call that
+// differs in either from an earlier call with the same id therefore waits for another request.
 func (q *verifierQueue) take() (sent []*verification) {
 	transactions := map[string]verifiedTransaction{}
 	q.waiting = slices.DeleteFunc(q.waiting, func(one *verification) bool {
@@ -183,7 +183,8 @@ func verifyResults(response kmsg.Response) map[verifiedPartition]kafka.ErrorCode
 	return codes
 }
 
-// answered answers a call, or queues it again if the producer's previous transaction is not complete.
+// answered completes a call to Verify with the coordinator's result. It queues the call again instead if the producer's
+// previous transaction is not complete.
 func (v *Verifier) answered(one *verification, results map[verifiedPartition]kafka.ErrorCode) {
 	code, ok := results[verifiedPartition{one.id, one.partition}]
 	if !ok {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pwritev wraps the pwritev system call. Unlike unix.Pwritev, it takes the iovec array from the caller, which can reuse
-// it.
+// pwritev wraps the pwritev system call. Unlike unix.Pwritev, it takes the iovec array as an argument, so that the
+// caller can reuse the array.
 func pwritev(fd int, iovecs []unix.Iovec, offset int64) (int, error) {
 	// The kernel takes the offset as two longs. On 64-bit systems, the low word holds the entire offset.
 	low, high := uintptr(offset), uintptr(0)

@@ -39,7 +39,7 @@ type FetchResult struct {
 	PreferredReplica kafka.NodeID // -1 if the client should use this replica (KIP-392)
 	Records          Range
 	// DivergingEpoch and DivergingEnd tell a follower where its log diverges from the leader's (KIP-595). Both are -1
-	// if it does not.
+	// if the logs do not diverge.
 	DivergingEpoch int32
 	DivergingEnd   int64
 	// Leader and LeaderEpoch identify the current leader if it is another node (KIP-951). Otherwise, both are -1.
@@ -59,8 +59,9 @@ func NewFetchResult(partition int32) FetchResult {
 		DivergingEpoch: -1, DivergingEnd: -1, Leader: -1, LeaderEpoch: -1}
 }
 
-// FetchResponse encodes a Fetch response. Callers append its parts in order: Begin, then BeginTopic, the partitions and
-// EndTopic for each topic, then End. Records are not copied: they are spliced in from files when the frame is sent.
+// FetchResponse encodes a Fetch response. Callers append its parts in order. They call Begin first and End last. In
+// between, for each topic, they call BeginTopic, then Partition for each partition, then EndTopic. Records are not
+// copied: they are spliced in from files when the frame is sent.
 type FetchResponse struct {
 	Version int16
 	Splices []Splice

@@ -9,7 +9,7 @@ import (
 )
 
 // RaftRequest carries messages between two members of the metadata quorum. It includes the sender's address, because
-// the receiver's metadata may not contain it yet.
+// the receiver's metadata may not contain that address yet.
 type RaftRequest struct {
 	peerMessage
 	Cluster  string

@@ -10,7 +10,7 @@ import (
 // Produce is a Produce request (versions 3 to 13) that is decoded in place. ParseProduce validates the whole request up
 // front, so a malformed request has no effect, and NextTopic and NextPartition cannot fail.
 type Produce struct {
-	TransactionalID []byte // nil if it is null
+	TransactionalID []byte // nil if the request has no transactional id
 	Acks            int16
 	TimeoutMs       int32
 	Topics          int // number of topics
@@ -93,8 +93,8 @@ func (p *Produce) NextTopic() (topic ProduceTopic, ok bool) {
 	return topic, !p.r.failed
 }
 
-// NextPartition returns the next partition of the current topic. Its records alias the
-// frame, and are nil if they are null.
+// NextPartition returns the next partition of the current topic. The returned records alias the frame, and are nil if
+// the request's records field is null.
 func (p *Produce) NextPartition() (partition int32, records []byte, ok bool) {
 	if !p.inTopic || p.r.failed {
 		return 0, nil, false
@@ -117,7 +117,7 @@ func (p *Produce) NextPartition() (partition int32, records []byte, ok bool) {
 	return partition, records, !p.r.failed
 }
 
-// RecordError describes an error in one record of a batch, by its index (KIP-467).
+// RecordError describes an error in one record, which it identifies by its index in the batch (KIP-467).
 type RecordError struct {
 	Index   int32
 	Message string

@@ -36,8 +36,8 @@ type stringSerde struct{}
 
 func (stringSerde) Encode(dst []byte, v string) ([]byte, error) { return append(dst, v...), nil }
 
-// Decode returns an error for invalid UTF-8. Java silently replaces the invalid bytes, so Go and Java programs would
-// otherwise get different strings from the same record.
+// Decode returns an error for invalid UTF-8. Java silently replaces the invalid bytes. If Decode kept them, Go and Java
+// programs would get different strings from the same record.
 func (stringSerde) Decode(b []byte) (string, error) {
 	if !utf8.Valid(b) {
 		return "", fmt.Errorf("serde: string of %d bytes is not valid UTF-8", len(b))
@@ -88,8 +88,8 @@ func (f fixed[T]) Decode(b []byte) (v T, err error) {
 	return v, nil
 }
 
-// Nullable returns a serde for pointers that maps nil to null. With it, the functions you pass to operators also
-// receive null values.
+// Nullable returns a serde for pointers that maps nil to null. With this serde, the functions you pass to operators
+// also receive null values.
 func Nullable[T any](s Serde[T]) Serde[*T] { return nullable[T]{s} }
 
 type nullable[T any] struct{ of Serde[T] }

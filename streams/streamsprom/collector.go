@@ -19,7 +19,7 @@ type MetricsSource interface{ Metrics() streams.Metrics }
 type collector struct{ source MetricsSource }
 
 // NewCollector returns a collector for an app's metrics. To register several instances of one application in the same
-// registry, give each a label with [prometheus.WrapRegistererWith].
+// registry, give each instance a distinct label with [prometheus.WrapRegistererWith].
 func NewCollector(app MetricsSource) prometheus.Collector { return collector{app} }
 
 var (

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// This file contains the attacks on transactions and on consumer groups of KIP-848.
+// This file contains the attacks on transactions and on consumer groups that use the KIP-848 protocol.
 
 const (
 	// wideTopic is the topic that these attacks use. It has widePartitions partitions.
@@ -60,8 +60,8 @@ func (x *transaction) addAllPartitions(c net.Conn) error {
 	return err
 }
 
-// prepareTransactions creates wideTopic and waits until the node can start transactions. If it cannot, the attack fails
-// instead of passing without any effect.
+// prepareTransactions creates wideTopic and waits until the node can start transactions. If the node never can, it
+// returns an error, so that an attack that had no effect does not count as passed.
 func prepareTransactions(ctx context.Context, t *target) error {
 	if err := t.createTopic(ctx, wideTopic, widePartitions); err != nil {
 		return err

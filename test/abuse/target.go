@@ -55,7 +55,8 @@ func (t *target) each(ctx context.Context, n int, f func(c net.Conn) error) erro
 	return nil
 }
 
-// once is like each, but calls f only once for each of the n connections, and keeps them open until ctx is done.
+// once is like each, but calls f only once for each of the n connections, and keeps the connections open until ctx is
+// done.
 func (t *target) once(ctx context.Context, n int, f func(c net.Conn) error) error {
 	return t.each(ctx, n, func(c net.Conn) error {
 		err := f(c)

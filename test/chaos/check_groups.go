@@ -7,7 +7,7 @@ import (
 )
 
 // delayedCommit is the latency at or above which a commit may have been retried. The client may have sent the original
-// request on a connection that it later abandoned, and the request may arrive after newer commits. Kafka's protocol
+// request on a connection that it later abandoned, and that request may arrive after newer commits. Kafka's protocol
 // does not prevent that, so it is not a violation.
 const delayedCommit = time.Second
 
@@ -132,7 +132,7 @@ func (c *checker) checkBackwards(gp groupPartition, commits []*commit, assignmen
 	}
 }
 
-// checkFinalOffset checks that the group still has the highest acknowledged offset at the end.
+// checkFinalOffset checks that the group still has the highest acknowledged offset at the end of the run.
 func (c *checker) checkFinalOffset(gp groupPartition, commits []*commit) {
 	var acknowledged int64
 	for _, one := range commits {

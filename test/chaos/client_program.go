@@ -118,7 +118,7 @@ type clientProgram struct {
 	onRead  func() // called for each record that the program has read
 	input   io.WriteCloser
 	command *exec.Cmd
-	flushed chan struct{} // closed when all records have been answered or the program has exited
+	flushed chan struct{} // closed when every record has a response or the program has exited
 	exited  chan struct{} // closed when all output has been added to the history
 
 	consumers map[string]*consumer
@@ -142,7 +142,7 @@ func newClientProgram(name string, h *history, errors *errorCounts, onRead func(
 	}
 }
 
-// startProgram starts a client program. The program's standard error goes to the file at the path log.
+// startProgram starts a client program. log is the path of the file that receives the program's standard error.
 func (w *workload) startProgram(env environment, name string, command []string, producer int32, perSecond float64, seed uint64, log string) error {
 	p := newClientProgram(name, w.history, &w.errors, func() { w.reads.Add(1) })
 	args := append(slices.Clone(command[1:]),

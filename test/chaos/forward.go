@@ -12,8 +12,8 @@ import (
 
 const (
 	packetSize = 1500
-	// maxDelayed limits how many packets can be delayed at once. Beyond that, the forwarder drops them, like a switch
-	// whose queue is full.
+	// maxDelayed limits how many packets can be delayed at once. Beyond that, the forwarder drops new packets, like a
+	// switch whose queue is full.
 	maxDelayed = 20_000
 )
 
@@ -55,7 +55,7 @@ func (f *forwarder) heal() {
 	}
 }
 
-// clients returns the clients' endpoint, which is the last one.
+// clients returns the index of the endpoint that the clients use, which is the last endpoint.
 func (f *forwarder) clients() int { return len(f.devices) - 1 }
 
 func (f *forwarder) String() string {

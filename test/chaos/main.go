@@ -185,8 +185,8 @@ func openDisks(kind, dir string, nodes int) (disks, error) {
 	return d, nil
 }
 
-// runWorkload runs the clients while the injector injects faults, and waits until they have read everything. It
-// returns the time at which the producers stopped.
+// runWorkload runs the clients while the injector injects faults, and then waits until the consumers have read
+// everything. It returns the time at which the producers stopped.
 func runWorkload(ctx context.Context, o options, w *workload, i *injector, commands map[string][]string) (until time.Duration, err error) {
 	producing, stopProducing := context.WithCancel(ctx)
 	defer stopProducing()

@@ -42,8 +42,8 @@ func findPauses(h *history, until time.Duration) []pause {
 	return all
 }
 
-// cause returns the index of the fault that caused a pause, or -1. That is the last fault that started before the pause
-// or at most 500 ms into it, and that ended at most 5 s before it.
+// cause returns the index of the fault that caused a pause, or -1. It picks the latest fault that started no later than
+// 500 ms after the start of the pause, and that ended no earlier than 5 s before the start of the pause.
 func cause(faults []fault, p pause) int {
 	found := -1
 	for i, f := range faults {

@@ -18,8 +18,8 @@ import (
 // by name, because Kafka does not define their order.
 type fields map[string]string
 
-// add adds a value to a path. If the path already has a different value, it keeps both. If the values are equal, it
-// keeps one, because a response may answer a duplicate in the request once or twice.
+// add adds a value to a path. If the path already has a different value, add keeps both. If the values are equal, add
+// keeps only one: when a request lists the same item twice, a broker may answer that item either once or twice.
 func (f fields) add(path, value string) {
 	const and = " and "
 	if old, ok := f[path]; ok {
@@ -60,7 +60,7 @@ func (s *state) flatten(out fields, path, name string, v reflect.Value) {
 		for i := range v.Len() {
 			id := s.identity(v.Index(i))
 			if slices.ContainsFunc(strings.Fields(id), foreignName.MatchString) {
-				continue // the element belongs to another sequence
+				continue // the element belongs to another request sequence
 			}
 			if name == "Configs" && strings.Contains(path, "[BROKER") && !slices.Contains(brokerConfigs, id) {
 				continue // the test compares only the broker configs that its requests use

@@ -347,8 +347,8 @@ func usesGroup(r kmsg.Request) bool {
 
 // awayFromTimeouts returns how long to delay a request, given the time elapsed since the last JoinGroup response. A
 // member that does not send the next request within the rebalance timeout is removed, and the other members then have
-// just as long to rejoin. If a request arrived at about that moment, one system might have removed the member while the
-// other had not.
+// another rebalance timeout in which to rejoin. If a request arrived just as one of these timeouts expired, one system
+// might have removed the member while the other had not.
 func awayFromTimeouts(elapsed time.Duration) time.Duration {
 	if elapsed < rebalanceTimeout/3 {
 		return 0
@@ -392,8 +392,8 @@ func awaitCreation(in *system, request *kmsg.MetadataRequest, response *kmsg.Met
 	}
 }
 
-// awaitCommit waits until the records of a Produce request are below the high watermark. With acks=1, Gregor responds
-// before that, because it commits only records that are on disk.
+// awaitCommit waits until the records of a Produce request are below the high watermark. With acks=1, Gregor's response
+// can arrive earlier, because Gregor advances the high watermark only once the records are on disk.
 func (s *state) awaitCommit(in *system, request *kmsg.ProduceRequest, response *kmsg.ProduceResponse) {
 	bases := map[string]int64{} // the base offsets of the batches, by topic and partition
 	for _, t := range response.Topics {
@@ -424,7 +424,7 @@ func (s *state) awaitCommit(in *system, request *kmsg.ProduceRequest, response *
 }
 
 // settled learns the ids of the sequence's topics. It reports whether the broker leads the partitions of the topics
-// that exist, and no longer serves deleted ones.
+// that exist, and no longer serves deleted topics.
 func (s *state) settled(from *system) bool {
 	request, offsets := kmsg.NewPtrMetadataRequest(), kmsg.NewPtrListOffsetsRequest()
 	request.Version, offsets.Version = 12, 7

@@ -57,7 +57,8 @@ func startKafka(jars, dir string) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	// With eligible leader replicas, Kafka stores min.insync.replicas cluster-wide and rejects it as a broker config.
+	// Turn off eligible leader replicas. With that feature, Kafka stores min.insync.replicas cluster-wide and rejects
+	// it as a broker config.
 	format.Args = append(format.Args, "--feature", "eligible.leader.replicas.version=0")
 	if out, err := format.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("format Kafka's data directory: %w: %s", err, out)
@@ -166,7 +167,8 @@ func (s *system) call(request kmsg.Request) (response kmsg.Response, err error) 
 }
 
 // committedMetadata returns the last offset of the metadata log that the controller has committed, and appliedMetadata
-// the last one that the broker has applied. Both are 0 for Gregor, which applies a change before it responds.
+// returns the last offset that the broker has applied. Both are 0 for Gregor, which applies a change before it
+// responds.
 func (s *system) committedMetadata() int64 {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}

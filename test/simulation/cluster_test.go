@@ -64,7 +64,7 @@ func TestNodeStoppedWhileJoiningCanJoinLater(t *testing.T) {
 }
 
 // TestMetadataDoesNotNameDeadLeader kills the leader of a partition and immediately asks the other nodes for the
-// leader, before the controller has fenced the dead one. If they still returned the dead node, a client would spend
+// leader, before the controller has fenced the dead node. If they still returned the dead node, a client would spend
 // seconds trying to connect to it.
 func TestMetadataDoesNotNameDeadLeader(t *testing.T) {
 	for seed := range uint64(5) {

@@ -76,8 +76,8 @@ func (c *consumer) idle() bool {
 	return true
 }
 
-// seekToStart moves a position to the log start, unless it is already past it. It calls the then callback when it is
-// done.
+// seekToStart moves a position forward to the log start, unless the position is already beyond the log start. When it
+// has finished, it calls then().
 func (c *consumer) seekToStart(p *position, then func()) {
 	if p.fetcher != nil {
 		p.fetcher.endSession()
@@ -97,8 +97,8 @@ func (c *consumer) seekToStart(p *position, then func()) {
 	})
 }
 
-// observeLogStart checks a log start offset. It must not decrease while the same process leads the partition. After a
-// crash, it may be lower until retention runs again.
+// observeLogStart checks a log start offset. The offset must not decrease while the same process leads the partition.
+// After a crash, the offset may be lower until retention runs again.
 func (c *consumer) observeLogStart(p *position, start, deletedTo int64) {
 	from := c.from.process
 	if !c.sim.isLeader(from, p.TopicPartition) {
@@ -139,7 +139,7 @@ func (c *client) listOffset(tp kafka.TopicPartition, timestamp int64, done func(
 	})
 }
 
-// fetchAll sends a fetch request to each leader that has none in flight.
+// fetchAll sends a fetch request to each leader, unless a request to that leader is already in flight.
 func (c *consumer) fetchAll() {
 	for _, p := range c.positions {
 		if p.next >= 0 && !p.seeking && (p.fetcher == nil || !p.fetcher.inFlight) {
@@ -280,9 +280,9 @@ func (c *consumer) position(topic *kmsg.FetchResponseTopic, number int32) *posit
 	return nil
 }
 
-// offsetOutOfRange handles OFFSET_OUT_OF_RANGE. Only a leader whose log starts after the offset may return it, because
-// a consumer that gets this error starts over or gives up. In particular, a former leader that is cut off must not
-// return it for the records that it lacks.
+// offsetOutOfRange handles OFFSET_OUT_OF_RANGE. Only a leader whose log starts after the offset may return this error,
+// because it makes a consumer start over or give up. In particular, a former leader that is cut off from the cluster
+// must not return the error for offsets beyond the end of its own log.
 func (c *consumer) offsetOutOfRange(p *position, offset int64) {
 	from := c.from.process
 	c.sim.expect(c.sim.model.partition(p.TopicPartition).policy == deleteOldest,

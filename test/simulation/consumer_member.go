@@ -32,7 +32,7 @@ type consumerMember struct {
 
 // claim is a member's belief that it owns a partition.
 type claim struct {
-	epoch      int32 // in which the member got the partition
+	epoch      int32 // the member epoch in which the member got the partition
 	superseded bool  // another member got the partition in a later epoch
 	released   bool  // the member has given the partition up
 }
@@ -121,7 +121,8 @@ func (m *consumerMember) newHeartbeat(epoch int32) *kmsg.ConsumerGroupHeartbeatR
 	return request
 }
 
-// heartbeat sends a heartbeat with all fields, to which the coordinator always responds with the assignment.
+// heartbeat sends a full heartbeat, in which all fields are set. The coordinator's response to a full heartbeat always
+// includes the assignment.
 func (m *consumerMember) heartbeat() {
 	if m.sim.healing || m.sim.rand.IntN(3) == 0 {
 		m.release()
@@ -157,7 +158,7 @@ func (m *consumerMember) heartbeat() {
 	})
 }
 
-// accept takes over the epoch and the partitions in a response, and reads the committed offsets of new partitions.
+// accept adopts the epoch and the partitions in a response, and reads the committed offsets of new partitions.
 func (m *consumerMember) accept(response *kmsg.ConsumerGroupHeartbeatResponse) {
 	m.sim.expect(response.MemberEpoch >= m.epoch,
 		"group %s: the epoch of %s went back from %d to %d", m.group, m.name, m.epoch, response.MemberEpoch)

@@ -95,7 +95,7 @@ func (i *injector) kill()     { i.randomHost().kill("now") }
 func (i *injector) powerCut() { i.randomHost().powerCut("now") }
 func (i *injector) restart()  { i.randomHost().restart() }
 
-// powerCutSoon cuts a host's power just before one of its next few disk changes.
+// powerCutSoon cuts a host's power just before one of the next few operations that modify its disk.
 func (i *injector) powerCutSoon() { i.randomHost().faults.powerCutAt = 1 + i.sim.rand.IntN(40) }
 
 // powerCutInRecovery cuts a host's power, and cuts it again while the node recovers.
@@ -113,7 +113,7 @@ func (i *injector) powerCutAll() {
 }
 
 // killDuringSync kills a process while it waits for a slow disk. Later it cuts the power while the next process is
-// running. That process may have relied on data that the first one wrote but did not sync.
+// running. This second process may have relied on data that the first process wrote but did not sync.
 func (i *injector) killDuringSync() {
 	s, h := i.sim, i.randomHost()
 	h.slowdown = 200

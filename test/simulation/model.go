@@ -12,8 +12,8 @@ import (
 // model records what the nodes have acknowledged and returned. Its methods fail the run when a response contradicts
 // that history.
 //
-// The value of each record contains its producer, its partition and a number. So the model detects records that are
-// lost, duplicated, reordered, changed, or in the wrong partition.
+// The value of each record contains its producer, its partition and a sequence number. This lets the model detect
+// records that are lost, duplicated, reordered, changed, or in the wrong partition.
 type model struct {
 	sim            *simulation
 	topics         map[string]*topic // the permanent topics that exist
@@ -172,7 +172,8 @@ func (m *model) read(p *partition, offset int64, v string) {
 	}
 }
 
-// observeLogStart records a log start offset. deletedTo is the partition's deletedTo when the client sent its request.
+// observeLogStart records a log start offset. The deletedTo argument is the value that p.deletedTo had when the client
+// sent its request.
 func (m *model) observeLogStart(p *partition, start, deletedTo int64) {
 	if p.policy == deleteOldest {
 		if start < deletedTo {

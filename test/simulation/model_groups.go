@@ -7,14 +7,14 @@ type groupModel struct {
 	generation int32                      // the highest generation that a SyncGroup response has confirmed
 	owners     map[string]string          // the member that owns a partition, by "generation/partition"
 	offsets    map[int32]*committedOffset // by partition
-	claims     map[int32]*claim           // the latest one for each partition, in the consumer protocol
+	claims     map[int32]*claim           // the latest claim on each partition, in the consumer protocol
 	// transactional is set if offsets are committed in transactions. Such offsets become stable only when the
 	// transaction ends.
 	transactional bool
 }
 
-// committedOffset is the range in which a partition's committed offset must lie. Each commit is higher than the
-// previous one.
+// committedOffset is the range in which a partition's committed offset must lie. Each commit has a higher offset than
+// the previous commit.
 type committedOffset struct {
 	acked int64
 	sent  int64
@@ -49,8 +49,8 @@ func (m *model) assign(group string, generation int32, member string, partition 
 	g.owners[key] = member
 }
 
-// claim records that a member of the consumer protocol got a partition in an epoch. Responses can arrive late, so the new
-// claim may already be superseded.
+// claim records that a member that uses the consumer protocol got a partition in an epoch. Responses can arrive late,
+// so the new claim may already be superseded.
 func (g *groupModel) claim(partition, epoch int32) *claim {
 	c, latest := &claim{epoch: epoch}, g.claims[partition]
 	if latest != nil && latest.epoch > epoch {

@@ -22,7 +22,7 @@ type Mutant struct {
 	Name string
 	Doc  string
 	// First is a seed that found the bug when the mutant was written. Later changes to the simulation can change what
-	// this seed does. So the test tries up to Seeds seeds, beginning with First, until one finds the bug.
+	// this seed does. The test therefore tries up to Seeds seeds, beginning with First, until one finds the bug.
 	First, Seeds uint64
 	Nodes        int
 	// Disk changes what the disks of all hosts do.
@@ -256,7 +256,7 @@ func commitAlways(request kmsg.Request) {
 	}
 }
 
-// removeOwnedPartitions makes members of the consumer protocol report that they own no partitions.
+// removeOwnedPartitions makes members that use the consumer protocol report that they own no partitions.
 func removeOwnedPartitions(frame []byte) []byte {
 	h, err := wire.ParseHeader(frame[4:])
 	if err != nil || h.Key != kmsg.ConsumerGroupHeartbeat.Int16() {

@@ -102,8 +102,8 @@ func (o *operator) electLeader(tp kafka.TopicPartition) {
 	})
 }
 
-// removeVoter removes a node from the metadata quorum. The controller promotes another node in its place. If that is
-// not possible, it may remove a second voter, to keep the number of voters odd.
+// removeVoter removes a node from the metadata quorum. The controller promotes another node in its place. If no node
+// can be promoted, the controller may remove a second voter, to keep the number of voters odd.
 func (o *operator) removeVoter(node int32) {
 	request := kmsg.NewPtrRemoveRaftVoterRequest()
 	request.VoterID = node

@@ -48,7 +48,7 @@ func TestSameSeedProducesSameRun(t *testing.T) {
 }
 
 // TestPlantedBugsAreFound covers only the bugs that a single node can have, unless GREGOR_TEST_ROUNDS is set. "make
-// simulate-mutants" looks for all of them, which takes a minute.
+// simulate-mutants" looks for all planted bugs, which takes a minute.
 func TestPlantedBugsAreFound(t *testing.T) {
 	for i := range Mutants {
 		m := &Mutants[i]

@@ -32,7 +32,7 @@ func (a *topicAdmin) idle() bool { return !a.busy }
 
 func (a *topicAdmin) start() { a.schedule(a.create) }
 
-// schedule runs the next step after a pause. After the last fault, it starts no more steps.
+// schedule runs the next step after a pause. Once the simulation has stopped injecting faults, it starts no more steps.
 func (a *topicAdmin) schedule(step func()) {
 	if a.busy = false; a.sim.healing {
 		return

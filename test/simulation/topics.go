@@ -62,8 +62,8 @@ func (s *setup) findCoordinator() {
 
 // createTopic creates a topic, and retries until it exists.
 func (c *client) createTopic(name string, partitions int, configs map[string]string, done func(id kafka.TopicID)) {
-	// A node that forwards the request to the controller may send it twice, as in Kafka. So even the first response
-	// can be TOPIC_ALREADY_EXISTS.
+	// A node that forwards the request to the controller may send it twice, as in Kafka. Even the first response that
+	// the client receives can therefore be TOPIC_ALREADY_EXISTS.
 	c.tryCreateTopic(name, partitions, configs, c.sim.multiNode(), done)
 }
 

@@ -118,7 +118,8 @@ func (l *load) consume(ctx context.Context, client *kgo.Client) {
 }
 
 // changeTopics creates a topic, changes its configuration and adds partitions. Every second call also deletes the
-// topic. This writes several types of metadata records with each mix of versions.
+// topic. This makes the cluster write several types of metadata records at each stage of the upgrade, while its nodes
+// run different versions.
 func (l *load) changeTopics(ctx context.Context) error {
 	l.changes++
 	name := fmt.Sprint("changed-", l.changes)

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// Mosquitto is an MQTT server. It keeps its data only if Save was called before Kill.
+// Mosquitto is an MQTT server. Its data survives a restart only if Save was called before Kill.
 type Mosquitto struct {
 	server
 	Authority string // the server's TLS certificate file; "" without TLS
@@ -23,8 +23,8 @@ func StartMosquitto(t testing.TB) *Mosquitto {
 	return startMosquitto(t, "allow_anonymous true")
 }
 
-// StartSecureMosquitto starts a server with TLS and the user "gregor", whose password is "secret". This user may only use MQTT topics that
-// begin with "open/".
+// StartSecureMosquitto starts a server with TLS and the user "gregor", whose password is "secret". This user may only
+// use MQTT topics that begin with "open/".
 func StartSecureMosquitto(t testing.TB) *Mosquitto {
 	return startMosquitto(t, "password_file DIR/passwords", "acl_file DIR/acls", "certfile DIR/certificate", "keyfile DIR/key")
 }
@@ -37,7 +37,7 @@ func startMosquitto(t testing.TB, settings ...string) *Mosquitto {
 	m := &Mosquitto{server: newServer(t, "mosquitto")}
 	settings = append([]string{"listener " + strconv.Itoa(m.Port) + " 127.0.0.1", "persistence true", "persistence_location DIR/", "max_queued_messages 0"}, settings...)
 	m.write("configuration", strings.ReplaceAll(strings.Join(settings, "\n"), "DIR", m.dir))
-	if len(settings) > 5 { // only StartSecureMosquitto passes this many
+	if len(settings) > 5 { // only StartSecureMosquitto passes this many settings
 		m.secure()
 	}
 	m.Start()
@@ -117,8 +117,8 @@ func (m *Mosquitto) Publish(topic string, messages ...string) {
 	}
 }
 
-// Retained returns the messages that the server keeps for new subscribers, by MQTT topic. It stops after count messages, or when there are no
-// more.
+// Retained returns the messages that the server keeps for new subscribers, by MQTT topic. It stops after count
+// messages, or when there are no more.
 func (m *Mosquitto) Retained(filter string, count int) map[string]string {
 	out, _ := m.client("mosquitto_sub", "-t", filter, "--retained-only", "-C", strconv.Itoa(count), "-W", "2", "-F", "%t %p").Output()
 	messages := map[string]string{}

@@ -10,8 +10,8 @@ import "errors"
 type cost int
 
 const (
-	// maxCost limits the cost of a schema, of all schemas that a converter caches, and of a value. The limit for a
-	// value is higher if its data is large; see costOf.
+	// maxCost is the limit for each of three costs: that of one schema, that of all schemas that a converter caches,
+	// and that of one value. The limit for a value grows with the size of its encoded data; see costOf.
 	maxCost = 32 << 20
 	// bytesPerByte is how much memory a value may use per byte of encoded data.
 	bytesPerByte = 100
@@ -26,8 +26,8 @@ var (
 	errNesting  = errors.New("the schema is nested too deeply or contains itself, which connectors do not support")
 )
 
-// costOf returns the initial cost for converting a value. It is negative, which gives larger inputs a larger memory
-// budget.
+// costOf returns the initial cost for converting a value. The cost starts below zero, in proportion to the size of
+// data, so a larger input can use more memory before it reaches maxCost.
 func costOf(data []byte) cost { return cost(-bytesPerByte * len(data)) }
 
 func (c *cost) add(n int) error {

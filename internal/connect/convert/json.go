@@ -26,8 +26,8 @@ var (
 	errNoEnvelope = errors.New(`expected an object with the fields "schema" and "payload"; set schemas.enable=false for plain JSON`)
 )
 
-// jsonConverter is Kafka Connect's JsonConverter. Unlike the original, it returns an error if a value's type does not
-// match its schema, or if there is text after the value.
+// jsonConverter is Kafka Connect's JsonConverter. Unlike the Java converter, it returns an error if a value's type does
+// not match its schema, or if there is text after the value.
 type jsonConverter struct {
 	schemas       bool            // each record contains its schema
 	content       *connect.Schema // if not nil, the schema of all records, which then do not contain one
@@ -244,8 +244,9 @@ func (c *jsonConverter) appendArray(b []byte, items *connect.Schema, values []an
 	return append(b, ']'), nil
 }
 
-// appendMap appends an object, or an array of pairs if the keys are not strings. The entries are sorted, so that
-// records with equal keys go to the same partition.
+// appendMap appends an object, or an array of pairs if the keys are not strings. It sorts the entries, so that equal
+// maps are encoded as the same bytes. Otherwise, two records that have the same map as their key could go to different
+// partitions.
 func (c *jsonConverter) appendMap(b []byte, schema *connect.Schema, value any) ([]byte, error) {
 	var entries [][]byte
 	object, isObject := value.(map[string]any)
@@ -382,8 +383,8 @@ func (c *jsonConverter) Decode(data []byte) (*connect.Schema, any, error) {
 	return schema, value, err
 }
 
-// schemaOf parses a schema. It returns the same schema for the same text, so that transformations can cache what they
-// derive from it.
+// schemaOf parses a schema. It returns the same pointer for the same text, so that transformations can cache what they
+// derive from the schema.
 func (c *jsonConverter) schemaOf(text []byte) (*connect.Schema, error) {
 	schema, ok := c.decoded[string(text)]
 	if ok {
@@ -534,7 +535,8 @@ func jsonMismatch(schema *connect.Schema, value any) error {
 	return fmt.Errorf("%s does not match the schema type %s", name, typeNames[schema.Type])
 }
 
-// plainValue replaces each json.Number in a value that has no schema. It changes arrays and maps in place.
+// plainValue replaces each json.Number in a value that has no schema with an int64, a Decimal or a float64. It changes
+// arrays and maps in place.
 func plainValue(value any) any {
 	switch v := value.(type) {
 	case json.Number:

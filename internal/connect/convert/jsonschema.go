@@ -68,7 +68,8 @@ var connectTypes = map[connect.Type]string{
 	connect.TypeFloat64: "float64", connect.TypeBytes: "bytes", connect.TypeMap: "map",
 }
 
-// describe returns a JSON Schema. The index is the position of a field in its struct, or -1.
+// describe returns the JSON Schema for s. If s is the schema of a field, index is the field's position in its struct.
+// Otherwise, index is -1.
 func (f jsonSchemas) describe(s *connect.Schema, index int) (members, error) {
 	if s == nil {
 		return nil, errors.New("part of the value has no schema")
@@ -208,7 +209,8 @@ func (p *jsonSchemaPart) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// schema returns nil if the part is missing, and a schema without a type if it is not a schema.
+// schema parses the part as a schema. It returns nil if the part is missing. If the part is some other kind of value,
+// it returns an empty schema, which has no type.
 func (p *jsonSchemaPart) schema() *jsonSchemaNode {
 	if p != nil && p.node == nil {
 		p.node = new(jsonSchemaNode)

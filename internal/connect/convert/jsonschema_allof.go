@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// merge returns a JSON Schema that describes the structure of the values that match n and all parts of its allOf. If n or
-// any part has properties, it is a new schema with the properties of all of them. Otherwise, it is a single part or n itself (see
-// typedPart), because the other parts only restrict the values.
+// merge returns a JSON Schema that describes the structure of the values that match n and all parts of its allOf. If n
+// or any part has properties, the result is a new schema that combines all of these properties. Otherwise, the result
+// is a single part or n itself (see typedPart), because the other parts only restrict the values.
 func (c *jsonSchemaCoder) merge(n *jsonSchemaNode, depth int) (*jsonSchemaNode, error) {
 	objects, err := c.objectsIn(n, depth)
 	if err != nil {
@@ -17,7 +17,7 @@ func (c *jsonSchemaCoder) merge(n *jsonSchemaNode, depth int) (*jsonSchemaNode, 
 		return n.typedPart(), nil
 	}
 	merged := *n
-	if len(objects) == 1 { // such as a reference with a description of its own
+	if len(objects) == 1 { // for example, n only adds a description to a reference
 		merged = *objects[0]
 	}
 	if merged.Type == nil {
@@ -71,8 +71,8 @@ func (c *jsonSchemaCoder) objectsIn(n *jsonSchemaNode, depth int) (objects []*js
 	return objects, nil
 }
 
-// typedPart returns the first part of allOf that has a type or a reference. If there is none, and n has neither a type nor an enum, it
-// returns the first part with oneOf, anyOf or allOf. Otherwise, it returns n.
+// typedPart returns the first part of allOf that has a type or a reference. If there is no such part, and n has neither
+// a type nor an enum, it returns the first part with oneOf, anyOf or allOf. Otherwise, it returns n.
 func (n *jsonSchemaNode) typedPart() *jsonSchemaNode {
 	for _, part := range n.AllOf {
 		if part != nil && (part.Type != nil || part.Ref != "") {

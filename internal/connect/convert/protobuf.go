@@ -36,7 +36,7 @@ const (
 
 // protobuf implements format. Each struct becomes a message with the fields in the same order.
 type protobuf struct {
-	enhanced bool // structs have the full names of their messages
+	enhanced bool // each struct is named after its message's fully qualified name
 	optional bool // null is preserved: nullable fields are optional in the message
 	scrub    bool // invalid names are sanitized
 }
@@ -269,10 +269,10 @@ type protobufCoder struct {
 	protobuf
 	file    protoreflect.FileDescriptor
 	main    protoreflect.MessageDescriptor // the message for the values that the converter writes
-	connect *connect.Schema                // the schema of the last value that was read, or of main before that
+	connect *connect.Schema                // the schema of the last value read; initially that of main
 	schemas map[protoreflect.FullName]*connect.Schema
 	spent   cost  // the cost of the schema that is being created
-	kept    *cost // the cost of all schemas
+	kept    *cost // the cost of all schemas that the converter caches
 }
 
 func (c *protobufCoder) record() string          { return string(c.main.FullName()) }
@@ -292,7 +292,7 @@ func (c *protobufCoder) schemaOfMain(m protoreflect.MessageDescriptor) (*connect
 	return s, err
 }
 
-// schemaOf returns the schema for a message. The enclosing messages are in outer.
+// schemaOf returns the schema for a message. outer lists the names of the enclosing messages.
 func (c *protobufCoder) schemaOf(m protoreflect.MessageDescriptor, outer []protoreflect.FullName) (*connect.Schema, error) {
 	if slices.Contains(outer, m.FullName()) {
 		return nil, fmt.Errorf("the message %s contains itself, which connectors do not support", m.FullName())
@@ -332,7 +332,8 @@ func (c *protobufCoder) schemaOf(m protoreflect.MessageDescriptor, outer []proto
 	return s, nil
 }
 
-// realOneof returns the union that a field belongs to, or nil.
+// realOneof returns the oneof that a field belongs to, or nil. It ignores the synthetic oneofs that Protobuf creates
+// for optional fields.
 func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 	if union := f.ContainingOneof(); union != nil && !union.IsSynthetic() {
 		return union
@@ -445,7 +446,8 @@ func metaOf(f protoreflect.FieldDescriptor) (params map[string]string, size int)
 	return params, len(options)
 }
 
-// eachBytes calls visit with the content of each field that has the given number, and contains bytes, a string or a message.
+// eachBytes calls visit with the content of each field that has the given number and is length-delimited (bytes, a
+// string or a message).
 func eachBytes(message []byte, number protowire.Number, visit func([]byte)) {
 	for len(message) > 0 {
 		n, t, size := protowire.ConsumeTag(message)
@@ -473,7 +475,7 @@ func (c *protobufCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, 
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, v.Interface())
 }
 
-// toMessage converts a struct, or a map without a schema.
+// toMessage converts a value to a message of type m. The value is either a struct or a map that has no schema.
 func (c *protobufCoder) toMessage(m protoreflect.MessageDescriptor, value any) (protoreflect.Message, error) {
 	message := dynamicpb.NewMessage(m)
 	set := func(name string, s *connect.Schema, value any) error {
@@ -561,7 +563,7 @@ func (c *protobufCoder) setField(message protoreflect.Message, f protoreflect.Fi
 	return err
 }
 
-// toField converts a value for a field, or for an element of a repeated one.
+// toField converts a value for a field, or for an element of a repeated field.
 func (c *protobufCoder) toField(f protoreflect.FieldDescriptor, s *connect.Schema, value any) (none protoreflect.Value, err error) {
 	switch v := value.(type) {
 	case connect.Decimal, time.Time:
@@ -677,9 +679,9 @@ func (c *protobufCoder) decode(data []byte) (any, error) {
 	return r.message(message, c.connect)
 }
 
-// messageOf returns the type of a value, and the rest of the data. The data begins with the path to the message: its
-// length, the index of the outermost message in the file, and the index of each nested message in its parent. A single
-// 0 stands for the first message in the file.
+// messageOf returns the type of a value, and the rest of the data. The data begins with the path to the message type:
+// the length of the path, the index of the outermost message in the file, and the index of each nested message in its
+// parent. A single 0 stands for the first message in the file.
 func (c *protobufCoder) messageOf(data []byte) (m protoreflect.MessageDescriptor, rest []byte, err error) {
 	next := func() int64 {
 		n, size := binary.Varint(data)
@@ -710,7 +712,8 @@ func (c *protobufCoder) messageOf(data []byte) (m protoreflect.MessageDescriptor
 // protobufReader converts messages to structs.
 type protobufReader struct{ spent cost }
 
-// message returns a struct for a message. Its fields are in the order of schemaOf.
+// message returns a struct for a message. The struct's fields are in the order that schemaOf gives them: first the
+// oneofs, then the other fields.
 func (r *protobufReader) message(message protoreflect.Message, s *connect.Schema) (any, error) {
 	if err := r.spent.add(fieldCost * (1 + len(s.Fields))); err != nil {
 		return nil, err

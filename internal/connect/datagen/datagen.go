@@ -1,8 +1,8 @@
 // Package datagen implements a connector that generates random records, so that new users see data immediately.
 //
-// It understands the configuration of Confluent's connector. The records have the same fields but different values.
-// Apart from timestamps, a record depends only on the seed, the task and the record's number. So a connector continues
-// after a restart as if it had not stopped.
+// It understands the configuration of Confluent's Datagen connector. The records have the same fields as that
+// connector's, but different values. Apart from timestamps, a record depends only on the seed, the task and the
+// record's number. So a connector continues after a restart as if it had not stopped.
 package datagen
 
 import (

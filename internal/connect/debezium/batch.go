@@ -20,7 +20,7 @@ func NewBatch(config connect.Config) *Batch {
 	return &Batch{most: max(config.Int("max.batch.size"), 1)}
 }
 
-// Add adds records. The bytes argument is the size of the data from which they were made.
+// Add adds records. The bytes argument is the size of the database's data from which the records were made.
 func (b *Batch) Add(bytes int, records ...connect.SourceRecord) {
 	b.Records = append(b.Records, records...)
 	b.bytes += bytes
@@ -38,8 +38,9 @@ func (b *Batch) Take() []connect.SourceRecord {
 	return records
 }
 
-// Copy marks the records of a snapshot: their "source" field says whether a record is the first or the last one. So
-// Copy holds back each record until it knows whether another one follows.
+// Copy marks the records of a snapshot. The "source" field of each record says whether the record is the first or the
+// last of the snapshot, or of its table. To recognize the last record, Copy holds back each record until it knows
+// whether another follows.
 type Copy struct {
 	held         *connect.SourceRecord
 	any, inTable bool // whether a row has been seen in any table, and in the current table
@@ -59,7 +60,7 @@ func (c *Copy) Mark() string {
 	return mark
 }
 
-// Next holds back a record, and returns the previous one, if there is one.
+// Next holds back r, and returns the record that was held back before, if any.
 func (c *Copy) Next(r connect.SourceRecord) (previous []connect.SourceRecord) {
 	if c.held != nil {
 		previous = []connect.SourceRecord{*c.held}
@@ -68,8 +69,8 @@ func (c *Copy) Next(r connect.SourceRecord) (previous []connect.SourceRecord) {
 	return previous
 }
 
-// EndTable ends the current table, and marks the record that is held back as the last one of the table, unless it is the
-// first one of the snapshot.
+// EndTable ends the current table, and marks the held record as the table's last record, unless it is already marked as
+// the first record of the snapshot.
 func (c *Copy) EndTable() {
 	if c.inTable && c.origin().Get("snapshot") != "first" {
 		c.origin().Set("snapshot", "last_in_data_collection")
@@ -77,9 +78,9 @@ func (c *Copy) EndTable() {
 	c.inTable = false
 }
 
-// End marks the last record of the snapshot, and returns it with the given source and position. If there were no rows, it returns a record
-// that only stores the position. Without that record, the next task would take a new snapshot and miss the changes made
-// in between. After the first call, End returns nothing.
+// End marks the last record of the snapshot, and returns it with the given source and position. If there were no rows,
+// it returns a record that only stores the position. Without that record, the next task would take a new snapshot and
+// miss the changes made in between. After the first call, End returns nothing.
 func (c *Copy) End(source, position map[string]any) []connect.SourceRecord {
 	if c.ended {
 		return nil
@@ -110,8 +111,8 @@ var (
 	heartbeatValue = &connect.Schema{Type: connect.TypeStruct, Name: "io.debezium.connector.common.Heartbeat", Version: 1, Fields: []connect.Field{Field("ts_ms", connect.TypeInt64)}}
 )
 
-// UntilHeartbeat returns how long a connector may wait for changes before it calls Heartbeat. The result is capped at
-// the longest argument.
+// UntilHeartbeat returns how long a connector may wait for changes before it calls Heartbeat. The result never exceeds
+// longest.
 func (c *Changes) UntilHeartbeat(longest time.Duration) time.Duration {
 	if c.heartbeat.interval <= 0 {
 		return longest

@@ -39,8 +39,8 @@ type Changes struct {
 	heartbeat         heartbeat
 }
 
-// NewChanges returns the Changes for a connector, such as "postgresql". The more argument lists the database-specific
-// fields of "source".
+// NewChanges returns the Changes for a connector, such as "postgresql". The variadic arguments are the
+// database-specific fields of the "source" struct in each record.
 func NewChanges(config connect.Config, connector string, more ...connect.Field) *Changes {
 	prefix := config["topic.prefix"]
 	c := &Changes{
@@ -129,7 +129,7 @@ func (t *Table) Key(row *connect.Struct) any {
 	return key
 }
 
-// record returns the record for a row change. The key argument is nil if the table has no primary key, or if the key is
+// record returns the record for a row change. key is nil if the table has no primary key, or if the key is
 // not known.
 func (c *Changes) record(t *Table, op string, key any, before, after, origin *connect.Struct) connect.SourceRecord {
 	now := time.Now()
@@ -149,9 +149,10 @@ func (c *Changes) record(t *Table, op string, key any, before, after, origin *co
 	return r
 }
 
-// Records returns the records for a change. The operation op is c, u, d or t, as in the skipped.operations option, or r
-// for a row that existed before the connector started. The oldKey argument is the row's primary key before the
-// change, or nil if it is not known. Changing the primary key deletes one row and creates another.
+// Records returns the records for a change. op is "c" (create), "u" (update), "d" (delete) or "t" (truncate), as in the
+// skipped.operations option, or "r" (read) for a row that existed before the connector started. oldKey is the row's
+// primary key before the change, or nil if it is not known. An update that changes the primary key is reported as a
+// deletion followed by a creation.
 func (c *Changes) Records(t *Table, op string, before, after *connect.Struct, oldKey any, origin *connect.Struct) []connect.SourceRecord {
 	key := t.Key(after)
 	switch {

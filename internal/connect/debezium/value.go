@@ -15,7 +15,7 @@ func Named(t connect.Type, name string) *connect.Schema {
 	return &connect.Schema{Type: t, Name: "io.debezium." + name, Version: 1}
 }
 
-// PointSchema is the schema of points.
+// PointSchema is the schema of geometric points.
 var PointSchema = &connect.Schema{
 	Type: connect.TypeStruct, Name: "io.debezium.data.geometry.Point", Version: 1, Doc: "Geometry (POINT)",
 	Fields: []connect.Field{Field("x", connect.TypeFloat64), Field("y", connect.TypeFloat64), Optional("wkb", connect.TypeBytes), Optional("srid", connect.TypeInt32)},
@@ -89,8 +89,8 @@ func Zero(s *connect.Schema) any {
 
 const timePrefix = "io.debezium.time."
 
-// Logical returns the logical type of a schema: decimal, date, time, timestamp, zoned, json or uuid. These names are
-// the same for Debezium and Kafka Connect schemas. Logical returns "" for all other types.
+// Logical returns the logical type of a schema: decimal, date, time, timestamp, zoned, json or uuid. A Debezium schema
+// and the corresponding Kafka Connect schema have the same logical type. Logical returns "" for all other types.
 func Logical(schema *connect.Schema) string {
 	if schema == nil {
 		return ""
@@ -114,7 +114,8 @@ func Logical(schema *connect.Schema) string {
 	return ""
 }
 
-// Time returns the point in time that a value of a logical type stands for. Debezium's values are numbers or strings.
+// Time returns the point in time that a value of a logical type stands for. Kafka Connect's types hold a time.Time,
+// whereas Debezium's hold a number or a string.
 func Time(schema *connect.Schema, value any) (t time.Time, ok bool) {
 	switch v := value.(type) {
 	case time.Time:

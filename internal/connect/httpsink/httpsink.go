@@ -1,7 +1,7 @@
 // Package httpsink implements a connector that sends records to an HTTP server.
 //
-// It understands the configuration of Aiven's connector, and the most common options of Confluent's. It sends each
-// partition's records sequentially, so records with the same key arrive in order.
+// It understands the configuration of Aiven's HTTP sink connector, and the most common options of Confluent's HTTP sink
+// connector. It sends each partition's records sequentially, so records with the same key arrive in order.
 package httpsink
 
 import (
@@ -144,7 +144,7 @@ func headers(text, separator string) (all [][2]string) {
 	return all
 }
 
-// check returns connect.Plugin.Check for a connector whose options are parsed by settingsOf.
+// check returns the connect.Plugin.Check function for a connector whose options are parsed by settingsOf.
 func check(settingsOf func(connect.Config) settings) func(context.Context, connect.Config) (map[string]string, error) {
 	return func(_ context.Context, config connect.Config) (map[string]string, error) {
 		s := settingsOf(config)
@@ -226,8 +226,8 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 		if !errors.As(err, &retry) || s.remaining() == before || ctx.Err() != nil {
 			return err
 		}
-		// The server has accepted some records, so retry here instead of in the worker, whose backoff grows with each
-		// error.
+		// The server has accepted some records, so retry here after a short pause. Returning the error would make the
+		// worker retry, and its backoff grows with each error.
 		select {
 		case <-ctx.Done():
 		case <-time.After(retryPause):

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// maxResponse is how much of a response the connector reads, so that it can reuse the connection.
+	// maxResponse limits how many bytes of a response body the connector reads. The connection can be reused only if
+	// the whole body has been read.
 	maxResponse = 1 << 20
 	// longestPause caps the delay that a server can request with Retry-After.
 	longestPause = 30 * time.Second

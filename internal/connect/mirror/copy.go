@@ -27,8 +27,9 @@ const (
 	syncInterval = time.Second
 )
 
-// originHeader names the clusters that a record has passed through. Without it, two clusters that mirror each other
-// would copy each record back and forth forever unless topic names show where the records came from.
+// originHeader names the clusters that a record has passed through. It is needed when copied topics keep their names,
+// which then do not show where the records came from. Without the header, two clusters that mirror each other would
+// copy each record back and forth forever.
 const originHeader = "mirror.origin"
 
 // copier copies records from a set of partitions.
@@ -43,7 +44,7 @@ type copier struct {
 
 	// records is the result of the last call to poll, and originals holds the corresponding source records.
 	records   []connect.SourceRecord
-	originals []*kgo.Record // nil for a position without a record
+	originals []*kgo.Record // nil where the entry in records only stores a position
 }
 
 // copyTopics is the part of a connector that copies topics. See start in mirror.go.
@@ -92,7 +93,8 @@ func (t *task) copyTopics(ctx context.Context) error {
 	return nil
 }
 
-// place returns the key of a partition's position.
+// place returns the key under which the task's position in a partition is stored. Kafka Connect calls this key the
+// source partition.
 func (c *copier) place(p admin.TopicPartition) map[string]any {
 	return map[string]any{"cluster": c.sourceAlias, "topic": p.Topic, "partition": int64(p.Partition)}
 }
@@ -112,8 +114,9 @@ func replaced(before, now string) bool {
 	return before != now && before != "" && before != noID && now != noID
 }
 
-// start returns the offset at which the task begins to read a partition. If that offset no longer exists, the client begins at the
-// first one that does. If an earlier task has stored a position for the partition, start sets c.latest to false.
+// start returns the offset at which the task begins to read a partition. If that offset no longer exists, the consumer
+// begins at the earliest offset that still exists. If an earlier task has stored a position for the partition, start
+// sets c.latest to false.
 func (c *copier) start(p admin.TopicPartition, id string) kgo.Offset {
 	position := c.positions(c.place(p))
 	last, known := position["offset"].(int64)
@@ -152,7 +155,8 @@ func (c *copier) poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		p, last := admin.TopicPartition{Topic: f.Topic, Partition: partition}, f.Records[len(f.Records)-1].Offset
 		c.records, c.originals = append(c.records, c.position(p, c.reading[p], last, f.HighWatermark-last-1)), append(c.originals, nil)
 	})
-	// Errors come last, because handle can forget a topic, and the positions above need its id.
+	// Handle errors last: c.handle can remove a topic from c.reading, and the code above needs the topic's id from that
+	// map.
 	var failed error
 	fetches.EachError(func(topic string, partition int32, err error) {
 		if err := c.handle(topic, partition, err); err != nil {
@@ -165,7 +169,7 @@ func (c *copier) poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	return c.records, nil
 }
 
-// comesFromTarget reports whether a record was on the target before it reached the source.
+// comesFromTarget reports whether a record was in the target cluster before it was copied to the source cluster.
 func (c *copier) comesFromTarget(r *kgo.Record) bool {
 	return c.targetID != "" && slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == originHeader && string(h.Value) == c.targetID })
 }

@@ -39,7 +39,8 @@ var commonOptions = []connect.Option{
 
 const byteConverter = "org.apache.kafka.connect.converters.ByteArrayConverter"
 
-// sourceOptions are for the connection to the source, and for the names of its topics.
+// sourceOptions configure the connection to the source cluster, which of its topics are mirrored, and what the copies
+// are called.
 var sourceOptions = []connect.Option{
 	{Name: sourceServers, Required: true, Importance: "HIGH", Group: clusterGroup, Doc: "The addresses of one or more source brokers, such as old-1:9092,old-2:9092. The target is the worker's cluster."},
 	{Name: sourcePrefix + "security.protocol", Default: "PLAINTEXT", Allowed: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Group: clusterGroup, Doc: "Whether the source needs TLS or a login."},
@@ -60,7 +61,7 @@ var sourceOptions = []connect.Option{
 	{Name: "heartbeats.replication.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether heartbeat topics are always mirrored, and prefixed with the source alias."},
 }
 
-// syncOptions are for the offset syncs topic. copyTopics writes it, and copyGroups reads it.
+// syncOptions are for the offset syncs topic. copyTopics writes to that topic, and copyGroups reads from it.
 var syncOptions = []connect.Option{
 	{Name: syncsLocation, Default: "source", Allowed: []string{"source", "target"}, Importance: "LOW", Group: groupGroup, Doc: "The cluster that hosts the offset syncs topic. With \"target\", the connector writes nothing to the source."},
 	{Name: "offset-syncs.topic.replication.factor", Type: connect.IntOption, Default: "-1", Importance: "LOW", Group: groupGroup, Doc: "The replication factor of the offset syncs topic; -1 means the cluster's default."},
@@ -115,7 +116,8 @@ func options(defaults map[string]string, parts ...[]connect.Option) []connect.Op
 	return all
 }
 
-// pemFile is connect.Option.File for options that hold either a PEM file name or PEM data.
+// pemFile is the connect.Option.File function for options that hold either the name of a PEM file or PEM data. It
+// returns the file name, or "" if the value is PEM data.
 func pemFile(value string) string {
 	if strings.HasPrefix(strings.TrimSpace(value), "-----BEGIN") {
 		return ""

@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// TestSyncsForManyPartitions writes more offset syncs at once than a client accepts.
+// TestSyncsForManyPartitions writes more offset syncs at once than the Kafka client can buffer.
 func TestSyncsForManyPartitions(t *testing.T) {
 	const partitions = 60_000
 	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.ManualFlushing())

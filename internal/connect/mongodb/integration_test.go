@@ -118,14 +118,14 @@ func next(t *testing.T, source connect.Source, position *map[string]any) string 
 	}
 }
 
-// TestRestartDuringCopy deletes a document that the source has copied, while the source is stopped. After the restart, the source has to
-// return this change.
+// TestRestartDuringCopy stops the source in the middle of its initial copy, and then deletes a document that it has
+// already copied. After the restart, the source has to return the deletion.
 func TestRestartDuringCopy(t *testing.T) {
 	server := connecttest.StartMongoDB(t)
 	config := connect.Config{"collection": "orders", "startup.mode": "copy_existing", "poll.max.batch.size": "1", "poll.await.time.ms": "100"}
 	insert(t, server, "orders", 0, 3)
 	var position map[string]any
-	for range 2 { // the second restart begins with the position that the first one has stored
+	for range 2 { // the second run starts from the position that the first run returned
 		source, _, err := open(t, server, "MongoSourceConnector", config, position)
 		if err != nil {
 			t.Fatal(err)

@@ -46,7 +46,7 @@ func TestPartition(t *testing.T) {
 	}
 }
 
-// sample has a value of each type that documents usually contain.
+// sample returns a document with a value of each type that documents usually contain.
 func sample(t *testing.T) bson.Raw {
 	t.Helper()
 	id, _ := bson.ObjectIDFromHex("0123456789abcdef01234567")

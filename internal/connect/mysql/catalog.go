@@ -167,7 +167,7 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 // number matches a numeric default.
 var number = regexp.MustCompile(`^-?[0-9][0-9.eE+-]*$`)
 
-// constant returns a column's default as a string, unless it is an expression.
+// constant returns a column's default as a string, and reports whether it is a constant rather than an expression.
 func (c *catalog) constant(ifUnset, extra string) (text string, isConstant bool) {
 	if !c.mariadb {
 		return ifUnset, !strings.Contains(extra, "DEFAULT_GENERATED")
@@ -229,8 +229,9 @@ func (t *table) row(values []any, logged bool) (*connect.Struct, error) {
 }
 
 // complete takes column definitions that were read from the binary log, and adds what only the catalog provides:
-// defaults and some type names. It also converts ENUM and SET labels to UTF-8. The catalog may be newer than the log,
-// so nothing is added to a column whose two definitions differ.
+// defaults and some type names. It also converts ENUM and SET labels to UTF-8. The table may have been altered since
+// the log entry was written, so complete adds nothing to a column whose definition in the catalog differs from its
+// definition in the log.
 func (c *catalog) complete(ctx context.Context, name tableName, logged []definition) error {
 	present, _, err := c.columns(ctx, name)
 	if err != nil {

@@ -118,7 +118,7 @@ func (s *stream) rollback(savepoint string) error {
 // prepare processes the end of an XA transaction. The transaction's changes are logged when it is prepared, but its
 // outcome is only logged later. Until then, the connector would have to hold the changes, even across restarts, so
 // prepare returns an error if the transaction changed a table that the connector follows. XA COMMIT ... ONE PHASE,
-// whose event starts with the byte 1, is like any other commit.
+// whose event starts with the byte 1, is treated like any other commit.
 func (s *stream) prepare(event []byte) error {
 	defer s.end()
 	if s.changed == nil || len(event) > 0 && event[0] == 1 {
@@ -153,7 +153,8 @@ var errNoNames = errors.New("the binary log lacks column names, because binlog_r
 // describe finds or creates the table whose rows are in the next events, and adds it to s.tables. The entry is nil if
 // the connector does not follow the table.
 func (s *stream) describe(ctx context.Context, e *replication.TableMapEvent, event []byte) error {
-	// Strip the table ID and flags before the description and the checksum after it, which vary between events.
+	// Keep only the description of the table. The table ID and flags that precede it, and the checksum that follows it,
+	// vary between events.
 	description := event[replication.EventHeaderSize+8 : len(event)-s.checksum]
 	t, ok := s.known[string(description)]
 	if name := (tableName{string(e.Schema), string(e.Table)}); !ok && s.source.follows(name.database, name.name) {

@@ -6,8 +6,8 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 )
 
-// TestTransactionForgetsTables checks that the stream's table map does not grow without bound. Databases often assign a
-// table a new ID.
+// TestTransactionForgetsTables checks that the stream's table map does not grow without bound. The map is keyed by
+// table ID, and the database often assigns a new ID to the same table.
 func TestTransactionForgetsTables(t *testing.T) {
 	s := &stream{tables: map[uint64]*table{}}
 	for id := range uint64(10) {

@@ -7,13 +7,13 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// place is a position in the binary log: where a transaction begins, and how much of it the connector has written. This
-// allows for transactions that do not fit in memory. After a restart, the connector rereads the transaction and skips
-// the part it has already written.
+// place is a position in the binary log: where a transaction begins, and how much of it the connector has written. The
+// connector can therefore write a transaction in parts if the transaction does not fit in memory. After a restart, the
+// connector rereads the transaction and skips the part it has already written.
 type place struct {
 	file   string
 	begin  int64
-	gtids  string // the GTIDs of all earlier transactions, or ""; also valid on other servers in the cluster
+	gtids  string // the GTIDs of all earlier transactions, or ""; unlike file and begin, valid on other servers too
 	events int64  // how many of the transaction's events have been fully written
 	rows   int64  // how many rows of the next event have been written
 	second int64  // the time of the last written change, in Unix seconds

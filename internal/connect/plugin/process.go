@@ -27,8 +27,8 @@ const (
 	// maxProcesses limits the number of plugin processes per worker, so that a connector with a huge number of tasks
 	// cannot bring down the node.
 	maxProcesses = 500
-	// maxLine is the length of the longest line of standard error that is logged. If the process fails, the error
-	// contains the last lastLines lines.
+	// maxLine is the length of the longest line of standard error that is logged. lastLines is how many of the most
+	// recent lines the error includes if the process fails.
 	maxLine, lastLines = 2000, 10
 )
 
@@ -49,7 +49,7 @@ type process struct {
 	failure  error // why the process exited; nil while it runs
 }
 
-// start starts a process, which has to answer requests within a timeout.
+// start starts a plugin process. timeout is how long the process may take to answer each request.
 func (p *program) start(logger *slog.Logger, secrets []string, timeout time.Duration) (_ *process, err error) {
 	select {
 	case p.processes <- struct{}{}:
@@ -91,7 +91,8 @@ func (p *program) start(logger *slog.Logger, secrets []string, timeout time.Dura
 }
 
 // call sends a request, and returns the answer. It kills the process if the plugin does not answer in time, or within
-// stopTimeout of the context being canceled. A *connect.RetryError comes from the plugin itself.
+// stopTimeout of the context being canceled. It returns a *connect.RetryError only if the plugin itself asks for a
+// retry.
 func (p *process) call(ctx context.Context, request *message, data []byte) (*message, []byte, error) {
 	if p.failure != nil {
 		return nil, nil, p.failure
@@ -194,7 +195,7 @@ func (o *output) Write(b []byte) (int, error) {
 func (o *output) endLine() {
 	line := strings.TrimRight(string(o.line), "\r\n")
 	o.line = o.line[:0]
-	if len(line) > maxLine { // hide does not recognize a truncated secret
+	if len(line) > maxLine { // drop the text: hide would not recognize a secret that is cut off
 		line = "(a long line)"
 	}
 	line = o.hide.Replace(line)

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestPluginEndsWithKilledNode kills a node whose plugin hangs. The plugin's connection closes when its process exits.
+// TestPluginEndsWithKilledNode kills a node whose plugin hangs, and checks that the plugin's process exits too. The
+// test detects the exit through a TCP connection that the plugin has opened to it.
 func TestPluginEndsWithKilledNode(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -34,7 +34,8 @@ func newHider(secrets []string) *strings.Replacer {
 			}
 		}
 	}
-	slices.SortFunc(texts, func(a, b string) int { return cmp.Compare(len(b), len(a)) }) // one may contain another
+	// Replace the longest texts first, because one text may contain another.
+	slices.SortFunc(texts, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
 	var pairs []string
 	for _, text := range texts {
 		pairs = append(pairs, text, "[hidden]")

@@ -165,15 +165,17 @@ func (s *server) start(ctx context.Context, c *connect.Plugin, config connect.Co
 	return err
 }
 
-// position asks the worker for a position. The worker only receives the question while it is waiting for the source to
-// start or for Poll to return, so a source must not call position from Commit or Close: the call would block forever.
+// position asks the worker for the stored position of a source partition. The worker receives the question only while
+// it is waiting for the source to start or for Poll to return, so a source must not call position from Commit or Close:
+// the call would block forever.
 func (s *server) position(source map[string]any) map[string]any {
 	q := question{source, make(chan map[string]any, 1)}
 	s.questions <- q
 	return <-q.position
 }
 
-// wait passes questions to the worker until there is a result. ok is false if the timeout comes first.
+// wait waits for a value from result. In the meantime, it passes the source's questions about positions to the worker.
+// ok is false if the timeout comes first.
 func wait[T any](s *server, result <-chan T, timeout <-chan time.Time) (value T, ok bool) {
 	for {
 		select {

@@ -47,7 +47,7 @@ func (d *database) follow(url string, options map[string]string) {
 func TestRecordsMatchDebezium(t *testing.T) {
 	varying := []string{"lsn", "txId", "sequence"}
 	want := connecttest.Recorded(t, "testdata/debezium.jsonl.gz", varying...)
-	// After the snapshot, Debezium leaves out values of the PostgreSQL type "name".
+	// After the snapshot, Debezium leaves out values of the PostgreSQL type "name". Gregor includes them.
 	want["p.public.types"][2].Value.(map[string]any)["payload"].(map[string]any)["after"].(map[string]any)["nm"] = "nm"
 
 	before, _ := os.ReadFile("testdata/before.sql")
@@ -94,8 +94,8 @@ func TestNoChangeIsLostOrRepeated(t *testing.T) {
 	connecttest.ExpectRows(t, broker.Addr(), "p.public.t", inserted)
 }
 
-// TestNoDataKeepsItsPosition changes a table while a connector is stopped. The connector has not yet written any
-// records.
+// TestNoDataKeepsItsPosition stops a connector with snapshot.mode=no_data before it has written any records, and then
+// changes a table. After a restart, the connector must deliver the change.
 func TestNoDataKeepsItsPosition(t *testing.T) {
 	d := startDatabase(t)
 	d.Run("CREATE TABLE t (n int)")
@@ -109,8 +109,8 @@ func TestNoDataKeepsItsPosition(t *testing.T) {
 	connecttest.ExpectRows(t, broker.Addr(), "p.public.t", 2)
 }
 
-// TestInitialOnlyLeavesNoSlot checks that the database can delete its log after a connector has taken a snapshot
-// without streaming.
+// TestInitialOnlyLeavesNoSlot checks that the database can delete its write-ahead log after a connector has taken a
+// snapshot without streaming.
 func TestInitialOnlyLeavesNoSlot(t *testing.T) {
 	d := startDatabase(t)
 	d.Run("CREATE TABLE t (n int);\nINSERT INTO t VALUES (0), (1)")
@@ -150,7 +150,7 @@ func TestFilteredPublicationGrows(t *testing.T) {
 	connecttest.ExpectRows(t, broker.Addr(), "p.public.u", 1)
 }
 
-// streaming returns a row when the connector follows the log.
+// streaming is a query that returns a row once the connector is streaming changes from the write-ahead log.
 const streaming = "SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'"
 
 // waitFor waits until a query returns a row.

@@ -108,7 +108,7 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 	mode, name := s.config["snapshot.mode"], s.config["slot.name"]
 	copied, _ := position["snapshot_completed"].(bool)
 	resuming := (copied || position["lsn_proc"] != nil) && mode != "always"
-	if s.snapshotOnly { // it needs no slot, which would make the database keep its log forever
+	if s.snapshotOnly { // create no permanent slot, because it would make the database keep its log forever
 		if resuming {
 			return nil
 		}
@@ -137,8 +137,8 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 }
 
 // startSnapshot starts copying all rows. Only a new slot can export a snapshot that corresponds to an exact LSN, and
-// the permanent slot may be left over from an interrupted start. So startSnapshot exports the snapshot with a temporary
-// slot, and the connector later skips the transactions before that LSN.
+// the permanent slot may be left over from an interrupted start. startSnapshot therefore exports the snapshot with a
+// new, temporary slot, and the connector later skips the transactions before that LSN.
 func (s *source) startSnapshot(ctx context.Context) error {
 	name := fmt.Sprintf("gregor_snapshot_%d", s.replication.PID())
 	slot, err := pglogrepl.CreateReplicationSlot(ctx, s.replication, name, "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: true, SnapshotAction: "EXPORT_SNAPSHOT"})

@@ -32,7 +32,7 @@ type progress struct {
 
 func progressOf(position map[string]any) progress {
 	number := func(name string) int64 { n, _ := position[name].(int64); return n }
-	if position["lsn_proc"] == nil { // the position after a snapshot, which includes all transactions before this LSN
+	if position["lsn_proc"] == nil { // after a snapshot, which includes all transactions before "lsn"
 		return progress{commit: pglogrepl.LSN(max(number("lsn")-1, 0))}
 	}
 	return progress{pglogrepl.LSN(number("lsn_commit")), uint32(number("txId")), pglogrepl.LSN(number("lsn")), max(number("lsn_events_processed"), 1)}
@@ -56,8 +56,8 @@ type stream struct {
 	transaction *pglogrepl.BeginMessage // nil between two transactions
 	done        bool                    // whether the connector wrote the transaction before its last restart
 
-	// The database may delete the log up to s.confirmed. Everything up to s.returned has been written to Kafka by the
-	// next call to read.
+	// The database may delete the log up to s.confirmed. The changes up to s.returned are in the records that read
+	// returns. These records are in Kafka by the time read is called again, so read then advances s.confirmed.
 	confirmed, returned pglogrepl.LSN
 	reported            time.Time
 }
@@ -81,7 +81,7 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	for !batch.Full() {
 		wait := time.Until(s.reported.Add(reportInterval))
 		if len(batch.Records) > 0 {
-			wait = time.Millisecond // if there are records, wait only for those that follow immediately
+			wait = time.Millisecond // the batch has records, so wait only for changes that follow immediately
 		} else if beat := changes.Heartbeat(s.reached.position("COMMIT", time.Now())); beat != nil {
 			batch.Add(0, beat...)
 			continue
@@ -184,8 +184,8 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 	return nil
 }
 
-// define updates the definition of a table. The database sends the columns before the first change of a row, and again
-// when the columns have changed.
+// define updates the definition of a table. The database sends a table's columns before the first change to that table,
+// and again when the columns have changed.
 func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error {
 	delete(s.tables, m.RelationID)
 	if !s.source.follows(m.Namespace, m.RelationName) {
@@ -261,7 +261,7 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 		}
 	}
 	if old != nil && oldType != pglogrepl.UpdateMessageTupleTypeOld {
-		fillMissing(t, before) // after unavailable has looked for real values
+		fillMissing(t, before) // only now, so that s.unavailable does not mistake the zero values for real ones
 	}
 	m := moment{time: s.transaction.CommitTime, lsn: at, xid: s.transaction.Xid, snapshot: "false"}
 	if s.now.commit != 0 {
@@ -277,8 +277,8 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 }
 
 // allowNulls returns a table definition that fits the given rows. The catalog may show a column as NOT NULL although a
-// row predates that constraint. If the row has NULL there, allowNulls replaces the table with one in which the column
-// is optional, because converters would otherwise reject the row.
+// row predates that constraint. If the row has NULL in that column, allowNulls replaces the table with one in which the
+// column is optional, because converters would otherwise reject the row.
 func (s *stream) allowNulls(ctx context.Context, relation uint32, rows []*pglogrepl.TupleData) (*table, error) {
 	t := s.tables[relation]
 	found := false
@@ -299,8 +299,8 @@ func (s *stream) allowNulls(ctx context.Context, relation uint32, rows []*pglogr
 	return t, err
 }
 
-// tuple returns a function for table.row that returns each column of a row as text. It returns false for large values
-// that an update has not changed, because the database does not send them.
+// tuple returns a function for table.row that returns each column of a row as text. The function returns false for
+// large values that an update has not changed, because the database does not send them.
 func tuple(row *pglogrepl.TupleData) func(int) ([]byte, bool) {
 	return func(i int) ([]byte, bool) {
 		switch c := row.Columns[i]; c.DataType {
@@ -320,7 +320,7 @@ func tuple(row *pglogrepl.TupleData) func(int) ([]byte, bool) {
 // unavailable returns the value for a column that the database did not send: the old row's value, or a placeholder.
 func (s *stream) unavailable(c column, before *connect.Struct) any {
 	if before != nil {
-		if i := before.Schema.Field(c.name); i >= 0 && before.Values[i] != nil { // not the default
+		if i := before.Schema.Field(c.name); i >= 0 && before.Values[i] != nil { // Get could return the default
 			return before.Values[i]
 		}
 	}

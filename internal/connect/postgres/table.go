@@ -144,8 +144,8 @@ func (s *source) newTable(ctx context.Context, schema, name string, definitions 
 // constant matches a default that is the same for all rows: a number or a quoted string, with an optional cast.
 var constant = regexp.MustCompile(`^\(?(?:'((?:[^']|'')*)'|(-?[0-9.]+)|(true|false))\)?(?:::[a-z0-9 ()",\[\]]+)?$`)
 
-// defaultOf returns a column's default if it is a constant. For any other expression it returns nil or, like Debezium,
-// a zero value if the column is NOT NULL.
+// defaultOf returns a column's default if it is a constant. For any other expression, it returns a zero value if the
+// column is NOT NULL, as Debezium does, and nil otherwise.
 func defaultOf(d definition, t dataType) any {
 	parts := constant.FindStringSubmatch(d.ifUnset)
 	switch {

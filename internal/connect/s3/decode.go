@@ -21,7 +21,8 @@ import (
 // maxContent limits the size of a record, or of a block of records. Brokers do not accept larger records.
 const maxContent = 64 << 20
 
-// decoder reads the records of a file. It returns io.EOF after the last one. size is the record's uncompressed size.
+// decoder reads the records of a file. Its next method returns one record and the record's uncompressed size, or io.EOF
+// after the last record.
 type decoder interface {
 	next() (schema *connect.Schema, value any, size int, err error)
 }
@@ -118,11 +119,11 @@ func openAvro(r io.Reader) (decoder, error) {
 	return d, err
 }
 
-// header reads the schema, the codec and the marker.
+// header reads the file header: the schema, the codec and the sync marker.
 func (d *avroDecoder) header() (schema string, err error) {
 	for {
 		entries, err := binary.ReadVarint(d.r)
-		if err == nil && entries < 0 { // the size follows
+		if err == nil && entries < 0 { // a negative count is followed by the size of the entries in bytes
 			entries = -entries
 			_, err = binary.ReadVarint(d.r)
 		}
@@ -160,7 +161,7 @@ func (d *avroDecoder) text() ([]byte, error) {
 	return d.take(size)
 }
 
-// take reads size bytes. It does not allocate memory for bytes that never arrive.
+// take reads size bytes. Its buffer grows as the bytes arrive, so a corrupt size cannot cause a large allocation.
 func (d *avroDecoder) take(size int64) ([]byte, error) {
 	if size < 0 || size > maxContent {
 		return nil, fmt.Errorf("invalid length %d", size)

@@ -126,7 +126,7 @@ func (l *layout) folder(r *connect.Record, t time.Time) (string, error) {
 	return strings.Join(folders, l.config["directory.delim"]), nil
 }
 
-// escape replaces characters that would change the path, as Hive does. Query engines restore them.
+// escape replaces characters that would change the path, as Hive does. Query engines decode the escape sequences.
 func escape(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
@@ -139,9 +139,9 @@ func escape(s string) string {
 	return b.String()
 }
 
-// name returns the path of a file without the extension. id and offset are those of the file's first record. A
-// transformation can write the records of several topics to one topic, so the file's name uses the original topic,
-// id.Topic.
+// name returns the path of a file without the extension. id and offset are the partition and the offset of the file's
+// first record. A transformation can write the records of several topics to one topic, so the file's name uses the
+// original topic, id.Topic.
 func (l *layout) name(topic, folder string, id connect.Partition, offset int64) string {
 	file := strings.Join([]string{id.Topic, strconv.Itoa(int(id.Number)), fmt.Sprintf(l.offset, offset)}, l.config["file.delim"])
 	return strings.Join([]string{l.config["topics.dir"], topic, folder, file}, l.config["directory.delim"])

@@ -342,7 +342,8 @@ func TestDecimals(t *testing.T) {
 	}
 }
 
-// TestMixedFilesLoseNothing checks which schemas a file accepts with schema.compatibility.
+// TestMixedFilesLoseNothing checks which record schemas can be written to an open file, both when schema.compatibility
+// lets a file mix schemas and when it does not.
 func TestMixedFilesLoseNothing(t *testing.T) {
 	id, note := connect.Field{Name: "id", Schema: of(connect.TypeInt64)}, connect.Field{Name: "note", Schema: optional(of(connect.TypeString))}
 	narrow := connect.Field{Name: "id", Schema: of(connect.TypeInt32)}

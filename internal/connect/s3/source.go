@@ -24,14 +24,14 @@ const (
 	// maxRead limits the uncompressed size of the records that a source returns in one batch. The last record can
 	// exceed it.
 	maxRead = 8 << 20
-	// maxPending limits the list of files that a source still has to read. The source lists the remaining files once it
-	// has read those.
+	// maxPending limits the length of the list of files that a source still has to read. If the store has more files,
+	// the source lists the store again after it has read the files on its list.
 	maxPending = 1 << 20
 	// topicTimeout limits how long a source waits for the cluster to create or describe a topic.
 	topicTimeout = 15 * time.Second
 )
 
-// sourcePlugin returns the connector that reads files back.
+// sourcePlugin returns the connector that restores topics from the files that the S3 sink has written.
 func sourcePlugin(version string) *connect.Plugin {
 	files, folders := "Files", "Folders"
 	return &connect.Plugin{
@@ -50,9 +50,9 @@ func sourcePlugin(version string) *connect.Plugin {
 	}
 }
 
-// source reads the files of some partitions. The files that belong to the same partition and are in the same folder
-// form a series. A sink writes them in offset order, so progress through a series can be expressed as a file and a
-// record count.
+// source reads the files of the partitions that belong to its task. The files that belong to the same partition and are
+// in the same folder form a series. A sink writes them in offset order, so progress through a series can be expressed
+// as a file and a record count.
 type source struct {
 	config    connect.Config
 	store     *store
@@ -159,7 +159,8 @@ func (s *source) advance(f *openFile, complete bool) connect.SourceRecord {
 	return connect.SourceRecord{Source: f.place(), Position: map[string]any{"offset": f.offset, "records": f.records, "complete": complete}}
 }
 
-// place returns what Kafka Connect calls the source partition of a series.
+// place returns the key under which the progress through a series is stored. Kafka Connect calls this key the source
+// partition.
 func (s *series) place() map[string]any { return map[string]any{"files": s.prefix} }
 
 // progress returns how much of a series was read, by this task or an earlier one.
@@ -209,8 +210,9 @@ func (s *source) next(ctx context.Context, wait bool) (more bool, err error) {
 	return true, nil
 }
 
-// skip skips records that an earlier task has read. After an error, the decoder keeps returning that error. Otherwise,
-// it might continue with the next record, and the source would duplicate or skip records.
+// skip skips records that an earlier task has read. If the decoder fails, skip replaces it with one that keeps
+// returning the same error. The original decoder might continue with the next record, and the source would then
+// duplicate or skip records.
 func (f *openFile) skip(records int64) {
 	for f.records < records {
 		if _, _, _, err := f.decoder.next(); err != nil {
@@ -260,8 +262,9 @@ func (s *source) restores(topic string) bool {
 	return (len(s.topics) == 0 || slices.Contains(s.topics, topic)) && !strings.HasPrefix(topic, "__") && !s.host.HasState(topic)
 }
 
-// add adds a pending file. When the list grows beyond 2*most files, add keeps only the first most files in read order.
-// The store lists files in a different order, by name, so add cannot simply ignore new files once the list is full.
+// add adds a file to s.pending. When the list grows beyond 2*most files, add sorts it into read order and truncates it
+// to s.pending[:most]. The store lists files in a different order, by name, so add cannot simply ignore new files once
+// the list is full.
 func (s *source) add(f found, most int) {
 	if s.pending = append(s.pending, f); len(s.pending) > 2*most {
 		s.sort()

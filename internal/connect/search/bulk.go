@@ -34,14 +34,14 @@ func (r *refusal) Error() string { return fmt.Sprintf("the server answered %d: %
 func temporary(status int) bool { return status == http.StatusTooManyRequests || status >= 500 }
 
 const (
-	// maxResponse limits what the connector reads. The response for a document is about 100 bytes, or 1 KB with an
-	// error.
+	// maxResponse limits how many bytes of a response the connector reads. The response for a document is about 100
+	// bytes, or 1 KB with an error.
 	maxResponse = 64 << 20
 	// longestPause is the longest Retry-After delay that the connector honors.
 	longestPause = 30 * time.Second
 )
 
-// send sends a request. If a node does not answer, later requests go to the next one. After a temporary error, send
+// send sends a request. If a node does not answer, later requests go to the next node. After a temporary error, send
 // first waits for as long as the server asks, but at most longestPause, and then returns a *connect.RetryError.
 func (s *sink) send(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, s.nodes[0]+path, bytes.NewReader(body))

@@ -94,7 +94,8 @@ func newCast(o *options, p part) function {
 	}
 }
 
-// castSchema returns the schema with another type, and without the name and parameters of a logical type.
+// castSchema returns a copy of a schema with the type t. If the schema has a logical type, the copy omits that type's
+// name and parameters.
 func castSchema(s *connect.Schema, t connect.Type) (*connect.Schema, error) {
 	result := *s
 	result.Type = t

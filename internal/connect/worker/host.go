@@ -28,7 +28,7 @@ func HostOf(ctx context.Context) Host {
 	return host
 }
 
-// HasState reports whether a topic contains the worker's state. Connectors must not write to it.
+// HasState reports whether a topic contains the worker's state. Connectors must not write to such a topic.
 func (h Host) HasState(topic string) bool { return slices.Contains(h.topics, topic) }
 
 // contextFor returns a context for calling a connector's functions. The secrets are the resolved values of the

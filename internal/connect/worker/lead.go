@@ -158,7 +158,7 @@ func (w *Worker) initProducer(ctx context.Context, id string) error {
 		if !errors.Is(err, kerr.ConcurrentTransactions) {
 			return err
 		}
-		select { // until the coordinator has completed the old task's transaction
+		select { // retry until the coordinator has completed the old task's transaction
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-time.After(20 * time.Millisecond):
@@ -189,7 +189,7 @@ type configWriter struct {
 // errNotLeading means that another worker has to carry out a change.
 var errNotLeading = errors.New("this worker no longer leads the group")
 
-// write writes the records that decide returns, and waits until the state includes them. Calls are serialized, so
+// write writes the records that decide returns, and waits until w.state includes them. Calls are serialized, so
 // decide sees a state that includes all earlier changes.
 func (c *configWriter) write(ctx context.Context, decide func() ([]*kgo.Record, error)) (err error) {
 	w := c.worker
@@ -217,7 +217,7 @@ func (c *configWriter) write(ctx context.Context, decide func() ([]*kgo.Record, 
 	var refusal error
 	defer func() {
 		if err != nil && refusal == nil && c.client != nil {
-			c.client.Close() // its state is unknown
+			c.client.Close() // after an error, the state of the client's transaction is unknown
 			c.client = nil
 		}
 	}()

@@ -54,7 +54,7 @@ type decisions interface {
 	allTasks(ctx context.Context) ([]taskID, error)
 	// released reports whether a task's last owner stopped it cleanly.
 	released(taskID) bool
-	// joined applies a round. The returned channel is closed when the revoked tasks have stopped.
+	// joined applies the result of a rebalance. The returned channel is closed when the revoked tasks have stopped.
 	joined(ctx context.Context, r round, held []taskID) (stopped <-chan struct{})
 	// lost stops all tasks, because they may have been reassigned to another worker.
 	lost(error)
@@ -92,7 +92,7 @@ func (m *member) leave() {
 	_, _ = leave.RequestWith(last, m.client)
 }
 
-// atOnce is a closed channel.
+// atOnce is a closed channel. The round method returns it to make the worker rejoin immediately.
 var atOnce = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
 // round joins the group. If the worker has to rejoin, the returned channel is closed when it can do so. Otherwise, the
@@ -128,7 +128,7 @@ func (m *member) round(ctx context.Context, d decisions) (again <-chan struct{},
 			return nil, err
 		}
 	} else {
-		m.balance.owners = nil // it will be stale by the time this worker leads again
+		m.balance.owners = nil // the remembered owners would be stale by the time this worker leads again
 	}
 	synced, err := sync.RequestWith(ctx, m.client)
 	if err != nil {

@@ -16,8 +16,9 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// offsetEntry is a source partition with its source offset, or a Kafka partition with a sink's committed offset. In
-// requests, a null offset removes the entry.
+// offsetEntry is one offset of a connector. For a source connector, it holds a source partition and its source offset.
+// For a sink connector, it holds a Kafka partition and its committed offset. In requests, a null offset removes the
+// entry.
 type offsetEntry struct {
 	Partition map[string]any `json:"partition"`
 	Offset    map[string]any `json:"offset"`

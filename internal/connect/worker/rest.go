@@ -39,8 +39,8 @@ type object iter.Seq2[string, any]
 
 func ok(body any) (answer, error) { return answer{status: http.StatusOK, body: body}, nil }
 
-// httpError is an error with its HTTP status. Some messages are the same as in Kafka Connect, because tools compare
-// them.
+// httpError is an error with its HTTP status. Some messages are the same as in Kafka Connect, because tools match on
+// their text.
 type httpError struct {
 	status int
 	text   string
@@ -56,7 +56,7 @@ func refuse(status int, format string, args ...any) error {
 func (w *Worker) ServeHTTP(rw http.ResponseWriter, r *http.Request) { w.http.ServeHTTP(rw, r) }
 
 // describing lists the requests that require the Describe operation on the cluster. All other requests require Alter,
-// because connectors can use all topics, and their configurations can contain passwords.
+// because a connector can access any topic, and its configuration can contain passwords.
 var describing = []string{"GET /{$}", "GET /health", "GET /connectors", "GET /connectors/{name}/status", "GET /connectors/{name}/tasks/{task}/status",
 	"GET /connectors/{name}/topics", "GET /connectors/{name}/offsets", "GET /connector-plugins", "GET /connector-plugins/{class}/config"}
 
@@ -194,7 +194,7 @@ func writeJSON(rw http.ResponseWriter, r *http.Request, status int, body any) {
 	write(rw, r, status, text)
 }
 
-// write sends a response, which may come from the leader of the group.
+// write sends an encoded response: either this worker's own, or the group leader's response to a forwarded request.
 func write(rw http.ResponseWriter, r *http.Request, status int, body []byte) {
 	var created connectorInfo
 	if status == http.StatusCreated && json.Unmarshal(body, &created) == nil {
@@ -233,7 +233,7 @@ func writeObject(rw http.ResponseWriter, fields object) {
 // Forwarded is the header that marks a request as forwarded by another worker.
 const Forwarded = "X-Gregor-Forwarded"
 
-// forward sends a request to the worker that leads the group, and returns its response.
+// forward sends a request to the worker that leads the group, and passes the leader's response on to the client.
 func (w *Worker) forward(rw http.ResponseWriter, r *http.Request, body []byte) {
 	w.mu.Lock()
 	leader := w.leaderURL
@@ -262,7 +262,7 @@ func (w *Worker) ask(ctx context.Context, address string, r *http.Request, body 
 		return 0, nil, err
 	}
 	request.Header = r.Header.Clone()
-	request.Header.Del("Origin") // it names this worker, so the other one would reject the request as cross-origin
+	request.Header.Del("Origin") // it names this worker, so the other worker would reject it as cross-origin
 	request.Header.Set(Forwarded, w.ID())
 	answered, err := (&http.Client{Transport: w.options.Transport}).Do(request)
 	if err != nil {
@@ -477,7 +477,7 @@ func (w *Worker) getTaskStatus(r *http.Request) (answer, error) {
 }
 
 // change writes the records that decide returns for a connector. decide receives nil if the connector does not exist,
-// and must not retain the connector.
+// and must not keep the pointer after it returns.
 func (w *Worker) change(r *http.Request, name string, decide func(c *connector) ([]*kgo.Record, error)) error {
 	return w.configs.write(r.Context(), func() ([]*kgo.Record, error) {
 		w.state.mu.Lock()
@@ -539,8 +539,8 @@ func targetState(target string) map[string]string {
 	return map[string]string{"state": old, "state.v2": target}
 }
 
-// putConnector writes the configuration of a connector. The records that the before callback returns are written ahead
-// of it.
+// putConnector writes the configuration of a connector. It first calls before, and writes any records that before
+// returns ahead of the configuration.
 func (w *Worker) putConnector(r *http.Request, name string, config map[string]string, before func(*connector) ([]*kgo.Record, error)) (answer, error) {
 	if config == nil {
 		return answer{}, refuse(http.StatusBadRequest, "the request has no configuration")

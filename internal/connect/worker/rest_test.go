@@ -15,8 +15,9 @@ import (
 
 var record = flag.String("record", "", "write the responses of the Kafka Connect worker at this `URL` to testdata/rest.txt")
 
-// TestRESTMatchesKafkaConnect sends the requests in testdata/rest.txt, and compares the responses. To record them
-// again, start Kafka Connect with the file connectors and StringConverter, and use the -record flag.
+// TestRESTMatchesKafkaConnect sends the requests in testdata/rest.txt, and compares the responses with those recorded
+// in the file. To record the responses again, start Kafka Connect with the file connectors and StringConverter, and use
+// the -record flag.
 func TestRESTMatchesKafkaConnect(t *testing.T) {
 	const name = "testdata/rest.txt"
 	text, err := os.ReadFile(name)

@@ -24,7 +24,7 @@ type task struct {
 	worker            *Worker
 	id                taskID
 	generation        int
-	connector, config map[string]string // as in the topic, with placeholders
+	connector, config map[string]string // as stored in the config topic, with unresolved placeholders
 	logger            *slog.Logger
 
 	activity *Activity
@@ -72,7 +72,8 @@ func (t *task) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(t.worker.options.HeartbeatInterval + time.Second):
-			// If the task has been reassigned, this worker has found out by now.
+			// The wait is longer than a heartbeat interval, so if the task has been assigned to another worker, this
+			// worker has found out by now.
 		}
 	}
 }
@@ -83,7 +84,7 @@ func (t *task) running() {
 	t.worker.report(t.id.statusKey(), running, nil)
 }
 
-// track makes the REST API list a topic as one of the connector's topics.
+// track records that the connector uses a topic, so that the REST API lists it among the connector's topics.
 func (t *task) track(topic string) error {
 	s := t.worker.state
 	s.mu.Lock()
@@ -297,7 +298,8 @@ func (t *task) prepareTopic(ctx context.Context, client *kgo.Client, config conn
 	return t.track(topic)
 }
 
-// withoutRejected returns the records that still have to be written after brokers have rejected some.
+// withoutRejected is called after brokers have rejected some of the records. It returns the records that have to be
+// written again.
 func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records []*kgo.Record, rejected map[*kgo.Record]error) (again []*kgo.Record, err error) {
 	changed := map[string]bool{} // topics whose limit changed; smaller batches may now succeed
 	for _, r := range records {
@@ -384,7 +386,7 @@ func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (re
 		return rejected, err
 	}
 	// If a broker rejects a record, the client fails all records that are queued for the same partition, so resend each
-	// one individually.
+	// failed record individually to find out which ones the broker really rejects.
 	for _, r := range records {
 		if rejected[r] == nil || err != nil {
 			continue

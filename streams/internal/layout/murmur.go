@@ -3,7 +3,7 @@ package layout
 import "math/bits"
 
 // HashOf returns the 128-bit x64 Murmur3 hash of a row with Java's seed, 104729. A foreign-key join uses it to check
-// whether a left row has changed since it subscribed.
+// whether a row of the left table has changed since the row subscribed to its foreign key.
 func HashOf(data []byte) Hash {
 	const seed = 104729
 	h1, h2 := uint64(seed), uint64(seed)

@@ -30,7 +30,7 @@ type cluster struct {
 	admin     *kadm.Client
 }
 
-// node is a node of a cluster. Its command can be rerun with the same data.
+// node is a node of a cluster. Running its command again restarts it with the same data directory.
 type node struct {
 	id      int
 	port    int
@@ -317,7 +317,7 @@ func (c *cluster) memory(of func(pid int) float64) (mb float64) {
 	return mb
 }
 
-// load runs a load generator and measures the CPU time of all nodes. The bytes argument is how much data the generator
+// load runs a load generator and measures the CPU time of all nodes. bytes is the amount of data that the generator
 // transfers.
 func (c *cluster) load(bytes float64, name string, args ...string) (figures, string, error) {
 	before := c.cpu()

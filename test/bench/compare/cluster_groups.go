@@ -99,14 +99,14 @@ func (c *cluster) killDuringConsumption(n *node, g *consumerGroup, s killSeries)
 	return milliseconds(g.pause()), nil
 }
 
-// consumerGroup is a group that consumes a probe's records.
+// consumerGroup is a group that consumes the records that a probe produces.
 type consumerGroup struct {
 	probe   *probe
 	members []*kgo.Client
 	polling sync.WaitGroup
 
 	mu       sync.Mutex
-	consumed []map[uint64]int // how many times each record was consumed, by partition and number
+	consumed []map[uint64]int // how many times each record was consumed, by partition and record number
 	last     []time.Time      // when a record was last consumed, by partition
 	longest  time.Duration    // the longest time between two records from one partition
 	latest   time.Duration    // the longest time between a record being acknowledged and being consumed

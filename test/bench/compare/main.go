@@ -1,5 +1,6 @@
 // Command compare measures Gregor and Apache Kafka on one machine with the same workloads, one system at a time, and
-// writes tables with the ratios. The test/bench/run script builds the load generators and starts this command.
+// writes tables with the results and the ratios between the systems. The test/bench/run script builds the load
+// generators and starts this command.
 package main
 
 import (
@@ -216,15 +217,16 @@ func header(w *strings.Builder, c config) {
 		"values, or of record batches for the raw client.\n", c.base(), note)
 }
 
-// turns is how many times two versions of Gregor take turns after each start.
+// turns is how many times each version runs a workload per round when two versions of Gregor are compared.
 const turns = 4
 
 // measure runs a workload on each system. The order is reversed every other round, so that no system benefits from its
 // position.
 //
-// Usually, only one system runs at a time. Two versions of Gregor run together and take turns, unless each run of the
-// workload needs a new broker. The versions differ by only a few percent, and the machine's speed fluctuates by more
-// than that within a minute.
+// Usually, only one system runs at a time. When two versions of Gregor are compared, both brokers are started and the
+// workload alternates between them, unless each run of the workload needs a new broker. Alternating is necessary
+// because the versions differ by only a few percent, and the machine's speed fluctuates by more than that within a
+// minute.
 func measure(c config, w workload, all []system) (map[string][]figures, error) {
 	results := map[string][]figures{}
 	selected := slices.DeleteFunc(slices.Clone(all), func(s system) bool { return !c.wants(s.name) || w.skip != nil && w.skip(s.name) })
@@ -407,7 +409,7 @@ func (r *broker) resetPeak() {
 // prewarm warms up the given number of bytes of page cache. See package prewarm.
 func (r *broker) prewarm(bytes float64) { prewarm.File(r.dir+".prewarm", bytes) }
 
-// load runs a load generator and measures the broker's CPU time. The bytes argument is how much data the generator
+// load runs a load generator and measures the broker's CPU time. bytes is the amount of data that the generator
 // transfers.
 func (r *broker) load(bytes float64, name string, args ...string) (figures, string, error) {
 	before := cputime.Seconds(r.pid())
@@ -423,7 +425,7 @@ func lastLine(text string) string {
 	return lines[len(lines)-1]
 }
 
-// jsonFigures copies the numbers in the last line of a load generator's output, which is a JSON object, into f.
+// jsonFigures parses the last line of a load generator's output as a JSON object, and copies its numbers into f.
 func (f figures) jsonFigures(line string) error {
 	var values map[string]any
 	if err := json.Unmarshal([]byte(lastLine(line)), &values); err != nil {

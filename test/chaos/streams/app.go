@@ -29,7 +29,7 @@ var (
 )
 
 // groups is the number of groups. Input n belongs to group n%groups, and an on-disk store holds one set per group.
-// There are so few groups that every set changes all the time, so the test notices lost updates.
+// The number is small, so that every set changes all the time and the test notices lost updates.
 const groups = 2000
 
 // build returns the topology. If an input is processed twice, as it may be after a kill, some results are repeated, but
@@ -66,7 +66,7 @@ func nextTotal(total string, n int) string {
 	return fmt.Sprint(atoi(count)+1, " ", atoi(sum)+n)
 }
 
-// withBit returns a copy of a bit set with the given bit set.
+// withBit returns a copy of set in which the given bit is 1.
 func withBit(set []byte, bit int) []byte {
 	bits := slices.Clone(set)
 	for len(bits) <= bit/8 {

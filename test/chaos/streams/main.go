@@ -1,12 +1,12 @@
 // Command streams kills instances of a stream processing application at random, and checks that no input is lost.
 // Three instances process records from a Gregor node on this machine. They are killed one at a time or all at once,
-// and restart immediately or after other instances have taken over their tasks, with or without their state.
-// Sometimes they are shut down gracefully.
+// and restart either immediately or after other instances have taken over their tasks. They restart with or without
+// their local state. Sometimes they are shut down gracefully.
 //
 // With -exactly-once, each input must also take effect only once, and the results must be the same as without faults.
 //
-// It exits with status 0 only if the results are correct. The seed determines the faults, but not exactly when they
-// happen. "make streams-kills" runs it.
+// The command exits with status 0 only if the results are correct. The seed determines the faults, but not exactly when
+// they happen. "make streams-kills" runs it.
 package main
 
 import (

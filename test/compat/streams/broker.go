@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// broker is the test's own connection to the cluster that package streams and Java's Kafka Streams use.
+// broker is the test's own connection to the cluster. Package streams and Java's Kafka Streams both use this cluster.
 type broker struct {
 	addr   string
 	client *kgo.Client
@@ -75,8 +75,9 @@ func (b *broker) topics(ctx context.Context, app string) (map[string]int, error)
 	return mine, nil
 }
 
-// remaining describes a partition with records that the application has not processed and committed yet, or returns ""
-// if there is none. Global tables are not included, because they are read without a group.
+// remaining looks for a partition with records that the application has not processed and committed yet. It returns a
+// description of that partition, or "" if there is none. Global tables are not included, because they are read without
+// a group.
 func (b *broker) remaining(ctx context.Context, app string, spec Spec) (missing string, err error) {
 	all, err := b.topics(ctx, app)
 	if err != nil {
@@ -142,7 +143,8 @@ func (b *broker) waitUntilDone(ctx context.Context, app string, spec Spec, alive
 	return nil
 }
 
-// waitUntilEmpty waits until a group has no members, because until then the other side cannot join it.
+// waitUntilEmpty waits until a group has no members, because until then the other implementation (Go or Java) cannot
+// join it.
 func (b *broker) waitUntilEmpty(ctx context.Context, group string) error {
 	for {
 		described, err := b.admin.DescribeGroups(ctx, group)
@@ -243,7 +245,7 @@ func (b *broker) describe(ctx context.Context, app string, topics []string, c *c
 
 // progress describes the metadata of a committed offset (TopicPartitionMetadata): the partition time, and the names of
 // the window stores that emit results when windows close. It omits the time up to which each store has emitted results,
-// because Java does not always commit the latest one with every topic.
+// because Java does not always include the latest value of this time in the commit for every topic.
 func progress(metadata string) string {
 	b, err := base64.StdEncoding.DecodeString(metadata)
 	if err != nil || len(b) < 9 || b[0] != 2 {

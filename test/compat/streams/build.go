@@ -32,7 +32,7 @@ type builtNode struct {
 type topologyBuilder struct {
 	b      *streams.Builder
 	prefix string // topic name prefix
-	base   int64  // times in results are relative to it, so that they do not depend on when the test runs
+	base   int64  // times in results are relative to base, so that they do not depend on when the test runs
 	nodes  []builtNode
 }
 

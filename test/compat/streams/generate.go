@@ -27,7 +27,7 @@ type generator struct {
 	graph *graph
 }
 
-// generate returns the topology with the given number. It depends only on the number and the seed.
+// generate returns the topology with the given number. The topology depends only on the number and the seed.
 func generate(seed uint64, number int) Spec {
 	theme := themes[(int(seed%uint64(len(themes)))+number)%len(themes)]
 	for try := uint64(0); ; try++ {
@@ -199,7 +199,7 @@ func (g *generator) aggregation(op string) (ok bool) {
 }
 
 // size returns the kind, size and advance of a window. All sizes divide an hour evenly, so that a window starts exactly
-// when the input does, on the hour.
+// at the beginning of the input, which is on a full hour.
 func (g *generator) size(kind string) []string {
 	switch kind {
 	case "tumbling":

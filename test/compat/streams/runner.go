@@ -14,8 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// runner runs each topology in several orders. An order defines which side, Go or Java, runs each part of the input.
-// The results of all other orders are compared with those of the first one.
+// runner runs each topology in several orders. The input is split into parts, and an order says which side processes
+// each part: it is a string with one letter per part, "g" for Go or "j" for Java. The results of all other orders are
+// compared with those of the first one.
 type runner struct {
 	orders []string
 	broker *broker
@@ -93,8 +94,8 @@ func (r *runner) order(ctx context.Context, of result, number int, all [parts][]
 		return nil, err
 	}
 	for i, letter := range order {
-		// For one topology out of len(themes), Java remains in the group after the first part, as it does by default.
-		// The Go side then has to wait until the Java member's session times out.
+		// For one in every len(themes) topologies, the Java member remains in the group after the first part, as it
+		// does by default. The Go side then has to wait until that member's session times out.
 		a.staysInGroup = i == 0 && strings.HasPrefix(order, "jg") && of.number%len(themes) == 0
 		if err := r.part(ctx, a, letter, all[i]); err != nil {
 			return nil, fmt.Errorf("part %d: %w", i+1, err)

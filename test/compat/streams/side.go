@@ -36,8 +36,8 @@ type process interface {
 	stop() error
 }
 
-// sessionTimeout is the same as Java's. A shorter one could expire on a busy machine, and records would be processed
-// twice.
+// sessionTimeout is the same as Java's. A shorter timeout could expire on a busy machine, and records would be
+// processed twice.
 const sessionTimeout = 45 * time.Second
 
 // goSide runs package streams in this process.

@@ -7,7 +7,8 @@ import (
 )
 
 // Spec describes a topology that both sides build: build.go with package streams, and Building.java with Kafka Streams.
-// Both must call the operators in node order, because the names of internal topics depend on it.
+// Both must call the operators in the order of Nodes, because the names of internal topics depend on this order. The
+// input is divided into parts, and the application is restarted for each part.
 type Spec struct {
 	Name       string // the operator that the generator started with
 	Partitions int    // of every topic
@@ -42,8 +43,8 @@ type Node struct {
 }
 
 // storeHasTime reports whether the node's store tracks the highest timestamp it has seen and uses it to expire rows. In
-// Java, a store forgets this timestamp when it is opened from disk, but not when it is restored from its changelog. So
-// how Java treats late records after a restart depends on what is on disk.
+// Java, a store forgets this timestamp when it is opened from disk, but not when it is restored from its changelog.
+// After a restart, Java's handling of late records therefore depends on what is on disk.
 func (n Node) storeHasTime() bool {
 	switch n.Op {
 	case "window", "cowindow", "sjoin":
@@ -63,9 +64,10 @@ func (n Node) losesStateOnRestart() bool {
 }
 
 // foreignKeyTopics returns the topics of the left and right sides of foreign-key joins. If a left row or its right row
-// changes before the response to the left row's previous change arrives, Java's final result depends on which side is
-// faster. The result can even come from a deleted row. To avoid this, the inputs function writes each left row only
-// once in the first part. The second part changes only right rows. The third part changes each left row at most once.
+// changes before the response to the left row's previous change arrives, Java's final result depends on which side of
+// the join is processed first. The result can even come from a deleted row. To avoid this, the inputs function writes
+// each left row only once in the first part. The second part changes only right rows. The third part changes each left
+// row at most once.
 func (s Spec) foreignKeyTopics() (lefts, rights map[string]bool) {
 	lefts, rights = map[string]bool{}, map[string]bool{}
 	for _, n := range s.Nodes {

@@ -1,7 +1,8 @@
 package main
 
-// These are all of Bento's components, with two exceptions. The datadog library has more than 4,000 files and takes
-// minutes to compile. huggingface only has processors, which run large models.
+// These are all of Bento's components, with two exceptions. datadog is left out because its library has more than 4,000
+// files and takes minutes to compile. huggingface is left out because it contains only processors, which run large
+// models.
 import (
 	_ "github.com/warpstreamlabs/bento/public/components/amqp09"
 	_ "github.com/warpstreamlabs/bento/public/components/amqp1"
