@@ -18,7 +18,7 @@ const (
 	maxDecodedRatio = 100
 	// largeRequest is the frame size above which a request may need a lot of memory.
 	largeRequest = 32 << 10
-	// singleRequest is the frame size at which requests start being decoded and dispatched one at a time. Requests of
+	// Requests whose frames are larger than singleRequest are decoded and dispatched one at a time. Requests of
 	// this size can name a hundred topics. If many clients sent them at once, other clients' requests would have to
 	// wait.
 	singleRequest = 1 << 10
@@ -26,7 +26,7 @@ const (
 	// Produce or to requests from other nodes.
 	maxFrame    = 16 << 20
 	minMaxFrame = 1 << 20
-	// largeResponse is the estimated size at which responses start being built one at a time.
+	// Responses whose estimated size is at least largeResponse are built one at a time.
 	largeResponse = 64 << 10
 )
 
