@@ -70,7 +70,7 @@ func parseWithLibrary(data []byte) (value any, err error) {
 	d.UseNumber()
 	if err = d.Decode(&value); err == nil {
 		if _, end := d.Token(); end != io.EOF {
-			err = errors.New("there is text after the value")
+			err = errors.New("unexpected text after the value")
 		}
 	}
 	if err != nil {
