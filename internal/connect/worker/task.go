@@ -175,7 +175,11 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 	defer client.Close()
 	defer t.abort(client)
 	if w.options.ExactlyOnce {
-		if _, _, err := client.ProducerID(ctx); err != nil { // fences any previous instance, even on another worker
+		_, _, err := client.ProducerID(ctx) // fences any previous instance, even on another worker
+		if errors.Is(err, kerr.InvalidTransactionTimeout) {
+			return fmt.Errorf("the brokers do not allow a transaction timeout of %d ms; set producer.override.transaction.timeout.ms to at most their transaction.max.timeout.ms: %w",
+				timeoutOf(config).Milliseconds(), err)
+		} else if err != nil {
 			return &kafkaError{err}
 		}
 		// An open transaction of another task would hide the later positions in its partition.
