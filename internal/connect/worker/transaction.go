@@ -61,7 +61,8 @@ func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Re
 			txn.longest = 0
 			return nil, &kafkaError{errRejectedInSnapshot}
 		}
-		if provisional && time.Since(txn.began) >= txn.longest {
+		// An error this late may mean that the broker has aborted the transaction. That could happen on every attempt.
+		if (provisional || err != nil) && time.Since(txn.began) >= txn.longest {
 			txn.longest = 0
 			t.logger.Info("the snapshot takes too long for one transaction, so a crash would repeat its records; raise producer.override.transaction.timeout.ms to prevent that")
 		}
