@@ -91,7 +91,7 @@ bench: build ## compare with Apache Kafka on this machine; WORKLOADS=name,… se
 bench-streams: build ## benchmark streams against Java Kafka Streams; BENCH_FLAGS="-loads join,restore" selects loads
 	test/bench/streams/run $(BENCH_FLAGS)
 
-bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects loads and their size
+bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects and scales loads
 	SYSTEMS=postgres,s3,java test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
 
 TARGETS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64

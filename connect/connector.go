@@ -47,15 +47,15 @@ type Committer interface {
 }
 
 // SourceRecord is a record with its position in the external system. If it has no topic, the worker only stores the
-// position. Of the records that one Poll returns, only the last one from each source needs a position.
+// position. In each batch that Poll returns, only the last record from each source needs a position.
 type SourceRecord struct {
 	Record
 	Source   map[string]any // the source partition in Kafka Connect's terms, for example {"filename": "/var/log/x"}
 	Position map[string]any // the source offset: where to continue after the record, for example {"position": 17}
-	// Provisional means that a new task cannot continue after the record, and returns it again, like the rows of an unfinished
-	// snapshot. If the last record of a Poll is provisional, the worker keeps its transaction open for the next records, so that
-	// consumers of committed records see each of them once. It does so for up to 3/4 of producer.override.transaction.timeout.ms.
-	// The field has no effect in plugins.
+	// Provisional marks a record that a new task cannot resume after and would return again, such as a row in an
+	// unfinished snapshot. If a batch ends with a provisional record, the worker keeps the transaction open for the
+	// next batch, so that read_committed consumers see each record once. It does so for at most 3/4 of
+	// producer.override.transaction.timeout.ms. Provisional has no effect in plugins.
 	Provisional bool
 }
 

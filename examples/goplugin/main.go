@@ -1,4 +1,4 @@
-// Command goplugin is a plugin with a source that counts. Build it as gregor-connector-counter; see docs/plugins.md.
+// Command goplugin is a source plugin that counts upward. Build it as gregor-connector-counter; see docs/plugins.md.
 package main
 
 import (
@@ -11,8 +11,8 @@ import (
 
 func main() {
 	plugin.Main(&connect.Plugin{Class: "CounterSource", Version: "1.0", Source: start, Options: []connect.Option{
-		{Name: "topic", Required: true, Doc: "The topic for the numbers."},
-		{Name: "interval.ms", Type: connect.IntOption, Default: "500", Doc: "The time between two numbers."},
+		{Name: "topic", Required: true, Doc: "The topic to write the numbers to."},
+		{Name: "interval.ms", Type: connect.IntOption, Default: "500", Doc: "How long to wait between numbers."},
 	}})
 }
 
@@ -24,7 +24,7 @@ type counter struct {
 	last   int64
 }
 
-// start continues after the last number that is in Kafka.
+// start resumes after the last number written to Kafka.
 func start(_ context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	last, _ := positions(source)["last"].(int64)
 	return &counter{config, last}, nil

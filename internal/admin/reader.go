@@ -135,8 +135,8 @@ func (r *Reader) Sync(ctx context.Context) error {
 	}
 }
 
-// AwaitTransactions waits until the transactions that are open in a topic have ended. Before that, Sync does not wait for the
-// records that follow such a transaction in its partition, even if they are committed.
+// AwaitTransactions waits for the transactions that are currently open in a topic to end. Sync stops at the first open
+// transaction in each partition, so on its own it can miss committed records that follow one.
 func (r *Reader) AwaitTransactions(ctx context.Context, topic string) error {
 	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
 	defer cancel()
@@ -166,7 +166,7 @@ func (r *Reader) AwaitTransactions(ctx context.Context, topic string) error {
 	}
 }
 
-// complete returns offsets only if no partition has an error.
+// complete returns listed, or an error if the request or any partition failed.
 func complete(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	if err = cmp.Or(err, listed.Error()); err != nil {
 		return nil, err

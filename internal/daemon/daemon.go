@@ -737,7 +737,7 @@ func tune() {
 	TuneHeap()
 }
 
-// TuneHeap makes garbage collections less frequent, unless the heap is close to the available memory.
+// TuneHeap makes garbage collection less frequent, except when the heap approaches the available memory.
 func TuneHeap() {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(200)

@@ -27,8 +27,8 @@ const (
 )
 
 // read returns records totaling at most maxBytes, but at least one record if any are available. It waits up to the
-// given duration for options.minBytes of records to arrive.
-// It returns the same records again until the caller advances s.at.
+// given duration for options.minBytes of records to arrive. It keeps returning the same records until the caller passes
+// them to s.at.advance.
 func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) ([]*kgo.Record, error) {
 	deadline := time.Now().Add(wait)
 	for {

@@ -149,8 +149,8 @@ func (at *positions) add(records []*kgo.Record) {
 	at.fetched = append(at.fetched, records...)
 }
 
-// peek returns the first fetched records and their size, which is at most maxBytes unless the first record is larger. full means that
-// no more records fit. The records stay in at until the caller passes them to advance.
+// peek returns the oldest fetched records and their total size, which is at most maxBytes unless the first record alone
+// is larger. full reports that no more records fit. The records stay queued until the caller passes them to advance.
 func (at *positions) peek(maxBytes int) (records []*kgo.Record, size int, full bool) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
@@ -167,8 +167,9 @@ func (at *positions) peek(maxBytes int) (records []*kgo.Record, size int, full b
 	return slices.Clone(at.fetched), size, size >= maxBytes
 }
 
-// advance moves the positions past the first records from peek, which the client has received. It must not happen earlier: a
-// rebalance can commit the positions at any time, and the next owner of a partition would skip records that were never sent.
+// advance moves the positions past sent, a prefix of the records that peek returned. Callers must send the records
+// first: a rebalance can commit the positions at any time, and the partition's next owner would then skip records that
+// were never sent.
 func (at *positions) advance(sent []*kgo.Record) {
 	at.mu.Lock()
 	defer at.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/gateway"
 )
 
-// brokenConnection loses a response. It calls meanwhile with the response before it reports the error.
+// brokenConnection drops a response. It passes the response to meanwhile before returning an error.
 type brokenConnection struct {
 	*httptest.ResponseRecorder
 	meanwhile func(response string)
@@ -35,8 +35,8 @@ type connection struct{ *httptest.ResponseRecorder }
 
 func (connection) SetWriteDeadline(time.Time) error { return nil }
 
-// TestRevocationDuringReadSkipsNoRecords moves a partition to another consumer while the first one sends records that never reach
-// its client. The first consumer must not commit these records when it gives up the partition.
+// TestRevocationDuringReadSkipsNoRecords moves a partition to a second consumer while the first is sending records that
+// never reach its client. The first consumer must not commit those records when the partition is revoked.
 func TestRevocationDuringReadSkipsNoRecords(t *testing.T) {
 	broker := gregortest.Start(t)
 	connect := func(options ...kgo.Opt) (*kgo.Client, error) {
@@ -84,18 +84,18 @@ func TestRevocationDuringReadSkipsNoRecords(t *testing.T) {
 
 	join("one")
 	moved := false
-	until("the first consumer gets no records", func() bool {
+	until("the first consumer got no records", func() bool {
 		serve(brokenConnection{httptest.NewRecorder(), func(response string) {
 			if moved = strings.Count(response, `"offset"`) == 2; moved {
 				join("two")
-				until("no partition moves", func() bool { return strings.Contains(send("GET", "/instances/two/assignments", ""), "orders") })
+				until("no partition moved", func() bool { return strings.Contains(send("GET", "/instances/two/assignments", ""), "orders") })
 			}
 		}}, "GET", "/instances/one/records", "")
 		return moved
 	})
 	for _, name := range []string{"one", "two"} {
 		var records []struct{ Value int }
-		until("consumer "+name+" has skipped the record of its partition", func() bool {
+		until("consumer "+name+" skipped the record in its partition", func() bool {
 			return json.Unmarshal([]byte(send("GET", "/instances/"+name+"/records", "")), &records) == nil && len(records) > 0
 		})
 		if len(records) != 1 {

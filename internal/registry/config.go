@@ -174,7 +174,7 @@ func clusterID(c *call) (any, error) {
 	}{scope{[]string{}, clusters{c.registry.ClusterID(), transactionalID}}}, nil
 }
 
-// release returns the version of Confluent Schema Registry whose API this registry has, because tools compare it.
+// release returns the Confluent Schema Registry version whose API this registry implements, because tools check it.
 func release(*call) (any, error) {
 	return map[string]string{"version": "8.0.0", "commitId": "gregor"}, nil
 }

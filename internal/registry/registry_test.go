@@ -169,7 +169,7 @@ func TestREST(t *testing.T) {
 	})
 }
 
-func TestGUIDsAndNormalForms(t *testing.T) {
+func TestGUIDsAndNormalization(t *testing.T) {
 	url := start(t, gregortest.Start(t), nil)
 	const reordered = `{"schemaType":"JSON","schema":"{\"type\":\"object\",\"title\":\"A\"}"}`
 	run(t, url, []step{

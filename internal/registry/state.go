@@ -41,7 +41,7 @@ func bySubject(a, b *version) int {
 
 func byID(a, b *version) int {
 	if a.ID != b.ID && !strings.HasPrefix(a.Subject, contextPrefix) && !strings.HasPrefix(b.Subject, contextPrefix) {
-		return cmp.Compare(a.ID, b.ID) // the usual case, and much faster
+		return cmp.Compare(a.ID, b.ID) // fast path for the default context
 	}
 	one, _ := splitSubject(a.Subject)
 	other, _ := splitSubject(b.Subject)

@@ -1,7 +1,7 @@
 //go:build integration
 
-// Package tour does what the guides for connectors, schemas and HTTP describe, with the commands of the built binary. "make
-// integration" runs it. With -v, it prints the commands and their output.
+// Package tour follows the connector, schema and HTTP guides step by step, using the built binary. "make integration"
+// runs it. With -v, it prints the commands and their output.
 package tour
 
 import (
@@ -39,7 +39,7 @@ func start(t *testing.T, flags ...string) *user {
 	return &user{t, node, strings.TrimSuffix(node.URL, "/connect")}
 }
 
-// try runs gregor with arguments that are separated by white space, and returns its output.
+// try runs gregor with space-separated arguments, and returns its output.
 func (u *user) try(arguments string) (string, error) {
 	u.Helper()
 	ctx, cancel := context.WithTimeout(u.Context(), 2*time.Minute)
@@ -51,7 +51,7 @@ func (u *user) try(arguments string) (string, error) {
 	return string(out), err
 }
 
-// run is like try for a command that must succeed.
+// run is like try, but fails the test if the command fails.
 func (u *user) run(arguments string) string {
 	u.Helper()
 	out, err := u.try(arguments)
@@ -81,7 +81,7 @@ func TestTableBecomesParquetFiles(t *testing.T) {
 	address := fmt.Sprintf("127.0.0.1:%d", connecttest.StartS3(t, "gregor", "secret-secret"))
 	store, err := minio.New(address, &minio.Options{Creds: credentials.NewStaticV4("gregor", "secret-secret", ""), Region: "us-east-1"})
 	u.check(err)
-	connecttest.Eventually(t, func() bool { return store.MakeBucket(t.Context(), "lake", minio.MakeBucketOptions{}) == nil }, "the store does not start")
+	connecttest.Eventually(t, func() bool { return store.MakeBucket(t.Context(), "lake", minio.MakeBucketOptions{}) == nil }, "the store did not start")
 
 	u.run(fmt.Sprintf("connector create name=shop connector.class=JdbcSourceConnector topic.prefix=shop. connection.url=jdbc:postgresql://127.0.0.1:%d/postgres "+
 		"connection.user=postgres table.whitelist=orders mode=incrementing incrementing.column.name=id value.converter=Avro poll.interval.ms=500", db.Port))
@@ -106,13 +106,13 @@ func TestTableBecomesParquetFiles(t *testing.T) {
 			out, _ = exec.Command(os.Getenv("GREGOR_PYTHON"), "-c", "import duckdb, sys; print(duckdb.sql(sys.argv[1]).fetchall())", query).Output()
 			time.Sleep(500 * time.Millisecond)
 			return strings.Contains(string(out), "lamp")
-		}, "DuckDB does not find the last row of "+topic)
-		t.Logf("DuckDB reads from the files of %s: %s", topic, out)
+		}, "DuckDB did not find the last row of "+topic)
+		t.Logf("DuckDB read from the files for %s: %s", topic, out)
 		u.expect(string(out), "[(1, 'chair', '49.90', None), (2, 'table', '249.00', None), (3, 'lamp', '19.95', 'a gift')]")
 	}
 }
 
-// TestConnectorInGo builds the example, and kills the node while it runs.
+// TestConnectorInGo builds the example, and kills the node while the connector is running.
 func TestConnectorInGo(t *testing.T) {
 	const example = "../../examples/goplugin"
 	plugins := t.TempDir()
@@ -129,7 +129,7 @@ func TestConnectorInGo(t *testing.T) {
 	u.check(err)
 	for _, driver := range []string{"pgx", "mysql", "sqlite", "mongo", "minio", "parquet", "redigo", "paho"} {
 		if strings.Contains(string(imported), driver) {
-			t.Errorf("the example compiles %s", driver)
+			t.Errorf("the example depends on %s", driver)
 		}
 	}
 
@@ -165,10 +165,10 @@ func TestRecordWithoutSchemaIsRefused(t *testing.T) {
 	u.run("topic create orders --config confluent.value.schema.validation=true")
 	u.run(`produce orders {"id":7} --value-schema ` + schema)
 	if _, err := u.try(`produce orders {"id":8}`); err == nil {
-		t.Error("the node has accepted a record without a schema")
+		t.Error("the node accepted a record without a schema")
 	}
 	if got := u.run("consume orders --decode schema -e"); got != `{"id":7}`+"\n" {
-		t.Errorf("the topic has %q", got)
+		t.Errorf("the topic contains %q", got)
 	}
 }
 

@@ -27,8 +27,8 @@ func ExpectRows(t testing.TB, broker, topic string, count int) {
 	})
 }
 
-// AwaitRecords waits until the first partition of a topic has at least count records, including those of open and aborted
-// transactions. It returns their number.
+// AwaitRecords waits until a topic's first partition has at least count records, including those in open and aborted
+// transactions. It returns the end offset.
 func AwaitRecords(t testing.TB, broker, topic string, count int64) (end int64) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.MetadataMinAge(50*time.Millisecond))
@@ -40,7 +40,7 @@ func AwaitRecords(t testing.TB, broker, topic string, count int64) (end int64) {
 		offsets, _ := kadm.NewClient(client).ListEndOffsets(t.Context(), topic)
 		end = offsets[topic][0].Offset
 		return end >= count
-	}, "the topic "+topic+" does not grow")
+	}, "the topic "+topic+" has too few records")
 	return end
 }
 

@@ -89,7 +89,7 @@ func Create(t testing.TB, url, name string, config map[string]string) {
 	}
 }
 
-// Call sends a request with a body in JSON. It returns an error unless the request succeeds within 30 seconds.
+// Call sends a request with a JSON body. It returns an error unless the request succeeds within 30 seconds.
 func Call(method, url string, body any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -209,7 +209,7 @@ func (p *Postgres) Command(name string, args ...string) *exec.Cmd {
 	return p.command(filepath.Join(p.bin, name), args...)
 }
 
-// Psql runs one command of psql, such as \copy, with the given standard input.
+// Psql runs a single psql command, such as \copy, with the given standard input.
 func (p *Postgres) Psql(input io.Reader, command string) {
 	p.t.Helper()
 	c := p.Command("psql", "-h", "127.0.0.1", "-p", strconv.Itoa(p.Port), "-U", "postgres", "-c", command)

@@ -1,5 +1,5 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
-  <!-- This project has no code. It lists the jars of Kafka Connect and Debezium that test/integration downloads. -->
+  <!-- This project has no code. It lists the Kafka Connect and Debezium jars that test/integration downloads. -->
   <modelVersion>4.0.0</modelVersion>
   <groupId>org.gregorhq</groupId>
   <artifactId>connecttest</artifactId>

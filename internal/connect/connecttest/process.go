@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// Process is a node or a worker in a process of its own. If the test fails, it shows the end of the process's log.
+// Process is a node or worker that runs as a separate process. If the test fails, the end of its log is printed.
 type Process struct {
-	URL     string // of the REST API for connectors
-	Address string // of a node's Kafka listener
+	URL     string // the base URL of the Connect REST API
+	Address string // the Kafka address; empty for a worker
 
 	t       testing.TB
 	args    []string
@@ -22,7 +22,7 @@ type Process struct {
 	command *exec.Cmd
 }
 
-// startProcess runs a command until the test ends, and waits until its REST API answers.
+// startProcess runs a command until the test ends, and waits for its REST API to respond.
 func startProcess(t testing.TB, url string, args ...string) *Process {
 	t.Helper()
 	p := &Process{URL: url, t: t, args: args, log: filepath.Join(t.TempDir(), "log")}
@@ -30,7 +30,7 @@ func startProcess(t testing.TB, url string, args ...string) *Process {
 	t.Cleanup(func() {
 		p.Kill()
 		if text, err := os.ReadFile(p.log); err == nil && t.Failed() {
-			t.Logf("the end of the log of %s:\n%s", url, text[max(0, len(text)-8000):])
+			t.Logf("end of the log for %s:\n%s", url, text[max(0, len(text)-8000):])
 		}
 	})
 	client := &http.Client{Timeout: 10 * time.Second}
@@ -41,11 +41,11 @@ func startProcess(t testing.TB, url string, args ...string) *Process {
 		}
 		response.Body.Close()
 		return response.StatusCode == http.StatusOK
-	}, "the process does not start: "+strings.Join(args, " "))
+	}, "the process did not start: "+strings.Join(args, " "))
 	return p
 }
 
-// Start starts the process again after Kill. It does not wait until the process is ready.
+// Start restarts the process after Kill. It does not wait for the process to become ready.
 func (p *Process) Start() {
 	p.t.Helper()
 	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
@@ -60,7 +60,7 @@ func (p *Process) Start() {
 	}
 }
 
-// Kill ends the process with SIGKILL.
+// Kill kills the process with SIGKILL.
 func (p *Process) Kill() {
 	_ = p.command.Process.Kill()
 	_ = p.command.Wait()
@@ -69,12 +69,12 @@ func (p *Process) Kill() {
 // Signal sends a signal to the process.
 func (p *Process) Signal(s os.Signal) { _ = p.command.Process.Signal(s) }
 
-// PID returns the id of the process.
+// PID returns the process id.
 func (p *Process) PID() int { return p.command.Process.Pid }
 
 func freeAddress(t testing.TB) string { return fmt.Sprintf("127.0.0.1:%d", FreePort(t)) }
 
-// StartNode runs "gregor start" with free ports and more flags. The parameter gregor is the path of the binary.
+// StartNode runs "gregor start" on free ports with the given extra flags. The gregor argument is the binary's path.
 func StartNode(t testing.TB, gregor string, flags ...string) *Process {
 	t.Helper()
 	address, host := freeAddress(t), freeAddress(t)
@@ -90,8 +90,8 @@ func StartGregorConnect(t testing.TB, gregor, broker string, properties ...strin
 	return startProcess(t, url, gregor, "connect", "--config", file)
 }
 
-// StartKafkaConnect is like StartGregorConnect, but runs a worker of Kafka Connect. The worker has the connectors for files and
-// Debezium's connector for PostgreSQL. Its JVM has the options of Kafka's script connect-distributed.sh.
+// StartKafkaConnect is like StartGregorConnect, but runs a Kafka Connect worker with the file connectors and Debezium's
+// PostgreSQL connector. It uses the same JVM options as Kafka's connect-distributed.sh.
 func StartKafkaConnect(t testing.TB, broker string, properties ...string) *Process {
 	t.Helper()
 	jars := os.Getenv("GREGOR_CONNECT_JARS")
@@ -105,7 +105,7 @@ func StartKafkaConnect(t testing.TB, broker string, properties ...string) *Proce
 		"org.apache.kafka.connect.cli.ConnectDistributed", file)
 }
 
-// workerProperties writes the configuration file of a worker. The default converters are StringConverter.
+// workerProperties writes a worker's configuration file. Both converters default to StringConverter.
 func workerProperties(t testing.TB, broker, group string, more []string) (url, file string) {
 	t.Helper()
 	url, file = "http://"+freeAddress(t), filepath.Join(t.TempDir(), "worker.properties")

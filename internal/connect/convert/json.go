@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// maxSchemas is the number of schemas that a converter keeps.
+	// maxSchemas is the number of schemas that a converter caches.
 	maxSchemas = 1000
-	// maxBuffer limits the buffer that a converter keeps, in bytes.
+	// maxBuffer is the size in bytes of the largest buffer that a converter reuses.
 	maxBuffer = 256 << 10
 )
 
@@ -42,8 +42,9 @@ type jsonConverter struct {
 	kept    cost // the cost of the schemas in decoded
 	spent   cost // the cost of the value that is being converted
 
-	buffer []byte // for Encode, which then allocates only once
-	// start is what comes before the payload in records with the schema last, which is that of the last decoded record.
+	buffer []byte // scratch space, so that Encode allocates only once
+	// last is the schema of the most recently decoded record. start is the text that precedes the payload in records
+	// with that schema.
 	start []byte
 	last  *connect.Schema
 }

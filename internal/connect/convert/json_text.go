@@ -1,8 +1,9 @@
 package convert
 
-// Most of the time of connectors goes into reading and writing JSON. Package encoding/json reads each byte several times, through
-// a state machine, and needs about 30 µs for a record of 1 KB. So this file has a parser of its own. That parser only says yes or
-// no: for everything that it does not accept, parseJSON asks encoding/json, which also explains errors.
+// Connectors spend most of their time reading and writing JSON. Package encoding/json passes each byte through a state
+// machine several times, and takes about 30 µs for a 1 KB record, so this file implements a faster parser. That parser
+// only accepts or rejects its input. When it rejects, parseJSON falls back to encoding/json, which also produces the
+// error messages.
 
 import (
 	"bytes"
@@ -14,14 +15,14 @@ import (
 	"unicode/utf8"
 )
 
-// plainPrefix returns the number of ASCII characters at the start of a text that JSON strings contain unchanged.
+// plainPrefix returns the length of the longest prefix of s that is ASCII and needs no escaping in a JSON string.
 func plainPrefix[T string | []byte](s T) int {
 	const ones, high = 0x0101010101010101, 0x8080808080808080
 	i := 0
 	for ; i+8 <= len(s); i += 8 {
 		b := s[i : i+8]
 		w := uint64(b[0]) | uint64(b[1])<<8 | uint64(b[2])<<16 | uint64(b[3])<<24 | uint64(b[4])<<32 | uint64(b[5])<<40 | uint64(b[6])<<48 | uint64(b[7])<<56
-		// A high bit is set if a byte is not ASCII, is less than a space, or is a quotation mark or a backslash.
+		// A high bit is set if any byte is non-ASCII, a control character, a quotation mark or a backslash.
 		if (w|(w-ones*' ')|((w^ones*'"')-ones)|((w^ones*'\\')-ones))&high != 0 {
 			break
 		}
@@ -79,7 +80,8 @@ func parseWithLibrary(data []byte) (value any, err error) {
 	return value, nil
 }
 
-// parseQuickly is like parseWithLibrary. ok is false if the text is invalid, or has more than maxNesting levels.
+// parseQuickly is like parseWithLibrary, but only reports whether it succeeded. It fails if data is invalid or is
+// nested more than maxNesting levels deep.
 func parseQuickly(data []byte) (value any, ok bool) {
 	p := jsonParser{data}
 	value, ok = p.value(maxNesting)
@@ -96,7 +98,7 @@ func (p *jsonParser) skipSpace() {
 	}
 }
 
-// accept skips white space, and then a token if it follows.
+// accept skips white space, then consumes token if it comes next. It reports whether it did.
 func (p *jsonParser) accept(token string) bool {
 	p.skipSpace()
 	found := len(p.rest) >= len(token) && string(p.rest[:len(token)]) == token

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-var jsonTexts = []string{
+var jsonSeeds = []string{
 	``, ` `, `null`, `nul`, `nullx`, `true`, `false `, `0`, `-0`, `-`, `01`, `1.`, `.5`, `1.50`, `1e`, `1E+5`, `-1.5e-3`, `+1`, `1 2`,
 	`""`, `"`, `"a`, `"\`, `"\"`, `"a\"b"`, `"\\"`, `"\x"`, `"\u00e4\ud83d\ude00\ud83d"`, `"größer"`, "\"\xff\"", "\"a\tb\"", "\"\x7f\"",
 	`"a text that is longer than eight bytes, with \" and ä in it"`, "\"more than eight bytes\x1f, and more\"",
@@ -15,9 +15,9 @@ var jsonTexts = []string{
 	`{ "a" : 1 , "a" : [2] }`, `{"a":1}}`, strings.Repeat("[", 2*maxNesting) + strings.Repeat("]", 2*maxNesting),
 }
 
-// FuzzParseJSON compares the quick parser with encoding/json.
+// FuzzParseJSON compares parseQuickly with encoding/json.
 func FuzzParseJSON(f *testing.F) {
-	for _, text := range jsonTexts {
+	for _, text := range jsonSeeds {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
@@ -29,15 +29,16 @@ func FuzzParseJSON(f *testing.F) {
 		}
 		var back string
 		if err := json.Unmarshal(appendString(nil, text), &back); err != nil || back != string([]rune(text)) {
-			t.Errorf("%q becomes the string %s: %v", text, appendString(nil, text), err)
+			t.Errorf("%q was encoded as %s: %v", text, appendString(nil, text), err)
 		}
 	})
 }
 
-// FuzzDecodeAfterSameSchema checks that a converter that remembers the schema of the last record reads the next one like a new converter.
+// FuzzDecodeAfterSameSchema checks that a converter that has cached the previous record's schema decodes the next
+// record exactly as a fresh converter does.
 func FuzzDecodeAfterSameSchema(f *testing.F) {
 	const start = `{"schema":{"type":"string","optional":true},"payload":`
-	for _, text := range jsonTexts {
+	for _, text := range jsonSeeds {
 		f.Add(text + "}")
 	}
 	for _, rest := range []string{``, `"a"`, `"a"} `, `"a","more":1}`, `"a","payload":"b"}`, `1,"schema":{"type":"int8"}}`} {

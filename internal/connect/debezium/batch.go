@@ -59,7 +59,7 @@ func (c *Copy) Mark() string {
 	return mark
 }
 
-// Next holds back a record, and returns the previous one, if there is one. All records but the last one are provisional.
+// Next holds back r and returns the previous record, if any. Every record that Next returns is provisional.
 func (c *Copy) Next(r connect.SourceRecord) (previous []connect.SourceRecord) {
 	if c.held != nil {
 		previous = []connect.SourceRecord{*c.held}

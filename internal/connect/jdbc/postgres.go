@@ -249,9 +249,9 @@ func appendCopied(b *bytes.Buffer, value any) {
 		b.WriteString(`\\x`)
 		b.Write(hex.AppendEncode(b.AvailableBuffer(), v))
 	case string:
-		// Four searches for a byte are much faster than one search for any of them.
+		// Four single-byte searches are much faster than one call to strings.ContainsAny.
 		if strings.Contains(v, `\`) || strings.Contains(v, "\t") || strings.Contains(v, "\n") || strings.Contains(v, "\r") {
-			_, _ = copyEscapes.WriteString(b, v) // a buffer returns no errors
+			_, _ = copyEscapes.WriteString(b, v) // writing to a bytes.Buffer cannot fail
 		} else {
 			b.WriteString(v)
 		}

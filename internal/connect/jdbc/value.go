@@ -70,7 +70,8 @@ func (c *values) convert(schema *connect.Schema, value any, dataType string) (an
 	return string(text), err
 }
 
-// timestamp formats a time with timestampLayout. Package time is several times faster with RFC 3339, which is almost the same.
+// timestamp formats t according to timestampLayout. It goes through RFC 3339, which is nearly identical and which
+// package time formats several times faster.
 func (c *values) timestamp(t time.Time) string {
 	_, offset := t.In(c.zone).Zone()
 	local := time.Unix(t.Unix()+int64(offset), int64(t.Nanosecond()/1000*1000)).UTC()

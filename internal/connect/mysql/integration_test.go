@@ -143,7 +143,8 @@ func waitForStream(t *testing.T, d *connecttest.MariaDB) {
 	}, "the connector is not reading the binary log")
 }
 
-// TestCrashDuringSnapshot kills the database and the worker while a large table is copied. Each row must arrive once.
+// TestCrashDuringSnapshot kills the database and the worker while a large table is being copied. Each row must arrive
+// exactly once.
 func TestCrashDuringSnapshot(t *testing.T) {
 	const count = 100_000
 	d := connecttest.StartMariaDB(t)

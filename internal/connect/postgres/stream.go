@@ -46,7 +46,7 @@ func (p progress) position(messageType string, at time.Time) map[string]any {
 	}
 }
 
-// lastChange contains the position of the last change that has become a record.
+// lastChange is the position of the most recent change that produced a record.
 type lastChange struct {
 	progress
 	messageType string
@@ -87,7 +87,7 @@ func (s *source) follow(ctx context.Context, position map[string]any) error {
 func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	s.confirmed = s.returned
 	batch, changes := s.source.batch, s.source.changes
-	// A context with a timeout for each message would take a tenth of the time.
+	// Use read deadlines: creating a context with a timeout for each message would add about 10% overhead.
 	socket := s.source.replication.Conn()
 	defer context.AfterFunc(ctx, func() { _ = socket.SetReadDeadline(time.Now()) })()
 	for !batch.Full() {
@@ -130,10 +130,10 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	return s.take(), nil
 }
 
-// take returns the records of the batch. Only the last one gets a position, because the worker stores no others.
+// take returns the batch's records. It sets a position only on the last one, because the worker ignores the rest.
 func (s *stream) take() []connect.SourceRecord {
 	records := s.source.batch.Take()
-	if last := &records[len(records)-1]; last.Position == nil { // a heartbeat has one
+	if last := &records[len(records)-1]; last.Position == nil { // heartbeats already have one
 		last.Position = s.last.position(s.last.messageType, s.last.committed)
 	}
 	return records

@@ -46,8 +46,8 @@ func parquetCodec(name string) (string, compress.Codec) {
 	return ".parquet", &parquet.Uncompressed
 }
 
-// fastSnappy compresses about as much as other implementations of Snappy. The library's codec needs twice the time for files that
-// are a little smaller.
+// fastSnappy is a Snappy codec that compresses about as well as other implementations. The library's own codec takes
+// twice as long and produces only slightly smaller files.
 type fastSnappy struct{ snappy.Codec }
 
 func (*fastSnappy) Encode(dst, src []byte) ([]byte, error) { return s2.EncodeSnappy(dst, src), nil }

@@ -68,7 +68,7 @@ func unscaled(value any, scale, digits int) (*big.Int, error) {
 	if !ok {
 		return nil, fmt.Errorf("the number %s does not fit into a column with %d decimal places", d, scale)
 	}
-	if scaled.Unscaled.BitLen() <= 3*digits { // less than 8 to the power of digits
+	if scaled.Unscaled.BitLen() <= 3*digits { // below 8^digits, and therefore below 10^digits
 		return scaled.Unscaled, nil
 	}
 	if limit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(digits)), nil); scaled.Unscaled.CmpAbs(limit) >= 0 {

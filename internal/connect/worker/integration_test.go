@@ -11,10 +11,11 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 )
 
-var record = flag.Bool("record", false, "write the responses of Kafka Connect to "+script)
+var record = flag.Bool("record", false, "write Kafka Connect's responses to "+script)
 
-// TestScriptMatchesKafkaConnect checks that Kafka Connect, with Gregor as its broker, gives the responses that testdata/rest.txt has
-// recorded. Where Gregor deliberately differs, the messages depend on Java's class path, so it only compares the status.
+// TestScriptMatchesKafkaConnect checks that Kafka Connect, with Gregor as its broker, returns the responses recorded in
+// testdata/rest.txt. Where Gregor deliberately differs, it compares only the status code, because those messages depend
+// on Java's class path.
 func TestScriptMatchesKafkaConnect(t *testing.T) {
 	java := connecttest.StartKafkaConnect(t, gregortest.Start(t).Addr(), "offset.flush.interval.ms=100")
 	recorded := (&testWorker{t: t, url: java.URL}).replay(func(request, got, want, ours string) {

@@ -44,7 +44,7 @@ func TestOnlyInvalidRecordsAreRejected(t *testing.T) {
 	}
 }
 
-// TestProduceDoesNotLinger checks that the records of a batch do not wait for more records, which cannot come.
+// TestProduceDoesNotLinger checks that produce sends a batch immediately, since no more records can follow.
 func TestProduceDoesNotLinger(t *testing.T) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.ProducerLinger(time.Minute), kgo.AllowAutoTopicCreation())
 	if err != nil {
@@ -52,12 +52,12 @@ func TestProduceDoesNotLinger(t *testing.T) {
 	}
 	defer client.Close()
 	started := time.Now()
-	for range 2 { // the client only knows the topic in the second call
+	for range 2 { // the client has no topic metadata until the second call
 		if _, err := worker.Produce(t.Context(), client, []*kgo.Record{{Topic: "orders"}}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if time.Since(started) >= time.Minute {
-		t.Error("the client has waited for more records")
+		t.Error("the client waited for more records")
 	}
 }

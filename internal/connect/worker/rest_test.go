@@ -16,8 +16,8 @@ import (
 
 const script = "testdata/rest.txt"
 
-// TestRESTMatchesKafkaConnect sends the requests of testdata/rest.txt, and compares the responses. "make integration" sends them
-// to Kafka Connect, too.
+// TestRESTMatchesKafkaConnect sends the requests in testdata/rest.txt, and compares the responses. "make integration"
+// also sends them to Kafka Connect.
 func TestRESTMatchesKafkaConnect(t *testing.T) {
 	w := startWorker(t, gregortest.Start(t).Addr())
 	w.until("GET", "/health", "", "healthy")
@@ -28,8 +28,9 @@ func TestRESTMatchesKafkaConnect(t *testing.T) {
 	})
 }
 
-// replay sends the requests of the script. It calls check with each response, the recorded response of Kafka Connect, and the one of
-// Gregor if that deliberately differs. It returns the script with the new responses as those of Kafka Connect.
+// replay sends the requests in the script. For each one, it calls check with the actual response, Kafka Connect's
+// recorded response, and Gregor's expected response if that deliberately differs. It returns a copy of the script in
+// which the actual responses replace the recorded ones.
 func (w *testWorker) replay(check func(request, got, java, ours string)) string {
 	t := w.t
 	text, err := os.ReadFile(script)
@@ -58,7 +59,7 @@ func (w *testWorker) replay(check func(request, got, java, ours string)) string 
 			ours = ""
 		}
 		got := ""
-		// Workers change the states of a connector and of its tasks one after the other.
+		// Workers do not update the states of a connector and its tasks atomically.
 		for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
 			status, response := w.wait(method, path, strings.ReplaceAll(body, "$DIR", dir), wait)
 			if partly {

@@ -182,7 +182,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 		} else if err != nil {
 			return &kafkaError{err}
 		}
-		// An open transaction of another task would hide the later positions in its partition.
+		// Another task's open transaction would hide any later positions in the same partition.
 		if err := w.topics.AwaitTransactions(ctx, w.options.OffsetTopic); err != nil {
 			return &kafkaError{err}
 		}
@@ -295,11 +295,11 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 	return nil
 }
 
-// lastOfEachSource returns the records whose positions the task has to store.
+// lastOfEachSource returns the last record from each source. The task stores only these records' positions.
 func lastOfEachSource(polled []connect.SourceRecord) map[string]connect.SourceRecord {
 	latest := map[string]connect.SourceRecord{}
 	for i, r := range polled {
-		// Usually, the next record has the same map. That is much cheaper to find out than the text of the map.
+		// Consecutive records usually share one map, and comparing pointers is much cheaper than encoding the map.
 		if r.Source != nil && (i+1 == len(polled) || reflect.ValueOf(r.Source).Pointer() != reflect.ValueOf(polled[i+1].Source).Pointer()) {
 			latest[canonical(r.Source)] = r
 		}
@@ -366,7 +366,7 @@ func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (re
 			}
 		})
 	}
-	_ = client.Flush(ctx) // otherwise, the client would wait 10 ms for more records; errors reach the function above
+	_ = client.Flush(ctx) // skips the 10 ms linger; errors are reported to the callback above
 	sent.Wait()
 	if len(rejected) < 2 {
 		return rejected, err

@@ -1,11 +1,13 @@
 package worker
 
-// A source task usually writes each batch in a transaction of its own, together with the positions after it. That is not enough for
-// the snapshot of a database: after a crash, the connector has to begin with the first row again, and consumers would get the rows of
-// the committed batches twice. So the task keeps one transaction open while the records are provisional.
+// A source task normally writes each batch in its own transaction, together with the resulting positions. That is not
+// enough for a database snapshot: after a crash, the connector has to start over from the first row, and consumers
+// would see the rows from the committed batches twice. So the task keeps a single transaction open for as long as the
+// records are provisional.
 //
-// This has two limits. Brokers abort a transaction after its timeout, and after a rejected record, the task could not write the
-// earlier batches again. In both cases, the task goes back to one transaction for each batch.
+// This has two limits. Brokers abort a transaction when it times out. And a rejected record forces an abort, after
+// which the task no longer has the earlier batches to resend. In both cases, the task falls back to one transaction per
+// batch.
 
 import (
 	"context"
@@ -19,21 +21,22 @@ import (
 )
 
 const (
-	// transactionTimeout is the default of producer.override.transaction.timeout.ms.
+	// transactionTimeout is the default for producer.override.transaction.timeout.ms.
 	transactionTimeout = time.Minute
-	// abortTimeout limits how long a task that stops tries to abort its transaction.
+	// abortTimeout limits how long a stopping task spends aborting its transaction.
 	abortTimeout = 2 * time.Second
 )
 
 // transaction is the state of a source task's transactions.
 type transaction struct {
-	longest time.Duration // how long a transaction may stay open for more batches; 0 if each batch has its own
+	longest time.Duration // how long a transaction may stay open for more batches; 0 for one per batch
 	began   time.Time     // zero if no transaction is open
-	// held contains the positions of the earlier batches in the open transaction, by source. It is nil if there are no such batches.
+	// held contains the positions from earlier batches in the open transaction, by source. It is nil if there are no
+	// earlier batches.
 	held map[string]connect.SourceRecord
 }
 
-// timeoutOf returns the timeout for the transactions of a connector.
+// timeoutOf returns a connector's transaction timeout.
 func timeoutOf(config connect.Config) time.Duration {
 	if timeout := config.Milliseconds("producer.override.transaction.timeout.ms"); timeout > 0 {
 		return timeout
@@ -41,12 +44,13 @@ func timeoutOf(config connect.Config) time.Duration {
 	return transactionTimeout
 }
 
-var errRejectedInSnapshot = errors.New("a record of the snapshot was rejected, so the task repeats the snapshot with a transaction for each batch")
+var errRejectedInSnapshot = errors.New("a snapshot record was rejected; restarting the snapshot with one transaction per batch")
 
-// commit writes records and positions. If provisional is set, it may leave the transaction open instead of writing the positions.
+// commit writes records and positions. If provisional is set, it may instead hold back the positions and leave the
+// transaction open.
 //
-// It returns the records that brokers never accept, for example because they are too large. If there are any, commit aborts the
-// transaction. Without transactions, it has written the other records, but no positions.
+// It returns the records that brokers rejected permanently, for example because they are too large. If there are any,
+// commit aborts the transaction. Without transactions, the other records remain written, but no positions are stored.
 func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Record, latest map[string]connect.SourceRecord, provisional bool) (rejected map[*kgo.Record]error, err error) {
 	txn, transactional := &t.transaction, t.worker.options.ExactlyOnce
 	if transactional && txn.began.IsZero() {
@@ -64,7 +68,7 @@ func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Re
 		// An error this late may mean that the broker has aborted the transaction. That could happen on every attempt.
 		if (provisional || err != nil) && time.Since(txn.began) >= txn.longest {
 			txn.longest = 0
-			t.logger.Info("the snapshot takes too long for one transaction, so a crash would repeat its records; raise producer.override.transaction.timeout.ms to prevent that")
+			t.logger.Info("snapshot is too slow for one transaction, so a crash would duplicate its records; raise producer.override.transaction.timeout.ms to prevent this")
 		}
 		maps.Copy(txn.held, latest)
 		latest = txn.held
@@ -108,8 +112,8 @@ func (t *task) writePositions(ctx context.Context, client *kgo.Client, latest ma
 	return nil
 }
 
-// abort aborts the open transaction of a task that stops, so that consumers do not have to wait for its timeout. If that fails, the
-// next task aborts it.
+// abort aborts a stopping task's open transaction, so that consumers do not have to wait for it to time out. If that
+// fails, the next instance of the task aborts it.
 func (t *task) abort(client *kgo.Client) {
 	txn := &t.transaction
 	if txn.began.IsZero() {

@@ -17,11 +17,11 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// snapshotSource returns one record in each call of Poll. All but the last one are provisional.
+// snapshotSource returns one record per call to Poll. All but the last are provisional.
 type snapshotSource struct {
 	values []string
 	next   int
-	// before is called before each record, and returns an error for Poll.
+	// before is called before each record. If it returns an error, Poll returns that error.
 	before func(ctx context.Context, next int) error
 }
 
@@ -73,8 +73,8 @@ func TestSnapshotSkipsRejectedRecord(t *testing.T) {
 	waitForFile(t, out, []byte("a\nc\n"))
 }
 
-// TestLongSnapshotIsDivided copies rows for longer than a transaction may take.
-func TestLongSnapshotIsDivided(t *testing.T) {
+// TestLongSnapshotIsSplit runs a snapshot that outlasts the transaction timeout.
+func TestLongSnapshotIsSplit(t *testing.T) {
 	var end atomic.Bool
 	source := snapshotSource{values: make([]string, 100_000), before: func(ctx context.Context, _ int) error {
 		if time.Sleep(20 * time.Millisecond); end.Load() {
@@ -87,7 +87,7 @@ func TestLongSnapshotIsDivided(t *testing.T) {
 	end.Store(true)
 }
 
-// TestPausedSnapshotLeavesNoOpenTransaction checks that consumers do not have to wait for the timeout of the transaction.
+// TestPausedSnapshotLeavesNoOpenTransaction checks that consumers do not have to wait for the transaction to time out.
 func TestPausedSnapshotLeavesNoOpenTransaction(t *testing.T) {
 	broker, waiting := gregortest.Start(t), make(chan struct{})
 	w, out := startSnapshot(t, broker.Addr(), snapshotSource{values: []string{"a", "b"}, before: func(ctx context.Context, next int) error {
@@ -115,8 +115,8 @@ func newClient(t *testing.T, broker string, options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// TestPositionBehindOpenTransactionIsRead restarts a task while another one has an open transaction in the topic of positions, for
-// example because its worker has crashed. That transaction hides the positions after it.
+// TestPositionBehindOpenTransactionIsRead restarts a task while another task has an open transaction in the offsets
+// topic, as it might after its worker has crashed. That transaction hides the positions that follow it.
 func TestPositionBehindOpenTransactionIsRead(t *testing.T) {
 	broker, dir := gregortest.Start(t), t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
@@ -144,8 +144,8 @@ func TestPositionBehindOpenTransactionIsRead(t *testing.T) {
 	}
 	before := epoch()
 	w.until("POST", "/connectors/in/tasks/0/restart", "", "204")
-	eventually(t, func() bool { return epoch() != before }, func() string { return "the task does not start again" })
-	time.Sleep(500 * time.Millisecond) // a task that does not wait repeats a line now
+	eventually(t, func() bool { return epoch() != before }, func() string { return "the task did not restart" })
+	time.Sleep(500 * time.Millisecond) // a task that did not wait would duplicate a line here
 	if err := other.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}

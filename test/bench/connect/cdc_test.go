@@ -17,25 +17,25 @@ import (
 	"github.com/gregorhq/gregor/test/bench/prewarm"
 )
 
-// side is a worker with a connector for changes.
+// side is one of the two workers being compared.
 type side struct {
 	*connecttest.Process
 	name    string
 	options map[string]string
 }
 
-// cost is what a worker has needed for some rows.
+// cost is a worker's throughput and its CPU time per row, in seconds.
 type cost struct{ rowsPerSecond, cpuPerRow float64 }
 
 // cdc compares PostgresConnector in "gregor connect" with Debezium in Kafka Connect.
 func (b *bench) cdc() {
 	db := connecttest.StartPostgres(b)
 	ours := side{connecttest.StartGregorConnect(b, *gregor, b.node.Address), "gregor", nil}
-	// With its defaults, Debezium sends one batch of 16 KB at a time, and sleeps for 500 ms whenever its queue is empty.
+	// By default, Debezium sends one 16 KB batch at a time, and sleeps for 500 ms whenever its queue is empty.
 	theirs := side{connecttest.StartKafkaConnect(b, b.node.Address), "debezium", map[string]string{
 		"poll.interval.ms": "20", "producer.override.batch.size": "1000000", "producer.override.linger.ms": "10"}}
 	sides := []side{ours, theirs}
-	b.capture(db, sides, "warm", scaled(50_000)) // lets the JVM compile its code
+	b.capture(db, sides, "warm", scaled(50_000)) // warms up the JIT compiler
 	snapshot, stream := b.capture(db, sides, "orders", scaled(200_000))
 	b.compare("snapshot", snapshot[0], snapshot[1])
 	b.compare("stream", stream[0], stream[1])
@@ -50,8 +50,8 @@ func (b *bench) compare(phase string, ours, theirs cost) {
 		fmt.Sprintf("%.1f and %.1f µs per row", ours.cpuPerRow*1e6, theirs.cpuPerRow*1e6))
 }
 
-// capture lets each side copy a table with count rows. While the connectors are stopped, it inserts as many rows again, in
-// transactions of 100 rows. Then each side reads them from the same log.
+// capture has each side snapshot a table of count rows. It then stops the connectors and inserts another count rows,
+// 100 per transaction. Finally, each side streams those rows from the same log.
 func (b *bench) capture(db *connecttest.Postgres, sides []side, table string, count int) (snapshot, stream []cost) {
 	createTable(db, table, rows(count, 1024))
 	db.Run("CREATE PUBLICATION " + table + " FOR TABLE " + table)
@@ -67,7 +67,7 @@ func (b *bench) capture(db *connecttest.Postgres, sides []side, table string, co
 			config[key] = value
 		}
 		snapshot = append(snapshot, b.measureSource(s, name+".public."+table, 1, count, func() { connecttest.Create(b, s.URL, table, config) }))
-		b.until("the connector does not follow the log", func() bool { return b.streaming(db) })
+		b.until("the connector did not start streaming", func() bool { return b.streaming(db) })
 		b.stop(db, s, table)
 	}
 	db.Run(fmt.Sprintf(`DO $$ BEGIN FOR i IN 0..%d BY 100 LOOP
@@ -83,7 +83,7 @@ func (b *bench) capture(db *connecttest.Postgres, sides []side, table string, co
 	return snapshot, stream
 }
 
-// streaming reports whether a connector reads the log.
+// streaming reports whether a connector is reading the log.
 func (b *bench) streaming(db *connecttest.Postgres) bool {
 	found, err := db.Query("SELECT 1 FROM pg_stat_replication WHERE state IN ('catchup', 'streaming')")
 	b.check(err)
@@ -92,20 +92,20 @@ func (b *bench) streaming(db *connecttest.Postgres) bool {
 
 func (b *bench) stop(db *connecttest.Postgres, s side, connector string) {
 	b.check(connecttest.Call("PUT", s.URL+"/connectors/"+connector+"/stop", nil))
-	b.until("the connector does not stop", func() bool { return !b.streaming(db) })
+	b.until("the connector did not stop", func() bool { return !b.streaming(db) })
 }
 
-// measureSource calls start, and waits until a connector has written the rows with the ids from first to last. It measures from the
-// first batch to the last one, so the time for the start of the connector does not count.
+// measureSource calls start, and waits until the connector has written the rows with ids first through last. It
+// measures from the first batch to the last, which excludes the connector's startup time.
 func (b *bench) measureSource(s side, topic string, first, last int, start func()) cost {
 	count := int64(last - first + 1)
 	prewarm.File(b.TempDir()+"/prewarm", float64(count)*2000)
 	from := b.endOffset(topic)
 	start()
 	seen := from
-	b.until("the connector writes nothing", func() bool { seen = b.endOffset(topic); return seen > from })
+	b.until("the connector wrote nothing", func() bool { seen = b.endOffset(topic); return seen > from })
 	began, cpu := time.Now(), cputime.Seconds(s.PID())
-	// The markers of transactions also have offsets, so the last row can be later.
+	// Transaction markers also take up offsets, so the last row may come later.
 	b.until("rows are missing", func() bool { return b.endOffset(topic) >= from+count })
 	b.readIDs(topic, from+count-1, func(id int) bool { return id == last })
 	measured := float64(count - (seen - from))
@@ -122,7 +122,7 @@ func (b *bench) measureSource(s side, topic string, first, last int, start func(
 	return c
 }
 
-// readIDs reads the ids in the keys of committed records until done returns true.
+// readIDs passes the id in each committed record's key to done, until done returns true.
 func (b *bench) readIDs(topic string, from int64, done func(id int) bool) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.node.Address), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(from)}}))
@@ -143,7 +143,7 @@ func (b *bench) readIDs(topic string, from int64, done func(id int) bool) {
 	}
 }
 
-// peakMB returns the largest resident memory that a process has had.
+// peakMB returns a process's peak resident memory in MB.
 func (b *bench) peakMB(pid int) float64 {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	b.check(err)

@@ -1,7 +1,8 @@
 //go:build integration
 
-// Package connect measures connectors and the schema registry of the built binary, and compares the results with their bars.
-// "make bench-connect" runs it; see ../README.md. It is a Go test because it starts its servers with package connecttest.
+// Package connect benchmarks the built binary's connectors and schema registry against their performance targets.
+// "make bench-connect" runs it; see ../README.md. It is a Go test so that it can start servers with package
+// connecttest.
 package connect
 
 import (
@@ -28,12 +29,12 @@ var (
 	gregor  = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
 	results = flag.String("results", "../results", "directory for the report")
 	only    = flag.String("loads", "registry,cdc,jdbc,s3", "comma-separated loads to run")
-	scale   = flag.Float64("scale", 1, "factor for the size of each load")
+	scale   = flag.Float64("scale", 1, "multiplier for the size of each load")
 )
 
 var loads = map[string]func(*bench){"cdc": (*bench).cdc, "jdbc": (*bench).jdbc, "s3": (*bench).s3, "registry": (*bench).registry}
 
-// bench contains the servers of one load.
+// bench holds the servers for one load.
 type bench struct {
 	*testing.T
 	table *strings.Builder
@@ -41,8 +42,9 @@ type bench struct {
 	admin *kadm.Client
 }
 
-// TestBars runs the loads and writes the report. A missed bar does not fail the test, but a wrong copy does.
-func TestBars(t *testing.T) {
+// TestTargets runs the loads and writes the report. It fails if data is copied incorrectly, but not if a target is
+// missed.
+func TestTargets(t *testing.T) {
 	version, err := exec.Command(*gregor, "version").Output()
 	if err != nil {
 		t.Fatalf("run %s: %v; use make bench-connect", *gregor, err)
@@ -71,7 +73,7 @@ func TestBars(t *testing.T) {
 	report := fmt.Sprintf("# Connectors and the schema registry, %s\n\n"+
 		"Gregor %s, %d cores, scale %g. The run took %.0f s, and the load average before it was %s.\n"+
 		"[The README](../README.md#connectors-and-the-schema-registry) describes the method.\n\n"+
-		"| what | bar | measured | reached | details |\n|--|--|--|--|--|\n%s",
+		"| what | target | measured | met | details |\n|--|--|--|--|--|\n%s",
 		started.Format("2006-01-02 15:04"), strings.Fields(string(version))[1], runtime.NumCPU(), *scale, time.Since(started).Seconds(), before, &table)
 	file := filepath.Join(*results, started.Format("2006-01-02-1504")+"-connect.md")
 	if err := os.WriteFile(file, []byte(report), 0o644); err != nil {
@@ -80,17 +82,17 @@ func TestBars(t *testing.T) {
 	fmt.Printf("\n%s\nThe report is in %s.\n", report, filepath.Base(file))
 }
 
-// atLeast and atMost add a row to the report. The unit follows the numbers.
-func (b *bench) atLeast(what string, bar, value float64, unit, details string) {
-	b.row(what, "≥ "+number(bar)+unit, number(value)+unit, value >= bar, details)
+// atLeast and atMost add a row to the report. The unit is appended to each number.
+func (b *bench) atLeast(what string, target, value float64, unit, details string) {
+	b.row(what, "≥ "+number(target)+unit, number(value)+unit, value >= target, details)
 }
 
-func (b *bench) atMost(what string, bar, value float64, unit, details string) {
-	b.row(what, "≤ "+number(bar)+unit, number(value)+unit, value <= bar, details)
+func (b *bench) atMost(what string, target, value float64, unit, details string) {
+	b.row(what, "≤ "+number(target)+unit, number(value)+unit, value <= target, details)
 }
 
-func (b *bench) row(what, bar, value string, reached bool, details string) {
-	line := fmt.Sprintf("| %s | %s | %s | %s | %s |\n", what, bar, value, map[bool]string{true: "yes", false: "**no**"}[reached], details)
+func (b *bench) row(what, target, value string, met bool, details string) {
+	line := fmt.Sprintf("| %s | %s | %s | %s | %s |\n", what, target, value, map[bool]string{true: "yes", false: "**no**"}[met], details)
 	b.table.WriteString(line)
 	fmt.Print(line)
 }
@@ -113,7 +115,7 @@ func (b *bench) check(err error) {
 	}
 }
 
-// until is like connecttest.Eventually, but checks more often.
+// until is like connecttest.Eventually, but polls more often.
 func (b *bench) until(problem string, done func() bool) {
 	b.Helper()
 	for deadline := time.Now().Add(3 * time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
@@ -123,7 +125,7 @@ func (b *bench) until(problem string, done func() bool) {
 	}
 }
 
-// endOffset returns the end offset of a topic with one partition, or 0 if the topic does not exist.
+// endOffset returns the end offset of a single-partition topic, or 0 if the topic does not exist.
 func (b *bench) endOffset(topic string) int64 {
 	offsets, _ := b.admin.ListEndOffsets(b.Context(), topic)
 	found, _ := offsets.Lookup(topic, 0)
@@ -133,11 +135,11 @@ func (b *bench) endOffset(topic string) int64 {
 // registryURL returns the address of the node's schema registry.
 func (b *bench) registryURL() string { return strings.TrimSuffix(b.node.URL, "/connect") + "/registry" }
 
-// columns are the columns of all tables.
+// columns are the columns that every table has.
 const columns = "id bigint PRIMARY KEY, customer int, price numeric(10,2), ordered timestamp, status text, note text"
 
-// rows returns rows with ids from 1 to count in the text format of COPY. Each has size bytes. The notes consist of random words, so
-// they compress about as well as real text.
+// rows returns count rows in COPY text format, with ids starting at 1. Each row is size bytes long. The notes consist
+// of random words, so they compress about as well as real text.
 func rows(count, size int) []byte {
 	random := rand.New(rand.NewPCG(1, 2))
 	words := make([][]byte, 5000)
@@ -158,11 +160,11 @@ func rows(count, size int) []byte {
 	return text
 }
 
-// createTable creates a table with rows in the text format of COPY.
+// createTable creates a table and fills it with rows given in COPY text format.
 func createTable(db *connecttest.Postgres, name string, text []byte) {
 	db.Run("CREATE TABLE " + name + " (" + columns + ")")
 	db.Psql(bytes.NewReader(text), `\copy `+name+" from stdin")
-	db.Run("VACUUM ANALYZE " + name + ";\nCHECKPOINT") // otherwise, the first reader would have more work than later ones
+	db.Run("VACUUM ANALYZE " + name + ";\nCHECKPOINT") // so that the first reader does no extra work
 }
 
 func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }

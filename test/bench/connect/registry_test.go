@@ -17,10 +17,10 @@ import (
 	"github.com/gregorhq/gregor/test/bench/cputime"
 )
 
-// connections is the number of clients that send requests at the same time.
+// connections is the number of concurrent clients.
 const connections = 32
 
-// registry measures the schema registry of the node. Each registration adds a new subject with a new Avro schema.
+// registry measures the node's schema registry. Each registration adds a new subject with a new Avro schema.
 func (b *bench) registry() {
 	address, err := url.Parse(b.registryURL())
 	b.check(err)
@@ -37,11 +37,11 @@ func (b *bench) registry() {
 	}
 	b.send(address.Host, 1, 0, register) // creates the topic
 
-	throughput := func(what string, bar float64, count int, request func(int) string) {
+	throughput := func(what string, target float64, count int, request func(int) string) {
 		began, cpu := time.Now(), cputime.Seconds(b.node.PID())
 		b.send(address.Host, count, 0, request)
-		b.atLeast("registry: "+what, bar, float64(count)/time.Since(began).Seconds(), "/s",
-			fmt.Sprintf("%d connections; the node needs %.0f µs of CPU time per request", connections, (cputime.Seconds(b.node.PID())-cpu)/float64(count)*1e6))
+		b.atLeast("registry: "+what, target, float64(count)/time.Since(began).Seconds(), "/s",
+			fmt.Sprintf("%d connections; the node uses %.0f µs of CPU time per request", connections, (cputime.Seconds(b.node.PID())-cpu)/float64(count)*1e6))
 	}
 	latency := func(what string, request func(int) string) {
 		times := b.send(address.Host, scaled(5000), time.Millisecond, request)
@@ -50,14 +50,14 @@ func (b *bench) registry() {
 			fmt.Sprintf("median %.2f ms, maximum %.1f ms", times[len(times)/2], times[len(times)-1]))
 	}
 	throughput("registrations", 1000, schemas, register)
-	throughput("look-ups by id", 20_000, scaled(200_000), lookUp)
-	latency("look-ups by id", lookUp)
+	throughput("lookups by id", 20_000, scaled(200_000), lookUp)
+	latency("lookups by id", lookUp)
 	latency("registrations", register)
 }
 
-// send sends count requests, one per interval, or as fast as possible if the interval is 0. It returns their latencies in
-// milliseconds, which include the wait for a free connection. It writes requests to the sockets itself, because http.Client would
-// need more CPU time than the node.
+// send sends count requests, one per interval, or as fast as possible if the interval is 0. It returns their latencies
+// in milliseconds, including time spent waiting for a free connection. It writes directly to the sockets, because
+// http.Client would use more CPU time than the node does.
 func (b *bench) send(address string, count int, interval time.Duration, request func(i int) string) []float64 {
 	due, times := make([]time.Time, count), make([]float64, count)
 	queue := make(chan int, count)

@@ -21,7 +21,7 @@ import (
 const (
 	jsonConverter = "org.apache.kafka.connect.json.JsonConverter"
 	avroConverter = "io.confluent.connect.avro.AvroConverter"
-	// rounds is how often a sink copies each topic. The report has the median.
+	// rounds is the number of times a sink copies each topic. The report shows the median.
 	rounds = 3
 )
 
@@ -41,12 +41,12 @@ func inputs() []input {
 	}
 }
 
-// startWorker starts a worker whose sinks commit so often that their offsets show when they are done.
+// startWorker starts a worker whose sinks commit often enough that their offsets show when they have finished.
 func (b *bench) startWorker() *connecttest.Process {
 	return connecttest.StartGregorConnect(b, *gregor, b.node.Address, "offset.flush.interval.ms=50", "exactly.once.source.support=disabled")
 }
 
-// config returns the configuration of a connector for an input, with the options in more.
+// config returns a connector configuration for an input, merged with the options in more.
 func (b *bench) config(in input, more ...map[string]string) map[string]string {
 	config := map[string]string{"value.converter": in.converter, "value.converter.schemas.enable": "true", "value.converter.schema.registry.url": b.registryURL()}
 	for _, options := range more {
@@ -59,25 +59,25 @@ func login(db *connecttest.Postgres) map[string]string {
 	return map[string]string{"connection.url": fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/postgres", db.Port), "connection.user": "postgres", "connection.password": "x"}
 }
 
-// fill creates the table and the topic of an input. It returns the rows in the text format of COPY.
+// fill creates an input's table and topic. It returns the rows in COPY text format.
 func (b *bench) fill(db *connecttest.Postgres, worker *connecttest.Process, in input) []byte {
 	text := rows(in.count, in.size)
 	createTable(db, in.name, text)
 	connecttest.Create(b, worker.URL, "fill-"+in.name, b.config(in, login(db), map[string]string{
 		"connector.class": "JdbcSourceConnector", "topic.prefix": "shop.", "table.whitelist": in.name,
 		"mode": "incrementing", "incrementing.column.name": "id", "batch.max.rows": "5000"}))
-	b.until("the topic is not filled", func() bool { return b.endOffset(in.topic()) == int64(in.count) })
+	b.until("the topic did not fill up", func() bool { return b.endOffset(in.topic()) == int64(in.count) })
 	b.check(connecttest.Call("DELETE", worker.URL+"/connectors/fill-"+in.name, nil))
 	return text
 }
 
-// measureSink runs a sink. It returns the elapsed time and the worker's CPU time in seconds, from the request that creates the
-// connector to the commit of the last offset.
+// measureSink runs a sink. It returns the elapsed time and the worker's CPU time in seconds, from creating the
+// connector to committing the last offset.
 func (b *bench) measureSink(worker *connecttest.Process, name string, in input, config map[string]string) (elapsed, cpu float64) {
 	config["topics"] = in.topic()
 	began, before := time.Now(), cputime.Seconds(worker.PID())
 	connecttest.Create(b, worker.URL, name, config)
-	b.until("the sink does not finish", func() bool {
+	b.until("the sink did not finish", func() bool {
 		offsets, _ := b.admin.FetchOffsets(b.Context(), "connect-"+name)
 		found, _ := offsets.Lookup(in.topic(), 0)
 		return found.At == int64(in.count)
@@ -87,7 +87,7 @@ func (b *bench) measureSink(worker *connecttest.Process, name string, in input, 
 	return elapsed, cpu
 }
 
-// jdbc compares JdbcSinkConnector with psql. Both write to a table without indexes, which favours psql.
+// jdbc compares JdbcSinkConnector with psql. Both write to a table without indexes, which favors psql.
 func (b *bench) jdbc() {
 	db, worker := connecttest.StartPostgres(b), b.startWorker()
 	for _, in := range inputs() {
@@ -113,7 +113,7 @@ func (b *bench) jdbc() {
 		}
 		n := float64(in.count)
 		b.atLeast("JDBC sink, "+in.title+": rows/s against `psql \\copy`", 0.3, median(psql)/median(sink), "×",
-			fmt.Sprintf("%.0f and %.0f rows/s; the worker needs %.1f µs of CPU time per row", n/median(sink), n/median(psql), median(cpu)/n*1e6))
+			fmt.Sprintf("%.0f and %.0f rows/s; the worker uses %.1f µs of CPU time per row", n/median(sink), n/median(psql), median(cpu)/n*1e6))
 	}
 }
 
@@ -124,7 +124,7 @@ func (b *bench) s3() {
 	store, err := minio.New(address, &minio.Options{Creds: credentials.NewStaticV4(key, secret, ""), Region: "us-east-1"})
 	b.check(err)
 	db, worker := connecttest.StartPostgres(b), b.startWorker()
-	b.until("the store does not start", func() bool { return store.MakeBucket(b.Context(), bucket, minio.MakeBucketOptions{}) == nil })
+	b.until("the store did not start", func() bool { return store.MakeBucket(b.Context(), bucket, minio.MakeBucketOptions{}) == nil })
 	for _, in := range inputs() {
 		size := float64(len(b.fill(db, worker, in))) / 1e6
 		var cpu []float64
@@ -141,11 +141,11 @@ func (b *bench) s3() {
 			}
 		}
 		b.atLeast("S3 sink in Parquet, "+in.title, 50, size/median(cpu), " MB per CPU second",
-			fmt.Sprintf("%.0f MB of rows become files of %.0f MB", size, float64(stored)/1e6))
+			fmt.Sprintf("%.0f MB of rows produce %.0f MB of files", size, float64(stored)/1e6))
 	}
 }
 
-// parquetFiles returns the number of rows and bytes in the files of a folder.
+// parquetFiles returns the total row count and size of the files in a folder.
 func (b *bench) parquetFiles(store *minio.Client, bucket, folder string) (rows, size int64) {
 	for found := range store.ListObjects(b.Context(), bucket, minio.ListObjectsOptions{Prefix: folder + "/", Recursive: true}) {
 		b.check(found.Err)

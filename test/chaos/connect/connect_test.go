@@ -4,8 +4,7 @@
 //
 // A source connector captures changes to the tables, and a sink connector applies them to copies. Meanwhile, random
 // transactions change the tables, nodes are killed or paused, and the database crashes. At the end, the copies must
-// match the tables. "make connect-kills" runs the test.
-// It also runs a test that kills processes during a snapshot.
+// match the tables. A second test kills processes during a snapshot. "make connect-kills" runs both.
 package connect
 
 import (

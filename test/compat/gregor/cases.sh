@@ -6,8 +6,8 @@ case_add gregor-connect gregor - quick install_gregor gregor_connect 240
 install_gregor() { [ -n "${BIN:-}" ] || [ -x "$ROOT/bin/gregor" ] || make -s -C "$ROOT" build; }
 gregor() { GREGOR_BOOTSTRAP=$BOOTSTRAPS "${BIN:-$ROOT/bin/gregor}" "$@"; }
 
-# http_node starts another node, because the node of a case serves no HTTP. It sets HTTP to the address of the new node's HTTP port,
-# and makes BOOTSTRAP and the function gregor use this node. Its connectors may use the directory "files".
+# http_node starts a second node, because the case's own node does not serve HTTP. It sets HTTP to the new node's URL,
+# and points BOOTSTRAP and the gregor function at that node. Connectors on the node may use the "files" directory.
 http_node() {
 	BOOTSTRAP=127.0.0.1:$(free_port) HTTP=http://127.0.0.1:$(free_port)
 	BOOTSTRAPS=$BOOTSTRAP
@@ -73,8 +73,9 @@ gregor_commands() {
 	gregor bench produce --records 20000 --size 100 >/dev/null
 }
 
-# gregor_connect copies a growing file to a topic and from there to another file, with "gregor connect". It kills the worker three
-# times while the source writes. The topic must have each line once. The sink may repeat lines, but must not miss any.
+# gregor_connect uses "gregor connect" to copy a growing file to a topic, and from there to another file. It kills the
+# worker three times while the source is writing. The topic must contain each line exactly once. The sink may duplicate
+# lines, but must not lose any.
 gregor_connect() {
 	gregor version | awk 'NR == 1 { print $2 }' >"$WORK/version"
 	local round worker size=0 lines=20000

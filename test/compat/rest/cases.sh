@@ -1,4 +1,4 @@
-# Clients of the REST APIs of Kafka Connect and of Confluent's REST proxy.
+# Clients for the Kafka Connect and Confluent REST Proxy APIs.
 
 CONNECT_PYTHON=1.0.0
 BRIDGE_PYTHON=0.7.1
@@ -12,7 +12,7 @@ install_rest() {
 }
 rest_python() { "$CACHE/python/rest-$CONNECT_PYTHON-$BRIDGE_PYTHON/bin/python" "$COMPAT/rest/$1" "${@:2}"; }
 
-# rest_connect uses the connectors of a node. For Apache Kafka, it starts a separate worker.
+# rest_connect tests a node's built-in worker. Against Apache Kafka, it starts a separate worker.
 rest_connect() {
 	local url
 	if [ "$AGAINST" = gregor ]; then

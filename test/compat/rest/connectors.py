@@ -1,4 +1,4 @@
-"""Sends the requests of a user interface for Kafka Connect: it builds a form, creates connectors, and shows and changes their states."""
+"""Acts like a Kafka Connect UI: builds forms, creates connectors, and reads and changes their state."""
 import os, sys, time
 
 import requests
@@ -21,7 +21,7 @@ def states(name):
     return status and [status["connector"]["state"]] + [task["state"] for task in status["tasks"]]
 
 
-print("--- the form of each connector")
+print("--- each connector's form")
 assert connect.get_cluster_info()["kafka_cluster_id"]
 for plugin in connect.list_connector_plugins():
     form = connect.validate_connector_config(plugin["class"], {"connector.class": plugin["class"]})
@@ -32,7 +32,7 @@ for plugin in connect.list_connector_plugins():
         assert definition["importance"] in ("HIGH", "MEDIUM", "LOW") and definition["display_name"], option
     assert requests.get(f"{url}/connector-plugins/{plugin['class']}/config").json(), plugin
 
-print("--- a form with a mistake")
+print("--- a form with an invalid value")
 source = {"name": "in", "connector.class": "FileStreamSource", "file": folder + "/in", "topic": "lines"}
 form = connect.validate_connector_config("FileStreamSource", source | {"tasks.max": "many"})
 assert [option["value"]["name"] for option in form["configs"] if option["value"]["errors"]] == ["tasks.max"], form
@@ -49,8 +49,8 @@ overview = requests.get(url + "/connectors?expand=info&expand=status").json()
 assert [(overview[name]["info"]["type"], overview[name]["status"]["name"]) for name in ("in", "out")] == [("source", "in"), ("sink", "out")], overview
 
 connect.update_connector("out", connect.get_connector_config("out") | {"file": folder + "/out"})
-until("a new configuration repairs it", lambda: states("out") == ["RUNNING", "RUNNING"] and open(folder + "/out").read() == "hello\n")
-until("the page of a connector shows its topics", lambda: connect.list_connector_topics("in")["in"]["topics"] == ["lines"])
+until("a new configuration fixes the task", lambda: states("out") == ["RUNNING", "RUNNING"] and open(folder + "/out").read() == "hello\n")
+until("the connector page shows its topics", lambda: connect.list_connector_topics("in")["in"]["topics"] == ["lines"])
 assert [task["id"] for task in connect.list_connector_tasks("in")] == [{"connector": "in", "task": 0}]
 
 connect.pause_all_connectors()

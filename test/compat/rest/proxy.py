@@ -1,4 +1,4 @@
-"""Writes records with the API v2 of the REST proxy, and reads them with two consumers of a group, one after the other."""
+"""Writes records through the REST Proxy v2 API, and reads them with two successive consumers in the same group."""
 import asyncio, base64, sys
 
 from kafka_bridge_client import KafkaBridgeConsumer, KafkaBridgeProducer
