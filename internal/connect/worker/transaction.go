@@ -12,6 +12,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"time"
 
@@ -62,6 +63,12 @@ func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Re
 	rejected, err = produce(ctx, client, records)
 	if txn.held != nil {
 		if len(rejected) > 0 {
+			// If the record would fail the task anyway, fail before a new snapshot commits the rows that precede it.
+			if !t.pipeline.tolerant {
+				if _, err := t.withoutRejected(ctx, client, records, rejected); err != nil {
+					return nil, err
+				}
+			}
 			txn.longest = 0
 			return nil, &kafkaError{errRejectedInSnapshot}
 		}
@@ -106,8 +113,12 @@ func (t *task) writePositions(ctx context.Context, client *kgo.Client, latest ma
 		}
 		positions = append(positions, p)
 	}
-	if _, err := produce(ctx, client, positions); err != nil {
+	rejected, err := produce(ctx, client, positions)
+	if err != nil {
 		return &kafkaError{err}
+	}
+	for _, cause := range rejected { // the records must not be committed without their position
+		return fmt.Errorf("write the source position to %s: %w", t.worker.options.OffsetTopic, cause)
 	}
 	return nil
 }

@@ -73,6 +73,16 @@ func TestSnapshotSkipsRejectedRecord(t *testing.T) {
 	waitForFile(t, out, []byte("a\nc\n"))
 }
 
+// After the user has repaired the row, the next snapshot writes all rows again. So this one must not commit any.
+func TestFailedSnapshotCommitsNothing(t *testing.T) {
+	source := snapshotSource{values: []string{"a", strings.Repeat("x", 5000), "c"}, before: func(context.Context, int) error { return nil }}
+	w, _ := startSnapshot(t, gregortest.Start(t).Addr(), source, "topic.creation.default.max.message.bytes", "2000")
+	w.until("GET", "/connectors/in/status", "", "FAILED")
+	if _, text := w.call("GET", "/connectors/in/offsets", ""); strings.Contains(text, "done") {
+		t.Errorf("the task has committed a position: %s", text)
+	}
+}
+
 // TestLongSnapshotIsSplit runs a snapshot that outlasts the transaction timeout.
 func TestLongSnapshotIsSplit(t *testing.T) {
 	var end atomic.Bool
