@@ -83,8 +83,8 @@ func TestConsumerProtocolSurvivesRestarts(t *testing.T) {
 	g.waitFor("two members", func() bool { return maps.Equal(g.loads(), map[int]int{1: partitions / 2, 2: partitions / 2}) })
 }
 
-// TestGroupChangesProtocol replaces the members of a running group one by one: first classic members with ones that use
-// the consumer protocol, and then the other way round. At least one member must be consuming at all times.
+// TestGroupChangesProtocol replaces the members of a running group one by one. It first replaces classic members with
+// members that use the consumer protocol, and then switches back. At least one member must be consuming at all times.
 func TestGroupChangesProtocol(t *testing.T) {
 	t.Parallel()
 	const partitions = 6

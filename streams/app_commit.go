@@ -246,7 +246,8 @@ func (a *App) revoked(ctx context.Context, lost map[string][]int32, orderly bool
 }
 
 // closeTasks closes tasks. With Config.ExactlyOnce, if one of them has written records since the last commit, the
-// current transaction can no longer be committed: closeTasks sets a.aborted, and the next round restarts all tasks.
+// current transaction can no longer be committed: closeTasks sets a.aborted, and the next iteration of the app's main
+// loop restarts all tasks.
 func (a *App) closeTasks(tasks []*runningTask) error {
 	var errs []error
 	for _, t := range tasks {

@@ -82,7 +82,7 @@ func (g *globals) follow(ctx context.Context) {
 	}
 }
 
-// take adds fetched records to the log, and removes them from the unread ranges.
+// take adds fetched records to the log, and advances the unread ranges in left past them.
 func (g *globals) take(ctx context.Context, fetches kgo.Fetches, left unread) error {
 	if fetches.IsClientClosed() || ctx.Err() != nil {
 		return context.Canceled
@@ -109,7 +109,7 @@ func globalKey(m engine.Message) string { return m.Topic + "\x00" + string(m.Key
 
 // compact discards the records superseded by a later record with the same key, and the tombstones that all tasks have
 // processed. Tasks that start later do not need these tombstones, because their global tables start out empty. compact
-// does nothing until the log has doubled and has at least 1,024 new records.
+// does nothing until the log is 1,024 records longer than twice its length after the last compaction.
 func (g *globals) compact() {
 	if len(g.log) < 2*g.kept+1024 {
 		return

@@ -169,8 +169,8 @@ func TestFencedProducerRestartsTasks(t *testing.T) {
 	}
 }
 
-// If there are too many uncommitted rows to keep in memory, they are written to disk. After an abort, the task must not
-// use them.
+// If there are too many uncommitted rows to keep in memory, they are written to disk. If the transaction is then
+// aborted, the task must not use those rows.
 func TestAbortDiscardsRowsOnDisk(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"lines": 1, "out": 1})
@@ -194,7 +194,7 @@ func TestAbortDiscardsRowsOnDisk(t *testing.T) {
 	}
 	c.flush()
 	waitUntil(t, "the tasks to restart", func() bool { return r.app.Metrics().Aborts > 0 })
-	r.waitForProcessed(records + 5) // by a new task, which starts from the beginning
+	r.waitForProcessed(records + 5) // the restarted task processes all records again
 	r.close()
 	c.wantCounts("out", records/5+1)
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/gregorhq/gregor/streams/streamstest"
 )
 
-// These tests cover differences that were found by running side by side with Kafka Streams; see test/compat/streams.
+// These tests cover differences that were found by running this package side by side with Kafka Streams; see
+// test/compat/streams.
 
 // feedOne feeds one record to the topology. The key "null" stands for a null key.
 func feedOne(t *testing.T, d *streamstest.Driver, topic, key, value string, at int64, headers ...streams.Header) {
@@ -77,9 +78,9 @@ func TestRepartitionKeepsNullKeysForLeftJoins(t *testing.T) {
 	}
 }
 
-// As in Java, record headers are written to the changelog of a join's window store, but not to that of its store of
-// unmatched records. An updated window result carries the headers of the record that caused the update, and an updated
-// session result has none.
+// As in Java, record headers are written to the changelog of a join's window store, but not to the changelog of the
+// store for unmatched records. An updated window result carries the headers of the record that caused the update, and
+// an updated session result has none.
 func TestHeadersMatchJava(t *testing.T) {
 	header := streams.Header{Key: "h", Value: []byte("1")}
 	d := run(t, streams.Config{}, func(b *streams.Builder) {
@@ -140,7 +141,7 @@ func TestUnmatchedRecordsAreEmittedAfterRestart(t *testing.T) {
 
 // The changelog of a window store keeps rows one day longer than the aggregation needs. This is also the case if the
 // aggregation emits its results on close, although the store itself then keeps rows for longer. A join's changelogs are
-// not compacted, because each key is written only once.
+// not compacted, because each changelog key is written only once.
 func TestWindowChangelogConfigsMatchJava(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "other": 1, "out": 1})

@@ -4,8 +4,8 @@ import (
 	"math"
 )
 
-// JoinTables joins the rows of two tables that have the same key (KTable.join). The result is updated when either side
-// changes, and exists while both rows exist. It takes the later of the two timestamps.
+// JoinTables joins the rows of two tables that have the same key (KTable.join). A joined row exists as long as both
+// input rows exist, and is updated when either of them changes. Its timestamp is the later of their two timestamps.
 func JoinTables[K, V1, V2, R any](left *Table[K, V1], right *Table[K, V2], f func(k K, l V1, r V2) R, opts ...Option) *Table[K, R] {
 	return joinTables(left, right, innerJoin, func(k K, l opt[V1], r opt[V2]) R { return f(k, l.v, r.v) }, opts)
 }

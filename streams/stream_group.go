@@ -62,7 +62,8 @@ func (g *GroupedStream[K, V]) parent(keys serde.Serde[K], storeName string) *nod
 // step adds a value to an aggregate. It returns the new aggregate, and the old one for downstream nodes.
 type step[K, V, A any] struct {
 	apply func(k K, v V, old opt[A]) (now, was opt[A])
-	// ignoresValue is set for counts, which in time windows and sessions include records with a null value.
+	// ignoresValue is set for counts. Unlike other aggregations, counts over time windows and sessions include records
+	// with a null value.
 	ignoresValue bool
 }
 
@@ -92,11 +93,11 @@ func reduceStep[K, V any](f func(V, V) V) step[K, V, V] {
 	}}
 }
 
-// Count counts records by key (KGroupedStream.count). It does not count records with a null value. The zero KVStore
-// materializes the counts in a store with a generated name.
+// Count counts records by key (KGroupedStream.count). It does not count records with a null value. If counts is the
+// zero KVStore, the counts are kept in a store with a generated name.
 func (g *GroupedStream[K, V]) Count(counts KVStore[K, int64], opts ...Option) *Table[K, int64] {
 	if counts.name == "" && counts.isSet() {
-		g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java consumes a name index here
+		g.s.b.nextStoreName("KSTREAM-AGGREGATE-") // Java generates an extra name here, which shifts later names
 	}
 	if counts.values == nil {
 		counts.values = serde.Int64

@@ -11,11 +11,11 @@ type PunctuationType int
 
 // These are the clocks that a punctuation can use.
 const (
-	// StreamTime advances with the timestamps of records. The first record triggers a punctuation. After that, one is
-	// due after each interval, but at most one per record.
+	// StreamTime advances with the timestamps of records. The first record triggers a punctuation. After that, a
+	// punctuation is due at the end of each interval, but a record triggers it at most once.
 	StreamTime PunctuationType = iota
 	// WallClockTime advances in real time. The first punctuation is due one interval after it was scheduled. Missed
-	// ones are skipped.
+	// punctuations are skipped.
 	WallClockTime
 )
 

@@ -30,7 +30,8 @@ func newTopology(b *Builder) *Topology {
 }
 
 // markNullKeyUsers sets wantsNullKeys on all nodes upstream of a left or outer join (KIP-962). It relies on the order
-// of nodes: each one comes after its parents, and the source of a repartition topic after its sink.
+// of nodes: each node comes after its parents, and the source node of a repartition topic comes after the sink node
+// that writes to the topic.
 func markNullKeyUsers(nodes []*node) {
 	for _, n := range slices.Backward(nodes) {
 		if !n.wantsNullKeys {

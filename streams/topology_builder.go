@@ -32,7 +32,7 @@ type Builder struct {
 }
 
 // copartition is a set of nodes whose source topics must have the same number of partitions, because records with the
-// same key must meet in one task.
+// same key must be processed by the same task.
 type copartition struct {
 	position string
 	nodes    []*node
@@ -51,7 +51,7 @@ type BuilderOption func(*Builder)
 // Use it to compare results with a Java application record by record.
 //
 // By default they expire as in Java's in-memory stores, except that the final result of a window is never lost. Java
-// loses it if stream time advances so far that the window expires at the moment it closes.
+// loses that result if stream time advances so far that the window expires at the moment it closes.
 func WithRocksDBExpiry() BuilderOption { return func(b *Builder) { b.segmentedExpiry = true } }
 
 // WithProcessorWrapper calls f for every record that an operator, processor or sink receives, for example to trace it
@@ -93,7 +93,8 @@ type node struct {
 	grace      int64        // a window aggregation's grace period, used by suppressions
 	hasGrace   bool
 	writer     *node // the sink that feeds the source of a repartition topic
-	// wantsNullKeys reports that this node or a later one processes records without a key, as left and outer joins do.
+	// wantsNullKeys is set if this node or a downstream node processes records without a key, as left and outer joins
+	// do.
 	wantsNullKeys bool
 }
 
@@ -133,8 +134,9 @@ func (b *Builder) nextStoreName(prefix string) string { return b.nextName(prefix
 // nodeName returns name, or a generated name with the prefix if name is empty.
 func (b *Builder) nodeName(name, prefix string) string { return b.nodeNameWithSuffix(name, "", prefix) }
 
-// nodeNameWithSuffix returns name with a suffix, or a generated name with the prefix if name is empty. It consumes a
-// name index in either case, as Java does: naming one operator must not rename the operators after it.
+// nodeNameWithSuffix returns name with a suffix, or a generated name with the prefix if name is empty. As in Java, it
+// advances the counter for generated names in either case, so that naming one operator does not change the generated
+// names of later operators.
 func (b *Builder) nodeNameWithSuffix(name, suffix, prefix string) string {
 	generated := b.nextName(prefix)
 	if name != "" {

@@ -1,12 +1,14 @@
-// Package bento turns the inputs and outputs of Bento (https://warpstreamlabs.github.io/bento) into connectors. A program
-// chooses them by importing packages under github.com/warpstreamlabs/bento/public/components.
+// Package bento turns the inputs and outputs of Bento (https://warpstreamlabs.github.io/bento) into connectors. A
+// program chooses which inputs and outputs to include by importing packages under
+// github.com/warpstreamlabs/bento/public/components.
 //
 // Each input and output has a connector of its own, such as io.bento.NatsSource, so that user interfaces can list it with its
-// options. The "bento" connector works with all of them. It also accepts a YAML configuration.
+// options. In addition, the generic "bento" connector can run any input or output. It also accepts a YAML
+// configuration.
 //
-// Bento normally connects an input to an output, and retries a batch until all of it is written. Here, Kafka is always
-// one of the two sides. So this package only creates an input or an output, and calls it directly. That way it learns
-// which records have failed, and can acknowledge messages after Kafka has stored them.
+// Bento normally connects an input to an output, and retries a batch until all of it is written. In a connector, the
+// other end is always Kafka, so this package creates only the input or only the output, and calls it directly. That way
+// the connector learns which records have failed, and can acknowledge messages after Kafka has stored them.
 package bento
 
 import (

@@ -16,7 +16,7 @@ type bank struct {
 	customers int
 
 	mu      sync.Mutex
-	planted map[string]string // the rule that each defrauded account violates
+	planted map[string]string // for each account with generated fraud, the rule that should detect it
 	found   int
 	wrong   int
 	slowest time.Duration

@@ -37,7 +37,7 @@ type Alert struct {
 }
 
 const (
-	maxPayments = 10 // an account that exceeds this within a minute raises an alert
+	maxPayments = 10 // more payments than this from one account within a minute raise an alert
 	travelTime  = 30 * time.Minute
 )
 

@@ -26,8 +26,8 @@ func TestRightStringRoundTrips(t *testing.T) {
 	}
 }
 
-// Clients control the names in their requests. An administrator must see and grant exactly those names, and nothing
-// broader.
+// Clients control the names in their requests. A suggested grant must omit names that would act as wildcards or be
+// displayed misleadingly, so that an administrator is not tricked into granting more than intended.
 func TestGrantOmitsDeceptiveNames(t *testing.T) {
 	var needs []Need
 	for _, name := range []string{"*", "a*", "a\nb", "a\u202eb", "good"} {

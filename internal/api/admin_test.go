@@ -69,7 +69,7 @@ func TestMetadataCreatesTopics(t *testing.T) {
 			want(t, "first response", first.ErrorCode, kafka.UnknownTopicOrPartition)
 		}
 		got := p.metadata(version, false, name).Topics[0]
-		for got.ErrorCode == kafka.UnknownTopicOrPartition.Code() { // clients retry, too; the connection's deadline ends the loop
+		for got.ErrorCode == kafka.UnknownTopicOrPartition.Code() { // retry until the connection's deadline
 			got = p.metadata(version, false, name).Topics[0]
 		}
 		if got.ErrorCode != 0 || len(got.Partitions) != 2 {

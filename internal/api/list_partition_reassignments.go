@@ -7,7 +7,8 @@ import (
 )
 
 // handleListPartitionReassignments lists the replicas that are being moved (KIP-455). A controller that has been
-// replaced but does not know it yet would return stale data, so a majority must first confirm that it is still active.
+// replaced but does not know it yet would return stale data, so a majority of the quorum must first confirm that this
+// controller is still the active one.
 func handleListPartitionReassignments(a *API, r *request) {
 	a.ActiveController.ConfirmLocal(func(active bool) {
 		if !active {

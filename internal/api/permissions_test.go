@@ -34,8 +34,8 @@ type apiPermission struct {
 	// needs lists permissions in the order in which the broker checks them, separated by commas. If one is missing, the
 	// client gets the error for that resource type. Permissions separated by "or" are alternatives.
 	needs string
-	// lists is the name of a list in the response that omits what the client may not see. It is empty if the response
-	// contains errors instead.
+	// lists is the name of the response field from which the broker omits the resources that the client may not see. It
+	// is empty if the broker returns errors for such resources instead.
 	lists string
 	// edit adjusts a request after fill has populated it, so that a permitted request changes nothing that the test
 	// relies on.
@@ -152,8 +152,8 @@ var apiPermissions = []apiPermission{
 
 const permissionsPage = "../../docs/permissions.md"
 
-// TestPermissionsAreDocumented compares docs/permissions.md with apiPermissions. "go test ./internal/api -run
-// Documented -update" writes the page.
+// TestPermissionsAreDocumented compares docs/permissions.md with apiPermissions. To regenerate the page, run "go test
+// ./internal/api -run Documented -update".
 func TestPermissionsAreDocumented(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(`# Permissions
@@ -306,7 +306,7 @@ func (g grants) allow(permission string) bool {
 }
 
 // missing returns the first permission in a list that the user lacks, and whether it is the last in the list. It
-// returns "" if there is none.
+// returns "" if the user has all of the permissions.
 func (g grants) missing(needs string) (permission string, last bool) {
 	if needs == "" {
 		return "", false
@@ -569,7 +569,7 @@ func retry(t *testing.T, try func() kafka.ErrorCode) {
 }
 
 // TestRefusedRequestsDoNotChangeTransactions sends requests with another client's transactional id. None of them may
-// begin a transaction: it would time out, and the other client would get an error.
+// begin a transaction, because that transaction would time out, and the other client would get an error.
 func TestRefusedRequestsDoNotChangeTransactions(t *testing.T) {
 	admin, alice := startAuthorized(t)
 	topic := admin.createTopic("t", 1)
@@ -614,7 +614,7 @@ func TestAuditTopicCannotBeDeleted(t *testing.T) {
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "audit", 1, 1
 	create.Version, create.TimeoutMillis, create.Topics = 7, 5000, append(create.Topics, topic)
 	if code := kafka.ErrorCode(admin.call(create).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode); code != kafka.None && code != kafka.TopicAlreadyExists {
-		t.Fatal(code) // the node may have created the topic for its own entries
+		t.Fatal(code) // TOPIC_ALREADY_EXISTS is fine: the node may have created the audit topic itself
 	}
 	setACLs(t, admin, grants{"All Cluster", "All Topic"})
 	for name, code := range map[string]kafka.ErrorCode{"audit": kafka.TopicAuthorizationFailed, "t": kafka.None} {

@@ -38,15 +38,16 @@ var layers = [][]string{
 // outside lists packages that no other package imports: tests of the built product, examples and scripts.
 var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate", "abuse", "differential", "upgrade", "examples", "scripts"}
 
-// ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure, so a
-// whole node can run in one goroutine, and a seed determines everything it does.
+// ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure: they
+// use none of these. This lets the simulator run a whole node in one goroutine, where a random seed determines
+// everything the node does.
 var ioPackages = []string{"loop", "vfs", "server", "peer", "streams", "connect", "console", "registry",
 	"daemon", "admin", "browse", "gateway", "cli", "gregortest", "cmd"}
 
 // ioImports are the standard packages that only ioPackages may import.
 var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto/rand", "net/http", "io/ioutil"}
 
-// libraryUsers lists the packages, or individual subdirectories, that may import a library.
+// libraryUsers maps each restricted library to the packages, or individual subdirectories, that may import it.
 var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"streams/diskstore"},
 	"go.etcd.io/raft/v3":                {"raft"},

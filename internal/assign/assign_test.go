@@ -94,7 +94,7 @@ func randomGroup(rng *rand.Rand, same bool) []Member {
 		}
 	}
 	for _, t := range all {
-		for n := range t.Partitions + 1 { // including one that no longer exists
+		for n := range t.Partitions + 1 { // including a partition that no longer exists
 			if i := rng.IntN(len(members) + 1); i < len(members) {
 				members[i].Partitions = append(members[i].Partitions, Partition{t.ID, n})
 			}
@@ -184,8 +184,8 @@ func keptBy(members []Member, assigned [][]Partition) (kept int) {
 	return kept
 }
 
-// mostKept returns how many partitions can stay with their owners if the members are balanced. It tries all
-// combinations of members that have one more partition than the others.
+// mostKept returns how many partitions can stay with their owners if the members are balanced. If the partitions cannot
+// be divided evenly, some members get one extra partition, and mostKept tries every choice of those members.
 func mostKept(members []Member) (most int) {
 	total, before := 0, make([]int, len(members))
 	for _, topic := range members[0].Topics {

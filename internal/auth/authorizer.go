@@ -27,13 +27,13 @@ type Client struct {
 
 // Authorizer decides which operations clients may perform. It is safe for concurrent use.
 //
-// Nodes and super users may do everything, except that only nodes may write to the audit topic. An ACL for
-// ClusterAction has no effect, because only nodes need this operation.
+// Nodes and super users may do everything, except that only nodes may write to the audit topic. ACLs cannot grant
+// ClusterAction: only nodes need this operation, so the authorizer ignores ACLs for it.
 //
 // An ACL applies to a request if it covers the resource, the principal and the client's address. If any applicable ACL
-// denies the operation, the request is denied. Otherwise, at least one must allow it. To find the applicable ACLs
-// quickly, the authorizer indexes them by principal and then by resource name. The cost of a change does not depend on
-// the number of ACLs, so changes block requests only briefly.
+// denies the operation, the request is denied. Otherwise, the request is allowed only if at least one applicable ACL
+// allows the operation. To find the applicable ACLs quickly, the authorizer indexes them by principal and then by
+// resource name. The cost of a change does not depend on the number of ACLs, so changes block requests only briefly.
 type Authorizer struct {
 	config  Config
 	version atomic.Int64 // see Version
@@ -43,15 +43,16 @@ type Authorizer struct {
 	roles map[Principal][]Principal // by member
 }
 
-// Change is an ACL or a membership that was added or removed.
+// Change is an ACL or a role membership that was added or removed.
 type Change struct {
 	ACL        ACL
 	Membership Membership // zero for an ACL change
 	Removed    bool
 }
 
-// subject is the index key for the ACLs of one resource type and either one principal or all principals combined. The
-// combined entries exist only for AllowIfNoACL: they show whether any ACL covers a resource.
+// subject is a key in the ACL index. It selects the ACLs for one resource type and one principal. If the all field is
+// set, it selects the ACLs for that resource type regardless of principal. Such entries exist only if AllowIfNoACL is
+// set: they show whether any ACL covers a resource.
 type subject struct {
 	resource  ResourceType
 	principal Principal
@@ -62,19 +63,19 @@ type subject struct {
 type rules struct {
 	literal  map[string][]countedGrant
 	prefixed map[string][]countedGrant
-	lengths  []prefixLength // of the names in prefixed, in any order
+	lengths  []prefixLength // the lengths of the names in prefixed, in any order
 }
 
 // prefixLength counts the prefixes of a given length.
 type prefixLength struct{ length, count int }
 
-// grant is what ACLs allow or deny to clients with certain addresses.
+// grant holds the operations that ACLs allow or deny to the clients in an IP address range.
 type grant struct {
 	network     netip.Prefix // zero for all addresses
 	allow, deny operationSet
 }
 
-// countedGrant is a grant that comes from one or more ACLs.
+// countedGrant is a grant together with the number of ACLs that produce it.
 type countedGrant struct {
 	grant
 	count int

@@ -70,7 +70,7 @@ func TestInvalidSubjects(t *testing.T) {
 
 var escaped = regexp.MustCompile(`(?s)\\.`)
 
-// FuzzDistinguishedName checks that no value can look like several attributes.
+// FuzzDistinguishedName checks that values are escaped, so that one attribute can never look like several.
 func FuzzDistinguishedName(f *testing.F) {
 	f.Add(encodeSubject(f))
 	f.Add(encodeSubject(f, set(component, asn1.TagIA5String, "com"), append(set(unit, asn1.TagT61String, "z,O=\xfc"), set(commonName, asn1.TagBMPString, "\x00b")...)))

@@ -104,14 +104,15 @@ func (l *ScramLogin) Finish(message []byte) ([]byte, error) {
 	if len(message) > maxMessage || !ok || err != nil || len(fields) < 2 {
 		return nil, errScram
 	}
-	// The client repeats the header, which an attacker could have changed. franz-go leaves out its second field. This
-	// is safe, because that field can only contain the user name.
+	// The client repeats the header of its first message, so that the server can detect whether an attacker has changed
+	// it. franz-go leaves out the header's second field. Accepting that is safe, because the field can only contain the
+	// user name.
 	binding := func(header string) string { return "c=" + base64.StdEncoding.EncodeToString([]byte(header)) }
 	if fields[0] != binding(l.header) && fields[0] != binding(l.header[:2]+",") {
 		return nil, errScram
 	}
-	// librdkafka before 2.6.1 sends its own nonce twice. This is safe: the message still contains the server's nonce,
-	// and the proof covers the message exactly as the client sent it.
+	// librdkafka before 2.6.1 sends its own nonce twice. Accepting that is safe: the message still contains the
+	// server's nonce, and the proof covers the message exactly as the client sent it.
 	if fields[1] != "r="+l.nonce && fields[1] != "r="+l.clientNonce+l.nonce {
 		return nil, errScram
 	}

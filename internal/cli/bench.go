@@ -188,6 +188,6 @@ func (b *benchOptions) values() [][]byte {
 
 // clientOptions returns the client options for a benchmark's producer.
 func (b *benchOptions) clientOptions(topic string) []kgo.Opt {
-	options, _ := producerOptions(b.codec, b.acks) // check has already validated the flags
+	options, _ := producerOptions(b.codec, b.acks) // b.check has already validated the flags
 	return append(options, kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(int32(max(defaultMaxBatch, b.size+1024))))
 }

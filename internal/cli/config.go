@@ -70,8 +70,9 @@ func (r *resourceFlags) resource(f *pflag.FlagSet) (admin.Resource, error) {
 	return chosen[0], nil
 }
 
-// completeKeys completes config keys. suffix is "=" for "config set", which expects a value after the key and cannot
-// change read-only configs. Otherwise it is empty.
+// completeKeys completes config keys. suffix is appended to each key. It is "=" for "config set", which expects a value
+// after the key, and empty for the other commands. If suffix is not empty, read-only configs are omitted, because they
+// cannot be set.
 func (r *resourceFlags) completeKeys(c *connection, suffix string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 		of, err := r.resource(cmd.Flags())

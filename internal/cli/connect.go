@@ -117,7 +117,7 @@ func workerProperties(name, listen string) (config.Static, error) {
 func (c *connection) runWorker(cmd *cobra.Command, options worker.Options, address string, forPeople bool) error {
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	first, err := c.dial(ctx) // its error explains why the cluster cannot be reached
+	first, err := c.dial(ctx) // a test connection: if the cluster is unreachable, dial's error explains why
 	if err != nil {
 		return err
 	}

@@ -161,8 +161,8 @@ func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool,
 	return false, nil
 }
 
-// commit commits the offsets of the records that a group member has printed. Unless now is true, it does so at most
-// once a second. After Ctrl-C, it gives up early, so that the command can exit.
+// commit commits the offsets of the records that a group member has printed. Unless the now argument is true, it does
+// so at most once a second. After Ctrl-C, it uses a short timeout, so that the command can exit quickly.
 func (c *consumption) commit(ctx context.Context, now bool) error {
 	c.mu.Lock()
 	if len(c.pending) == 0 || !now && time.Since(c.committed) < time.Second {

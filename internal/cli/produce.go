@@ -108,7 +108,7 @@ func (o *produceOptions) run(ctx context.Context, cmd *cobra.Command, topic stri
 	if err != nil {
 		return err
 	}
-	keys, encodedValues, err := o.encoders(ctx, cmd, topic) // after prepare, so that a misspelt topic gets no schema
+	keys, encodedValues, err := o.encoders(ctx, cmd, topic) // after prepare: register no schema for a misspelt topic
 	if err != nil {
 		return err
 	}

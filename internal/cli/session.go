@@ -69,7 +69,7 @@ func (c *connection) checkOutput() error {
 const interruptGrace = time.Second
 
 // interruptible runs f with a context that is canceled on Ctrl-C or SIGTERM. If f does not return soon after that,
-// interruptible stops waiting for it: the process is about to exit, and the network must not delay that.
+// interruptible stops waiting for it: the process is about to exit, and a blocked network call must not delay the exit.
 func interruptible(cmd *cobra.Command, f func(context.Context) error) error {
 	signal.Ignore(syscall.SIGPIPE) // writing to a closed pipe returns an error instead
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)

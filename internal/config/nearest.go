@@ -2,8 +2,8 @@ package config
 
 import "strings"
 
-// Nearest returns the name that is most similar to a misspelt word. If none is similar, it returns the only name that
-// begins with the word, or "".
+// Nearest returns the name that is most similar to a misspelt word. If no name is similar but exactly one name begins
+// with the word, it returns that name. Otherwise, it returns "".
 func Nearest(word string, names []string) string {
 	best, least := "", 1+max(1, len(word)/3)
 	for _, name := range names {

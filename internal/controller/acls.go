@@ -74,7 +74,8 @@ func (m *machine) checkACL(a *auth.ACL, added int) *apiError {
 	return nil
 }
 
-// DeleteACLs deletes all ACLs that match any of the filters. The response lists them for each filter.
+// DeleteACLs deletes all ACLs that match any of the filters. For each filter, the response lists the ACLs that it
+// matched.
 func (c *Controller) DeleteACLs(req *kmsg.DeleteACLsRequest, reply func(*kmsg.DeleteACLsResponse)) {
 	results := make([]kmsg.DeleteACLsResponseResult, len(req.Filters))
 	c.decide(func(m *machine) (records []metadata.Record) {

@@ -98,7 +98,8 @@ func validISR(isr []kafka.NodeID, p *metadata.Partition, leader kafka.NodeID) bo
 	return slices.Contains(isr, leader)
 }
 
-// canJoinISR reports whether a broker is running, and is still the process that the leader saw catch up.
+// canJoinISR reports whether a broker is running, and has not restarted since the leader saw it catch up. epoch is the
+// broker epoch that the leader saw.
 func (m *machine) canJoinISR(id kafka.NodeID, epoch int64) bool {
 	b := m.image().Broker(id)
 	return b.Active() && b.Epoch == epoch
@@ -115,8 +116,8 @@ func (m *machine) changeISR(t *metadata.Topic, p *metadata.Partition, isr []kafk
 	} else {
 		for _, id := range p.ISR {
 			if !slices.Contains(isr, id) && !slices.Contains(next.ELR, id) {
-				// The replica has all committed records. While the ISR is smaller than min.insync.replicas, nothing
-				// else is committed (KIP-966).
+				// The replica has all committed records, and that stays true because no further records are committed
+				// while the ISR is smaller than min.insync.replicas (KIP-966).
 				next.ELR = append(next.ELR, id)
 			}
 		}
@@ -135,7 +136,7 @@ func (m *machine) changeISR(t *metadata.Topic, p *metadata.Partition, isr []kafk
 	if c == nil {
 		c = &metadata.PartitionChange{Topic: t.ID, Partition: p.Number}
 	}
-	c.ISR = append([]kafka.NodeID{}, isr...) // even if unchanged: the leader waits for it in the metadata
+	c.ISR = append([]kafka.NodeID{}, isr...) // even if unchanged: the leader waits to see this ISR in the metadata
 	return c
 }
 

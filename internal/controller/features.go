@@ -14,8 +14,8 @@ const (
 	unsafeDowngrade int8 = 3
 )
 
-// UpdateFeatures finalizes feature levels: either all levels in the request or none. An error applies to the whole
-// request, even in old versions, as in Kafka 4.
+// UpdateFeatures finalizes feature levels: either all levels in the request or none. As in Kafka 4, an error is
+// reported for the whole request, even in old request versions, which have an error code for each feature.
 func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, reply func(*kmsg.UpdateFeaturesResponse)) {
 	var first *apiError
 	c.decide(func(m *machine) (records []metadata.Record) {

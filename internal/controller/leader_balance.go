@@ -13,7 +13,7 @@ import (
 const (
 	// leaderlessInterval is how often the controller checks for leaderless partitions.
 	leaderlessInterval = 5 * time.Second
-	// maxElections limits the number of elections per decision.
+	// maxElections limits the number of elections that one periodic check holds.
 	maxElections = 1000
 )
 

@@ -55,7 +55,8 @@ func (m *machine) Replay(offset int64, record metadata.Record) {
 	m.delta.Replay(offset, record)
 }
 
-// image returns the metadata that reflects all decisions so far, including uncommitted ones.
+// image returns the metadata that reflects all records that the controller has written so far, including uncommitted
+// ones.
 func (m *machine) image() *metadata.Image {
 	if m.delta != nil {
 		m.current, m.delta = m.delta.Image(), nil
@@ -104,7 +105,8 @@ func toUUIDv4(id kafka.TopicID) kafka.TopicID {
 	return id
 }
 
-// newDirectories returns the log directories of new replicas. A broker with several directories chooses one itself.
+// newDirectories returns the log directories of new replicas. For a broker with several log directories, it leaves the
+// entry unset, and the broker chooses the directory itself.
 func (m *machine) newDirectories(replicas []kafka.NodeID) []metadata.DirectoryID {
 	directories := make([]metadata.DirectoryID, len(replicas))
 	for n, id := range replicas {

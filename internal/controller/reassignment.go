@@ -21,8 +21,8 @@ import (
 //     changeISR). If the leader is among them, the controller elects a new leader.
 //
 // If the target replicas are already in sync, the first step is skipped. Cancelling a reassignment means reassigning
-// the partition to its original replicas. A new reassignment replaces the current one, and replicas that only the
-// superseded reassignment was adding are removed immediately.
+// the partition to its original replicas. A new reassignment replaces the current one, and any replicas that the old
+// reassignment was adding are removed immediately unless the new one needs them.
 func (c *Controller) AlterPartitionReassignments(
 	req *kmsg.AlterPartitionAssignmentsRequest, reply func(*kmsg.AlterPartitionAssignmentsResponse),
 ) {
@@ -118,8 +118,9 @@ func originalReplicas(p *metadata.Partition) []kafka.NodeID {
 	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id kafka.NodeID) bool { return slices.Contains(p.Adding, id) })
 }
 
-// finalOutcome returns the outcome of a completed reassignment. It returns false if the reassignment cannot be
-// completed yet: a new replica is not in sync, or the committed records would be on too few replicas.
+// finalOutcome returns the leader, ISR and ELR that the partition has once the reassignment completes. It returns false
+// if the reassignment cannot be completed yet: a new replica is not in sync, or the committed records would be on too
+// few replicas.
 func finalOutcome(p *metadata.Partition, target []kafka.NodeID, min int, live func(kafka.NodeID) bool) (outcome, bool) {
 	o := unchanged(p)
 	for _, id := range target {
@@ -142,8 +143,9 @@ func intersect(list, all []kafka.NodeID) []kafka.NodeID {
 }
 
 // completeReassignment returns the change that completes a reassignment to the target replicas. The change starts a new
-// leader epoch, in which the leader no longer relies on what it knew about the replicas. If the partition already has
-// exactly these replicas and is not being reassigned, the result may be nil.
+// leader epoch, so that the leader discards the state that it has kept about its followers. If the partition already
+// has exactly these replicas and is not being reassigned, the result is nil unless the outcome o differs from the
+// partition's current state.
 func (m *machine) completeReassignment(
 	topic kafka.TopicID, p *metadata.Partition, target []kafka.NodeID, o outcome,
 ) *metadata.PartitionChange {

@@ -19,8 +19,9 @@ type Registration struct {
 // RegisterBroker registers a new broker process and replies with its epoch. The broker is fenced until a heartbeat
 // shows that it has applied its own registration.
 //
-// A process may retry the request with the same boot sequence number and incarnation. With a different incarnation, it
-// would look like a second process that uses a copy of the data directory. The error contains a kafka.ErrorCode.
+// A process may retry the request with the same boot sequence number and incarnation. A request with the same boot
+// sequence number but a different incarnation is rejected, because it indicates a second process that uses a copy of
+// the data directory. Any error passed to reply wraps a kafka.ErrorCode.
 func (c *Controller) RegisterBroker(r Registration, reply func(epoch int64, err error)) {
 	var apiErr *apiError
 	var state *machine

@@ -118,8 +118,9 @@ func TestKafkaClusterConfigurationsAreRefused(t *testing.T) {
 		"controller.quorum.voters": "1@localhost:9093"}})
 }
 
-// The listeners use the host LOCALHOST, so that the test does not open ports to the network. The node assumes that
-// other machines can reach this host, because it recognizes only the spelling "localhost" as a loopback address.
+// The test needs listeners that appear to be reachable from other machines, but it must not open ports to the network.
+// It uses the host name LOCALHOST, which resolves to a loopback address. The node treats that name as reachable from
+// other machines, because it only recognizes the lowercase spelling "localhost".
 func TestNewClusterNeedsLogins(t *testing.T) {
 	ca := newAuthority(t)
 	server := ca.issue(t, certificateFor("server", time.Now().Add(time.Hour)))

@@ -386,7 +386,8 @@ func TestGatewayLimitsDecompression(t *testing.T) {
 	if got := send(t, http.DefaultClient, url, "", "GET &limit=1", ""); !strings.HasPrefix(got, "200 {") {
 		t.Fatalf("%.200s", got)
 	}
-	// The client decompresses three batches for the record, and may start on the next three before the stream ends.
+	// The gateway's Kafka client decompresses three batches before it returns the first record, and may start on the
+	// next three before the stream ends.
 	if n := read.bytes.Load(); n == 0 || n > 6*8<<20 {
 		t.Errorf("decompressed %d bytes to read one record", n)
 	}

@@ -35,7 +35,8 @@ func TestSilentClientsGoToSecureListener(t *testing.T) {
 	}
 }
 
-// TestWaitingHandshakesAreLimited opens more connections than may wait for a TLS handshake. One of them must be closed.
+// TestWaitingHandshakesAreLimited opens one connection more than the limit on connections that are waiting for a TLS
+// handshake. One of the connections must be closed.
 func TestWaitingHandshakesAreLimited(t *testing.T) {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -99,8 +100,8 @@ func TestSilentClientsDoNotKeepOthersOut(t *testing.T) {
 	}
 }
 
-// TestSecondStartKeepsPreparedSecrets starts a second node by mistake. The secrets prepared for the first node's next
-// start must be left alone.
+// TestSecondStartKeepsPreparedSecrets starts a second node on the same data directory, as an operator might by mistake.
+// The secrets prepared for the first node's next start must be left alone.
 func TestSecondStartKeepsPreparedSecrets(t *testing.T) {
 	c := Config{Dir: t.TempDir(), HTTP: "off", Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0"}}
 	d, err := Start(t.Context(), c)

@@ -23,9 +23,9 @@ var differing = []struct {
 	masked string
 }{{regexp.MustCompile(`("(?:timestamp|port)":)(?:"[^"]+"|\d+)`), `$1"*"`}, {regexp.MustCompile(`kgo-[0-9a-f-]{36}`), "MEMBER"}}
 
-// TestRESTProxy sends the requests in testdata/rest_proxy.txt, and compares the responses. Each line gives the method,
-// the path, the record format (if any) and the body. If a string follows a "|", the request is retried until the
-// response contains that string.
+// TestRESTProxy sends the requests in testdata/rest_proxy.txt, and compares the responses with those recorded in the
+// file. Each request line gives the method, the path, the record format (if any) and the body. If a string follows a
+// "|", the request is retried until the response contains that string.
 func TestRESTProxy(t *testing.T) {
 	const name = "testdata/rest_proxy.txt"
 	text, err := os.ReadFile(name)
@@ -106,8 +106,8 @@ func sendJSON(t *testing.T, url, request string) string {
 	return fmt.Sprint(resp.StatusCode, " ", string(body))
 }
 
-// TestConsumersAreOnOneNode sends the requests for each consumer to two nodes in turn. The node that owns the consumer
-// must serve them, with the user's permissions.
+// TestConsumersAreOnOneNode alternates between two nodes when it sends the requests for a consumer. The node that owns
+// the consumer must serve all of these requests, with the user's permissions.
 func TestConsumersAreOnOneNode(t *testing.T) {
 	t.Parallel()
 	first := startHTTP(t, secure(t, ""))

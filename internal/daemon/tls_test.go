@@ -166,7 +166,7 @@ func TestClientCertificates(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
 	later := time.Now().Add(time.Hour)
 	valid := ca.issue(t, certificateFor("Alice", later))
-	for _, c := range []struct{ auth, rules, certificate, user string }{ // user "-": an error
+	for _, c := range []struct{ auth, rules, certificate, user string }{ // user is "-" if authentication must fail
 		{"none", "", valid, ""}, {"requested", "", "", ""}, {"requested", "", valid, "CN=Alice,O=Acme"}, {"required", "", valid, "CN=Alice,O=Acme"},
 		{"required", "RULE:^CN=([^,]+),.*$/$1/L", valid, "alice"}, {"required", "RULE:^CN=(bob)$/$1/", valid, "-"},
 		{"required", "", "", "-"}, {"required", "", other.issue(t, certificateFor("Alice", later)), "-"},

@@ -15,7 +15,8 @@ import (
 // all batches of a fetch at once, and a batch of a few bytes can expand to megabytes.
 type decompressor struct{ used atomic.Int64 }
 
-// errLater makes the Kafka client fetch a batch again. It counts as a timeout, which browse.FetchError ignores.
+// errLater makes the Kafka client fetch a batch again later. It wraps context.DeadlineExceeded, so that
+// browse.FetchError treats it as a timeout and ignores it.
 var errLater = fmt.Errorf("the stream has to send other records first: %w", context.DeadlineExceeded)
 
 // Decompress implements kgo.Decompressor. It accepts batches until they total maxBatch bytes.
@@ -34,5 +35,5 @@ func (d *decompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([
 	return out, err
 }
 
-// sent resets the budget once the stream no longer needs the earlier batches.
+// sent resets the count of decompressed bytes. The stream calls it once it no longer needs the earlier batches.
 func (d *decompressor) sent() { d.used.Store(0) }

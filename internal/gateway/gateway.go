@@ -2,8 +2,9 @@
 // records, as well as the v2 and v3 APIs of Confluent's REST proxy.
 //
 // Each request runs on behalf of the client that sent it: the gateway uses Kafka clients with exactly that client's
-// permissions. It connects lazily, when a request arrives. Each stream buffers a few fetches' worth of records, so the
-// number of streams is limited, and a stream only reads more once its client has received what was already sent.
+// permissions. It connects lazily, when a request arrives. Each stream buffers a few fetches' worth of records. To
+// bound this memory, the gateway limits the number of streams, and a stream fetches more records only after its client
+// has received the previous ones.
 package gateway
 
 import (
@@ -104,8 +105,8 @@ type Gateway struct {
 type connected struct {
 	client Client
 	kafka  *kgo.Client
-	uses   int         // requests that use kafka
-	idle   *time.Timer // closes kafka; nil if it is in use
+	uses   int         // the number of requests that are using the Kafka client
+	idle   *time.Timer // closes the Kafka client; nil while the client is in use
 }
 
 // New returns a gateway.
@@ -132,7 +133,7 @@ type call struct {
 	r       *http.Request
 	own     *connected
 	brokers *admin.Client
-	release func() // releases the memory for the body; nil if it was not read
+	release func() // releases the memory for the body; nil if the body was not read
 }
 
 type callKey struct{}
@@ -292,7 +293,7 @@ func explain(err error) *Error {
 	code := http.StatusInternalServerError
 	switch {
 	case errors.As(err, &e):
-		return &Error{e.Code, fmt.Sprintf("%.1000s", err)} // it may quote the request
+		return &Error{e.Code, fmt.Sprintf("%.1000s", err)} // truncated, because the message may quote the request
 	case errors.As(err, &missing) && missing.Kind != "topic":
 		code = http.StatusNotFound
 	case errors.As(err, &missing), errors.Is(err, kerr.UnknownTopicOrPartition):
@@ -367,7 +368,7 @@ const maxItems = 10_000
 // UnmarshalJSON implements json.Unmarshaler.
 func (l *items[T]) UnmarshalJSON(text []byte) error {
 	if text[0] != '[' {
-		return json.Unmarshal(text, (*[]T)(l)) // null, or the error for a wrong type
+		return json.Unmarshal(text, (*[]T)(l)) // accepts null, and returns a type error for anything else
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	_, err := d.Token()

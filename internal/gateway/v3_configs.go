@@ -9,12 +9,13 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// configured is something that has configs: the topic or the broker in the path, or all brokers.
+// configured is the resource whose configs a request reads or changes: the topic or broker named in the URL path, or
+// all brokers.
 type configured struct {
 	of   admin.Resource
 	kind string
 	path []string
-	own  object // the fields that only configs of this kind have
+	own  object // JSON fields that are specific to this kind of resource
 }
 
 func (c *call) configured() (configured, error) {
@@ -71,7 +72,7 @@ func (c *call) getConfig() error {
 	return nil
 }
 
-// change alters the configs of the resource in the path.
+// change alters the configs of the resource named in the URL path.
 func (c *call) change(changes []admin.ConfigChange, dryRun bool) error {
 	of, err := c.configured()
 	if err == nil {

@@ -19,8 +19,8 @@ const (
 	maxPending = 1000
 	// maxEntries limits the number of records in a batch.
 	maxEntries = 1000
-	// largePart is the size in bytes above which a record makes recordStream replace its decoder, to free the large
-	// buffer.
+	// largePart is a record size, in bytes. After reading a larger record, recordStream replaces its decoder in order
+	// to free the decoder's large buffer.
 	largePart = 64 << 10
 )
 
@@ -91,7 +91,8 @@ func (w *writer) record(r *recordRequest, response *recordResponse) (record *kgo
 }
 
 // produceStream writes records for as long as the client keeps sending them, and responds to each in order. The HTTP
-// status is 200 even if records fail. With the strict=true parameter, it is the status of the first record.
+// status is 200 even if records fail. With the strict=true parameter, the HTTP status reflects the result of the first
+// record.
 func (c *call) produceStream() error {
 	parts := c.gateway.requests.Parts(c.w, c.r, stallTimeout)
 	defer parts.Next()
@@ -172,10 +173,10 @@ type recordStream struct {
 	}
 	rest    io.Reader // what the decoder reads
 	decoder *json.Decoder
-	end     int64 // where the last record ends
+	end     int64 // the decoder's input offset at the end of the previous record
 }
 
-// free releases the memory for the last record.
+// free releases the memory for the record that next returned most recently.
 func (s *recordStream) free() {
 	if s.decoder.InputOffset()-s.end > largePart { // the decoder would keep its buffer
 		begun, _ := io.ReadAll(s.decoder.Buffered()) // cannot fail: it reads from memory

@@ -37,10 +37,10 @@ func (g *classicGroup) groupValue(members []*member, assignments map[string][]by
 // departedSession is the session timeout recorded in the log for a member that has left or failed.
 const departedSession = time.Millisecond
 
-// recordDeparture writes the departure of members to the log, because the result of the rebalance that follows is not
-// written until that rebalance completes. If another node took over before that and found the members in the log, it
-// would give them new sessions and wait for them. No member would consume their partitions until those sessions
-// expired.
+// recordDeparture writes to the log that members have left the group. Without this record, the log would not change
+// until the resulting rebalance completes. If another node became the coordinator before then, it would find the
+// departed members in the log, give them new sessions and wait for them. No member would consume their partitions until
+// those sessions expired.
 //
 // The record still contains the members, but with sessions that expire immediately. This makes the next coordinator
 // start the rebalance again, even if it is an older version of Gregor.
@@ -68,9 +68,9 @@ func (g *classicGroup) emptyRecord() Record {
 	return Record{Key: groupKey(g.id), Value: value.AppendTo(nil)}
 }
 
-// replay applies a group metadata record. While the log is being loaded, the record defines the members. After that,
-// the members already exist when their record is replayed, and the record only sets their assignments. Replaying a
-// departure record is then a no-op.
+// replay applies a group metadata record. While the log is being loaded, the record defines the members. Once the log
+// is loaded, the members already exist when their record is replayed, so the record only sets their assignments, and a
+// departure record (see recordDeparture) has no effect.
 func (g *classicGroup) replay(v *kmsg.GroupMetadataValue) {
 	if g.machine.leading && len(v.Members) > 0 && (g.state == preparingRebalance || g.generation != v.Generation) {
 		return // a departure: the rebalance has already started
@@ -119,7 +119,8 @@ func (g *classicGroup) replayMember(version int16, v *kmsg.GroupMetadataValueMem
 	return m
 }
 
-// loaded starts a new session for each member. If group.max.size has been lowered, it starts a rebalance.
+// loaded is called once the log has been loaded. It starts a new session for each member. If group.max.size has been
+// lowered below the number of members, it also starts a rebalance.
 func (g *classicGroup) loaded() {
 	for _, m := range g.members {
 		g.renewSession(m, m.sessionTimeout)

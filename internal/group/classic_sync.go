@@ -85,8 +85,8 @@ func (g *classicGroup) storeAssignment(d *decision, decided []kmsg.SyncGroupRequ
 }
 
 // assignmentNotStored starts another rebalance if the log has rejected the assignment because of its size. If the
-// commit merely takes too long, the group is already stable, and stays stable. After any other error, this group is no
-// longer used: a new Machine reads the log again.
+// commit merely takes too long, the group is already stable, and stays stable. After any other error, this in-memory
+// group is discarded, and a new Machine rebuilds it from the log.
 func (g *classicGroup) assignmentNotStored(generation int32) {
 	g.machine.host.After(0, func(d *decision) {
 		if g.state == completingRebalance && g.generation == generation {

@@ -114,7 +114,8 @@ func (c *consumerChange) apply(from Client, req *kmsg.ConsumerGroupHeartbeatRequ
 }
 
 // consumerGroupFor returns the group that a heartbeat is addressed to. If a member joins a group that does not exist or
-// that is a classic group, the result is a new consumer group, and the returned records replace the classic group.
+// that is a classic group, the result is a new consumer group. In the case of a classic group, it also returns the
+// records that replace that group in the log.
 func (m *Machine) consumerGroupFor(req *kmsg.ConsumerGroupHeartbeatRequest) (*consumerGroup, []Record, error) {
 	switch g := m.groups[req.Group].(type) {
 	case *consumerGroup:
@@ -180,8 +181,8 @@ func (c *consumerChange) findMember(req *kmsg.ConsumerGroupHeartbeatRequest, cla
 	return nil, refuse(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
 }
 
-// checkEpoch checks the member epoch of a heartbeat. The client may send its previous epoch if the last response was
-// lost, but only if all the partitions it owns are assigned to it.
+// checkEpoch checks the member epoch of a heartbeat. If the last response was lost, the client sends its previous
+// epoch. That epoch is accepted only if all the partitions that the client reports as owned are still assigned to it.
 func (m *consumerMember) checkEpoch(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	switch {
 	case req.MemberEpoch == joinEpoch, req.MemberEpoch == m.epoch:

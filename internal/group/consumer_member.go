@@ -10,12 +10,13 @@ import (
 	"github.com/gregorhq/gregor/internal/assign"
 )
 
-// consumerMember is a member of a consumer group. Only replay modifies it; decisions work on a copy.
+// consumerMember is a member of a consumer group. It is modified only by replaying log records. Request handlers work
+// on a copy.
 type consumerMember struct {
 	id string
 	memberMetadata
 	memberAssignment
-	target []assign.Partition // sorted; nil if the log contains none
+	target []assign.Partition // the target assignment, sorted; nil if the log contains none
 	timers *memberTimers
 	bytes  int64 // memory charged to the group for this member
 }
@@ -35,7 +36,7 @@ type memberMetadata struct {
 	rebalanceTimeoutMs   int32
 	assignor             string
 	classic              *classicMetadata // nil unless the member uses the classic protocol
-	tags                 *kmsg.Tags       // unknown fields of the record
+	tags                 *kmsg.Tags       // tagged fields in the log record that Gregor does not know
 }
 
 // classicMetadata is the part of a JoinGroup request that only classic members have.

@@ -108,8 +108,8 @@ func (c *consumer) crash() {
 	}
 }
 
-// currentOnly wraps a reply. It ignores responses to an earlier process, and fails the test if a request gets more than
-// one response.
+// currentOnly wraps a reply. It ignores responses to requests that the consumer sent before it last crashed or
+// restarted, and fails the test if a request gets more than one response.
 func currentOnly[T any](c *consumer, f func(T)) func(T) {
 	process, answered := c.process, false
 	return func(resp T) {
@@ -154,8 +154,8 @@ func (c *consumer) join() {
 	}))
 }
 
-// key returns what the leader uses to identify a member. For a static member, it stays the same when the member id
-// changes.
+// key returns the id by which the leader identifies a member. For a static member, this is the instance id, which stays
+// the same when the member id changes.
 func key(id string, instance *string) string {
 	if instance != nil {
 		return *instance
@@ -210,8 +210,9 @@ func (c *consumer) failed(code kafka.ErrorCode) {
 	case kafka.NotCoordinator, kafka.CoordinatorLoadInProgress, kafka.CoordinatorNotAvailable:
 		c.soon(500*time.Millisecond, c.join)
 	case kafka.FencedInstanceID:
-		// The member id is from a generation that was not written to the log, and the next coordinator knows the
-		// previous id. As in Kafka, the consumer stops, and something has to restart it.
+		// The consumer got its member id in a generation that was never written to the log, so the new coordinator
+		// still has the previous id for this instance. A Kafka consumer stops on this error and has to be restarted, so
+		// the test restarts it.
 		c.soon(time.Second, c.start)
 	default:
 		c.t.Fatalf("seed %d: %s received %v", c.seed, c.name, code)

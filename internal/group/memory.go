@@ -19,7 +19,7 @@ const (
 	// maxIDBytes limits the length of the ids that clients choose.
 	maxIDBytes = 1 << 10
 	// maxPendingBytes limits the memory for member ids that a machine has assigned, but that no client has joined with
-	// yet. Above this limit, the machine forgets the oldest ids. Their clients get new ones when they join.
+	// yet. Above this limit, the machine forgets the oldest ids. The affected clients get new ids when they join.
 	maxPendingBytes = 1 << 20
 	pendingBytes    = 500
 )
@@ -30,16 +30,17 @@ func (m *Machine) use(bytes int64) {
 	m.config.Memory.Add(bytes)
 }
 
-// The pool usage, in percent, up to which a new group, offset or member is accepted. The limits are higher for existing
-// groups, so that their consumers can still restart after clients have created too many groups.
+// The pool usage, in percent, up to which a new group, offset or member is accepted. The limits for offsets and members
+// are higher than the limit for groups, so that the consumers of existing groups can still restart after clients have
+// created too many groups.
 const (
 	maxForGroups  = 85
 	maxForOffsets = 95
 	maxForMembers = 100
-	maxForPending = 100 // offsets in transactions that will replace existing ones
+	maxForPending = 100 // for uncommitted transactional offsets that will replace existing offsets
 )
 
-// hasMemory reports whether pool usage is below the given share, in percent. For a new group, the share is always
+// hasMemory reports whether pool usage is below the given share, in percent. For a new group, it ignores share and uses
 // maxForGroups.
 func (m *Machine) hasMemory(share int64, group string) bool {
 	if m.config.Memory == nil {

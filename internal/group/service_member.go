@@ -42,9 +42,9 @@ func (s *Service) SyncGroup(req *kmsg.SyncGroupRequest, reply func(*kmsg.SyncGro
 	}
 }
 
-// Heartbeat renews a member's session. It succeeds while the group is being loaded. As in Kafka, the response does
-// not wait until earlier records are committed. Otherwise, members would stop sending heartbeats while the log cannot
-// commit, and would lose their sessions.
+// Heartbeat renews a member's session. It succeeds while the group is being loaded. As in Kafka, the response does not
+// wait until earlier records are committed. A member sends its next heartbeat only after it gets the response, so
+// waiting would make members lose their sessions whenever the log cannot commit.
 func (s *Service) Heartbeat(req *kmsg.HeartbeatRequest, reply func(*kmsg.HeartbeatResponse)) {
 	answer := func(code kafka.ErrorCode) {
 		resp := kmsg.NewPtrHeartbeatResponse()

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// OffsetCommit stores offsets. The group id may be empty, because very old consumers send an empty one.
+// OffsetCommit stores offsets. The group id may be empty, because very old consumers send an empty group id.
 func (s *Service) OffsetCommit(req *kmsg.OffsetCommitRequest, reply func(*kmsg.OffsetCommitResponse)) {
 	s.Decide(req.Group, func(m *Machine, d *decision) { m.offsetCommit(d, req, nil, reply) }, func(code kafka.ErrorCode) {
 		reply(commitFailed(s.topics, req, code))

@@ -224,8 +224,8 @@ func commit(s *Service, group string, partition int32, at int64, reply func(kafk
 	})
 }
 
-// All members of a classic group are in one record. It must fit into a batch, and a new coordinator must be able to load
-// it. Otherwise, the members would rejoin forever.
+// All members of a classic group are stored in one record. That record must fit into a batch, and a new coordinator
+// must be able to load it. Otherwise, the members would rejoin forever.
 func TestLargeClassicGroupIsStored(t *testing.T) {
 	s := newScenario(t)
 	s.log.maxBytes = 1 << 20
@@ -249,8 +249,8 @@ func TestLargeClassicGroupIsStored(t *testing.T) {
 	}
 }
 
-// The coordinator deletes the offsets of a deleted topic in several decisions. In between, clients may commit offsets for
-// a new topic with the same name.
+// The coordinator deletes the offsets of a deleted topic in several steps. Between the steps, clients may commit
+// offsets for a new topic with the same name.
 func TestOffsetsOfRecreatedTopicAreKept(t *testing.T) {
 	world := sim.New(1)
 	log := &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(time.Millisecond, f) }}
@@ -287,7 +287,7 @@ func TestOffsetFetchReturnsCommittedOffsets(t *testing.T) {
 		log := &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(time.Duration(rng.IntN(20))*time.Millisecond, f) }}
 		s := NewService(world, DefaultConfig(), fixedTopics(1), slog.New(slog.DiscardHandler))
 		s.Elect(0, 1, log)
-		possible := [8][]int64{} // the values that a read can return now; the first was acknowledged or read, or is -1
+		possible := [8][]int64{} // what a read may return, starting with the last value acknowledged or read, or -1
 		for i := range possible {
 			possible[i] = []int64{-1}
 		}
@@ -356,8 +356,8 @@ func read(s *Service, partition int32, reply func(int64, kafka.ErrorCode)) {
 	})
 }
 
-// TestConcurrentClients runs on real loops, for the race detector: members join, sync and leave while the coordinator
-// changes. Each request must be answered once.
+// TestConcurrentClients uses real goroutines instead of the simulator, so that the race detector can find bugs: members
+// join, sync and leave while the coordinator changes. Each request must be answered once.
 func TestConcurrentClients(t *testing.T) {
 	config := DefaultConfig()
 	config.InitialRebalanceDelay = time.Millisecond

@@ -4,5 +4,6 @@ package kafka
 // enough for the next write.
 const minFreeBytes = 1 << 20
 
-// DiskFull reports whether a disk has no space left for records. A negative number means that the size is unknown.
+// DiskFull reports whether a disk has no space left for records. A negative total or free means that the value is
+// unknown, and then the disk does not count as full.
 func DiskFull(total, free int64) bool { return total > 0 && free >= 0 && free < minFreeBytes }

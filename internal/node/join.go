@@ -54,7 +54,7 @@ type JoinOptions struct {
 	FS      vfs.FS
 	Dir     string // the data directory
 	Peers   peer.Network
-	Seeds   []peer.Address // any nodes of the cluster
+	Seeds   []peer.Address // the addresses of one or more nodes in the cluster
 	Config  config.Static
 	Logger  *slog.Logger
 	// RaftID and CertificateRequest are for a node that joins with an invitation.

@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// publisher applies committed metadata to the node's components, one delta at a time. Requests see an image only
-// after the replicas have applied it, so that clients can use every topic that they can see.
+// publisher applies committed metadata to the node's components, one delta at a time. Requests see a new metadata image
+// only after this node's replicas have applied it, so that clients can use every topic that they can see.
 type publisher struct {
 	node  *Node
 	image atomic.Pointer[metadata.Image]
@@ -58,7 +58,7 @@ func newPublisher(n *Node) *publisher {
 // Image returns the newest metadata that the replicas have applied.
 func (p *publisher) Image() *metadata.Image { return p.image.Load() }
 
-// publish queues a delta. The quorum's loop calls it for each one, so it must not block.
+// publish queues a delta. It must not block, because it is called on the metadata quorum's loop.
 func (p *publisher) publish(delta *metadata.Delta) {
 	p.mu.Lock()
 	p.queue = append(p.queue, delta)
@@ -133,9 +133,9 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 	p.next()
 }
 
-// removeStrays removes the logs of partitions that no longer belong to this node. It does so only once, and waits for
-// an image that contains this process's registration. An older image may lack partitions that were created later, and
-// removeStrays would delete their logs.
+// removeStrays removes the logs of partitions that no longer belong to this node. It does so only once, on the first
+// image that contains this process's broker registration. An older image may lack partitions that were created later,
+// and removeStrays would delete their logs.
 func (p *publisher) removeStrays(image *metadata.Image) {
 	broker := image.Broker(p.node.id)
 	if p.strayRemoved || broker == nil || broker.BootSequence != uint64(p.node.directory.Meta().BootSeq) {
@@ -188,7 +188,8 @@ func (p *publisher) resignAll(topic string) {
 }
 
 // committedOffset returns the offset of the last committed metadata batch. Raft may have committed empty entries of its
-// own after that batch. They never reach an image, so the result is at most the offset of the newest image.
+// own after that batch. No image ever has the offset of such an entry, so the result is capped at the offset of the
+// newest image.
 func (p *publisher) committedOffset() int64 {
 	return min(p.node.quorum.Committed()-1, p.node.follower.Image().Offset())
 }

@@ -23,8 +23,8 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// seeds returns how many seeds a randomized test uses. "make test-long" sets GREGOR_TEST_ROUNDS, which multiplies
-// count.
+// seeds returns how many seeds a randomized test uses. This is count, multiplied by GREGOR_TEST_ROUNDS if that variable
+// is set, as it is by "make test-long".
 func seeds(count uint64) uint64 {
 	if rounds, err := strconv.ParseUint(os.Getenv("GREGOR_TEST_ROUNDS"), 10, 32); err == nil && rounds > 0 {
 		return count * rounds
@@ -243,7 +243,8 @@ type slowDisk struct {
 	n *testNode
 }
 
-// Do delays f if there is something to sync. It may read core.writes, because core calls it with its mutex held.
+// Do delays f if there is something to sync. It can safely read core.writes, because core holds its mutex when it calls
+// Do.
 func (d slowDisk) Do(f func()) {
 	if slow := max(d.c.slow, d.n.slow); slow > 0 && d.n.member != nil {
 		for _, m := range d.n.core.writes {
@@ -400,7 +401,8 @@ func TestNewLeaderWithinASecondAfterCrash(t *testing.T) {
 	}
 }
 
-// TestElectionSucceedsWhenAllDisksAreSlow uses disks that take longer to store a vote than the election timeout.
+// TestElectionSucceedsWhenAllDisksAreSlow uses disks so slow that storing a vote takes longer than the election
+// timeout.
 func TestElectionSucceedsWhenAllDisksAreSlow(t *testing.T) {
 	for seed := range seeds(3) {
 		c := newTrio(t, seed)

@@ -29,12 +29,12 @@ const (
 //
 //   - When a sole voter starts, it campaigns immediately, because it need not wait for other candidates.
 //   - When the leader's process ends, its connections break. The other voters then campaign before the timeout.
-//   - When disks are slow, the timeout expires before the votes are on disk. Raft's clock therefore slows down
-//     with each leaderless term.
+//   - When disks are slow, the timeout expires before the votes are on disk. This member therefore slows raft's clock
+//     down further after each term that fails to elect a leader.
 type elections struct {
 	*env
 	core  *core
-	ticks int // since raft's clock last advanced; used on the raft loop only
+	ticks int // ticks since raft's clock last advanced; used on the raft loop only
 }
 
 func (e *elections) start() {
@@ -59,9 +59,9 @@ func (e *elections) tick() time.Duration {
 	return tick
 }
 
-// slowdown returns the number of ticks after which raft's clock advances by one. It doubles with each leaderless term.
-// A vote counts only once both the voter and the candidate have it on disk. If that takes longer than the election
-// timeout, the next election starts too early, and no candidate ever wins.
+// slowdown returns the number of ticks after which raft's clock advances by one. The number doubles with each term that
+// fails to elect a leader. A vote counts only once both the voter and the candidate have it on disk. If that takes
+// longer than the election timeout, the next election starts too early, and no candidate ever wins.
 func slowdown(leaderlessTerms uint64) int {
 	if leaderlessTerms <= 1 {
 		return 1

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// heardTimeout is how recently a member must have sent a message to count as running.
+	// heardTimeout is how long a member counts as running after its last message.
 	heardTimeout = time.Second
 	// maxDiskLag is how long the leader's disk may take to write entries that a majority already has on disk.
 	maxDiskLag = time.Second
@@ -30,7 +30,8 @@ type leadership struct {
 	since time.Time // when that epoch started
 	// endTransfer ends the current transfer; it is nil if there is none.
 	endTransfer func()
-	// diskLag is an entry that was committed before it was on this leader's own disk; its index is 0 if there is none.
+	// diskLag tracks a committed entry that is not on this leader's own disk yet, and when the leader noticed that. Its
+	// index is 0 if there is no such entry.
 	diskLag struct {
 		index uint64
 		since time.Time
@@ -73,8 +74,8 @@ func (l *leadership) transfer(to uint64, done func()) {
 //
 // Entries are committed as soon as a majority has them on disk, but a leader applies only what is on its own disk.
 // While its disk hangs, therefore, no metadata change takes effect. Its followers do not notice, because heartbeats
-// need no disk. The leader keeps its role if the quorum needs its vote or all disks are equally slow, because in those
-// cases no entry is committed before it is on the leader's disk.
+// need no disk. The leader keeps its role if the other running voters do not form a majority, or if all disks are
+// equally slow, because in those cases no entry is committed before it is on the leader's disk.
 func (l *leadership) checkDisk() {
 	s := l.core.quorumState()
 	if !s.leads || !s.running || l.endTransfer != nil {

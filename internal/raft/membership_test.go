@@ -27,7 +27,7 @@ func TestPlanMembers(t *testing.T) {
 		{"abc", "", "a b c?", "3", ""},        // c may come back
 		{"abc", "", "a b c? d!", "3", ""},     // even though d could replace c
 		{"abc", "", "a b d!", "3", "learn d"}, // c was unregistered
-		{"abc", "d", "a b d!", "3", ""},       // c votes until d is ready
+		{"abc", "d", "a b d!", "3", ""},       // c stays a voter until d is ready
 		{"abc", "d", "a b d", "3", "promote d remove c"},
 		{"abc", "", "a b", "3", "demote b remove c"},
 		{"abc", "", "a b?", "3", "demote b remove c"},
@@ -68,7 +68,7 @@ func TestPlanMembers(t *testing.T) {
 	}
 }
 
-// TestPlanMembersKeepsOddNumberOfVoters checks each step of clusters that grow and shrink at random.
+// TestPlanMembersKeepsOddNumberOfVoters grows and shrinks clusters at random, and checks the voters after each step.
 func TestPlanMembersKeepsOddNumberOfVoters(t *testing.T) {
 	for seed := range seeds(500) {
 		random := rand.New(rand.NewPCG(seed, 9))

@@ -8,9 +8,10 @@ import (
 	"github.com/gregorhq/gregor/internal/peer"
 )
 
-// peers finds other nodes: the node id and address of a member, and the leader. It combines the directory, which is
-// built from the metadata, with the addresses that other nodes have sent. The latter are more recent: a leader that was
-// just elected may have moved since this node last applied metadata.
+// peers finds other nodes: the node id and address of a member, and the leader. It combines the peer directory, which
+// is built from the metadata, with the addresses that other nodes have sent in their messages. The addresses from
+// messages take precedence, because they are more recent: a leader that was just elected may have changed its address
+// since this node last applied metadata.
 type peers struct {
 	*env
 	core      *core
@@ -39,8 +40,8 @@ func (p *peers) leader() leaderInfo {
 	address, moved := p.addresses[s.leader]
 	p.mu.Unlock()
 	if hearsLeader {
-		// This node's term counts only while it hears from a leader. Otherwise, it may be the term of an election that
-		// has no winner yet.
+		// Use this node's own term as the leader's epoch only while the node is receiving messages from a leader. At
+		// other times, the term may belong to an election that has no winner yet.
 		found.epoch = max(found.epoch, int32(s.term))
 	} else if found.node != kafka.NoNode && found.epoch >= int32(s.term) {
 		return found

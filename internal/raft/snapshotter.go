@@ -19,9 +19,9 @@ const (
 	noSpaceRetry = 2 * time.Second
 )
 
-// snapshotter writes snapshots, so that the log before them can be deleted. It freezes the machine's state on the raft
-// loop, which is fast, and writes it to a file on the snapshot loop, so that the raft loop does not have to wait. Then
-// the disk loop truncates the log.
+// snapshotter writes snapshots, so that the log before them can be deleted. On the raft loop, it only captures an
+// immutable view of the state machine, which is fast. It writes that view to a file on the snapshot loop, so that the
+// raft loop does not have to wait. Then the disk loop truncates the log.
 type snapshotter struct {
 	*env
 	core    *core
@@ -34,11 +34,12 @@ type snapshotter struct {
 
 	writing  bool
 	logBytes int64   // applier.logBytes at the last snapshot
-	members  members // in the last snapshot; empty if it could not be written
+	members  members // the membership in the last snapshot; empty if that snapshot could not be written
 }
 
-// startIfDue starts a snapshot if the log has grown enough or the membership has changed. After a change, raft can no
-// longer send the last snapshot: a new member rejects a snapshot that does not include it.
+// startIfDue starts a snapshot if the log has grown enough or the membership has changed. After a membership change,
+// the last snapshot can no longer be sent to a new member, because a member rejects any snapshot that does not list it
+// as a member.
 func (s *snapshotter) startIfDue() {
 	a, m := s.applier, s.core.state().members
 	if s.writing || a.logBytes-s.logBytes < s.minLog && m.equal(s.members) || a.applied.index == 0 {

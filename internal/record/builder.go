@@ -18,7 +18,8 @@ type BatchOptions struct {
 
 	Transactional bool
 	Control       bool
-	// LogAppendTime is the timestamp of all records, in Unix milliseconds. If it is 0, each record has its own.
+	// LogAppendTime is the timestamp of all records, in Unix milliseconds. If it is 0, each record has its own
+	// timestamp.
 	LogAppendTime int64
 	// DeleteHorizon is the time after which compaction may remove tombstones, in Unix milliseconds; 0 if it is not set.
 	DeleteHorizon int64
@@ -69,7 +70,7 @@ func (b *Builder) Add(timestamp int64, key, value []byte, headers ...Header) {
 	b.put(timestamp, b.lastDelta+1, key, value, headers)
 }
 
-// AddRecord appends a record at its own offset. Offsets must increase, starting at BaseOffset or above.
+// AddRecord appends a record at the offset r.Offset. Offsets must increase, starting at BaseOffset or above.
 func (b *Builder) AddRecord(r Record) {
 	b.put(r.Timestamp, int32(r.Offset-b.options.BaseOffset), r.Key, r.Value, r.Headers())
 }

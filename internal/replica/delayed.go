@@ -9,7 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/loop"
 )
 
-// completions collects what a partition finishes while its lock is held. The callbacks run after the lock is released.
+// completions collects the operations that a partition completes while its lock is held, so that their callbacks can
+// run after the lock is released.
 type completions struct {
 	batches  []*Staged
 	requests []*Produce // Connection.Flush is done with them; some of their batches may still be waiting
@@ -19,11 +20,11 @@ type completions struct {
 	confirmations []confirmation
 
 	proposals []proposed
-	deletions []*Deletion // complete
-	committed []*Deletion // their records are committed now, so they can start
+	deletions []*Deletion // deletions that have finished
+	committed []*Deletion // deletions that can start, because the records to delete are now committed
 }
 
-// commit tells a state machine how far its log is committed.
+// commit is a pending call that tells a state machine up to which offset its log is committed.
 type commit struct {
 	callback  func(offset int64)
 	watermark int64
@@ -87,7 +88,7 @@ type produceQueue struct {
 
 type produceWait struct {
 	batch *Staged
-	need  int64 // the high watermark that it waits for
+	need  int64 // the batch completes when the high watermark reaches this offset
 }
 
 func (q *produceQueue) add(s *Staged, need int64) {
@@ -145,8 +146,8 @@ func (q *produceQueue) remove(s *Staged, serial uint64) bool {
 	return false
 }
 
-// deadlineTick is the precision of produce timeouts. They are seconds long and rarely matter, so all requests share
-// one timer.
+// deadlineTick is the precision of produce timeouts. These timeouts are several seconds long and rarely expire, so one
+// coarse timer for all requests is enough.
 const deadlineTick = 100 * time.Millisecond
 
 // deadlines tracks the pending produce requests with acks=all, and fails those whose timeout has passed.
@@ -155,7 +156,7 @@ type deadlines struct {
 	loop loop.Loop
 
 	mu    sync.Mutex
-	first *Produce // the newest request; the others follow in deadline.next
+	first *Produce // the newest request; the others are linked through deadline.next
 	armed bool     // tick is scheduled
 }
 
@@ -202,7 +203,8 @@ func (d *deadline) cancel() {
 	list.mu.Unlock()
 }
 
-// tick fails the requests that are due. Whether a batch is still waiting is known only under its partition's lock.
+// tick fails the requests whose deadline has passed. It calls Partition.expire for all of their batches, because it
+// cannot tell which batches are still waiting without holding their partitions' locks.
 func (d *deadlines) tick() {
 	now := d.rt.Now()
 	var due []expiry
@@ -242,7 +244,7 @@ func (p *Partition) expire(s *Staged, serial uint64) {
 		s.refuse(kafka.RequestTimedOut)
 		done.addBatch(s)
 	}
-	for id, held := range p.held { // any order: at most one has the batch
+	for id, held := range p.held { // any order: at most one entry contains the batch
 		if held.remove(s, serial) {
 			p.refuse(s, kafka.RequestTimedOut, &done)
 			if len(held.batches) == 0 {

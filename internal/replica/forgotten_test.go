@@ -8,8 +8,8 @@ import (
 )
 
 // TestFollowerForgetsPartitionsThatItLeads makes a follower the leader of the only partition that it fetches, and then
-// creates another partition for it to fetch. If it kept the first partition in its fetch session, the old leader would
-// answer every request immediately, with an error for that partition.
+// creates another partition for it to fetch. If that broker kept the first partition in its fetch session, the old
+// leader would answer every request immediately, with an error for that partition.
 func TestFollowerForgetsPartitionsThatItLeads(t *testing.T) {
 	for seed := range uint64(6) {
 		c := newCluster(t, seed+1, 2, nil)

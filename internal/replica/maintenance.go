@@ -34,7 +34,7 @@ func (m *Manager) RemoveDeleted() {
 	}
 }
 
-// Clean compacts the logs that are due.
+// Clean compacts the logs that are due for compaction.
 func (m *Manager) Clean() {
 	now := m.now()
 	m.Partitions(func(p *Partition) {
@@ -56,7 +56,7 @@ func (m *Manager) Clean() {
 	})
 }
 
-// Flush syncs the logs that have records in memory only (log.flush.interval.ms).
+// Flush syncs the logs that have records which are not on disk yet (log.flush.interval.ms).
 func (m *Manager) Flush() {
 	m.Partitions(func(p *Partition) {
 		log := p.log.Load()

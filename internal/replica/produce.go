@@ -19,7 +19,7 @@ type Produce struct {
 	// Done is called once, from any goroutine, when every batch has its result. The object may then be reused.
 	Done func()
 
-	left     atomic.Int32 // batches without a result
+	left     atomic.Int32 // the number of batches that have no result yet
 	serial   uint64       // counts the uses of this object
 	deadline deadline
 }
@@ -28,7 +28,7 @@ type Produce struct {
 type Staged struct {
 	storage.Append
 	Topic     int   // index of the topic in the request
-	Number    int32 // of the partition
+	Number    int32 // the partition number
 	LogStart  int64 // -1 on error
 	Message   string
 	Records   []record.RecordError
@@ -37,7 +37,7 @@ type Staged struct {
 	order     int   // position among the connection's staged batches
 	epoch     int32 // the leader epoch in which the log refused the batch
 	confirmed bool  // the transaction coordinator has confirmed the batch's transaction
-	undecided bool  // see record.ValidationResult
+	undecided bool  // validation could not decide yet; see record.ValidationResult.Undecided
 }
 
 // StillRefused reports whether this node has led the partition ever since the log refused the batch, so that the

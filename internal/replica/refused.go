@@ -14,16 +14,16 @@ import (
 // node.
 //
 // An idempotent producer has several batches in flight. If the first is refused and the second accepted, the first can
-// no longer be written. A log does not always notice: it accepts any sequence number from a producer that it does not
-// know, because it may have forgotten that producer. refusedBatches therefore remembers, for each producer, the first
-// batch that was refused and has not been resent. All batches after it are refused as well.
+// no longer be written. The log does not always notice the gap: it accepts any sequence number from an unknown
+// producer, because that producer's state may simply have expired. refusedBatches therefore remembers, for each
+// producer, the first batch that was refused and has not been resent. All batches after it are refused as well.
 //
 // A partition refuses these later batches with the same error as the first one, as Kafka does while the cause persists.
 // OUT_OF_ORDER_SEQUENCE_NUMBER would be wrong: librdkafka then either starts a new epoch, in which it may write records
 // a second time, or gives up.
 //
-// Each partition has a refusedBatches for the batches that it refuses, keyed by producer id. Each connection has
-// one for batches to partitions that the node does not have, keyed by partition and producer id.
+// Each partition has a refusedBatches for the batches that it refuses, keyed by producer id. Each connection also has a
+// refusedBatches, for batches sent to partitions that the node does not have, keyed by partition and producer id.
 type refusedBatches[K comparable] struct {
 	rt    loop.Runtime
 	limit int
@@ -33,15 +33,15 @@ type refusedBatches[K comparable] struct {
 type refusedBatch struct {
 	producerEpoch int16
 	sequence      int32
-	leaderEpoch   int32 // in which it was refused
+	leaderEpoch   int32 // the leader epoch in which the batch was refused
 	code          kafka.ErrorCode
 	refusedAt     time.Time
 }
 
 const (
-	// maxRefusedBatches and maxRefusedOnConnection are how many batches a partition and a connection remember. When the
-	// limit is reached, all are forgotten. Only the batches of producers that the log does not know can then get out of
-	// order.
+	// maxRefusedBatches and maxRefusedOnConnection limit how many refused batches a partition and a connection
+	// remember, respectively. When the limit is reached, all remembered batches are forgotten. Only the batches of
+	// producers that the log does not know can then get out of order.
 	maxRefusedBatches      = 10_000
 	maxRefusedOnConnection = 100
 	// refusedLifetime is longer than producers keep retrying a batch (by default, delivery.timeout.ms is 2 minutes). If
@@ -67,7 +67,8 @@ func (r *refusedBatches[K]) add(key K, batch record.Batch, leaderEpoch int32, co
 
 // check returns the error for a batch that follows a refused one, or kafka.None if it may be appended. logKnows reports
 // whether the log has batches from the producer. If it does, and the leader epoch has changed since the refusal, the
-// log itself checks which batch comes next: it may contain batches that this node refused and another leader accepted.
+// log alone decides which sequence number comes next, because the log may now contain batches that this node refused
+// and another leader accepted.
 func (r *refusedBatches[K]) check(key K, batch record.Batch, leaderEpoch int32, logKnows bool) kafka.ErrorCode {
 	old, refused := r.byKey[key]
 	if !refused || batch.Control() { // markers have no sequence numbers
@@ -83,8 +84,9 @@ func (r *refusedBatches[K]) check(key K, batch record.Batch, leaderEpoch int32, 
 }
 
 // written is called on a follower for each batch that it copies from the leader. If this is the refused batch or a
-// later one, the producer has resent the refused batch to that leader. The log may forget this: its records can be
-// deleted before this node leads again.
+// later one, the producer has resent the refused batch to that leader. The refusal must be forgotten right away: by the
+// time this node leads again, the resent batch may have been deleted from the log, and nothing would show that it was
+// written.
 func (r *refusedBatches[K]) written(key K, batch record.Batch) {
 	old, refused := r.byKey[key]
 	if epoch := batch.Producer().Epoch; refused && (epoch > old.producerEpoch || epoch == old.producerEpoch && batch.LastSequence() >= old.sequence) {
@@ -92,7 +94,8 @@ func (r *refusedBatches[K]) written(key K, batch record.Batch) {
 	}
 }
 
-// forgetAll is called on a follower that skips records which the leader has deleted. They may include refused batches.
+// forgetAll forgets all refusals. A follower calls it when it skips records that the leader has already deleted,
+// because those records may include batches that were refused here and then resent.
 func (r *refusedBatches[K]) forgetAll() { clear(r.byKey) }
 
 // refuse refuses a batch for a temporary reason, and remembers it. The partition's lock is held.
@@ -110,8 +113,9 @@ func (p *Partition) reject(s *Staged, code kafka.ErrorCode, done *completions) {
 	done.addBatch(s)
 }
 
-// refuseSome refuses undecided batches, and those that follow a refused one. It returns the others. The partition's
-// lock is held.
+// refuseSome refuses the batches for which validation could not decide yet whether the topic accepts their records (see
+// record.ValidationResult), and those that follow a refused batch from the same producer. It returns the remaining
+// batches. The partition's lock is held.
 func (p *Partition) refuseSome(log *storage.Log, batches []*Staged, appends []*storage.Append, done *completions) ([]*Staged, []*storage.Append) {
 	kept, keptAppends := batches[:0], appends[:0]
 	for _, s := range batches {

@@ -59,7 +59,8 @@ func TestRefusedBatchBlocksLaterOnes(t *testing.T) {
 	}
 }
 
-// Even if the log knows the producer, a refused batch blocks later ones until the leader epoch changes.
+// Even if the log already has state for the producer, a refused batch blocks the producer's later batches until the
+// leader epoch changes.
 func TestRefusedBatchBlocksLaterOnesOfKnownProducer(t *testing.T) {
 	world := sim.New(1)
 	r := &refusedBatches[int64]{rt: world, limit: 10}

@@ -18,9 +18,9 @@ import (
 // has a transaction that includes the partition. The partition holds the batch until the coordinator answers.
 //
 // A producer does not wait for the response before it sends more batches. The partition holds these batches as well, so
-// that they stay behind the first one. If a marker arrives before the coordinator's answer, the answer may be about the
-// transaction that the marker has ended. The partition then refuses the batches, unless the marker's epoch shows that
-// the marker belongs to an earlier transaction.
+// that they are not written before the first one. If a marker arrives before the coordinator's answer, the answer may
+// be about the transaction that the marker has ended. The partition then refuses the batches, unless the marker's epoch
+// shows that the marker belongs to an earlier transaction.
 
 // Transaction describes the transaction of a produce request.
 type Transaction struct {
@@ -86,8 +86,8 @@ func (c confirmation) ask() {
 	})
 }
 
-// holdUnconfirmed holds the batches that would open an unconfirmed transaction, and those that must stay behind them. It
-// rejects batches that are out of order, and returns all others. The partition's lock is held.
+// holdUnconfirmed holds the batches that would open an unconfirmed transaction, and any later batches from the same
+// producers. It rejects batches that are out of order, and returns all others. The partition's lock is held.
 func (p *Partition) holdUnconfirmed(log *storage.Log, batches []*Staged, appends []*storage.Append, done *completions) ([]*Staged, []*storage.Append) {
 	if p.manager.confirmTransaction == nil || len(p.held) == 0 && !slices.ContainsFunc(batches, func(s *Staged) bool { return s.request.Transaction.ID != "" }) {
 		return batches, appends
@@ -129,8 +129,9 @@ func (h *heldBatches) add(s *Staged) {
 	h.batches = append(h.batches, s)
 }
 
-// endedBy reports whether a marker may end the transaction of the held batches. Otherwise, it is the marker of an earlier
-// transaction. With transaction version 2, the next transaction already uses the marker's epoch.
+// endedBy reports whether a marker may end the transaction of the held batches. If not, the marker belongs to an
+// earlier transaction. With transaction version 2, a marker has the same epoch as the producer's next transaction, so
+// it does not end batches with that epoch.
 func (h *heldBatches) endedBy(markerEpoch int16, version int8) bool {
 	epoch := h.batches[0].Batch.Producer().Epoch
 	return markerEpoch > epoch || markerEpoch == epoch && version < 2

@@ -14,7 +14,7 @@ import (
 )
 
 // jsonNode is a JSON Schema or subschema in a form that can be compared: each node has exactly one kind. A schema that
-// combines several kinds of constraint becomes an allOf with one node for each.
+// combines several kinds of constraint becomes an allOf with one node for each kind.
 type jsonNode struct {
 	kind  string      // "any", "never", "ref", "enum", "const", "not", "allOf", "anyOf", "oneOf", or the name of a type
 	value *value      // the whole schema; for "enum" and "const", only the value of the keyword
@@ -442,7 +442,7 @@ func (s *jsonSchema) fillObject(n *jsonNode) (err error) {
 	if _, err = s.one(v, "propertyNames"); err != nil {
 		return err
 	}
-	if required := v.get("required"); required != nil && required.kind != yes && required.kind != no { // a flag in draft 3
+	if required := v.get("required"); required != nil && required.kind != yes && required.kind != no { // draft 3: bool
 		if _, ok := required.texts(); !ok {
 			return fmt.Errorf("invalid \"required\": use an array of strings")
 		}

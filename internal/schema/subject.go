@@ -27,8 +27,8 @@ func ParseStrategy(class string) (Strategy, error) {
 	return "", fmt.Errorf("unknown strategy %q: use %s, %s or %s", class, TopicName, RecordName, TopicRecordName)
 }
 
-// Subject returns the subject for the keys or values of a topic. typeName is as in Schema.TypeName. Unnamed types fall
-// back to the TopicName strategy.
+// Subject returns the subject for the keys or values of a topic. typeName is the result of Schema.TypeName. Unnamed
+// types fall back to the TopicName strategy.
 func (s Strategy) Subject(topic string, key bool, typeName string) string {
 	switch {
 	case s == RecordName && typeName != "":

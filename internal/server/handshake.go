@@ -11,19 +11,19 @@ import (
 // Authenticator is a net.Conn with TLS, on which the client authenticates before its first request.
 type Authenticator interface {
 	// Authenticate returns the client's user name, or "" for an anonymous client. If the certificate identifies
-	// something other than a user, kind is the type of that principal, user is its name, and the client need not log
-	// in. The server sets a deadline on the connection before the call.
+	// something other than a user, such as a node, then kind is the type of that principal, user is its name, and the
+	// client need not log in. The server sets a deadline on the connection before the call.
 	Authenticate() (kind, user string, err error)
 }
 
-// Attempt is a connection whose client has not completed the TLS handshake and its login. All ports of a node share the
-// limits for attempts.
+// Attempt is a connection whose client has not yet completed the TLS handshake and logged in. All ports of a node share
+// the limits for attempts.
 type Attempt struct {
 	server *Server
 	peer   Peer
 	opened time.Time
 	close  func()      // must not block
-	timer  *time.Timer // closes the connection if the client takes too long; nil if deadlines handle that
+	timer  *time.Timer // closes the connection if the client takes too long; nil if socket deadlines are used instead
 }
 
 // Clients can open connections and then do nothing, so the number of concurrent TLS handshakes and logins is limited.
@@ -74,7 +74,8 @@ func (c *conn) authenticate() error {
 }
 
 // NewAttempt starts an attempt for a connection that this package does not serve itself, such as one to the HTTP port.
-// It waits until another handshake may begin. If the client takes too long, the server closes the connection.
+// It blocks while too many other attempts are in progress. If the client takes too long, the server closes the
+// connection.
 func (s *Server) NewAttempt(listener string, nc net.Conn) *Attempt {
 	s.awaitHandshakes()
 	a := &Attempt{server: s, peer: newPeer(listener, nc), opened: time.Now(), close: func() { _ = nc.Close() }}
@@ -90,7 +91,7 @@ func (s *Server) NewAttempt(listener string, nc net.Conn) *Attempt {
 	return a
 }
 
-// Peer returns the two ends of the connection.
+// Peer returns the connection's local and remote addresses.
 func (a *Attempt) Peer() Peer { return a.peer }
 
 // End ends the attempt, because the client has logged in or the connection is closed. It returns false if the attempt
@@ -133,7 +134,7 @@ func (a *Attempt) Refuse(answer func()) bool {
 	return true
 }
 
-// awaitHandshakes waits until another handshake may begin.
+// awaitHandshakes waits until the limit on concurrent attempts allows a new one.
 func (s *Server) awaitHandshakes() {
 	for !s.mayHandshake() {
 		time.Sleep(handshakeRetry)

@@ -21,8 +21,8 @@ const (
 	maxUncommitted = 8 << 20
 )
 
-// Shard runs one machine on one log, in one leader epoch. Its methods may be called from any goroutine. The functions
-// that are passed to them run on the shard's loop, one at a time.
+// Shard runs one state machine on one log, in one leader epoch. Its methods may be called from any goroutine. The
+// functions that are passed to them run on the shard's loop, one at a time.
 type Shard[R any, M Machine[R]] struct {
 	rt      loop.Runtime
 	loop    loop.Loop
@@ -111,9 +111,9 @@ func (s *Shard[R, M]) OnLoaded(f func(m M)) {
 	})
 }
 
-// Decide runs a decision. The shard appends the records that decide returns as one atomic batch and replays them. It
-// calls answered(nil) once they are committed. If there are no records, it does so when everything before the decision
-// is committed.
+// Decide runs a decision, that is, a function that inspects the machine's state and returns the records to write. The
+// shard appends these records to the log as one atomic batch and replays them on the machine. It calls answered(nil)
+// once they are committed. If there are no records, it calls answered(nil) once all earlier records are committed.
 //
 // The shard calls answered exactly once, on its loop. Successful decisions are answered in order. The error is
 //
@@ -126,7 +126,7 @@ func (s *Shard[R, M]) Decide(decide func(m M) []R, answered func(error)) {
 }
 
 // decideBatches is like Decide, but for a decision that returns several batches. The batches are appended before any
-// other decision runs. If one cannot be appended, the previous ones remain in the log.
+// other decision runs. If a batch cannot be appended, the batches before it remain in the log.
 func (s *Shard[R, M]) decideBatches(decide func(m M) [][]R, answered func(error)) {
 	s.loop.Do(func() { s.submit(decide, answered, false) })
 }
@@ -141,8 +141,8 @@ func oneBatch[R any, M Machine[R]](decide func(m M) []R) func(m M) [][]R {
 	}
 }
 
-// After runs a decision after d, unless the shard ends before that. stop cancels the timer. A decision that was
-// deferred after the timer fired runs even if stop is called.
+// After runs a decision after d, unless the shard ends before that. stop cancels the timer. Once the timer has fired,
+// calling stop has no effect, even if the decision is still waiting because too many bytes are uncommitted.
 func (s *Shard[R, M]) After(d time.Duration, decide func(m M) []R) (stop func()) {
 	return s.loop.After(d, func() { s.submit(oneBatch(decide), func(error) {}, true) })
 }
@@ -258,8 +258,8 @@ func (s *Shard[R, M]) execute(decide func(m M) [][]R, answered func(error), sinc
 	s.park(size, answered, since)
 }
 
-// rejected reports whether the log rejected a batch without writing anything, either because of its size, or because
-// its producer or the coordinator that sent the marker has been fenced.
+// rejected reports whether the log rejected a batch without writing anything, because the batch is too large, its
+// producer has been fenced, or it is a transaction marker from a fenced coordinator.
 func rejected(err error) bool {
 	switch kafka.AsErrorCode(err) {
 	case kafka.MessageTooLarge, kafka.RecordListTooLarge, kafka.InvalidProducerEpoch, kafka.TransactionCoordinatorFenced:
@@ -276,7 +276,8 @@ func (s *Shard[R, M]) span(records []R) int64 {
 	return int64(len(records))
 }
 
-// failWhenCommitted returns an answer that reports err when everything before the decision is committed.
+// failWhenCommitted wraps answered so that it reports err instead of success. The shard calls the returned function
+// once all records before the decision are committed.
 func failWhenCommitted(answered func(error), err error) func(error) {
 	return func(ended error) {
 		if ended != nil {

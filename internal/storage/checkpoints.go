@@ -16,13 +16,13 @@ import (
 // Four checkpoint files in the log directory each hold one offset per partition. Recovery after a crash starts from
 // them:
 //
-//	recovery point   everything below it is in the log's synced files; only what lies above is read and checked
+//	recovery point   everything below it is in the log's synced files; recovery reads and checks only the rest
 //	log start        the first readable offset
 //	high watermark   never above the recovery point
 //	cleaner offset   the first offset that compaction has not processed
 //
 // The files list all partitions, so each checkpoint rewrites them completely. For logs that this process has not opened
-// yet, it copies the offsets that the previous process wrote.
+// yet, the checkpoint copies the offsets that the previous process wrote.
 
 // checkpointOffsets is the content of the four files.
 type checkpointOffsets struct {
@@ -178,7 +178,7 @@ func (d *Directory) Checkpoint() error {
 	d.checkpoints.writing.Lock()
 	defer d.checkpoints.writing.Unlock()
 	if d.checkpoints.closed {
-		return nil // Close has written the last one
+		return nil // Close has written the final checkpoint
 	}
 	return d.checkpoint()
 }
@@ -193,8 +193,8 @@ func (d *Directory) checkpoint() error {
 		return kafka.KafkaStorageError
 	}
 	deleted := d.deletions.directories()
-	// The unopened logs are copied before the open ones are listed. A log that opens in between is then in both, and
-	// its offsets stay in the files.
+	// The offsets of the unopened logs are copied before the open logs are listed. A log that is opened between the two
+	// steps then appears in both sets, and its offsets stay in the files.
 	written := d.checkpoints.copyUnopened()
 	logs := d.Logs()
 	synced := make([]int64, len(logs))

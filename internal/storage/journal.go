@@ -12,14 +12,14 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// The journal makes small appends to many logs durable with a single sync. DESIGN.md explains how, and which cases need
-// care.
+// The journal makes small appends to many logs durable with a single sync. DESIGN.md explains how it works, including
+// the corner cases.
 //
 // The journal consists of several files. Each flush round writes to the current file. When that file is full, a spare
-// file takes its place, and a background task syncs the logs that have data in the full file, which then becomes a
-// spare again. While no spare is available, the flusher syncs the logs' own files instead.
+// file takes its place, and a background task syncs the logs that have data in the full file. The full file then
+// becomes a spare again. While no spare is available, the flusher syncs the logs' own files instead.
 //
-// The journal grows with the load. It starts with a small file after the first few rounds, and adds a larger one
+// The journal grows with the load. It creates a small file after the first few flush rounds, and adds a larger file
 // whenever a file fills up in less than growInterval.
 const (
 	// journalAfter is the number of flush rounds after which a directory creates its journal.
@@ -32,7 +32,8 @@ const (
 	// The journal's total size is limited to maxJournalSize bytes and to 1/diskShare of the disk.
 	maxJournalSize = 256 << 20
 	diskShare      = 50
-	// growInterval is how long it should take to fill a file.
+	// growInterval is the minimum time that it should take to fill a file. If a file fills up faster, the journal
+	// grows.
 	growInterval = 2 * time.Second
 	// A new file is zero-filled in chunks of fillPiece bytes. The pause after each chunk is fillPause times as long as
 	// the write took. If the journal runs out of space in the meantime, the next chunk is urgentFillPiece bytes and is
@@ -70,13 +71,13 @@ type journal struct {
 	made     int   // number of files created so far; used to name them
 	size     int64 // total size of all files
 	growing  bool  // a file is being created
-	short    bool  // a frame did not fit; tells fillSlowly to speed up, which resets the flag
+	short    bool  // a frame did not fit; fillSlowly then speeds up and resets this flag
 	closed   bool
 	earlier  *earlierJournal // frames from the previous process that are still needed, or nil
 	// deleted maps each partition whose log was deleted to the last frame that may contain its records.
 	deleted map[kafka.TopicPartition]uint64
 
-	buffer  []byte // for the next frame
+	buffer  []byte // reused to build each frame
 	entries []journalEntry
 }
 
@@ -161,8 +162,9 @@ func (j *journal) append(size int, write func() error) (ok bool, err error) {
 // if the journal is currently out of space. If retry is true, the caller must sync the journal and try again. The
 // caller must hold mu.
 //
-// A spare file may still contain frames that recovery would look for, because the last synced frame refers to them. In
-// that case, makeSpace first writes an empty frame that does not refer to them, using the last block of the full file.
+// A spare file may still contain frames that recovery would look for, because the header of the last synced frame still
+// lists them as needed (see journalHeader.first). In that case, makeSpace first writes an empty frame whose header no
+// longer lists them. It uses the reserved last block of the full file for that frame.
 func (j *journal) makeSpace(size int) (ok, retry bool, err error) {
 	if j.current == nil || j.closed {
 		return false, false, nil
@@ -399,8 +401,8 @@ func (j *journal) logCreated(tp kafka.TopicPartition) error {
 	return j.forget(tp, last)
 }
 
-// leaveJournal makes everything in the log durable in its own files, and makes recovery ignore the journal for it.
-// Callers use it before they change bytes that the journal may contain.
+// leaveJournal makes everything in the log durable in its own files, and makes recovery ignore the log's existing
+// journal entries. Callers use leaveJournal before they change bytes that the journal may contain.
 func (l *Log) leaveJournal() error {
 	l.mu.Lock()
 	l.generation.Add(1) // keeps a flush round that is already in progress from writing a frame for this log

@@ -10,8 +10,8 @@ import (
 )
 
 // offsetMap maps keys to their latest offsets, using a fixed amount of memory. It stores 128 bits of each key's SHA-256
-// instead of the key. A weaker hash would not do: if a producer could make two keys collide, one key's record would
-// remove the other's.
+// instead of the key. A weaker hash would not do: if a producer could make two keys collide, compaction would delete
+// one key's record as if the other key's record had superseded it.
 type offsetMap struct {
 	slots []offsetSlot
 	count int
@@ -20,7 +20,7 @@ type offsetMap struct {
 
 type offsetSlot struct {
 	high, low uint64
-	offset    int64 // plus one, because 0 marks an empty slot
+	offset    int64 // the offset plus one, because 0 marks an empty slot
 }
 
 const offsetSlotSize = 24

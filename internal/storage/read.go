@@ -54,8 +54,8 @@ func (l *Log) Read(from int64, maxBytes int, limit int64, atLeastOne bool) (Rang
 		i := findSegment(list, from)
 		s := list[i]
 		// next is the offset after the last batch in the first size bytes of the segment. It is exact if the segment is
-		// sealed, or if no append happened while the size was being loaded (see publish). Otherwise the end has to be
-		// looked up like any other limit.
+		// sealed, or if no append happened while the size was being loaded (see publish). Otherwise, segment.read has
+		// to search the segment for the batch at which to stop, as it does when limit lies inside the segment.
 		size := s.size.Load()
 		next, exact := end, l.nextEnd.Load() == end
 		if i < len(list)-1 {
@@ -74,7 +74,7 @@ func (l *Log) Read(from int64, maxBytes int, limit int64, atLeastOne bool) (Rang
 		if found {
 			return r, nil
 		}
-		// Compaction may have removed the last batches of a segment. The offset is then in the next one.
+		// Compaction may have removed the last batches of a segment. The read then continues in the next segment.
 		if i == len(list)-1 || list[i+1].base >= limit {
 			return empty, nil
 		}
@@ -128,8 +128,8 @@ func (s *segment) read(from int64, maxBytes int, limit int64, atLeastOne bool, s
 	}, true, nil
 }
 
-// nextBatch returns the walker's next batch, or an error if the batch's offsets cannot belong to the segment. The CRC
-// does not cover the base offset.
+// nextBatch returns the walker's next batch, or an error if the batch's offsets cannot belong to the segment. This
+// check is needed because the CRC does not cover the base offset.
 func (s *segment) nextBatch(w *walker) (record.Batch, error) {
 	b, err := w.peek()
 	if err == nil && (b.BaseOffset() < s.base || b.BaseOffset()-s.base > math.MaxInt32 || b.LastOffset()-s.base > math.MaxInt32) {
@@ -184,7 +184,7 @@ func (s *segment) findBatch(file vfs.File, offset, size int64) (batchStart, erro
 }
 
 // findCut returns where a read of limited size must end: before the batch that contains position, which lies between
-// start and stop. If that is the very first batch, the read returns it only if atLeastOne is set.
+// start and stop. If that batch is the first one of the read and atLeastOne is set, the read ends after it instead.
 func (s *segment) findCut(file vfs.File, start batchStart, position, size int64, stop batchStart, atLeastOne bool) (batchStart, error) {
 	if tail := s.tail.Load(); tail != nil {
 		if found, ok := tail.lastBatchAt(position); ok && found.position > start.position {
@@ -237,7 +237,7 @@ func (s *segment) startFromIndex(file vfs.File, size int64, holds func(*indexEnt
 		}
 		e := x.at(i)
 		if int64(e.position) >= size {
-			return 0, nil // appended since the caller loaded size
+			return 0, nil // the indexed batch was appended after the caller loaded size
 		}
 		last, err := lastOffsetAt(file, int64(e.position), size)
 		if err == nil && last == s.base+int64(e.last) {

@@ -44,7 +44,7 @@ type RecoveryReport struct {
 	Unclean        bool   // the last process did not shut down cleanly
 	BatchesScanned int    // batches that were read and checked
 	TruncatedBytes int64  // invalid bytes that were removed from the log
-	Suspect        bool   // the truncated tail contained valid batches; a copy of it was kept
+	Suspect        bool   // the truncated tail contained valid batches; a copy of the tail was kept
 	Damaged        bool   // durable data is lost, and the log is offline
 	Reason         string // why the log was truncated or is damaged
 }
@@ -106,7 +106,7 @@ func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 type recovery struct {
 	log      *Log
 	durable  int64 // the recovery point: everything below it was in the log's synced files
-	promised int64 // according to the checkpoints and the journal, everything below it was durable
+	promised int64 // the offset below which everything was durable, according to the checkpoints and the journal
 	start    int64 // the log start offset from the last checkpoint
 	report   RecoveryReport
 	flush    bool // the log contains data that may not be on disk yet
@@ -467,7 +467,7 @@ func (r *recovery) loadSegment(s *segment, end, producersFrom int64) (int64, err
 		s.maxTime.Store(e.maxTime)
 		s.maxLast.Store(s.base + int64(e.maxLast))
 		s.timesWritten = timeIndexSize(x)
-		end = s.base + int64(e.last) // verifyLastEntry replaces it with the offset where reading starts
+		end = s.base + int64(e.last) // verifyLastEntry replaces end with the offset where reading starts
 	}
 	s.indexedSize = position
 	if position > 0 {

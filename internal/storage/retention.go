@@ -28,7 +28,7 @@ func (l *Log) DeleteRecordsBefore(offset int64) error {
 
 // DeleteExpired drops the oldest segments if they lie below the log start offset or, with cleanup.policy "delete",
 // exceed retention.bytes or retention.ms. It keeps all segments that extend past the high watermark. If the active
-// segment has expired too, a new one replaces it. The caller must hold the partition's mutex.
+// segment has expired too, an empty segment replaces it. The caller must hold the partition's mutex.
 func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error) {
 	if err := l.usable(); err != nil {
 		return 0, err

@@ -1,10 +1,10 @@
 // Package storage stores partition logs on local disk, in Kafka's file formats. It appends, reads, flushes,
 // truncates, compacts and deletes record batches, and recovers logs after a crash.
 //
-// Data that it has reported as durable survives a power cut. A reopened log always contains a prefix of the appended
-// batches. Readers never wait for the writer. After a failed write or sync, the log directory stays offline until the
-// process restarts, because the operating system may have lost data that it reported as written. A full disk is treated
-// as temporary: appends fail until there is space again.
+// Data that the package has reported as durable survives a power cut. A reopened log always contains a prefix of the
+// appended batches. Readers never wait for the writer. After a failed write or sync, the log directory stays offline
+// until the process restarts, because the operating system may have lost data that it reported as written. A full disk
+// is treated as temporary: appends fail until there is space again.
 //
 // Package replica is the main caller. It keeps a mutex for each partition and holds it while writing to the Log.
 // Functions that need the mutex say so. All others may be called from any goroutine.

@@ -196,7 +196,7 @@ func (f *Faulty) Lock(name string) (io.Closer, error) {
 
 func (f *Faulty) Usage(dir string) (total, free int64, err error) { return f.inner.Usage(dir) }
 
-// faultyFile has no file descriptor, because calls that use one would bypass the rules.
+// faultyFile has no file descriptor, because I/O through a descriptor would bypass the rules.
 type faultyFile struct {
 	File
 	fs *Faulty

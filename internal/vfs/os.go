@@ -15,7 +15,8 @@ import (
 const maxParallelSyncs = 16
 
 // OS returns the operating system's file system. Set ownsFilesystem if little else writes to the underlying file
-// system. Large groups of files are then synced with a single syncfs call, which also flushes other processes' data.
+// system. Large groups of files are then synced with a single syncfs call. That call also flushes other processes'
+// data, so it is slow on a busy shared file system.
 func OS(ownsFilesystem bool) FS {
 	files := &openFiles{total: MaxOpenFiles()}
 	return &osFS{ownsFilesystem: ownsFilesystem, files: files, removals: &removals{open: files}}

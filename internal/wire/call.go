@@ -47,8 +47,8 @@ type FrameReader struct{ in *bufio.Reader }
 // NewFrameReader returns a FrameReader for in.
 func NewFrameReader(in io.Reader) *FrameReader { return &FrameReader{bufio.NewReaderSize(in, 16<<10)} }
 
-// Next reads one frame and returns it without its size prefix. Memory grows with the data that arrives, not with the
-// size that the prefix claims.
+// Next reads one frame and returns it without its size prefix. It grows the buffer as data arrives, instead of trusting
+// the size in the prefix and allocating it all at once.
 func (f *FrameReader) Next() ([]byte, error) {
 	var prefix [4]byte
 	if _, err := io.ReadFull(f.in, prefix[:]); err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// RegistryRequest forwards an HTTP request to the node that can answer it: for the schema registry, for connectors, or
-// for the consumers of the HTTP gateway.
+// RegistryRequest forwards an HTTP request to the node that can answer it. Despite its name, it carries requests not
+// only for the schema registry, but also for connectors and for the HTTP gateway's consumers.
 type RegistryRequest struct {
 	peerMessage
 	Method string // the HTTP method

@@ -25,8 +25,9 @@ import (
 // there are too many uncommitted rows, they are written early, ahead of the commit. After a crash, some rows can then
 // be newer than the offsets. Without transactions, this does no harm: the changelog is replayed from the offsets, and
 // each record replaces a whole row. With transactions, the newer rows may belong to an aborted transaction, whose
-// records the task skips when it reads the changelog. Uncommitted therefore reports whether such rows exist. If they
-// do, the app discards the database when the task restarts.
+// records the task skips when it reads the changelog. The Uncommitted method therefore reports whether the database
+// contains rows that were written early. If it does, an app that uses transactions discards the database when the task
+// restarts.
 type database struct {
 	db      *pebble.DB
 	tables  map[string]*table
@@ -57,7 +58,7 @@ const (
 // Every key in the database has a two-byte prefix: a store id, or 0 for the metadata below.
 const (
 	metaName   = "\x00\x00s" // + store name -> store id
-	metaNumber = "\x00\x00n" // + name -> a number that a store keeps with its rows
+	metaNumber = "\x00\x00n" // + name -> an integer that a store keeps with its rows; see type number
 	metaOffset = "\x00\x00o" // + changelog topic -> offset of its first record that the rows do not reflect
 	metaFormat = "\x00\x00f" // -> version of this format
 	metaEarly  = "\x00\x00e" // -> 1 if the database contains uncommitted rows, otherwise 0

@@ -21,7 +21,8 @@ const (
 )
 
 // client is a well-behaved client. It produces a record every sendInterval, without waiting for acknowledgements, and
-// consumes the records again. A record's latency is measured from its scheduled send time until it is consumed.
+// reads the records back with a consumer. A record's latency is measured from its scheduled send time until it is
+// consumed.
 type client struct {
 	producer, consumer *kgo.Client
 	stopSending, stop  context.CancelFunc

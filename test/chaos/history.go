@@ -59,7 +59,8 @@ type read struct {
 	Offset    int64         `json:"offset"`
 	Value     value         `json:"value"`
 	At        time.Duration `json:"at"`
-	// First marks a group member's first read of a partition after its assignment, which happened at Assigned.
+	// First is set if this is a group member's first read since it was assigned the partition. Assigned is then the
+	// time of that assignment.
 	First    bool          `json:"first,omitempty"`
 	Assigned time.Duration `json:"assigned,omitempty"`
 }
@@ -99,7 +100,7 @@ type consumer struct {
 // history contains all client requests and their results.
 type history struct {
 	start      time.Time
-	startNanos int64 // the same time on the monotonic clock
+	startNanos int64 // the start time on the monotonic clock
 
 	mu          sync.Mutex // protects the fields below while clients are running
 	Sends       []*send
@@ -111,7 +112,7 @@ type history struct {
 	Transactions  []*transaction
 	SeenCommitted map[int32][]entry // what a consumer read from transactionTopic during the test, by partition
 
-	// The clients read these after the last fault.
+	// The fields below hold the cluster's final state, which the clients read after the last fault.
 	Log       map[int32][]entry          // by partition
 	Committed map[string]map[int32]int64 // by group and partition
 	// The committed records of transactionTopic and copyTopic, by partition.

@@ -39,7 +39,7 @@ type workload struct {
 	reads                atomic.Int64 // number of records that the consumers have read in total
 }
 
-// errorCounts counts the errors that clients return to the application. They are not violations.
+// errorCounts counts the errors that clients return to the application. Such errors do not fail the test.
 type errorCounts struct {
 	now    func() time.Duration
 	mu     sync.Mutex
@@ -313,7 +313,7 @@ func (w *workload) waitForConsumers(ctx context.Context) error {
 
 // missingReads describes a consumer or group that has not read a partition to the end. It returns "" if there is none.
 func (h *history) missingReads() string {
-	next := map[string]map[int32]int64{} // the offsets after the last records that were read
+	next := map[string]map[int32]int64{} // for each group or consumer, the next offset to read in each partition
 	for _, c := range h.Consumers {
 		name := cmp.Or(c.Group, c.Name)
 		if next[name] == nil {

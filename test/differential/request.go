@@ -20,7 +20,7 @@ import (
 // member id is a string such as "@g0m1"; the constants below define the others. A leading "~" in a name is replaced
 // with the sequence's prefix, so that sequences do not interfere with each other.
 const (
-	symbol    = -10_000 // symbol-k is the k-th generation, producer or session
+	symbol    = -10_000 // the value symbol-k stands for the k-th generation, producer or session
 	idSymbol  = 0xEE    // the first and last byte of the symbol for a topic id
 	topics    = 3
 	groups    = 2
@@ -30,8 +30,8 @@ const (
 	rebalanceTimeout = 300 * time.Millisecond
 )
 
-// generator fills requests with random values, field by field. Most values are valid. They name only a few topics, groups
-// and members, so that the requests of a sequence affect each other.
+// generator fills requests with random values, field by field. Most values are valid. The requests name only a few
+// topics, groups and members, so that the requests of a sequence affect each other.
 type generator struct {
 	*rand.Rand
 	api          string
@@ -80,7 +80,7 @@ func (g *generator) fill(v reflect.Value) {
 		name, field := v.Type().Field(i).Name, v.Field(i)
 		switch name {
 		case "Version", "UnknownTags":
-		case "TransactionID", "TransactionalID": // covered by -transactions
+		case "TransactionID", "TransactionalID": // covered by the -transactions flag
 		case "ReplicaDirectoryID", "HighWatermark", "ReplicaState", "LogStartOffset": // only brokers set them
 		case "ReplicaID":
 			field.SetInt(-1)
@@ -203,9 +203,9 @@ func (g *generator) unusual(t reflect.Type) any {
 	return nil
 }
 
-// internalTopic returns the name of an internal topic that both systems have. Requests that may change the topic get an
-// ordinary name instead, because a change would affect all groups. Requests that return offsets also get an ordinary
-// name, because the systems do not write the same records to the internal topic.
+// internalTopic returns the name of an internal topic that both systems have. For requests that may change the topic,
+// it returns the name of an ordinary topic instead, because a change would affect all groups. It does the same for
+// requests that return offsets, because the systems do not write the same records to the internal topic.
 func (g *generator) internalTopic() string {
 	if strings.HasPrefix(g.api, "Describe") || g.api == "ListPartitionReassignments" || g.api == "Metadata" {
 		return "__consumer_offsets"

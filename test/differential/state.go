@@ -13,8 +13,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// state contains the values that one system has returned during a sequence of requests. Requests contain symbols in
-// place of such values; see request.go.
+// state contains the values, such as ids and epochs, that one of the systems under test has returned during a sequence
+// of requests. Requests contain symbols in place of such values; see request.go.
 type state struct {
 	prefix      string
 	base        int64 // the timestamp of the oldest record

@@ -54,8 +54,9 @@ func (s *simulation) heal() {
 	}
 }
 
-// restartOfflineHosts restarts the nodes on which a partition is still offline after a read error. Such a replica
-// cannot be copied from another node if it is the only one with all committed records.
+// restartOfflineHosts restarts the nodes on which a partition is still offline after a read error. A node normally
+// repairs such a replica by copying it from another node, but that is impossible if no other replica has all committed
+// records.
 func (s *simulation) restartOfflineHosts() {
 	for _, h := range s.hosts {
 		if !h.faults.readFailed || !h.serves() {
@@ -142,8 +143,8 @@ func (s *simulation) outOfSync() (partition string) {
 	return partition
 }
 
-// awaitingReplicas returns a node that has joined and to which the controller has not moved replicas yet, according
-// to the metadata of at least one node. It returns "" if there is no such node.
+// awaitingReplicas returns a newly joined node that is still waiting for the controller to move replicas to it,
+// according to the metadata of at least one node. It returns "" if there is no such node.
 func (s *simulation) awaitingReplicas() (node string) {
 	for _, h := range s.hosts {
 		if !h.serves() {

@@ -170,7 +170,7 @@ func (m *member) schedule() {
 		case n == 0 && !m.sim.healing:
 			m.leave()
 		case n == 1 && !m.sim.healing:
-			m.disconnect() // the group session continues
+			m.disconnect() // the member stays in the group
 			m.schedule()
 		case n < 10 && len(m.owned) > 0 && !m.sim.healing:
 			m.commit(m.owned[m.sim.rand.IntN(len(m.owned))])
@@ -192,8 +192,8 @@ func (m *member) heartbeat() {
 	})
 }
 
-// commit commits an offset. The coordinator must reject the request if a later generation was already confirmed when
-// the member sent it.
+// commit commits an offset. The coordinator must reject the request if a SyncGroup response had already confirmed a
+// later generation when the member sent the request.
 func (m *member) commit(partition int32) {
 	g := m.sim.model.group(m.group)
 	o := g.offset(partition)

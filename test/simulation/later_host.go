@@ -22,7 +22,7 @@ func (s *simulation) addHostLater() {
 			return
 		}
 		h := newHost(s, len(s.hosts))
-		h.addedLater = len(s.model.topics) > 0 // the controller moves replicas only to nodes that join when topics exist
+		h.addedLater = len(s.model.topics) > 0 // replicas are moved to a new node only if topics already exist
 		h.config = maps.Clone(s.hosts[0].config)
 		h.config["node.id"] = fmt.Sprint(h.number)
 		s.hosts = append(s.hosts, h)
@@ -43,8 +43,8 @@ func (s *simulation) joinedNodes() (ids []int32) {
 }
 
 // checkLaterHosts checks that a host that was added later has received replicas. There are always enough replicas for
-// this: at least four partitions with three replicas each, on at most eight hosts. In runs with manual moves, the host
-// may have none, because the operator may have moved them away again.
+// every host to get one: at least four partitions with three replicas each, on at most eight hosts. In runs with manual
+// moves, the host may have none, because the operator may have moved them away again.
 func (s *simulation) checkLaterHosts() {
 	for _, h := range s.hosts {
 		if !h.addedLater || !h.serves() {

@@ -14,7 +14,8 @@ import (
 )
 
 // transactor is a transactional producer. Each transaction writes to one or more partitions, and some also commit an
-// offset. The transactor commits or aborts them at random. It always aborts a transaction after a non-retriable error.
+// offset. The transactor chooses at random whether to commit or abort each transaction. It always aborts a transaction
+// after a non-retriable error.
 type transactor struct {
 	*client
 	writer     *writer
@@ -33,7 +34,7 @@ type transaction struct {
 	number  int
 	records []string
 	offset  bool // the transaction also commits its number as an offset, for a group named after the producer
-	missing int  // requests that have not succeeded yet
+	missing int  // the number of requests that have not succeeded yet
 	failed  bool
 	outcome outcome
 }
@@ -86,7 +87,8 @@ func (t *transactor) start() {
 	})
 }
 
-// initialize obtains a new producer epoch. The coordinator then aborts the transaction if it is still open.
+// initialize obtains a new producer epoch. This makes the coordinator abort the current transaction if it is still
+// open.
 func (t *transactor) initialize() {
 	request := kmsg.NewPtrInitProducerIDRequest()
 	request.TransactionalID, request.TransactionTimeoutMillis = kmsg.StringPtr(t.name), int32(t.timeout/ms)
@@ -288,7 +290,7 @@ func (t *transactor) lost(tx *transaction, code kafka.ErrorCode, request string)
 	}
 }
 
-// written counts the successful requests, and ends the transaction after the last one.
+// written counts a successful request, and ends the transaction once all of its requests have succeeded.
 func (t *transactor) written(tx *transaction) {
 	if tx.missing--; tx.missing > 0 || tx.failed {
 		return

@@ -22,7 +22,7 @@ import (
 
 // Avro and Connect
 //
-// Avro has fewer types than Connect: it has no small integers, maps whose keys are not strings, or names and defaults for
+// Avro has fewer types than Connect: it lacks small integers, maps with non-string keys, and names and defaults for
 // primitive types. Confluent's converter stores the missing information in Avro schema properties whose names begin
 // with "connect.", so that a sink sees the same schema as the source. The constants below are the names that
 // Confluent's converter uses.
@@ -133,7 +133,7 @@ func (m members) MarshalJSON() ([]byte, error) {
 // avroWriter writes an Avro schema.
 type avroWriter struct {
 	avro
-	defined map[string]*connect.Schema // the records so far, by full name
+	defined map[string]*connect.Schema // the records defined so far, by full name
 }
 
 func (w *avroWriter) schema(s *connect.Schema) (json.RawMessage, error) {
@@ -475,9 +475,9 @@ type avroCoder struct {
 	avro
 	root    *schema.AvroType
 	connect *connect.Schema
-	spent   cost // the cost of the schema
+	spent   cost // the estimated memory use of the schema
 
-	defaults jsonConverter // converts defaults, and adds up their cost
+	defaults jsonConverter // converts defaults, and adds up their estimated memory use
 }
 
 func (c *avroCoder) record() string          { return c.root.Name() }
@@ -814,8 +814,9 @@ func appendBlock(b []byte, n int, item func(b []byte, i int) ([]byte, error)) (_
 	return append(b, 0), nil
 }
 
-// appendMap appends a map, an array of entries, or a record whose fields are the entries. The entries are sorted, so that records
-// with equal keys go to the same partition.
+// appendMap appends a map value. Depending on t, it writes an Avro map, an array of entries, or an Avro record whose
+// fields are the entries. It sorts the entries so that equal maps have equal encodings. Otherwise, Kafka records with
+// the same map as their key could go to different partitions.
 func (c *avroCoder) appendMap(b []byte, t *schema.AvroType, s *connect.Schema, value any) ([]byte, error) {
 	object, isObject := value.(map[string]any)
 	switch {

@@ -17,8 +17,9 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// header is Kafka Connect's SimpleHeaderConverter. Headers are text, and Decode guesses the type of their values. The original
-// ignores text after a value, and parses 1,2 as 1. In such cases, header returns the whole text as a string.
+// header is Kafka Connect's SimpleHeaderConverter. Headers are text, and Decode guesses the type of their values. The
+// Java converter ignores any text after a value: for example, it parses "1,2" as 1. In such cases, this converter
+// returns the whole text as a string instead.
 type header struct{}
 
 func (header) Encode(schema *connect.Schema, value any) ([]byte, error) {
@@ -293,7 +294,7 @@ func widen(t connect.Type, numbers []any) (_ []any, ok bool) {
 			if t == connect.TypeFloat32 {
 				bits = 32
 			}
-			text := fmt.Sprint(n) // a conversion from float32 to float64 would add digits
+			text := fmt.Sprint(n) // via text: converting a float32 directly to float64 would add spurious digits
 			d, err := connect.ParseDecimal(text)
 			if err != nil {
 				return nil, false

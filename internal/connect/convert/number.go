@@ -45,7 +45,7 @@ func DecimalBytes(d connect.Decimal) []byte {
 	return new(big.Int).Add(n, new(big.Int).Lsh(big.NewInt(1), uint(size*8))).FillBytes(make([]byte, size))
 }
 
-// leadingZero adds a zero byte if the first bit is set, so that the number does not become negative.
+// leadingZero prepends a zero byte if the highest bit is set, so that the number is not read as negative.
 func leadingZero(b []byte) []byte {
 	if len(b) == 0 || b[0] >= 0x80 {
 		return append([]byte{0}, b...)

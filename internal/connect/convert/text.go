@@ -27,7 +27,7 @@ func newText(config map[string]string) (Converter, error) {
 	return nil, fmt.Errorf("invalid converter.encoding %q: use UTF-8 or ISO-8859-1", encoding)
 }
 
-// Encode returns bytes unchanged, and formats other values as Java's toString does.
+// Encode returns a []byte value unchanged, and formats other values as Java's toString does.
 func (c text) Encode(_ *connect.Schema, value any) ([]byte, error) {
 	switch v := value.(type) {
 	case nil:

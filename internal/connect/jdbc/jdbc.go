@@ -103,7 +103,7 @@ func (t table) quoted(d dialect) string {
 // column is a column of a table.
 type column struct {
 	name, dataType string // the type is in lower case
-	required       bool   // it cannot be null
+	required       bool   // the column is NOT NULL
 }
 
 var databases = map[string]func() dialect{

@@ -54,7 +54,7 @@ type sink struct {
 	columns []cell                       // reused by sink.row
 	fields  []cell                       // reused by sink.row
 
-	// After an error, Put receives the same records again, so the sink remembers what has happened to them.
+	// After an error, Put receives the same records again, so the sink remembers which of them it has already handled.
 	done     int              // how many records have been written or rejected
 	rejected connect.Rejected // the records that the database does not accept
 }
@@ -391,7 +391,8 @@ func (s *sink) prepare(ctx context.Context, t table, r *row) (map[string]string,
 			return nil, err
 		}
 		for _, statement := range statements {
-			// Another task may make the same change first. This statement then fails, but the table ends up correct.
+			// Another task may make the same change first. This statement then fails, but the table ends up correct, so
+			// errors are ignored on the first attempt.
 			if _, err := s.db.ExecContext(ctx, statement); err != nil && attempt > 0 {
 				return nil, fmt.Errorf("%s: %w", statement, err)
 			}

@@ -23,8 +23,8 @@ type values struct {
 	objects convert.Plain
 }
 
-// convert returns a value for a column. A list becomes an array in PostgreSQL's format if that is the type of the column, and
-// otherwise JSON.
+// convert converts a value for a column of the given type. A list becomes a PostgreSQL array literal if the column has
+// an array type, and JSON otherwise.
 func (c *values) convert(schema *connect.Schema, value any, dataType string) (any, error) {
 	if value == nil && schema != nil {
 		value = schema.Default

@@ -32,8 +32,8 @@ type groupPartition struct {
 	admin.TopicPartition
 }
 
-// copyGroups is the part of a connector that translates consumer group offsets. Only the first task does that. See
-// start in mirror.go.
+// copyGroups is the part of a connector that translates consumer group offsets. Only the connector's first task
+// translates offsets. See start in mirror.go.
 func (t *task) copyGroups(ctx context.Context) error {
 	if !t.isFirst() {
 		return nil
@@ -64,8 +64,8 @@ func (t *task) copyGroups(ctx context.Context) error {
 	return nil
 }
 
-// openSyncs creates the offset syncs topic. It returns the topic's name and a function that connects to its
-// cluster.
+// openSyncs creates the offset syncs topic. It returns the topic's name and a function that connects to the cluster
+// that hosts the topic.
 func (t *task) openSyncs(ctx context.Context) (topic string, connectTo admin.Connect, err error) {
 	onSource := t.config[syncsLocation] == "source"
 	topic = t.syncsTopic(onSource)
@@ -94,7 +94,7 @@ func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, erro
 		}
 	}
 	fetched := kadm.NewClient(g.source).FetchManyOffsets(ctx, names...)
-	// The syncs must not be older than the offsets.
+	// Read the offset syncs topic to its end, so that the syncs are at least as recent as the offsets just fetched.
 	if err := g.syncs.Sync(ctx); err != nil {
 		return nil, err
 	}
@@ -127,7 +127,8 @@ func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, erro
 	return records, nil
 }
 
-// add adds a checkpoint if it has changed. The target offset moves backward only if the source offset does.
+// add appends a checkpoint to records if its target offset has advanced, or if its source offset has moved backward.
+// The checkpointed target offset therefore only moves backward when the group rewinds on the source.
 func (g *groups) add(records []connect.SourceRecord, p groupPartition, c checkpoint) []connect.SourceRecord {
 	if last, ok := g.written[p]; ok && c.source >= last.source && c.target <= last.target {
 		return records
@@ -137,8 +138,8 @@ func (g *groups) add(records []connect.SourceRecord, p groupPartition, c checkpo
 	return append(records, connect.SourceRecord{Record: connect.Record{Topic: g.checkpointsTopic(), Partition: new(int32), Key: key, Value: value}})
 }
 
-// commitAll commits offsets on the target. It never rewinds a group, because the group may already have read further
-// there.
+// commitAll commits offsets on the target. It never rewinds a group, because the group may already have read further on
+// the target.
 func (g *groups) commitAll(ctx context.Context, translated map[string]kadm.Offsets) {
 	target := kadm.NewClient(g.target)
 	var names []string

@@ -61,7 +61,7 @@ func (n naming) checkpointsTopic() string {
 }
 
 // syncsTopic returns the name of the offset syncs topic. The topic is on one of the clusters, and its name contains the
-// alias of the other one.
+// alias of the other cluster.
 func (n naming) syncsTopic(onSource bool) string {
 	other := n.sourceAlias
 	if onSource {
@@ -84,7 +84,7 @@ func (f filter) matches(name string) bool {
 	return f.include.MatchString(name) && !f.exclude.MatchString(name)
 }
 
-// anyOf returns a regular expression that matches a name if any of the patterns matches all of it.
+// anyOf returns a regular expression that matches a name if any of the patterns matches the whole name.
 func anyOf(patterns []string) (*regexp.Regexp, error) {
 	if len(patterns) == 0 {
 		return regexp.Compile(`$.`) // no name matches

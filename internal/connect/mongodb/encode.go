@@ -65,7 +65,7 @@ func (e *encoder) encode(document bson.Raw) (*connect.Schema, any, error) {
 	return textSchema, string(text), err
 }
 
-// appendDocument appends a document as JSON. MongoDB's connector puts a space after each colon and comma.
+// appendDocument appends a document as JSON. Like MongoDB's connector, it puts a space after each colon and comma.
 func (e *encoder) appendDocument(b []byte, document bson.Raw) ([]byte, error) {
 	elements, err := document.Elements()
 	b = append(b, '{')
@@ -86,8 +86,8 @@ func (e *encoder) appendText(b []byte, text string) []byte {
 	return b
 }
 
-// appendValue appends a value. Types that JSON lacks become objects such as {"$oid": "..."}, or strings in the simple
-// format.
+// appendValue appends a value. Types that JSON lacks become objects such as {"$oid": "..."}, or strings if the
+// formatter is SimplifiedJson.
 func (e *encoder) appendValue(b []byte, value bson.RawValue) ([]byte, error) {
 	if text, name := plainText(value); name != "" {
 		if e.simple {
@@ -168,7 +168,8 @@ func plainText(value bson.RawValue) (text, name string) {
 // maxShapes is the number of schemas that an encoder caches. Converters cache the same number.
 const maxShapes = 1000
 
-// intern returns the schema that the encoder has used for the same fields before, so that converters do not see a new schema in each record.
+// intern returns the cached schema that is equal to the given one, and caches the given schema if there is none.
+// Records with the same fields thus share one schema, and converters do not see a new schema in each record.
 func (e *encoder) intern(schema *connect.Schema) (*connect.Schema, error) {
 	text, err := convert.AppendSchema(nil, schema)
 	if err != nil {

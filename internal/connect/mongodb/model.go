@@ -65,8 +65,8 @@ var idStrategies = map[string]func(*settings, *message) (any, error){
 	},
 }
 
-// keyStrategies lists the id strategies that need only the key. Only they can find the document for a record without a
-// value.
+// keyStrategies lists the id strategies that need only the key. Only these strategies can find the document for a
+// record without a value.
 var keyStrategies = []string{"FullKeyStrategy", "ProvidedInKeyStrategy", "PartialKeyStrategy"}
 
 func provided(document bson.D, part string) (any, error) {
@@ -163,7 +163,8 @@ func update(filter, changes bson.D) mongo.WriteModel {
 
 func remove(filter bson.D) mongo.WriteModel { return mongo.NewDeleteOneModel().SetFilter(filter) }
 
-// withTimes returns an update that also sets when the document was inserted and modified.
+// withTimes returns an update that sets the fields in value, and also records when the document was inserted and last
+// modified.
 func withTimes(value bson.D) bson.D {
 	now := bson.NewDateTimeFromTime(time.Now())
 	return bson.D{

@@ -44,7 +44,7 @@ var sourceOptions = []connect.Option{
 	{Name: "topic.namespace.map", Group: recordGroup, Doc: `Maps collections to topics, such as {"shop.orders": "orders"}. "*" stands for all others.`, Check: checkTopics},
 }
 
-// parseTime returns the time in an option, or nil if there is none.
+// parseTime parses an option's value as a time. It returns nil if the value is empty.
 func parseTime(text string) (*bson.Timestamp, error) {
 	if text == "" {
 		return nil, nil
@@ -69,10 +69,10 @@ func checkAwaitTime(text string) error {
 }
 
 const (
-	// largestBatch is how many bytes fill a batch.
+	// largestBatch is the size, in bytes, at which a batch is full.
 	largestBatch = 8 << 20
-	// storeInterval is how often the connector stores its position when no relevant changes arrive. Otherwise, it could
-	// later need changes that the server has deleted.
+	// storeInterval is how often the connector stores its position when no relevant changes arrive. Without these
+	// updates, the stored position could become so old that the server has already deleted the changes that follow it.
 	storeInterval = 10 * time.Second
 )
 
@@ -131,7 +131,8 @@ func partition(config connect.Config) map[string]any {
 	return map[string]any{"ns": name}
 }
 
-// parsePosition returns where the change stream has to begin, or nil if there is no such position. The user may have changed the position.
+// parsePosition returns the resume token in a stored position, or nil if the position has none. It validates the
+// position, because the user may have edited it.
 func parsePosition(position map[string]any) (resume bson.Raw, err error) {
 	if position == nil {
 		return nil, nil
@@ -159,7 +160,8 @@ func (s *source) follow(ctx context.Context) error {
 	if pipeline == nil {
 		pipeline = []bson.D{}
 	}
-	// Without this limit, the first batch could contain events, and then the driver would not know the position before them.
+	// A batch size of 0 keeps the first batch empty. If that batch contained events, the driver would not know the
+	// position before them.
 	o := options.ChangeStream().SetMaxAwaitTime(s.config.Milliseconds("poll.await.time.ms")).SetBatchSize(0)
 	if mode := s.config["change.stream.full.document"]; s.config.Bool("publish.full.document.only") {
 		o.SetFullDocument(options.UpdateLookup)
@@ -215,7 +217,8 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		return nil, err
 	}
 	if s.resume == nil && s.storedAt.IsZero() {
-		// If the first changes cannot be written to Kafka, the task restarts. Without a position, it would skip them.
+		// Store the starting position first. If the first changes cannot be written to Kafka, the task restarts, and
+		// without a stored position it would skip those changes.
 		if first := s.store(); len(first) > 0 {
 			return first, nil
 		}
@@ -269,7 +272,7 @@ func (s *source) store() []connect.SourceRecord {
 	return []connect.SourceRecord{{Source: s.partition, Position: position}}
 }
 
-// record returns the record for an event. It has no topic if the event has no content that the user wants.
+// record returns the record for an event. The record has no topic if the event should not be published.
 func (s *source) record(event bson.Raw) (r connect.SourceRecord, err error) {
 	database, _ := event.Lookup("ns", "db").StringValueOK()
 	collection, _ := event.Lookup("ns", "coll").StringValueOK()

@@ -30,7 +30,7 @@ func (r *recorder) ExecContext(_ context.Context, statement string, _ []sqldrive
 
 func (r *recorder) QueryContext(_ context.Context, statement string, _ []sqldriver.NamedValue) (sqldriver.Rows, error) {
 	r.statements = append(r.statements, statement)
-	return &row{"4", "4"}, nil // a valid name, and a valid position in the log
+	return &row{"4", "4"}, nil // "4" is valid both as a name and as a binlog position
 }
 
 // row is the result of a query with one row.

@@ -7,7 +7,8 @@ import (
 	"github.com/shopspring/decimal"
 )
 
-// TestDecimalsInLog converts decimal numbers as the library returns them: in a column, and in JSON.
+// TestDecimalsInLog checks how the decimal numbers that the binlog library returns are converted, both as column values
+// and inside JSON values.
 func TestDecimalsInLog(t *testing.T) {
 	number := decimal.RequireFromString("-10.50")
 	c := column{definition: definition{kind: "decimal", size: 10, scale: 2}}

@@ -138,8 +138,8 @@ func checkWritable(path string) error {
 type program struct {
 	path      string
 	logger    *slog.Logger
-	questions chan struct{} // limits the processes that do not belong to a task
-	processes chan struct{} // limits the processes of all programs
+	questions chan struct{} // limits the number of concurrent processes that program.ask starts
+	processes chan struct{} // limits the total number of processes; shared by all programs
 }
 
 // ask starts a process for a single request.
@@ -178,7 +178,7 @@ func (p *program) connectors(ctx context.Context) (all []*connect.Plugin, err er
 	return all, nil
 }
 
-// connector returns a connector whose functions start processes.
+// connector returns the connector that d describes. Its functions do their work by starting the program.
 func (p *program) connector(d description) (*connect.Plugin, error) {
 	if d.Class == "" || d.Type != "source" && d.Type != "sink" {
 		return nil, fmt.Errorf("a connector needs a class and a type of source or sink (got type %q)", d.Type)

@@ -216,7 +216,7 @@ func breakDown(_ context.Context, config connect.Config) (connect.Sink, error) {
 	case "close":
 		_ = stdout.Close()
 		time.Sleep(time.Hour)
-	case "child": // it keeps the pipes open
+	case "child": // a child process keeps the pipes open after the plugin has exited
 		child := exec.Command("sleep", "10")
 		child.Stdout, child.Stderr, child.SysProcAttr = stdout, os.Stderr, &syscall.SysProcAttr{Setsid: true}
 		if err := child.Start(); err != nil {
@@ -464,7 +464,7 @@ func TestBrokenPlugins(t *testing.T) {
 }
 
 // TestOnlyAdministratorsChoosePrograms creates one valid plugin, and programs that the worker must not start. It checks
-// that requests can neither start a program by its name nor write to the plugin directories.
+// that REST requests can neither start a program by naming it nor write to the plugin directories.
 func TestOnlyAdministratorsChoosePrograms(t *testing.T) {
 	dir, writable := t.TempDir(), t.TempDir()
 	started := filepath.Join(t.TempDir(), "started")

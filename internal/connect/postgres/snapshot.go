@@ -57,7 +57,7 @@ func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error
 	return n, nil
 }
 
-// read returns the next rows, or none after the last one.
+// read returns the records for the next rows. It returns no records once all rows have been read.
 func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	s := n.source
 	for !s.batch.Full() && n.current < len(n.tables) {

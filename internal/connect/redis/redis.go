@@ -131,7 +131,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 
 func (s *sink) write(records []*connect.Record) (connect.Rejected, error) {
 	rejected := connect.Rejected{}
-	var sent []int // the record of each command
+	var sent []int // for each command sent, the index of its record
 	for i, r := range records {
 		all, err := s.commands(r)
 		if err != nil {

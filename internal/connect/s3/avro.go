@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// avroBlock is how many bytes fill a block. Each block is compressed as a whole.
+// avroBlock is the size, in bytes, at which a block is full. Each block is compressed as a whole.
 const avroBlock = 64 << 10
 
 // avroEncoder writes an Avro object container file: a header with the schema, and blocks of records.
@@ -23,9 +23,9 @@ type avroEncoder struct {
 	w       io.Writer
 	encode  func([]byte, *connect.Schema, any) ([]byte, error)
 	codec   string
-	marker  []byte // after each block
+	marker  []byte // the sync marker that follows each block
 	block   []byte
-	records int64 // in the block
+	records int64 // the number of records in the current block
 }
 
 func newAvro(w io.Writer, schema *connect.Schema, config connect.Config, mixed bool) (encoder, error) {

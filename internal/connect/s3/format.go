@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// format creates files.
+// format describes a file format: its file name extension, and how to create an encoder for it.
 type format struct {
 	extension string
 	open      func(w io.Writer, schema *connect.Schema) (encoder, error)
@@ -113,7 +113,7 @@ type columns struct {
 	schema *connect.Schema
 	mixed  bool                         // whether records may have other schemas
 	known  map[*connect.Schema]bool     // caches whether the file accepts a schema
-	places map[[2]*connect.Schema][]int // by file and struct schema: each file field's struct index, or -1
+	places map[[2]*connect.Schema][]int // caches each file field's index in a record's struct, or -1 if missing
 }
 
 // newColumns returns an error if the schema is not a struct schema.

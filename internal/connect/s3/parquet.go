@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// rowGroup is how many bytes of values fill a row group. Until it is full, they stay in memory, compressed.
+	// rowGroup is the size, in bytes of values, at which a row group is full. Until then, the values stay in memory,
+	// compressed.
 	rowGroup = 16 << 20
 	// columnBatch is the number of records whose values are passed to the library at once.
 	columnBatch = 64
@@ -24,7 +25,8 @@ const (
 	// numbers.
 	decimalWidth, decimalDigits = 16, 38
 	// pageMemory is the memory for the pages that an open file is about to write. All columns share it. The library
-	// allocates it with the first records, so it must be small enough for maxFiles files.
+	// allocates this memory as soon as a file gets its first records, so the amount must be small enough for maxFiles
+	// files to be open at once.
 	pageMemory, minPage, maxPage = 256 << 10, 4 << 10, 64 << 10
 	// fileMemory and columnMemory are the library's measured overhead, in bytes, for a file with few records and for
 	// each of its columns.
@@ -57,7 +59,7 @@ type parquetEncoder struct {
 	values [][]parquet.Value // by column
 	before []int             // the length of each column in e.values before the current record
 	rows   int               // the number of records in e.values
-	size   int               // of the values in the row group
+	size   int               // the size in bytes of the values in the current row group
 }
 
 // parquetNode describes a record field.
@@ -163,7 +165,7 @@ func newNode(schema *connect.Schema, column, lists int) (parquet.Node, *parquetN
 	return node, n, err
 }
 
-// newLeaf returns the node for a single value, and a function that converts it.
+// newLeaf returns the node for a primitive type, and a function that converts values of that type to Parquet values.
 func newLeaf(schema *connect.Schema) (parquet.Node, func(any) (parquet.Value, error), error) {
 	number32 := func(value any) (parquet.Value, error) {
 		n, err := number(schema, value)
@@ -375,7 +377,8 @@ func sizeOf(values []parquet.Value) (size int) {
 	return size
 }
 
-// buffered counts values twice, because the library's buffers double when they are full.
+// buffered estimates the encoder's memory use. It counts the size of the values twice, because the library's buffers
+// double when they are full.
 func (e *parquetEncoder) buffered() int { return fileMemory + len(e.values)*columnMemory + 2*e.size }
 
 func (e *parquetEncoder) close() error {

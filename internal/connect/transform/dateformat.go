@@ -200,7 +200,8 @@ func (p datePart) parse(s string, adjacent bool, d *parsedDate) (rest string, ok
 	return s[end:], true
 }
 
-// fullYear returns the year with the given last two digits that is less than 80 years ago, or less than 20 years ahead.
+// fullYear expands a two-digit year. It chooses the century so that the result is at most 80 years in the past and less
+// than 20 years in the future.
 func fullYear(n int) int {
 	first := time.Now().Year() - 80
 	return first + ((n-first)%100+100)%100

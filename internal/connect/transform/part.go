@@ -29,7 +29,7 @@ func (p part) set(r *connect.Record, schema *connect.Schema, value any) *connect
 	return &changed
 }
 
-// fields returns the struct or the map that contains the fields of a value.
+// fields returns value as a struct if it has a schema, and as a map otherwise.
 func fields(schema *connect.Schema, value any) (*connect.Struct, map[string]any, error) {
 	if schema == nil {
 		if m, ok := value.(map[string]any); ok {

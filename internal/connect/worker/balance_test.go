@@ -55,7 +55,7 @@ func TestBalanceConverges(t *testing.T) {
 	}
 }
 
-// balanceOnce carries out a round, and reports whether another one must follow.
+// balanceOnce runs one round of rebalancing, and reports whether another round must follow.
 func balanceOnce(t *testing.T, b *balancer, now *time.Time, tasks []taskID, held map[string][]taskID, stopped map[taskID]bool) (again bool) {
 	shares := b.assign(*now, tasks, held, func(task taskID) bool { return stopped[task] })
 	running := map[taskID]bool{}

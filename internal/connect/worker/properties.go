@@ -31,7 +31,7 @@ var settings = connect.Config{
 func ParseOptions(file map[string]string) (o Options, listen string, ignored []string, err error) {
 	config := maps.Clone(settings)
 	for _, converter := range []string{"key.converter", "value.converter"} {
-		if file[converter] != "" { // then schemas.enable is true by default, as in Kafka Connect
+		if file[converter] != "" { // if the file sets a converter, schemas.enable defaults to true, as in Kafka Connect
 			delete(config, converter+".schemas.enable")
 		}
 	}

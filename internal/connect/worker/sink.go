@@ -51,8 +51,8 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	if pattern := config["topics.regex"]; pattern != "" {
 		topics = kgo.ConsumeTopics("^(?:" + pattern + ")$")
 	}
-	// After a crash, the task immediately takes the place of its predecessor in the group. Otherwise, nothing would
-	// read the partitions until the predecessor's session times out.
+	// The task is a static group member, so that after a crash, the restarted task immediately takes the place of its
+	// predecessor in the group. Otherwise, nothing would read the partitions until the predecessor's session timed out.
 	group, instance := "connect-"+t.id.Connector, strconv.Itoa(t.id.Task)
 	options := []kgo.Opt{
 		kgo.ConsumerGroup(group), kgo.InstanceID(instance), topics, kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
@@ -84,10 +84,11 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	return err
 }
 
-// leave makes the task leave its consumer group. A client with an instance ID does not do that when it closes.
+// leave makes the task leave its consumer group. This has to be done explicitly, because a client with an instance ID
+// does not leave the group when it closes.
 func (t *task) leave(ctx context.Context, group, instance, member string) {
 	if member == "" {
-		return // never joined; without a member ID, the request could evict the task's current owner
+		return // never joined; without a member ID, the request could evict this task on another worker
 	}
 	leave := kmsg.NewPtrLeaveGroupRequest()
 	leave.Group, leave.Members = group, []kmsg.LeaveGroupRequestMember{{MemberID: member, InstanceID: &instance}}
@@ -155,8 +156,9 @@ func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
 	accepted := false
 	defer func() {
 		if _, ok := s.sink.(connect.Keeper); ok && !accepted {
-			// The sink may have written some of these records together with earlier ones, into the same file. If the
-			// next task began in the middle of such a file, it would write different files.
+			// Commit nothing more. The sink may have written some of these records to the same file as earlier records.
+			// Committing the earlier records would make the next task start in the middle of that file, and write files
+			// with different boundaries instead of writing the same file again.
 			s.mu.Lock()
 			clear(s.last)
 			s.mu.Unlock()

@@ -8,8 +8,8 @@ import "errors"
 // restores them from the changelog topics, which remain the source of truth. With a Database, a task usually does not
 // have to read these topics from the beginning.
 //
-// If the database fails, its stores panic with an error. Package streams recovers and reports the error for the
-// processor node, restore or query that used the store.
+// If the database fails, its stores panic with an error. Package streams recovers from the panic and reports the error
+// for the processor node, restore or query that used the store.
 type Database interface {
 	KeyValue(name string) KeyValue
 	Versioned(name string, history int64) Versioned

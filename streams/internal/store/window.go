@@ -25,8 +25,8 @@ type Expiry struct {
 // SegmentSize returns the length of a segment in milliseconds.
 func (e Expiry) SegmentSize() int64 { return max(e.Retention/2, minSegment) }
 
-// Span is a row of a window or session store: a key, the time that determines its expiry, and a number that
-// distinguishes rows with the same key and time.
+// Span is a row of a window or session store. Time determines when the row expires. Rest distinguishes rows with the
+// same key and time: it is the sequence number in a window store, and the session start in a session store.
 type Span struct {
 	Key   string
 	Time  int64
@@ -60,8 +60,8 @@ type SpanStore interface {
 }
 
 // spans implements SpanStore in memory. Rows are grouped into segments, which expire as a whole, and are ordered by key
-// within a segment. The time index speeds up queries for all keys in a time range. Aggregations that emit on close use
-// such queries.
+// within a segment. The time index speeds up queries for all keys in a time range. Aggregations that emit their results
+// when a window closes use such queries.
 type spans struct {
 	expiry   Expiry
 	observed int64
@@ -223,7 +223,7 @@ type Window interface {
 	FetchAll(from, to int64) []WindowRow
 }
 
-// NewWindow returns an in-memory store. A time index makes FetchAll fast.
+// NewWindow returns an in-memory store. If timeIndex is set, it keeps an index by time, which makes FetchAll fast.
 func NewWindow(e Expiry, timeIndex bool) Window { return &window{newSpans(e, timeIndex)} }
 
 type window struct{ rows SpanStore }
@@ -274,7 +274,7 @@ type Session interface {
 	FindAll(from, to int64) []SessionRow
 }
 
-// NewSession returns an in-memory store. A time index makes FindAll fast.
+// NewSession returns an in-memory store. If timeIndex is set, it keeps an index by time, which makes FindAll fast.
 func NewSession(e Expiry, timeIndex bool) Session { return &session{newSpans(e, timeIndex)} }
 
 type session struct{ rows SpanStore }

@@ -54,7 +54,7 @@ func tlsSettings(c config, port int) []string {
 
 func (c config) certificate() string { return filepath.Join(c.scratch, "node.pem") }
 
-// createCertificate writes a key and a certificate for all brokers.
+// createCertificate writes a key and a certificate that all brokers share.
 func createCertificate(c config) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -87,7 +87,7 @@ func (b builder) acls(mode string) workload {
 		run: func(open *broker) (figures, error) {
 			s := open.system
 			s.port += 10
-			// The cluster resource has no ACL, so the second setting allows all clients to create ACLs.
+			// The cluster resource has no ACL, so allow.everyone.if.no.acl.found lets all clients create ACLs.
 			checked, err := start(b.config, s, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
 			if err != nil {
 				return nil, err

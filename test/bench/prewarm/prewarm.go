@@ -1,6 +1,6 @@
 // Package prewarm prepares the page cache for a benchmark. On virtual machines, the first write to memory that the host
-// has reclaimed is about ten times slower. Without this package, the first system measured would look slower than the
-// rest.
+// has reclaimed is about ten times slower than later writes. Without this package, the first system measured would look
+// slower than the rest.
 package prewarm
 
 import "os"
