@@ -3,11 +3,14 @@
 package postgres_test
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
@@ -107,6 +110,25 @@ func TestNoDataKeepsItsPosition(t *testing.T) {
 	d.Run("INSERT INTO t VALUES (0), (1)")
 	startWorker(t, broker.Addr())
 	connecttest.ExpectRows(t, broker.Addr(), "p.public.t", 2)
+}
+
+// An index can contain columns that are not part of its key. Updates change them, so they must not be in the record key.
+func TestIncludedColumnsAreNotInKey(t *testing.T) {
+	d := startDatabase(t)
+	d.Run("CREATE TABLE t (id int, extra int, PRIMARY KEY (id) INCLUDE (extra));\nINSERT INTO t VALUES (1, 2)")
+	broker := gregortest.Start(t)
+	url, _ := startWorker(t, broker.Addr())
+	d.follow(url, map[string]string{"snapshot.mode": "initial_only"})
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.ConsumeTopics("p.public.t"), kgo.MetadataMinAge(50*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	connecttest.AwaitRecords(t, broker.Addr(), "p.public.t", 1)
+	records := client.PollRecords(t.Context(), 1).Records()
+	if len(records) != 1 || !bytes.Contains(records[0].Key, []byte(`"id"`)) || bytes.Contains(records[0].Key, []byte("extra")) {
+		t.Errorf("got %d records, want one whose key has only the column id", len(records))
+	}
 }
 
 // TestInitialOnlyLeavesNoSlot checks that the database can delete its write-ahead log after a connector has taken a

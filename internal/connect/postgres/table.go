@@ -94,7 +94,8 @@ func (c *catalog) columns(ctx context.Context, table uint32) (all []definition, 
 		all = append(all, definition{r[0], uint32(number(r[1])), int32(number(r[2])), r[3] == "t", r[4]})
 	}
 	rows, err = query(ctx, c.conn, fmt.Sprintf(`SELECT attname FROM pg_index, unnest(indkey) WITH ORDINALITY AS k(attnum, position)
-		JOIN pg_attribute a USING (attnum) WHERE indrelid = %d AND indisprimary AND a.attrelid = indrelid ORDER BY position`, table))
+		JOIN pg_attribute a USING (attnum) WHERE indrelid = %d AND indisprimary AND a.attrelid = indrelid
+		AND position <= indnkeyatts ORDER BY position`, table))
 	for _, r := range rows {
 		key = append(key, r[0])
 	}
