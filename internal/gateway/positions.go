@@ -159,7 +159,7 @@ func (at *positions) peek(maxBytes int) (records []*kgo.Record, size int, full b
 		for _, h := range r.Headers {
 			n += len(h.Key) + len(h.Value)
 		}
-		if size > 0 && size+n > maxBytes {
+		if i > 0 && size+n > maxBytes {
 			return slices.Clone(at.fetched[:i]), size, true
 		}
 		size += n
