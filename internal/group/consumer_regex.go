@@ -153,14 +153,17 @@ func (r *regexResolution) round(d *decision) {
 	}
 }
 
-// match compares topics with the remaining expressions until it has used up pattern.RoundSteps matching steps. It
+// match compares topics with the remaining expressions until it has used up the steps of one round. It
 // reports whether it has finished.
 func (r *regexResolution) match() (done bool) {
 	m, used := r.group.machine, r.group.expressions()
 	// A paced round always compares one topic, however many steps that takes. Otherwise it might never make progress.
-	steps, mustMatch := 0, r.paced
+	steps, limit, mustMatch := 0, pattern.FirstRoundSteps, r.paced
+	if r.paced {
+		limit = pattern.RoundSteps
+	}
 	for ; len(r.remaining) > 0; r.remaining, r.last = r.remaining[1:], "" {
-		if steps > pattern.RoundSteps {
+		if steps > limit {
 			return false
 		}
 		expression := r.remaining[0]
@@ -176,7 +179,7 @@ func (r *regexResolution) match() (done bool) {
 		matching, known := r.topics[expression], len(r.topics[expression])
 		done = true
 		m.topics.After(r.last, func(name string) bool {
-			if steps += p.Steps(name); steps > pattern.RoundSteps && !mustMatch {
+			if steps += p.Steps(name); steps > limit && !mustMatch {
 				done = false
 				return false
 			}

@@ -9,6 +9,9 @@ import (
 // milliseconds.
 const RoundSteps = 200_000
 
+// FirstRoundSteps replaces RoundSteps in a round that the Pacer has not scheduled.
+const FirstRoundSteps = RoundSteps / 5
+
 const (
 	// pauseRatio is the length of a pause relative to the round before it.
 	pauseRatio = 3
