@@ -195,8 +195,12 @@ func (w *wal) snapshotted(base snapshotID, keepAfter uint64) error {
 			return fmt.Errorf("remove %s: %w", w.name(w.files[0].sequence), err)
 		}
 		w.files = w.files[1:]
+		// Without this sync, a power cut could undo this removal but not the next one, which would leave a gap.
+		if err := w.fs.SyncDir(w.dir); err != nil {
+			return err
+		}
 	}
-	return w.fs.SyncDir(w.dir)
+	return nil
 }
 
 func (w *wal) writeFrame(items []byte) error { return w.write(nil, items) }

@@ -3,6 +3,7 @@ package raft
 import (
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"testing"
 
@@ -78,4 +79,38 @@ func FuzzReadFrames(f *testing.F) {
 			t.Errorf("read %d of %d bytes without an error", good, len(file))
 		}
 	})
+}
+
+// removalWatcher calls a function after each removal of a file.
+type removalWatcher struct {
+	vfs.FS
+	removed func()
+}
+
+func (w removalWatcher) Remove(name string) error {
+	defer w.removed()
+	return w.FS.Remove(name)
+}
+
+func TestPowerCutWhileOldFilesAreRemovedLeavesNoGap(t *testing.T) {
+	fs, random := vfs.NewMemory(), rand.New(rand.NewPCG(1, 2))
+	if err := vfs.MkdirAllSync(fs, "/m"); err != nil {
+		t.Fatal(err)
+	}
+	w, err := createWAL(removalWatcher{fs, func() {
+		for range 20 {
+			if _, _, err := openWAL(fs.Crash(random), "/m", 1, slog.New(slog.DiscardHandler)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}}, "/m", 1, hardState{}, snapshotID{})
+	for sequence := uint64(2); err == nil && sequence < 5; sequence++ {
+		err = w.createFile(sequence)
+	}
+	if err == nil {
+		err = w.snapshotted(snapshotID{}, 0)
+	}
+	if err != nil || len(w.files) != 1 {
+		t.Errorf("%d files are left, error %v", len(w.files), err)
+	}
 }
