@@ -384,9 +384,11 @@ func plain(s *connect.Schema, value any) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if d, ok = Rescale(d, scale); !ok {
+		rescaled, exact := Rescale(d, scale)
+		if !exact {
 			return nil, fmt.Errorf("the decimal number %s has more than %d decimal places", d, scale)
 		}
+		d = rescaled
 		return DecimalBytes(d), nil
 	}
 	n, ok, err := epochValue(s, value)

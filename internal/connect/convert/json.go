@@ -198,9 +198,11 @@ func (c *jsonConverter) appendLogical(b []byte, schema *connect.Schema, value an
 		if err != nil {
 			return nil, true, err
 		}
-		if d, ok = Rescale(d, scale); !ok {
+		rescaled, exact := Rescale(d, scale)
+		if !exact {
 			return nil, true, fmt.Errorf("the decimal number %s has more than %d decimal places", d, scale)
 		}
+		d = rescaled
 		if c.numeric {
 			return append(b, d.String()...), true, nil
 		}
