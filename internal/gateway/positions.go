@@ -33,8 +33,8 @@ func partitionOf(r *kgo.Record) admin.TopicPartition {
 	return admin.TopicPartition{Topic: r.Topic, Partition: r.Partition}
 }
 
-// begin adds partitions. offsets contains the offsets that the group has committed. For a partition without a committed
-// offset, begin stores in offsets where the consumer starts, according to reset (see consumerOptions).
+// begin adds partitions. The offsets map contains the group's committed offsets. If a partition has none, begin chooses
+// a starting offset according to reset (see consumerOptions) and writes it to the map.
 func (at *positions) begin(ctx context.Context, brokers *admin.Client, offsets map[string]map[int32]kgo.Offset, reset string) error {
 	list := brokers.StartOffsets
 	if reset == "latest" {

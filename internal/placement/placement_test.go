@@ -230,14 +230,14 @@ func TestAddReplicas(t *testing.T) {
 	brokers := brokersOf("a", "a", "b")
 	s := New(brokers, partitions)
 	if n := s.AddReplicas("narrow", 2, 10); n != 2 {
-		t.Errorf("%d partitions have more replicas", n)
+		t.Errorf("added replicas to %d partitions, want 2", n)
 	}
 	if got := fmt.Sprint(s.Moves()); got != "[{narrow 0 [0] [0 2]} {narrow 1 [0] [0 2]}]" {
 		t.Errorf("moves are %s; the new replicas should be in the other rack", got)
 	}
 	s = New(brokers, partitions)
 	if n := s.AddReplicas("narrow", 5, 1); n != 1 {
-		t.Errorf("%d partitions have more replicas", n)
+		t.Errorf("added replicas to %d partitions, want 1", n)
 	}
 	if got := fmt.Sprint(s.Moves()); got != "[{narrow 0 [0] [0 2 1]}]" {
 		t.Errorf("moves are %s", got)

@@ -166,8 +166,8 @@ func defaultOf(d definition, t dataType) any {
 	return nil
 }
 
-// row converts a row. The value callback returns a column as text, with set false if the database did not send the
-// column. In that case, the missing callback supplies the value.
+// row converts a row. It calls value(index) to get each column as text. If the database did not send a column (set is
+// false), row uses the result of missing(c) instead.
 func (t *table) row(value func(index int) (text []byte, set bool), missing func(c column) any) (*connect.Struct, error) {
 	s := connect.NewStruct(t.Row)
 	for i, c := range t.columns {
