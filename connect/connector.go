@@ -52,10 +52,10 @@ type SourceRecord struct {
 	Record
 	Source   map[string]any // the source partition in Kafka Connect's terms, for example {"filename": "/var/log/x"}
 	Position map[string]any // the source offset: where to continue after the record, for example {"position": 17}
-	// Provisional marks a record that a new task cannot resume after and would return again, such as a row in an
-	// unfinished snapshot. If a batch ends with a provisional record, the worker keeps the transaction open for the
-	// next batch, so that read_committed consumers see each record once. It does so for at most 3/4 of
-	// producer.override.transaction.timeout.ms. Provisional has no effect in plugins.
+	// Provisional marks a record that is not a valid point to resume from, such as a row in an unfinished snapshot. A
+	// restarted task would return the record again. If a batch ends with a provisional record, the worker keeps the
+	// transaction open for the next batch, so that read_committed consumers see each record once. It does so for at
+	// most 3/4 of producer.override.transaction.timeout.ms. Provisional has no effect in plugins.
 	Provisional bool
 }
 

@@ -82,7 +82,7 @@ func (g *globals) follow(ctx context.Context) {
 	}
 }
 
-// take adds fetched records to the log, and advances the unread ranges in left past them.
+// take adds fetched records to the log, and removes their offsets from the unread ranges.
 func (g *globals) take(ctx context.Context, fetches kgo.Fetches, left unread) error {
 	if fetches.IsClientClosed() || ctx.Err() != nil {
 		return context.Canceled

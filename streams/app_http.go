@@ -159,7 +159,7 @@ func (a *App) handleQuery(w http.ResponseWriter, r *http.Request, key *string) {
 		if a.config.QueryURL == "" {
 			where = " on this instance"
 		}
-		replyError(w, http.StatusNotFound, fmt.Errorf("store %s has no key %s%s", name, *key, where))
+		replyError(w, http.StatusNotFound, fmt.Errorf("store %s has no key %q%s", name, *key, where))
 	default:
 		reply(w, http.StatusOK, rows)
 	}
@@ -361,8 +361,8 @@ func parseKey[K any](text string) (key K, err error) {
 	return key, err
 }
 
-// parseTime parses a time in RFC 3339 format or in milliseconds since 1970. If text is empty, it returns the absent
-// argument.
+// parseTime parses a time in RFC 3339 format or in milliseconds since 1970. If text is empty, it returns the second
+// argument as the default.
 func parseTime(text string, absent int64) (int64, error) {
 	if text == "" {
 		return absent, nil

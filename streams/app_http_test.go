@@ -77,7 +77,7 @@ func TestQueryHandler(t *testing.T) {
 	for path, want := range map[string]string{
 		"/stores/rows/a":               `200 {"more":false,"rows":[{"key":"a","timestamp":` + at + `05Z","value":4}],"store":"rows"}`,
 		"/stores/rows/b%2Fc":           `200 {"more":false,"rows":[{"key":"b/c","timestamp":` + at + `06Z","value":1}],"store":"rows"}`,
-		"/stores/rows/missing":         `404 {"error":"store rows has no key missing on this instance"}`,
+		"/stores/rows/missing":         `404 {"error":"store rows has no key \"missing\" on this instance"}`,
 		"/stores/rows?from=b":          `200 {"more":false,"rows":[{"key":"b/c","timestamp":` + at + `06Z","value":1}],"store":"rows"}`,
 		"/stores/rows?limit=0":         `400 {"error":"invalid limit \"0\": use a number of at least 1"}`,
 		"/stores/nothing":              `404 {"error":"unknown store \"nothing\""}`,

@@ -13,7 +13,7 @@ import (
 )
 
 // After a standby copy of a store has failed, the next copy of the same store must read the whole changelog again.
-func TestStandbyAfterFailedCopyIsComplete(t *testing.T) {
+func TestStandbyRereadsChangelogAfterFailedCopy(t *testing.T) {
 	t.Parallel()
 	broker := gregortest.Start(t)
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.MetadataMinAge(10*time.Millisecond))

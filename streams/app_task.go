@@ -34,8 +34,9 @@ func (t *runningTask) close() error {
 	return t.Close()
 }
 
-// inputQueue holds the records that have been fetched for one input but not yet processed. The next field is the offset
-// after the last processed record and any transaction markers that follow it, or -1 if nothing has been processed yet.
+// inputQueue holds the records that have been fetched for one input but not yet processed. The field "next" is the
+// offset after the last processed record and any transaction markers that follow it, or -1 if nothing has been
+// processed yet.
 type inputQueue struct {
 	waiting   []*kgo.Record
 	time      int64 // timestamp of the first waiting record, if timed is set
@@ -77,7 +78,8 @@ type taskOutput struct {
 	early  []engine.Message // records that processors emitted during initialization, before client was set
 	dirty  bool             // the task has written records since the last commit
 	err    atomic.Pointer[error]
-	logged map[string]*atomic.Int64 // by changelog of an on-disk store: the offset after the last written record, or -1
+	// logged maps the changelog of each on-disk store to the offset after the last written record, or -1.
+	logged map[string]*atomic.Int64
 }
 
 func (p *taskOutput) Send(m engine.Message) { p.produce(m) }

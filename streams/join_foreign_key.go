@@ -143,8 +143,8 @@ func (j *foreignJoin[K, V, FK, FV, R]) addSubscribe(b *Builder, name string) *no
 	})
 }
 
-// subscribeLeft sends the subscriptions for a change to a left row in a left join. was and now are the row's old and new
-// foreign keys. It always asks for a response, because every left row has a result.
+// subscribeLeft sends the subscriptions for a change to a left row in a left join. It always asks for a response,
+// because every left row has a result. The arguments "was" and "now" are the row's old and new foreign keys.
 func (j *foreignJoin[K, V, FK, FV, R]) subscribeLeft(c change[V], was, now opt[FK], send func(opt[FK], layout.Instruction)) {
 	if !c.old.ok && !c.new.ok {
 		return

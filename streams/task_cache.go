@@ -69,7 +69,7 @@ func (c *recordCache[K, A]) evicted(key []byte) {
 	}
 }
 
-// put adds a change. The previous value, was, is used only for the first change to a row.
+// put adds a change. The second argument is the row's previous value, which is used only for the row's first change.
 func (c *recordCache[K, A]) put(row cachedRow[K, A], was opt[A]) {
 	entry := c.rows[string(row.bytes)]
 	if entry == nil {

@@ -12,7 +12,8 @@ type PunctuationType int
 // These are the clocks that a punctuation can use.
 const (
 	// StreamTime advances with the timestamps of records. The first record triggers a punctuation. After that, a
-	// punctuation is due at the end of each interval, but a record triggers it at most once.
+	// punctuation is due at the end of each interval. If a record advances stream time by several intervals, the
+	// punctuation runs only once.
 	StreamTime PunctuationType = iota
 	// WallClockTime advances in real time. The first punctuation is due one interval after it was scheduled. Missed
 	// punctuations are skipped.

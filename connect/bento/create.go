@@ -44,7 +44,8 @@ func create[C any](c *configuration, get func(*service.ParsedConfig, ...string) 
 		return created, c.invalid(errors.New(strings.ReplaceAll(err.Error(), place, "")))
 	}
 	for path := range endpoints {
-		return created, c.invalid(fmt.Errorf("set an address: there is no HTTP server for the path %s", path))
+		return created, c.invalid(fmt.Errorf(
+			"cannot serve %s without Bento's shared HTTP server: set an address for the component", path))
 	}
 	return created, nil
 }

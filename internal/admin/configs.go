@@ -137,8 +137,8 @@ func configOf(kind kmsg.ConfigResourceType, c kmsg.DescribeConfigsResponseResour
 		e.Default = c.Value
 	}
 	if key := config.TopicKey(c.Name); e.Default == nil && key != nil && kind == kmsg.ConfigResourceTypeTopic {
-		// Brokers do not return the default if it comes from a broker config with a different unit, as the default of
-		// retention.ms comes from log.retention.hours. Use Gregor's built-in default instead.
+		// Brokers do not return the default if it comes from a broker config with a different unit. For example, the
+		// default of retention.ms comes from log.retention.hours. Use Gregor's built-in default instead.
 		if value := (config.Layers{}).Values(key, true)[0]; !value.Null {
 			e.Default = &value.Value
 		}

@@ -166,7 +166,7 @@ func (r *Reader) AwaitTransactions(ctx context.Context, topic string) error {
 	}
 }
 
-// complete returns listed, or an error if the request or any partition failed.
+// complete returns the listed offsets, or an error if the request or any partition failed.
 func complete(listed kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	if err = cmp.Or(err, listed.Error()); err != nil {
 		return nil, err

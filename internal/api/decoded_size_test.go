@@ -15,8 +15,8 @@ import (
 // In Kafka, a small request could exhaust memory by declaring a huge array (CVE-2026-111108) or by carrying many tags
 // (CVE-2026-111115).
 func TestDecodedRequestsAreLimited(t *testing.T) {
-	// The decoder allocates an array as long as the rest of the frame holds at least one byte per element. A decoded
-	// element must therefore not be larger than maxDecodedRatio bytes.
+	// The decoder accepts any array length, provided that the rest of the frame holds at least one byte per element. A
+	// decoded element must therefore not be larger than maxDecodedRatio bytes.
 	var check func(api string, r reflect.Type)
 	check = func(api string, r reflect.Type) {
 		for i := range r.NumField() {

@@ -108,7 +108,7 @@ func cursorAt(topic string, partition int32) *kmsg.DescribeTopicPartitionsRespon
 	return &cursor
 }
 
-// describeTopic describes up to limit partitions, starting with the partition whose number is in first. It also returns
+// describeTopic describes up to limit partitions, and skips those with a number below first. It also returns
 // the number of the partition at which the next page starts, or -1 if the topic has no more partitions.
 func (r *request) describeTopic(image *metadata.Image, name string, first int32, limit int) (topic kmsg.DescribeTopicPartitionsResponseTopic, next int32) {
 	topic = kmsg.NewDescribeTopicPartitionsResponseTopic()

@@ -17,8 +17,8 @@ type row struct {
 	serves int16
 	handle func(a *API, r *request)
 
-	// callers says who may call the API. Its value is the constant nodes for APIs that only other nodes call. Such APIs
-	// are not advertised, accept requests of any size, and are available before the node starts serving clients.
+	// callers says who may call the API. It is set to "nodes" for APIs that only other nodes call. Such APIs are not
+	// advertised, accept requests of any size, and are available before the node starts serving clients.
 	callers callers
 	// nodesFrom is the first version of an advertised API that is meant for nodes, not for clients; 0 for none. If a
 	// node sends this version or a later one, the request is treated like a request to a node-only API.

@@ -102,7 +102,7 @@ type plan struct {
 type plannedTopic struct {
 	id          kafka.TopicID
 	subscribers []int // never empty
-	owners      []int // the owner of each partition; the constant free if it has none
+	owners      []int // the owner of each partition, or -1 (free) if it has none
 }
 
 const free = -1

@@ -120,7 +120,7 @@ func checkParameters(m Mechanism, salt []byte, iterations int) error {
 // given name always yields the same salt. The secret must be random and the same on all nodes.
 func UnknownUser(m Mechanism, secret []byte, user string, saltSize, iterations int) Credential {
 	salt, err := hkdf.Expand(m.newHash, secret, m.String()+" "+user, saltSize)
-	must.Be(err == nil, "the salt is not too large")
+	must.Be(err == nil, "the salt is too large")
 	return Credential{Mechanism: m, Salt: salt, StoredKey: m.hmac(secret, string(salt)), Iterations: iterations}
 }
 

@@ -23,7 +23,7 @@ func clusterInvite(c *connection) *cobra.Command {
 
 Run this on a node's machine, as the user who runs the node, because it reads the node's keys.
 
-JSON fields: invitation, or revoked with --revoke.`,
+JSON fields: invitation. With --revoke, the only field is "revoked".`,
 		Example: `  gregor cluster invite
   gregor cluster invite --revoke gregor1-ML4ky4kLLW4…@10.0.0.1:9092`,
 		Args: noArguments,

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// "gregor cluster secure" must not report that a node requires a login if the node only fails to answer.
+// "gregor cluster secure" must not report that a node requires a login just because the node does not answer.
 func TestSilentNodeDoesNotCountAsSecure(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

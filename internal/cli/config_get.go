@@ -14,8 +14,8 @@ func configGet(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:   "get [KEY…]",
 		Short: "Show configs, where their values come from, and their defaults",
-		Long: `SOURCE shows where a value comes from: topic, broker or group if it was set there, broker-defaults if it
-was set for all brokers, start if it was set at broker startup, and default otherwise.
+		Long: `SOURCE shows where a value comes from: "topic", "broker" or "group" if it was set there, "broker-defaults"
+if it was set for all brokers, "start" if it was set at broker startup, and "default" otherwise.
 
 JSON fields of each item: key, value (null if unset or secret), source, default, type, read_only, sensitive, doc.`,
 		Example: `  gregor config get --topic orders

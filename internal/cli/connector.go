@@ -108,8 +108,8 @@ func (f *connectorFlags) completeConnectors(cmd *cobra.Command, args []string, _
 // connectorRetry is the delay between retries while the workers rebalance connectors and tasks.
 const connectorRetry = 300 * time.Millisecond
 
-// call sends a request to a path under /connectors and decodes the response into the value that the into argument
-// points to, unless into is nil. Workers respond with status 409 during a rebalance, in which case call retries.
+// call sends a request to a path under /connectors and decodes the response into the last argument, unless that is nil.
+// Workers respond with status 409 during a rebalance, in which case call retries.
 func (s *connectorSession) call(method, path string, body, into any) error {
 	text := []byte(nil)
 	if body != nil {

@@ -108,7 +108,8 @@ func (o *produceOptions) run(ctx context.Context, cmd *cobra.Command, topic stri
 	if err != nil {
 		return err
 	}
-	keys, encodedValues, err := o.encoders(ctx, cmd, topic) // after prepare: register no schema for a misspelt topic
+	// This must follow prepare, so that a misspelled topic name fails before any schema is registered.
+	keys, encodedValues, err := o.encoders(ctx, cmd, topic)
 	if err != nil {
 		return err
 	}

@@ -136,8 +136,9 @@ func userWhy(c *connection) *cobra.Command {
 alter. RESOURCE is the name of a topic, group:NAME, transactional-id:NAME,
 user:NAME or cluster. Write topic:cluster for a topic named "cluster".
 
-The answer ignores host-specific rules and includes the rules for the user's roles. It can be wrong for super users, who
-may do anything, because their names appear only in the broker configuration.
+The answer ignores host-specific rules and includes the rules for the user's
+roles. Super users may do anything, but this command cannot tell who they are:
+only the broker configuration lists them. For them, the answer can be wrong.
 
 JSON fields: allowed, acls (permission, principal, host, operation, resource,
 name).`,

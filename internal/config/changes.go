@@ -37,8 +37,8 @@ func CheckTopicChange(name, value string) error {
 	return k.checkChange(value)
 }
 
-// CheckBrokerChange validates the new value of a broker key, for a single broker if one is true, or else for all
-// brokers.
+// CheckBrokerChange validates the new value of a broker key. The argument "one" is true if the change applies to a
+// single broker, and false if it applies to all brokers.
 func CheckBrokerChange(name, value string, one bool) error {
 	k := StoredKey(name)
 	ofListener := strings.HasPrefix(name, listenerPrefix)

@@ -235,13 +235,14 @@ func (s Static) Layer() Layer {
 	return func(key string) (string, bool) { v, ok := s[key]; return v, ok }
 }
 
-// ForListener returns the values for one listener. Keys with the prefix listener.name.NAME. override those without it.
+// ForListener returns the values for one listener. Keys with the prefix "listener.name.NAME." override those without
+// it.
 func (s Static) ForListener(name string) Static {
 	return s.override(listenerPrefix + strings.ToLower(name) + ".")
 }
 
-// ForMechanism returns the values for a SASL mechanism of a listener. Keys with the prefix listener.name.NAME.MECHANISM.
-// override those for the listener.
+// ForMechanism returns the values for a SASL mechanism of a listener. Keys with the prefix
+// "listener.name.NAME.MECHANISM." override those for the listener.
 func (s Static) ForMechanism(listener, mechanism string) Static {
 	return s.ForListener(listener).override(strings.ToLower(mechanism) + ".")
 }
@@ -257,7 +258,7 @@ func (s Static) override(prefix string) Static {
 	return all
 }
 
-// SplitListenerKey splits a key with the prefix listener.name.NAME. into the name and the rest. For other keys, the
+// SplitListenerKey splits a key with the prefix "listener.name.NAME." into the name and the rest. For other keys, the
 // name is empty. A SASL mechanism prefix after the listener name is dropped.
 func SplitListenerKey(key string) (listener, rest string) {
 	if own, ok := strings.CutPrefix(key, listenerPrefix); ok {

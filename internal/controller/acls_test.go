@@ -58,7 +58,7 @@ func TestNumberOfACLsIsLimited(t *testing.T) {
 		}
 	}
 	if got := c.createACLs(maxACLs-1, 2); got[kafka.None] != 1 || got[kafka.PolicyViolation] != 1 {
-		t.Errorf("one that exists and one too many: %v", got)
+		t.Errorf("creating an existing ACL and one beyond the limit: %v", got)
 	}
 	remove := func(filters int, name *string) (code kafka.ErrorCode, matches int) {
 		req := kmsg.NewPtrDeleteACLsRequest()

@@ -82,8 +82,8 @@ const recentStart = 30 * time.Second
 // The simple choice is the first live in-sync replica in assignment order. But in a rolling restart, this is often the
 // broker that has just restarted. Clients still have connections to its previous process. They notice that such a
 // connection is closed only when they use it, and then wait for their retry backoff (250 ms). The broker's page cache
-// is also cold. Therefore, if a broker started within the last 30 s, and later than the other in-sync replicas, it
-// takes over only one in eight of the partitions that need a new leader in each topic.
+// is also cold. A broker that started within the last 30 s therefore takes over only one in eight of each topic's
+// partitions that need a new leader. This limit applies only if another in-sync replica has been running for longer.
 func (m *machine) chooseLeader(h *failover, p *metadata.Partition, o outcome, live func(kafka.NodeID) bool) kafka.NodeID {
 	started := m.options.Runtime.Now() // start time of the longest-running broker
 	for _, id := range o.isr {

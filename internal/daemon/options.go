@@ -293,7 +293,8 @@ func checkProtocols(l config.Layers, listens []listener, advertised map[string]l
 		}
 	}
 	if a, ok := advertised[""]; ok && slices.ContainsFunc(listens, func(one listener) bool { return one.protocol != listens[0].protocol }) {
-		return fmt.Errorf("advertised.listeners: clients cannot use %s with different protocols: use NAME://HOST:PORT, with one address for each listener",
+		return fmt.Errorf("advertised.listeners: listeners with different protocols cannot share %s: "+
+			"use NAME://HOST:PORT, with one address for each listener",
 			net.JoinHostPort(a.host, strconv.Itoa(a.port)))
 	}
 	return nil

@@ -54,7 +54,7 @@ func (d *Daemon) newPeerLink(l config.Layers, listens []listener) (*peerLink, er
 // NodeClientID is the client id in requests between nodes.
 const NodeClientID = "gregor-node"
 
-// newSockets returns a peer.Network whose connections are secured by d.link. The own callback returns this node, or nil
+// newSockets returns a peer.Network whose connections are secured by d.link. The callback returns this node, or nil
 // while the node is joining a cluster.
 func (d *Daemon) newSockets(own func() *node.Node) *peer.Sockets {
 	s := peer.New(NodeClientID)

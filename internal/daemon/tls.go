@@ -337,9 +337,9 @@ func (s tlsSettings) load() (*tls.Config, error) {
 	return c, s.clients(c)
 }
 
-// store reads the file named by the prefix+".location" setting, or else the inline PEM data in the settings whose names
-// are passed as texts. The from result names the setting that was used, for error messages, and is empty if none is
-// set.
+// store loads a key store or trust store. It reads either the file that the prefix+".location" setting names, or inline
+// PEM data. The "texts" argument lists the settings that may hold such data. The "from" result names the setting that
+// was used, for error messages, and is empty if none is set.
 func (s tlsSettings) store(prefix string, texts ...string) (store auth.Store, from string, err error) {
 	for _, key := range texts {
 		if text := s.String(key); text != "" {

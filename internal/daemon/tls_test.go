@@ -279,7 +279,7 @@ func TestHandshakesNeedShares(t *testing.T) {
 			t.Fatal(err)
 		}
 		if server.ConnectionState().HelloRetryRequest != repeated || !slices.Equal(shares, []int{1}) {
-			t.Errorf("repeated %v: the handshake signed with %v shares", repeated, shares)
+			t.Errorf("HelloRetryRequest=%v: slots held while signing: got %v, want [1]", repeated, shares)
 		}
 	}
 }

@@ -30,7 +30,7 @@ type consumer struct {
 	turn    chan struct{}
 	closed  bool
 	used    time.Time   // when the last request ended
-	idle    *time.Timer // calls expire while no request uses the consumer
+	idle    *time.Timer // runs the expire method while no request uses the consumer
 	kafka   *kgo.Client // nil while the client has neither a subscription nor assigned partitions
 	member  bool        // whether the consumer joined its group by subscribing to topics
 	topics  []string    // the subscribed topics; nil if the subscription is a pattern

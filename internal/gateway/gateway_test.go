@@ -172,7 +172,7 @@ func TestPanicReleasesMemory(t *testing.T) {
 	}
 }
 
-func TestEncodingEndsWithRequest(t *testing.T) {
+func TestEncodingFailsIfRequestIsCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	c := &call{gateway: newTestGateway(t), r: httptest.NewRequestWithContext(ctx, "POST", "/", nil)}

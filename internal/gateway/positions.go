@@ -167,9 +167,9 @@ func (at *positions) peek(maxBytes int) (records []*kgo.Record, size int, full b
 	return slices.Clone(at.fetched), size, size >= maxBytes
 }
 
-// advance moves the positions past sent, a prefix of the records that peek returned. Callers must send the records
-// first: a rebalance can commit the positions at any time, and the partition's next owner would then skip records that
-// were never sent.
+// advance moves the positions past the given records, which are a prefix of those that peek returned. Callers must send
+// the records first: a rebalance can commit the positions at any time, and the partition's next owner would then skip
+// records that were never sent.
 func (at *positions) advance(sent []*kgo.Record) {
 	at.mu.Lock()
 	defer at.mu.Unlock()

@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/gateway"
 )
 
-// brokenConnection drops a response. It passes the response to meanwhile before returning an error.
+// brokenConnection drops a response. Its Write method calls c.meanwhile with the response, then returns an error.
 type brokenConnection struct {
 	*httptest.ResponseRecorder
 	meanwhile func(response string)

@@ -2,7 +2,7 @@ package group
 
 import "time"
 
-// deadline is a timer that runs a state machine decision when it expires. It is meant for deadlines that are usually
+// deadline is a timer that calls a state machine function when it expires. It is meant for deadlines that are usually
 // extended before they expire, such as a member's session timeout. Extending a deadline only stores the new time,
 // because resetting a timer on every heartbeat would be expensive. If the underlying timer fires before the new time,
 // it is restarted.
@@ -11,7 +11,7 @@ type deadline struct {
 	stopTimer   func()
 }
 
-// set moves the deadline to d from now. When the deadline is reached, expire runs as a decision, unless set or clear is
+// set moves the deadline to d from now. When the deadline is reached, the timer calls expire, unless set or clear is
 // called first. All calls for one deadline must pass the same expire function, because a timer that is already running
 // keeps the function that it was started with.
 func (t *deadline) set(h host, d time.Duration, expire func(*decision)) {

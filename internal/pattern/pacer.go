@@ -17,9 +17,9 @@ const (
 	longestRound = 100 * time.Millisecond
 )
 
-// Pacer schedules matching that takes more than one round, so that all of it together uses about a third of a core.
-// Callers take turns. They run their first round without asking the Pacer: it costs no more than many other requests,
-// and is enough for an expression such as orders-.* in a cluster with thousands of topics.
+// Pacer throttles callers that need more than one round of matching. They take turns, and together use about a third of
+// a core. A caller runs its first round without asking the Pacer: many other requests cost as much as one round, and
+// one round is enough for an expression such as orders-.* in a cluster with thousands of topics.
 //
 // The zero value is ready to use, and a Pacer is safe for concurrent use.
 type Pacer struct {

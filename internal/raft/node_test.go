@@ -213,7 +213,7 @@ func TestAppendChecksEpochAndSize(t *testing.T) {
 	m := open(t, sim.New(1), vfs.NewMemory(), nil)
 	for _, epoch := range []int32{m.epoch - 1, m.epoch + 1, 0, -1} {
 		if _, err := m.Append(epoch, []byte("x")); !errors.Is(err, kafka.NotLeaderOrFollower) {
-			t.Errorf("append in epoch %d of %d: %v", epoch, m.epoch, err)
+			t.Errorf("append with epoch %d while the leader is in epoch %d: %v", epoch, m.epoch, err)
 		}
 	}
 	if _, err := m.Append(m.epoch, make([]byte, maxBatch+1)); !errors.Is(err, kafka.RecordListTooLarge) {

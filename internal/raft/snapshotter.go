@@ -46,7 +46,7 @@ func (s *snapshotter) startIfDue() {
 		return
 	}
 	if a.known > a.applied.index {
-		return // the puller has applied entries to the machine that raft has not delivered yet
+		return // the puller has already applied entries that raft has not delivered yet
 	}
 	s.writing, s.logBytes, s.members = true, a.logBytes, m
 	id, dump := a.applied, a.machine.Snapshot(s.runtime.Now())

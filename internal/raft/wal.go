@@ -201,8 +201,8 @@ func (w *wal) snapshotted(base snapshotID, keepAfter uint64) error {
 
 func (w *wal) writeFrame(items []byte) error { return w.write(nil, items) }
 
-// write writes a frame with the items, and syncs the file. For a new file, before contains the file header, which
-// goes to disk in the same write as the frame.
+// write writes a frame with the items, and syncs the file. For a new file, the "before" argument contains the file
+// header, which goes to disk in the same write as the frame.
 func (w *wal) write(before, items []byte) error {
 	frame := make([]byte, frameHeader, frameHeader+len(items))
 	copy(frame, frameMagic)

@@ -93,7 +93,7 @@ func TestValidate(t *testing.T) {
 				t.Fatalf("%v %v %q, want %v %v", result.Code, indexes, result.Message, test.want, test.errors)
 			}
 			if test.want != kafka.None && (!bytes.Equal(b, before) || result.Message == "" || result.Batch != nil) {
-				t.Fatalf("rejected, but changed or without a message: %+v", result)
+				t.Fatalf("a rejected batch was changed, or the result has no message: %+v", result)
 			}
 		})
 	}

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// TestNamesOfTypesAreReadAgain looks up a type name after the registry is closed, so the lookup is canceled. The
-// checker must not conclude that the type has no name.
-func TestNamesOfTypesAreReadAgain(t *testing.T) {
+// TestCanceledTypeNameLookupIsNotCached looks up a type name after the registry is closed, so the lookup is canceled.
+// The checker must not conclude that the type has no name.
+func TestCanceledTypeNameLookupIsNotCached(t *testing.T) {
 	g := New(Options{})
 	g.Close()
 	v := &version{Subject: "com.Key"}

@@ -227,7 +227,9 @@ func (s *state) checkUnused(v *version, permanent bool) error {
 	if len(users) == 0 {
 		return nil
 	}
-	return &Error{codeReferenced, fmt.Sprintf("One or more references exist to the schema {subject=%s,version=%d}: the ID of one is %d", v.Subject, v.Version, users[0].ID)}
+	return &Error{codeReferenced, fmt.Sprintf(
+		"One or more references exist to the schema {subject=%s,version=%d}: schema ID %d refers to it",
+		v.Subject, v.Version, users[0].ID)}
 }
 
 func deleteSubject(c *call) (any, error) {

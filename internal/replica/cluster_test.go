@@ -245,10 +245,9 @@ func (p *process) apply() {
 // TopicSettings returns the same settings for all topics.
 func (c *cluster) TopicSettings(string) replica.Settings { return c.settings }
 
-// control simulates the network between the broker and the controller. It calls request, which passes a request to the
-// controller. When the controller responds, request must call answer with a function that handles the response. control
-// runs this function in the broker's process. If c.faults is set, the request or the response may be dropped, in which
-// case the process calls lost() instead.
+// control simulates a round trip from the broker to the controller, with a network delay in each direction. The request
+// callback calls the controller and then passes a response handler to answer. The handler runs in the broker's process.
+// If c.faults is set, the request or the response may be dropped, in which case the process calls lost() instead.
 func (p *process) control(request func(answer func(func())), lost func()) {
 	c := p.broker.cluster
 	if c.faults && c.rand.IntN(20) == 0 {

@@ -24,7 +24,7 @@ type completions struct {
 	committed []*Deletion // deletions that can start, because the records to delete are now committed
 }
 
-// commit is a pending call that tells a state machine up to which offset its log is committed.
+// commit is a pending call that tells a state machine how far its log is committed.
 type commit struct {
 	callback  func(offset int64)
 	watermark int64

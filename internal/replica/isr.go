@@ -185,8 +185,8 @@ func (l *leadership) maximal(visit func(f *follower)) {
 	}
 }
 
-// committed returns the offset up to which every member of the maximal ISR has the log. The own argument is the offset
-// up to which this node has the log.
+// committed returns the offset up to which every member of the maximal ISR has the log. The "own" argument is the
+// corresponding offset for this node.
 func (l *leadership) committed(own int64, memory bool) int64 {
 	l.maximal(func(f *follower) { own = min(own, f.held(memory)) })
 	return own

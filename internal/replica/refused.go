@@ -113,9 +113,9 @@ func (p *Partition) reject(s *Staged, code kafka.ErrorCode, done *completions) {
 	done.addBatch(s)
 }
 
-// refuseSome refuses the batches for which validation could not decide yet whether the topic accepts their records (see
-// record.ValidationResult), and those that follow a refused batch from the same producer. It returns the remaining
-// batches. The partition's lock is held.
+// refuseSome refuses two kinds of batches: those whose validation is still undecided (see record.ValidationResult), and
+// those that follow a refused batch from the same producer. It returns the remaining batches. The partition's lock is
+// held.
 func (p *Partition) refuseSome(log *storage.Log, batches []*Staged, appends []*storage.Append, done *completions) ([]*Staged, []*storage.Append) {
 	kept, keptAppends := batches[:0], appends[:0]
 	for _, s := range batches {

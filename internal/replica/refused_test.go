@@ -106,7 +106,7 @@ func TestFollowerForgetsResentBatch(t *testing.T) {
 		add(r, batch(0, 5), 1, kafka.NotLeaderOrFollower)
 		r.written(7, batch(0, 4).Batch)
 		if code := check(r, batch(0, 9), 3, false); code != kafka.NotLeaderOrFollower {
-			t.Errorf("after the batch before the refused one was written: %v", code)
+			t.Errorf("after writing the batch that precedes the refused one: %v", code)
 		}
 		r.written(7, written.Batch)
 		if code := check(r, batch(0, 9), 3, false); code != kafka.None {

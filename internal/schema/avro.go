@@ -34,7 +34,7 @@ type avroName struct{ space, short string }
 
 func (n avroName) String() string { return n.within("") }
 
-// within returns the name as it is written inside the given namespace: without the namespace, if it is the name's own.
+// within returns the short name if n belongs to the given namespace, and the full name otherwise.
 func (n avroName) within(space string) string {
 	if n.space == space || n.space == "" {
 		return n.short

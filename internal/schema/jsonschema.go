@@ -254,7 +254,7 @@ func (s *jsonSchema) names(v *value) error {
 	return nil
 }
 
-// schemas parses the keyword key of v as an object of schemas, and returns them by name.
+// schemas parses the value of the given keyword in v as an object of schemas, and returns them by name.
 func (s *jsonSchema) schemas(v *value, key string) (map[string]*jsonNode, error) {
 	all := v.get(key)
 	if all == nil {
@@ -292,7 +292,7 @@ func (s *jsonSchema) list(v *value, key string) ([]*jsonNode, error) {
 	return nodes, nil
 }
 
-// one parses the keyword key of v as a single schema. It returns nil if the keyword is absent.
+// one parses the value of the given keyword in v as a single schema. It returns nil if the keyword is absent.
 func (s *jsonSchema) one(v *value, key string) (*jsonNode, error) {
 	m := v.get(key)
 	if m == nil {

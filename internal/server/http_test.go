@@ -126,8 +126,8 @@ func (d *deadlines) SetReadDeadline(t time.Time) error {
 	return nil
 }
 
-// TestLargePartsHaveOneDeadline checks that a client cannot hold the memory for a large part of a streamed request body
-// by sending that part very slowly.
+// TestLargePartsHaveOneDeadline covers request bodies that are streamed in parts. It checks that a client cannot tie up
+// memory by sending one large part very slowly.
 func TestLargePartsHaveOneDeadline(t *testing.T) {
 	w := &deadlines{ResponseWriter: httptest.NewRecorder()}
 	parts := server.NewBodies(1<<20).Parts(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(strings.Repeat("x", 1<<20))), time.Hour)

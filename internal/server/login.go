@@ -40,7 +40,8 @@ const (
 
 var (
 	errLoginTimeout = errors.New("timed out waiting for the client to log in")
-	errLoginSize    = errors.New("the first requests are too large: the client does not use the Kafka protocol with SASL, or uses TLS on a listener without it")
+	errLoginSize    = errors.New("request too large before login: " +
+		"the client is not using the Kafka protocol with SASL, or is using TLS on a non-TLS listener")
 )
 
 // logIn handles requests until the client has logged in. An unauthenticated client must not be able to use much memory,

@@ -30,8 +30,8 @@ const (
 	minProgress   = 16 << 10
 	progressShare = 100
 	maxStalls     = 3
-	// maxWaits is for how many consecutive intervals a connection may wait for this node's responses. After that, the
-	// connection is closed.
+	// maxWaits is the number of consecutive intervals that a connection may spend waiting for this node's responses.
+	// After that, the connection is closed.
 	maxWaits = 300
 	// reserveTimeout is how long a request waits for memory.
 	reserveTimeout = 5 * time.Second

@@ -140,7 +140,7 @@ func useMemory(t *testing.T, s *Server, c net.Conn) {
 	}
 }
 
-func TestActiveConnectionsSurviveShortMemory(t *testing.T) {
+func TestActiveConnectionsSurviveMemoryShortage(t *testing.T) {
 	s, c := start(t, Config{Memory: memory.NewPool(4 << 20)})
 	more := dialMore(t, c, 2)
 	useMemory(t, s, c)

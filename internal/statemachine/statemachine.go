@@ -37,7 +37,7 @@ type Log interface {
 
 // Codec converts between a machine's records and the batches in its log.
 type Codec[R any] interface {
-	// Encode returns a batch that contains the records. The timestamp now is in Unix milliseconds.
+	// Encode returns a batch that contains the records. The "now" argument is in Unix milliseconds.
 	Encode(records []R, now int64) ([]byte, error)
 	// Decode calls visit for each record in the batch that starts at offset. An error means that the log is unreadable,
 	// and ends the shard. Unknown records are not an error.

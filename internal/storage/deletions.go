@@ -142,8 +142,8 @@ func (d *deletions) removeOne(due func(deletion) bool) (more bool, err error) {
 	return true, nil
 }
 
-// start takes the next file or directory to remove off the list. A directory that must stay for now also stays on the
-// list. The caller must call finish after the removal.
+// start returns the next file or directory that is due, and takes it off the list. A directory that cannot be removed
+// yet stays on the list. The caller must call finish after the removal.
 func (d *deletions) start(due func(deletion) bool) (item deletion, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -117,7 +117,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	return d, nil
 }
 
-// closeIdle closes files that have not been used for a while, until the enough callback returns true.
+// closeIdle closes files that have not been used for a while. It stops as soon as enough() returns true.
 func (d *Directory) closeIdle(enough func() bool) {
 	var unsynced []*Log
 	for _, l := range d.Logs() {

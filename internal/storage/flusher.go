@@ -85,12 +85,12 @@ type flushJob struct {
 	end         int64  // the job makes all records below this offset durable
 	generation  uint64 // of the log, to detect a truncation during the round
 	active      int64  // base offset of the active segment; the job covers all segments before it
-	size        int64  // of the part of the active segment that is covered
+	size        int64  // how many bytes of the active segment the job covers
 	filesMade   uint64 // how many files had been created in the log's directory
 	syncEntries bool   // the directory has entries that are not synced
 
-	// For the journal: the active segment's file, and how many bytes at the end of its covered part are not durable
-	// yet.
+	// For the journal: file is the active segment's file. length is the number of bytes to copy from it to the
+	// journal, from the end of the durable data up to size.
 	file   vfs.File
 	length int
 }

@@ -81,7 +81,7 @@ func (x *index) prefix(position int64) *index {
 	return p
 }
 
-// encode returns the contents of both index files for the entries x[from:]. The argument named before is the largest
+// encode returns the contents of both index files for the entries x[from:]. The second argument is the largest
 // timestamp in the skipped entries, x[:from].
 func (x *index) encode(from, before int64) (offsets, times []byte) {
 	for i := from; i < x.len(); i++ {

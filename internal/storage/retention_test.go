@@ -141,7 +141,7 @@ func TestLogsCanChangeWhileFilesAreRemoved(t *testing.T) {
 	}
 }
 
-func TestCloseWaitsForOneFileOnly(t *testing.T) {
+func TestCloseStopsDeletionAfterCurrentFile(t *testing.T) {
 	_, fs, d, l := newFilledLog(t, smallSegments(), 60)
 	if err := d.DeleteLog(l); err != nil {
 		t.Fatal(err)

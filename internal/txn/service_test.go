@@ -386,8 +386,8 @@ func TestListTransactions(t *testing.T) {
 	}
 }
 
-// Matching all ids takes more than pattern.RoundSteps, so the coordinator pauses in between. The response must still
-// contain all ids.
+// Matching all ids takes more steps than one round allows (pattern.RoundSteps), so the coordinator pauses between
+// rounds. The response must still contain all ids.
 func TestListTransactionsWithSlowPattern(t *testing.T) {
 	const count = 50
 	c := newCluster(t, 1, nil)

@@ -166,7 +166,7 @@ func TestCrashLosesNamesUntilDirectoryIsSynced(t *testing.T) {
 		}
 	}
 	if lost == 0 {
-		t.Fatal("no crash lost the name")
+		t.Fatal("the file survived every crash even though its directory was not synced")
 	}
 }
 

@@ -156,7 +156,7 @@ func unverifiedBatches(ctx context.Context, t *target) error {
 		if err != nil {
 			return err
 		}
-		result(0) // the node must reject the batches themselves
+		result(0) // report success now, because the node is expected to reject the batches below
 		options := record.DefaultBatchOptions()
 		options.Transactional, options.Producer, options.Sequence = true, kafka.Producer{ID: x.producer, Epoch: x.epoch}, 0
 		b := record.NewBuilder(options)

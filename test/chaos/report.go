@@ -42,8 +42,8 @@ func findPauses(h *history, until time.Duration) []pause {
 	return all
 }
 
-// cause returns the index of the fault that caused a pause, or -1. It picks the latest fault that started no later than
-// 500 ms after the start of the pause, and that ended no earlier than 5 s before the start of the pause.
+// cause returns the index of the fault that caused a pause, or -1. A fault is a candidate if it was active at any time
+// from 5 s before to 500 ms after the pause began. cause picks the candidate that started last.
 func cause(faults []fault, p pause) int {
 	found := -1
 	for i, f := range faults {

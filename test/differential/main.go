@@ -241,10 +241,10 @@ func changesMetadata(r kmsg.Request) bool {
 	return false
 }
 
-// play sends the sequence to both systems. After each request that changes metadata, it waits until the system has
-// applied the change, and for at least the settle duration. It calls visit for each request whose
-// responses have differences that known.go does not list. It ends the sequence early if visit returns true, or if the
-// states of the two systems may differ from then on.
+// play sends the sequence to both systems. After each request that changes metadata, it sleeps for the given duration
+// and then waits until the system has applied the change. It calls visit for each request whose responses have
+// differences that known.go does not list. It ends the sequence early if visit returns true, or if the states of the
+// two systems may differ from then on.
 func (r *runner) play(sequence []operation, settle time.Duration, visit func(result) bool) error {
 	r.sequences++
 	prefix := fmt.Sprintf("d%d-", r.sequences)

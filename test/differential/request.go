@@ -20,7 +20,7 @@ import (
 // member id is a string such as "@g0m1"; the constants below define the others. A leading "~" in a name is replaced
 // with the sequence's prefix, so that sequences do not interfere with each other.
 const (
-	symbol    = -10_000 // the value symbol-k stands for the k-th generation, producer or session
+	symbol    = -10_000 // the value (symbol - k) stands for the k-th generation, producer or session
 	idSymbol  = 0xEE    // the first and last byte of the symbol for a topic id
 	topics    = 3
 	groups    = 2

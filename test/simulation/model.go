@@ -270,7 +270,7 @@ func (m *model) checkOrder(p *partition, records map[int64]string) {
 		m.sim.expect(n > previous,
 			"%s: record %d of %s at offset %d follows its record %d", p, n, producer, offset, previous)
 		m.sim.expect(n == previous+1 || p.policy == compact,
-			"%s: records are missing between %d and %d of %s, before offset %d", p, previous, n, producer, offset)
+			"%s: gap between records %d and %d of %s, before offset %d", p, previous, n, producer, offset)
 		last[producer] = n
 	}
 }

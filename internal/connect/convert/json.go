@@ -39,7 +39,7 @@ type jsonConverter struct {
 
 	encoded map[*connect.Schema][]byte
 	decoded map[string]*connect.Schema
-	kept    cost // the cost of the schemas in decoded
+	kept    cost // the cost of the schemas in c.decoded
 	spent   cost // the cost of the value that is being converted
 
 	buffer []byte // scratch space, so that Encode allocates only once

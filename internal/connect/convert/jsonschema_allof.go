@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// merge returns a JSON Schema that describes the structure of the values that match n and all parts of its allOf. If n
+// merge reduces n and the parts of its allOf to one JSON Schema, which describes only the structure of the values. If n
 // or any part has properties, the result is a new schema that combines all of these properties. Otherwise, the result
 // is a single part or n itself (see typedPart), because the other parts only restrict the values.
 func (c *jsonSchemaCoder) merge(n *jsonSchemaNode, depth int) (*jsonSchemaNode, error) {

@@ -203,7 +203,8 @@ func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 		ctx = sr.WithParams(ctx, sr.Normalize)
 	}
 	if s == nil && !t.latest {
-		return e, errors.New("the value has no schema: use a connector or a converter that sets one, or use.latest.version=true")
+		return e, errors.New("the value has no schema: set use.latest.version=true, " +
+			"or use a connector or converter that provides a schema")
 	}
 	text, record, id := "", "", 0
 	if s != nil && (!t.latest || t.strategy != schema.TopicName) {

@@ -70,7 +70,7 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 	}
 }
 
-// TestRefusedRecordsAreDeadLetters sends 1000 records, once one by one and once in batches.
+// TestRefusedRecordsAreDeadLetters sends 1000 records in two ways: one at a time, and in batches.
 func TestRefusedRecordsAreDeadLetters(t *testing.T) {
 	const count = 1000
 	for name, options := range map[string]map[string]string{"single": {}, "batches": {"batching.enabled": "true", "batch.max.size": "50"}} {

@@ -21,7 +21,10 @@ func sinkPlugin(version string) *connect.Plugin {
 			{Name: "delete.enabled", Type: connect.BoolOption, Default: "false", Group: writes, Doc: "Whether a record without a value deletes the row with its key. Requires pk.mode=record_key."},
 			{Name: "batch.size", Type: connect.IntOption, Default: "3000", Group: writes, Doc: "The maximum number of rows in a transaction.", Check: atLeastOne},
 			{Name: "table.name.format", Default: "${topic}", Group: tables, Doc: "The table for a record. ${topic} stands for the topic."},
-			{Name: "pk.mode", Default: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"}, Importance: "HIGH", Group: tables, Doc: "Where the primary key comes from: nowhere, the record's topic, partition and offset, its key, or its value."},
+			{Name: "pk.mode", Default: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"},
+				Importance: "HIGH", Group: tables,
+				Doc: "Where the primary key comes from: the record's topic, partition and offset (kafka), its key " +
+					"(record_key), or its value (record_value). With none, there is no primary key."},
 			{Name: "pk.fields", Type: connect.ListOption, Group: tables, Doc: "The primary key columns. The default is all fields of the key or value."},
 			{Name: "fields.whitelist", Type: connect.ListOption, Group: tables, Doc: "The value fields to write. The default is all fields."},
 			{Name: "auto.create", Type: connect.BoolOption, Default: "false", Group: tables, Doc: "Whether to create missing tables."},

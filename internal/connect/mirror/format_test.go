@@ -73,7 +73,7 @@ func TestTranslation(t *testing.T) {
 		r.partitions[p] = addSync(r.partitions[p], offsetSync{offset, place(offset)})
 	}
 	if n := len(r.partitions[p]); n > maxSyncs {
-		t.Errorf("%d syncs are too many", n)
+		t.Errorf("got %d syncs, want at most %d", n, maxSyncs)
 	}
 	for offset := int64(0); offset < records; offset += 7 {
 		at, ok := r.translate(p, offset)

@@ -79,8 +79,8 @@ var topicOptions = []connect.Option{
 	{Name: "consumer.auto.offset.reset", Default: "earliest", Allowed: []string{"earliest", "latest"}, Importance: "LOW", Group: topicGroup, Doc: "With \"latest\", records that exist before the connector starts are not copied."},
 	{Name: "offset.lag.max", Type: connect.LongOption, Default: "100", Importance: "LOW", Group: groupGroup, Doc: "The maximum number of records between two offset syncs. Consumers may reread this many records when they move to the target.", Check: atLeastOne},
 	{Name: "origin.header.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup,
-		Doc: "Whether to add the " + originHeader + " header, which holds the source cluster's id, if topics keep " +
-			"their names. It lets two clusters mirror each other without copying records back."},
+		Doc: "Whether to add the " + originHeader + " header when mirrored topics keep their names. The header holds " +
+			"the source cluster's id, so that two clusters can mirror each other without copying records back."},
 }
 
 var groupOptions = []connect.Option{

@@ -25,7 +25,10 @@ var sinkOptions = []connect.Option{
 	{Name: "database", Required: true, Importance: "HIGH", Group: documentGroup, Doc: "The database to write to."},
 	{Name: "collection", Importance: "HIGH", Group: documentGroup, Doc: "The collection to write to. The default is the topic name. To choose one for each topic, use topic.override.TOPIC.collection. The same works for all options in this group."},
 	{Name: "document.id.strategy", Default: "com.mongodb.kafka.connect.sink.processor.id.strategy.BsonOidStrategy", Importance: "HIGH", Group: documentGroup, Check: oneOf(idStrategies),
-		Doc: "Where the document id comes from: BsonOidStrategy or KafkaMetaDataStrategy for a new document for each record, FullKeyStrategy for the key, PartialKeyStrategy or PartialValueStrategy for some fields, and ProvidedInKeyStrategy or ProvidedInValueStrategy for the _id field."},
+		Doc: "Where the document id comes from. BsonOidStrategy and KafkaMetaDataStrategy generate a unique id " +
+			"for each record. FullKeyStrategy uses the whole key. PartialKeyStrategy and PartialValueStrategy use " +
+			"selected fields of the key or value. ProvidedInKeyStrategy and ProvidedInValueStrategy use the _id " +
+			"field of the key or value."},
 	{Name: "document.id.strategy.overwrite.existing", Type: connect.BoolOption, Default: "false", Group: documentGroup, Doc: "Whether the id from document.id.strategy replaces an existing _id field in the value."},
 	projectionType(keyProjection, "key"), projectionList(keyProjection, "key"), projectionType(valueProjection, "value"), projectionList(valueProjection, "value"),
 	{Name: "writemodel.strategy", Default: "com.mongodb.kafka.connect.sink.writemodel.strategy.DefaultWriteModelStrategy", Group: documentGroup, Check: oneOf(writeModels),

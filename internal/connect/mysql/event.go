@@ -124,8 +124,9 @@ func (s *stream) prepare(event []byte) error {
 	if s.changed == nil || len(event) > 0 && event[0] == 1 {
 		return nil
 	}
-	return fmt.Errorf("an XA transaction changed %s, but the connector does not support XA PREPARE, because the transaction can still be rolled back; "+
-		"exclude the table, or commit in one phase, and reset the connector's offsets to copy all rows again when the transaction has ended", s.changed)
+	return fmt.Errorf("an XA transaction changed %s, but the connector does not support XA PREPARE, "+
+		"because the transaction can still be rolled back; either exclude the table or use one-phase commits; "+
+		"then, once the transaction has ended, reset the connector's offsets to copy all rows again", s.changed)
 }
 
 // advance marks the transaction that ends at the given position as complete.

@@ -64,8 +64,8 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	connecttest.ExpectRecords(t, broker.Addr(), `^m\..*`, want, 8, func() { d.Run(string(changes)) }, varying...)
 }
 
-// TestLogMatchesQueries compares the rows that the snapshot reads with SQL queries against the same rows in the binary
-// log.
+// TestLogMatchesQueries checks that a row has the same values in the binary log as in the snapshot, which uses SQL
+// queries.
 func TestLogMatchesQueries(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *connecttest.MariaDB) {
 		before, _ := os.ReadFile("testdata/before.sql")

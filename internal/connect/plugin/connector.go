@@ -169,7 +169,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 			}
 			for i, reason := range answer.Rejected {
 				if i < 0 || i >= len(sent) {
-					return s.fail(fmt.Errorf("rejected record %d of a batch with %d records", i, len(sent)))
+					return s.fail(fmt.Errorf("rejected record %d in a batch of size %d", i, len(sent)))
 				}
 				s.rejected[sent[i]] = errors.New(s.output.hide.Replace(reason))
 			}

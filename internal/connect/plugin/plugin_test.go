@@ -444,7 +444,7 @@ func TestBrokenPlugins(t *testing.T) {
 		"close":       "plugin gregor-connector-test exited (signal: killed)",
 		"child":       `plugin gregor-connector-test did not answer the request \"start\" within 3s`,
 		"environment": "the environment is ",
-		"noise":       "plugin gregor-connector-test rejected record 7 of a batch with 1 records",
+		"noise":       "plugin gregor-connector-test rejected record 7 in a batch of size 1",
 	} {
 		timeout := map[string]string{"hang": "3000", "child": "3000"}[how]
 		api.call("PUT", "/connectors/"+how+"/config", config("connector.class", "Broken", "topics", "numbers", "how", how, "password", "hunter/2", "key", "${vault::b}",
@@ -463,8 +463,8 @@ func TestBrokenPlugins(t *testing.T) {
 	api.until("/connectors/good/offsets", `"next":3`)
 }
 
-// TestOnlyAdministratorsChoosePrograms creates one valid plugin, and programs that the worker must not start. It checks
-// that REST requests can neither start a program by naming it nor write to the plugin directories.
+// TestOnlyAdministratorsChoosePrograms creates one valid plugin and several programs that the worker must not start. It
+// checks that REST requests can neither start a program by naming it nor write to the plugin directories.
 func TestOnlyAdministratorsChoosePrograms(t *testing.T) {
 	dir, writable := t.TempDir(), t.TempDir()
 	started := filepath.Join(t.TempDir(), "started")

@@ -65,8 +65,8 @@ type stream struct {
 	transaction *pglogrepl.BeginMessage // nil between two transactions
 	done        bool                    // whether the connector wrote the transaction before its last restart
 
-	// The database may delete the log up to s.confirmed. The changes up to s.returned are in the records that read
-	// returns. These records are in Kafka by the time read is called again, so read then advances s.confirmed.
+	// The database may delete the log up to s.confirmed. The read method has returned the changes up to s.returned.
+	// They are in Kafka by the time the method is called again, so that call advances s.confirmed.
 	confirmed, returned pglogrepl.LSN
 	reported            time.Time
 }

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// rowGroup is the size, in bytes of values, at which a row group is full. Until then, the values stay in memory,
+	// rowGroup is how many bytes of values a row group can hold. Until the group is full, the values stay in memory,
 	// compressed.
 	rowGroup = 16 << 20
 	// columnBatch is the number of records whose values are passed to the library at once.

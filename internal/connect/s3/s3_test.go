@@ -291,7 +291,7 @@ func TestNoRecordIsReadAfterAnInterruption(t *testing.T) {
 	}
 }
 
-func TestFirstFilesStayInFullList(t *testing.T) {
+func TestPendingListKeepsEarliestFilesWhenFull(t *testing.T) {
 	s, one := &source{}, &series{}
 	for i := range 100 {
 		s.add(found{one, int64(99 - i)}, 10)
@@ -362,10 +362,10 @@ func TestMixedFilesLoseNothing(t *testing.T) {
 		{"other order", structOf(id, note), structOf(note, id), true, false},
 	} {
 		if got := fitsInto(c.file, c.record, true); got != c.fits {
-			t.Errorf("%s: mixed files: got %t", c.name, got)
+			t.Errorf("%s: with mixed schemas: got %t", c.name, got)
 		}
 		if got := fitsInto(c.file, c.record, false); got != c.matches {
-			t.Errorf("%s: other files: got %t", c.name, got)
+			t.Errorf("%s: without mixed schemas: got %t", c.name, got)
 		}
 	}
 }

@@ -153,8 +153,8 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 			found[key] = append(found[key], fmt.Sprintf("Configuration %s is not supported: connectors use the worker's connection. Remove it.", key))
 		}
 	}
-	// invalid records a problem with an option, or with the options whose names begin with that option's name. The
-	// message must not reveal resolved placeholder values.
+	// invalid adds an error for an option. The error can also be about a sub-option, such as transforms.x.type for
+	// transforms. The message must not reveal resolved placeholder values.
 	invalid := func(option, reason string) {
 		value := config[option]
 		for key := range provided {

@@ -539,8 +539,8 @@ func targetState(target string) map[string]string {
 	return map[string]string{"state": old, "state.v2": target}
 }
 
-// putConnector writes the configuration of a connector. It first calls before, and writes any records that before
-// returns ahead of the configuration.
+// putConnector writes the configuration of a connector. It first calls the "before" callback. Any records that the
+// callback returns are written ahead of the configuration.
 func (w *Worker) putConnector(r *http.Request, name string, config map[string]string, before func(*connector) ([]*kgo.Record, error)) (answer, error) {
 	if config == nil {
 		return answer{}, refuse(http.StatusBadRequest, "the request has no configuration")

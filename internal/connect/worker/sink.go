@@ -88,7 +88,8 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 // does not leave the group when it closes.
 func (t *task) leave(ctx context.Context, group, instance, member string) {
 	if member == "" {
-		return // never joined; without a member ID, the request could evict this task on another worker
+		// The task never joined. A request with only the instance ID could evict another worker's copy of this task.
+		return
 	}
 	leave := kmsg.NewPtrLeaveGroupRequest()
 	leave.Group, leave.Members = group, []kmsg.LeaveGroupRequestMember{{MemberID: member, InstanceID: &instance}}

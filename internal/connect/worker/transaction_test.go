@@ -73,7 +73,8 @@ func TestSnapshotSkipsRejectedRecord(t *testing.T) {
 	waitForFile(t, out, []byte("a\nc\n"))
 }
 
-// After the user has repaired the row, the next snapshot writes all rows again. So this one must not commit any.
+// A row that is too large makes the snapshot fail. Once the user has fixed that row, the next snapshot writes all rows
+// again, so the failed snapshot must not commit any.
 func TestFailedSnapshotCommitsNothing(t *testing.T) {
 	source := snapshotSource{values: []string{"a", strings.Repeat("x", 5000), "c"}, before: func(context.Context, int) error { return nil }}
 	w, _ := startSnapshot(t, gregortest.Start(t).Addr(), source, "topic.creation.default.max.message.bytes", "2000")

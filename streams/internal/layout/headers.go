@@ -8,9 +8,11 @@ import (
 // WithHeaders prefixes a row with its headers (KIP-1271). This encoding is used only inside stores. In the changelog,
 // the headers are ordinary record headers.
 //
-//	length of the headers, a varint | count | (length | key ... | length, -1 for null | value ...) each | row ...
+//	encoding: size | count | header ... | row
+//	header:   key length | key | value length (-1 for null) | value
 //
-// Without headers, the length is 0 and the count is omitted.
+// All numbers are varints. The size is the number of bytes in the count and the headers. Without headers, the size is 0
+// and the count is omitted.
 func WithHeaders(headers []Header, row []byte) []byte {
 	var b []byte
 	if len(headers) > 0 {

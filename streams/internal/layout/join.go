@@ -85,9 +85,10 @@ type Subscription struct {
 	Partition   int32  // partition of the left row
 }
 
-// Append encodes a subscription:
+// Append encodes a subscription. In the header byte, bit 7 is set if the hash is omitted, and bits 0-6 hold the
+// version, which is 1.
 //
-//	bit 7: no hash, bits 0-6: version 1 | instruction, 1 | hash, 16, if valid | primary key ... | partition, 4
+//	header, 1 | instruction, 1 | hash, 16 (if valid) | primary key ... | partition, 4
 func (s *Subscription) Append(b []byte) []byte {
 	b = appendHash(b, 1, s.Hash, byte(s.Instruction), true)
 	b = append(b, s.Primary...)
@@ -127,9 +128,10 @@ type Response struct {
 	Value []byte // the right row, or nil
 }
 
-// Append encodes a response:
+// Append encodes a response. In the header byte, bit 7 is set if the hash is omitted, and bits 0-6 hold the version,
+// which is 0.
 //
-//	bit 7: no hash, bits 0-6: version 0 | hash, 16, if valid | value ..., if there is a row
+//	header, 1 | hash, 16 (if valid) | value ... (if there is a row)
 func (r *Response) Append(b []byte) []byte {
 	b = appendHash(b, 0, r.Hash, 0, false)
 	return append(b, r.Value...)

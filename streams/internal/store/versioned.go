@@ -14,8 +14,9 @@ type Version struct {
 
 // Versioned keeps the history of each key (KIP-889).
 type Versioned interface {
-	// Put sets a key's value as of the given time. kept is false if that time is before the start of the history,
-	// which is the highest time put so far minus the history length. latest is true if the key has no later version.
+	// Put sets a key's value as of the given time. kept is false if that time is before the start of the history. The
+	// history starts at the highest timestamp seen so far, minus the history length. latest is true if the key has no
+	// later version.
 	Put(key, value []byte, time int64) (kept, latest bool)
 	// Get returns the latest version of a key. It returns false if the key does not exist or was deleted.
 	Get(key []byte) (Version, bool)

@@ -32,9 +32,10 @@ func (b builder) groupKills() clusterWorkload {
 		what: fmt.Sprintf("Kills (SIGKILL) and restarts each node in turn, using the same producer as "+
 			"cluster-kill-leader and a group of %d franz-go members that commit every %v. For each of the %d "+
 			"partitions, a pause is the time between two records that the group consumed from it. The result of "+
-			"each kill is the longest pause. calm: %d kills, each %v after all replicas are in sync again. quick: "+
-			"%d kills, each after %v. replace: %d more quick kills, each preceded by one member leaving and "+
-			"another joining, as in a deployment. These times include producer pauses. waited_ms does not: it is "+
+			"each kill is the longest pause. There are three series of kills. The calm series has %d kills, each %v "+
+			"after all replicas are in sync again. The quick series has %d kills, each after %v. The replace "+
+			"series has %d more quick kills, each preceded by one member leaving and another joining, as in a "+
+			"deployment. The pauses include those of the producer. waited_ms does not: it is "+
 			"the longest time between a record being acknowledged and being consumed. not_consumed counts the "+
 			"acknowledged records that the group did not consume.",
 			groupMembers, commitInterval, suitePartitions, all[0].kills, all[0].interval, all[1].kills, all[1].interval, all[2].kills),

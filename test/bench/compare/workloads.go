@@ -20,7 +20,7 @@ type workload struct {
 	columns    []string
 	prepare    func(r *broker) error // called once before any call to run; nil if each run needs a new broker
 	run        func(r *broker) (figures, error)
-	skip       func(system string) bool // nil to run on all systems; a system variant has a comma in its name
+	skip       func(system string) bool // reports whether to skip the named system; nil to run on all systems
 	killed     bool                     // run kills and restarts the broker, so its peak memory is unknown
 	tls        bool                     // the broker has a second listener with TLS, which the load generators use
 }
@@ -353,7 +353,7 @@ func (b builder) connections() workload {
 	n := b.scaled(10_000)
 	return workload{name: "idle-connections", columns: []string{"idle_mb", "kb_per_connection"},
 		what: fmt.Sprintf("%d idle connections.", n),
-		skip: func(system string) bool { return strings.Contains(system, ",") },
+		skip: func(system string) bool { return strings.Contains(system, ",") }, // only variants have a comma
 		run: func(r *broker) (figures, error) {
 			before := residentMB(r.pid())
 			conns := make([]net.Conn, 0, n)
@@ -383,7 +383,7 @@ func (b builder) partitions() workload {
 	n := b.scaled(10_000)
 	return workload{name: "partitions", columns: []string{"create_s", "idle_mb", "kb_per_partition"},
 		what: fmt.Sprintf("%d partitions, in topics of 100.", n),
-		skip: func(system string) bool { return strings.Contains(system, ",") },
+		skip: func(system string) bool { return strings.Contains(system, ",") }, // only variants have a comma
 		run: func(r *broker) (figures, error) {
 			before, began := residentMB(r.pid()), time.Now()
 			for i := range (n + 99) / 100 {
@@ -406,7 +406,7 @@ func (b builder) restart() workload {
 	return workload{name: "restart-after-kill", columns: []string{"restart_s"}, killed: true,
 		what: fmt.Sprintf("Kills (SIGKILL) and restarts a broker with %.1f GB in 1,000 partitions. restart_s is "+
 			"the time to the first acknowledged record.", float64(n*size)/1e9),
-		skip: func(system string) bool { return strings.Contains(system, ",") },
+		skip: func(system string) bool { return strings.Contains(system, ",") }, // only variants have a comma
 		run: func(r *broker) (figures, error) {
 			if err := createTopic(r.addr(), "large", 1000); err != nil {
 				return nil, err

@@ -79,8 +79,8 @@ func compare() error {
 		"%d records of 90 bytes, 10,000 keys, %d partitions, a commit every second, one Gregor node on the same machine (%d cores).\n",
 		*records, partitions, runtime.NumCPU())
 	fmt.Fprintf(&table,
-		"Records per second of process CPU time, from the first record to the last commit. In parentheses: records "+
-			"per second.\n\n")
+		"Records per CPU-second, from the first record to the last commit. In parentheses: records "+
+			"per second of wall-clock time.\n\n")
 	fmt.Fprintf(&table, "| workload | Go | Java | ratio |\n|--|--|--|--|\n")
 	for _, load := range strings.Split(*only, ",") {
 		ours, err := runSide(load, "go", filepath.Join(dir, "go-"+load))
