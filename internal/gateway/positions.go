@@ -33,8 +33,8 @@ func partitionOf(r *kgo.Record) admin.TopicPartition {
 	return admin.TopicPartition{Topic: r.Topic, Partition: r.Partition}
 }
 
-// begin adds partitions. offsets contains the offsets that the group has committed. For a partition without a committed
-// offset, begin stores in offsets where the consumer starts, according to reset (see consumerOptions).
+// begin adds partitions. The offsets map contains the group's committed offsets. If a partition has none, begin chooses
+// a starting offset according to reset (see consumerOptions) and writes it to the map.
 func (at *positions) begin(ctx context.Context, brokers *admin.Client, offsets map[string]map[int32]kgo.Offset, reset string) error {
 	list := brokers.StartOffsets
 	if reset == "latest" {
@@ -167,9 +167,9 @@ func (at *positions) peek(maxBytes int) (records []*kgo.Record, size int, full b
 	return slices.Clone(at.fetched), size, size >= maxBytes
 }
 
-// advance moves the positions past sent, a prefix of the records that peek returned. Callers must send the records
-// first: a rebalance can commit the positions at any time, and the partition's next owner would then skip records that
-// were never sent.
+// advance moves the positions past the given records, which are a prefix of those that peek returned. Callers must send
+// the records first: a rebalance can commit the positions at any time, and the partition's next owner would then skip
+// records that were never sent.
 func (at *positions) advance(sent []*kgo.Record) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
