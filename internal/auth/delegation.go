@@ -36,7 +36,7 @@ func (s TokenSecret) Verify(password []byte) (id string, ok bool) {
 func (s TokenSecret) Credential(m Mechanism, id string) Credential {
 	salt := m.hmac(s, "salt "+id)[:SaltSize]
 	c, err := NewCredential(m, base64.StdEncoding.EncodeToString(s.Password(id)), salt, MinIterations)
-	must.Be(err == nil, "the parameters are valid")
+	must.Be(err == nil, "invalid parameters for the credential of a delegation token")
 	return c
 }
 
