@@ -21,8 +21,8 @@ import (
 // QueryHandler returns an HTTP handler that serves queries against this instance's stores, with JSON responses:
 //
 //	GET /                       the application ID, the tasks and the stores of this instance
-//	GET /stores/{store}         rows from ?from= to ?to=, which are keys of a key-value store, or times of a window or
-//	                            session store; at most ?limit= rows, 1,000 by default
+//	GET /stores/{store}         the rows between ?from= and ?to=, up to ?limit= rows (default 1,000); the bounds are
+//	                            keys for a key-value store, and times for a window or session store
 //	GET /stores/{store}/{key}   the row for a key (as of ?asof= if the store is versioned), or its windows or sessions
 //	                            from ?from= to ?to=
 //

@@ -44,7 +44,9 @@ func TestUnusedStateDirsAreDeleted(t *testing.T) {
 			t.Fatal("the unused directory was not deleted")
 		}
 	}
-	time.Sleep(100 * time.Millisecond) // several cleanups run, and the running task's directory is old enough to be deleted
+	// Let several more cleanups run. They must keep the running task's directory, although it is now older than
+	// StateCleanupDelay.
+	time.Sleep(100 * time.Millisecond)
 	if !exists(fresh) || !exists(foreign) || !exists(filepath.Join(dir, "app", "1_0")) {
 		t.Errorf("deleted: fresh %v, foreign %v, in use %v", !exists(fresh), !exists(foreign), !exists(filepath.Join(dir, "app", "1_0")))
 	}

@@ -162,6 +162,7 @@ With an [authorizer](operations/acls.md), clients need the permissions below, as
 several topics or groups needs the permissions for each of them. If a permission is missing, the response contains the
 error shown, or omits what the client may not see.
 
+- In the permissions column, a comma means "and": "A, B or C" requires A, and also either B or C.
 - *Describe* is implied by Read, Write, Delete and Alter, and *DescribeConfigs* by AlterConfigs.
 - *Produce* also needs Write TransactionalId if the records belong to a transaction.
 - *ConsumerGroupDescribe* also needs Describe Topic for all topics that are assigned to members. *DescribeTransactions*

@@ -80,7 +80,8 @@ func (d *Daemon) dialAs(c gateway.Client) admin.Dial {
 		_ = conn.SetDeadline(time.Now().Add(peer.DialTimeout))
 		_, err = conn.Write(wire.AppendRequest(nil, 0, NodeClientID, &wire.ActAsRequest{Principal: c.Principal.String(), RemoteHost: c.Host}))
 		if err == nil {
-			_, err = wire.NewFrameReader(conn).Next() // the reader can be dropped, because the node sends nothing else yet
+			// Discarding the frame reader loses no buffered data: the node sends nothing more until the next request.
+			_, err = wire.NewFrameReader(conn).Next()
 		}
 		if err != nil {
 			_ = conn.Close()

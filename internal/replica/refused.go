@@ -44,8 +44,9 @@ const (
 	// producers that the log does not know can then get out of order.
 	maxRefusedBatches      = 10_000
 	maxRefusedOnConnection = 100
-	// refusedLifetime is longer than producers keep retrying a batch (by default, delivery.timeout.ms is 2 minutes). If
-	// a producer has not resent a refused batch by then, it never will, so the batch must not block later ones.
+	// refusedLifetime is how long a refused batch is remembered. It exceeds the time that producers spend retrying a
+	// batch (delivery.timeout.ms, 2 minutes by default). If a producer has not resent the batch by then, it never will,
+	// so the batch must not block later ones.
 	refusedLifetime = 5 * time.Minute
 )
 

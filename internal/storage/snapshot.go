@@ -168,7 +168,7 @@ func (l *Log) writeSnapshot(end int64) error {
 	return l.pruneSnapshots()
 }
 
-// snapshotIfDue writes a snapshot after every snapshotEveryBytes appended, which bounds how much of the log recovery
+// snapshotIfDue writes a snapshot each time the log has grown by snapshotEveryBytes. This limits how much data recovery
 // must read to rebuild the producer state.
 func (l *Log) snapshotIfDue() {
 	if l.sinceSnapshot < snapshotEveryBytes {

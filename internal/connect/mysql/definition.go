@@ -19,7 +19,7 @@ type definition struct {
 	labels   []string // of an enumeration or set
 
 	optional   bool
-	ifUnset    string // the default, if it is the same for all rows
+	ifUnset    string // the column's default value, if it is a constant rather than an expression
 	hasDefault bool
 
 	collation uint64 // of the strings in the binary log
