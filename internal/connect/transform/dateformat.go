@@ -115,7 +115,7 @@ func week(t time.Time) int {
 	return (t.YearDay()-1+int(first.Weekday()))/7 + 1
 }
 
-var zonePattern = regexp.MustCompile(`^(?:UTC|GMT|Z|([+-])(\d\d):?(\d\d)?)`)
+var zonePattern = regexp.MustCompile(`^(?:(?:GMT)?([+-])(\d\d):?(\d\d)?|UTC|GMT|Z)`)
 
 // parsedDate collects the parts of a time.
 type parsedDate struct {

@@ -18,3 +18,13 @@ func TestDateFormatWithOtherScripts(t *testing.T) {
 		t.Error(parsed, err)
 	}
 }
+
+func TestParseOffsetAfterGMT(t *testing.T) {
+	f, err := parseDateFormat("HH:mm z")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := f.parse("12:00 GMT+02:00"); err != nil || got.UTC().Hour() != 10 {
+		t.Errorf("got %v, %v; want 10:00 UTC", got, err)
+	}
+}
