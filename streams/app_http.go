@@ -350,7 +350,8 @@ func parseKey[K any](text string) (key K, err error) {
 		return key, err
 	}
 	if reflect.TypeFor[K]().Kind() == reflect.String {
-		return key, json.Unmarshal(quoted, &key)
+		err = json.Unmarshal(quoted, &key)
+		return key, err
 	}
 	if err = json.Unmarshal([]byte(text), &key); err != nil && json.Unmarshal(quoted, &key) == nil {
 		err = nil // a type that unmarshals itself from text, such as time.Time

@@ -225,7 +225,9 @@ func (l *auditLog) failed(err error) {
 func (l *auditLog) append(line []byte) (err error) {
 	if l.file == nil {
 		if l.file, err = l.fs.Open(l.name); err == nil {
-			l.size, err = l.file.Size()
+			if l.size, err = l.file.Size(); err != nil {
+				_ = l.file.Release()
+			}
 		} else {
 			l.file, err = l.fs.Create(l.name)
 			l.size = 0
