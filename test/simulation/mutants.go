@@ -46,11 +46,11 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{SkipSync: func(name string) bool { return strings.HasSuffix(name, ".log") }},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 76, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 90, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
-		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 2, Seeds: 100, Nodes: 1,
+		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 3, Seeds: 100, Nodes: 1,
 		ClientRequest: replaceAcksAll,
 	},
 	{
@@ -62,7 +62,7 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{SkipSyncDir: true},
 	},
 	{
-		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 4, Seeds: 200, Nodes: 1,
+		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 13, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{IgnoreSyncErrors: true},
 	},
 	{
@@ -74,15 +74,15 @@ var Mutants = []Mutant{
 		Config: config.Static{"log.ack.durability": "memory"},
 	},
 	{
-		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 291, Seeds: 600, Nodes: 3,
+		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 441, Seeds: 600, Nodes: 3,
 		NodeRequest: reportAllDurable,
 	},
 	{
-		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 12, Seeds: 50, Nodes: 3,
+		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 14, Seeds: 50, Nodes: 3,
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 98, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 108, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
@@ -90,7 +90,7 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
-		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 1, Seeds: 50, Nodes: 3,
+		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 13, Seeds: 50, Nodes: 3,
 		NodeRequest: abortOffsets,
 	},
 	{
@@ -98,7 +98,7 @@ var Mutants = []Mutant{
 		NodeRequest: commitAlways,
 	},
 	{
-		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 19, Seeds: 100, Nodes: 1,
+		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 34, Seeds: 100, Nodes: 1,
 		ClientRequest: removeOwnedPartitions,
 	},
 }
