@@ -132,7 +132,7 @@ func TestNodeReportsThatItWaitsForOtherNodes(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	log := slog.New(slog.NewTextHandler(writerFunc(func(line string) {
-		if strings.Contains(line, "still starting") && strings.Contains(line, "start more nodes of the cluster ["+address+"]") {
+		if strings.Contains(line, "still starting") && strings.Contains(line, "start more of the cluster's nodes ["+address+"]") {
 			cancel()
 		}
 	}), nil))
