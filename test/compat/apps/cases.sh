@@ -45,11 +45,13 @@ streams_exactly_once_cluster() {
 	wait $streams
 }
 
-# slowly FILE prints the lines of a file over about fifty seconds.
+# slowly FILE prints the lines of a file over at least fifty seconds. It holds back each quarter until with_kills has
+# started another process. Otherwise, on a slow machine, the input could run out before the last kill.
 slowly() {
-	local part
+	local part n=0
 	split -n l/100 -a 3 "$1" slow.
 	for part in slow.*; do
+		until_true 300 test -e "started.$((n++ / 25 + 1))"
 		cat "$part"
 		rm "$part"
 		sleep 0.5
@@ -68,6 +70,7 @@ with_kills() {
 		size=$(end_offset "$topic")
 		("$@") >>worker.log 2>&1 &
 		last=$!
+		touch "started.$i"
 		[ "$i" -lt 4 ] || return 0
 		until_true 120 grown "$topic" "$size"
 		sleep "0.$((RANDOM % 10))"
