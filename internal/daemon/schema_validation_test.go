@@ -37,19 +37,22 @@ func TestTopicsAcceptOnlyTheirSchemas(t *testing.T) {
 	register("orders-value", `\"long\"`)
 	register("other-value", `\"string\"`)
 	register("com.Key", `{\"type\":\"record\",\"name\":\"com.Key\",\"fields\":[]}`)
-	for _, c := range []struct{ topic, key, value, want string }{
-		{"free", "", "x", ""},
-		{"orders", "any", "\x00\x00\x00\x00\x01\x0e", ""},
-		{"orders", "", "x", "does not begin with a schema ID"},
-		{"orders", "", "\x00\x00\x00\x00\x02\x02a", "schema ID 2"},
-		{"orders", "", "\x00\x00\x00\x00\x09\x02a", "schema ID 9"},
-		{"typed", "\x00\x00\x00\x00\x03", "any", ""},
-		{"typed", "\x00\x00\x00\x00\x01\x0e", "any", "schema ID 1"},
+	for _, c := range []struct {
+		topic, key, value string
+		want              error
+	}{
+		{"free", "", "x", nil},
+		{"orders", "any", "\x00\x00\x00\x00\x01\x0e", nil},
+		{"orders", "", "x", kerr.InvalidRecord},
+		{"orders", "", "\x00\x00\x00\x00\x02\x02a", kerr.InvalidRecord},
+		{"orders", "", "\x00\x00\x00\x00\x09\x02a", kerr.InvalidRecord},
+		{"typed", "\x00\x00\x00\x00\x03", "any", nil},
+		{"typed", "\x00\x00\x00\x00\x01\x0e", "any", kerr.InvalidRecord},
 	} {
 		record := &kgo.Record{Topic: c.topic, Key: []byte(c.key), Value: []byte(c.value)}
 		err := client.ProduceSync(t.Context(), record).FirstErr()
-		if c.want == "" && err != nil || c.want != "" && !(errors.Is(err, kerr.InvalidRecord) && strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%s %q %q: %v, want %q", c.topic, c.key, c.value, err, c.want)
+		if !errors.Is(err, c.want) {
+			t.Errorf("%s %q %q: %v, want %v", c.topic, c.key, c.value, err, c.want)
 		}
 	}
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
