@@ -22,6 +22,7 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	m.image.Store(image)
 	updates := m.ownChanges(delta.PartitionsChanged())
 	if m.register(image) { // no replica could lead or follow before the registration, so update all of them
+		m.removeReassigned(image)
 		updates = m.ownPartitions(image)
 	}
 	left := new(atomic.Int64)
@@ -84,7 +85,8 @@ func (m *Manager) ownPartitions(image *metadata.Image) (updates []metadata.Parti
 }
 
 // ownChanges returns the changes to partitions with a replica on this node. It removes replicas that were reassigned
-// to other nodes.
+// to other nodes, but only once this process is registered. Until then, the node replays old metadata, and a later
+// change may assign the replica to this node again. Its log then holds committed records.
 func (m *Manager) ownChanges(updates []metadata.PartitionUpdate) []metadata.PartitionUpdate {
 	kept := updates[:0]
 	for _, u := range updates {
@@ -92,14 +94,33 @@ func (m *Manager) ownChanges(updates []metadata.PartitionUpdate) []metadata.Part
 			kept = append(kept, u)
 			continue
 		}
-		topic := m.topicFor(u.Topic)
-		if p := topic.Partition(u.New.Number); p != nil {
-			m.logger.Info("removing reassigned replica", "partition", p.TopicPartition.String(), "replicas", u.New.Replicas)
-			m.removePartition(topic, p)
-			m.deleteReplica(p)
+		if topic := m.topicFor(u.Topic); m.registered.Load() {
+			m.removeReplica(topic, u.New)
 		}
 	}
 	return kept
+}
+
+// removeReassigned removes the replicas that ownChanges has kept because the process was not registered yet.
+func (m *Manager) removeReassigned(image *metadata.Image) {
+	image.Topics(func(t *metadata.Topic) bool {
+		topic := m.topicFor(t)
+		for _, p := range t.Partitions {
+			if !slices.Contains(p.Replicas, m.node) {
+				m.removeReplica(topic, p)
+			}
+		}
+		return true
+	})
+}
+
+// removeReplica deletes this node's replica of a partition that now belongs to other nodes, if there is one.
+func (m *Manager) removeReplica(topic *Topic, state *metadata.Partition) {
+	if p := topic.Partition(state.Number); p != nil {
+		m.logger.Info("removing reassigned replica", "partition", p.TopicPartition.String(), "replicas", state.Replicas)
+		m.removePartition(topic, p)
+		m.deleteReplica(p)
+	}
 }
 
 // removePartition removes one partition from its topic.
