@@ -20,6 +20,7 @@ type checker struct {
 	sets    map[string][]byte
 	totals  map[string]string // latest total for each key
 	delays  []time.Duration   // time from sending each input to its first record in the copies topic
+	output  output            // only filled with -exactly-once
 	failure error
 }
 
@@ -57,6 +58,9 @@ func (c *checker) read(ctx context.Context, broker string) error {
 }
 
 func (c *checker) take(r *kgo.Record) {
+	if *once {
+		c.output.add(r)
+	}
 	if r.Topic == sets.Name() {
 		c.sets[string(r.Key)] = r.Value
 		return

@@ -3,7 +3,8 @@
 // and restart either immediately or after other instances have taken over their tasks. They restart with or without
 // their local state. Sometimes they are shut down gracefully.
 //
-// With -exactly-once, each input must also take effect only once, and the results must be the same as without faults.
+// With -exactly-once, each input must also take effect only once, and the results must equal those that Kafka Streams
+// for Java computes from the same inputs without faults.
 //
 // The command exits with status 0 only if the results are correct. The seed determines the faults, but not exactly when
 // they happen. "make streams-kills" runs it.
@@ -29,11 +30,12 @@ import (
 )
 
 var (
-	gregor   = flag.String("gregor", "bin/gregor", "path to the gregor binary")
-	duration = flag.Duration("duration", 10*time.Minute, "how long to inject faults")
-	seed     = flag.Uint64("seed", 0, "random seed for faults; 0 picks one")
-	rate     = flag.Int("rate", 500, "inputs per second")
-	once     = flag.Bool("exactly-once", false, "process each input exactly once, with transactions")
+	gregor    = flag.String("gregor", "bin/gregor", "path to the gregor binary")
+	duration  = flag.Duration("duration", 10*time.Minute, "how long to inject faults")
+	seed      = flag.Uint64("seed", 0, "random seed for faults; 0 picks one")
+	rate      = flag.Int("rate", 500, "inputs per second")
+	once      = flag.Bool("exactly-once", false, "process each input exactly once, with transactions")
+	classPath = flag.String("class-path", "", "class path of Kafka Streams, for -exactly-once")
 )
 
 func main() {
@@ -114,7 +116,14 @@ func run() (err error) {
 	}
 	fmt.Println("faults:", d.counts)
 	fmt.Println(d.checker.summary())
-	return nil
+	if !*once {
+		return nil
+	}
+	cancel()
+	if err := <-reading; err != nil {
+		return err
+	}
+	return d.compareWithJava(client, &d.checker.output)
 }
 
 func (d *testRun) startNode() (stop func(), err error) {
