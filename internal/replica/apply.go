@@ -86,7 +86,8 @@ func (m *Manager) ownPartitions(image *metadata.Image) (updates []metadata.Parti
 
 // ownChanges returns the changes to partitions with a replica on this node. It removes replicas that were reassigned
 // to other nodes, but only once this process is registered. Until then, the node replays old metadata, and a later
-// change may assign the replica to this node again. Its log then holds committed records.
+// change may assign the replica to this node again. In that case, the log on disk is current and may hold
+// committed records.
 func (m *Manager) ownChanges(updates []metadata.PartitionUpdate) []metadata.PartitionUpdate {
 	kept := updates[:0]
 	for _, u := range updates {
@@ -94,14 +95,16 @@ func (m *Manager) ownChanges(updates []metadata.PartitionUpdate) []metadata.Part
 			kept = append(kept, u)
 			continue
 		}
-		if topic := m.topicFor(u.Topic); m.registered.Load() {
+		topic := m.topicFor(u.Topic) // the node also tracks topics of which it has no replica
+		if m.registered.Load() {
 			m.removeReplica(topic, u.New)
 		}
 	}
 	return kept
 }
 
-// removeReassigned removes the replicas that ownChanges has kept because the process was not registered yet.
+// removeReassigned removes the replicas that ownChanges did not remove because the process was not yet
+// registered.
 func (m *Manager) removeReassigned(image *metadata.Image) {
 	image.Topics(func(t *metadata.Topic) bool {
 		topic := m.topicFor(t)
