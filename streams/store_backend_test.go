@@ -210,7 +210,7 @@ func TestCachedStoreForwardsOnlyLastChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	out.want(t, "[]", "[]")
-	for i := range 6 { // the cache has room for only six rows
+	for i := range 6 { // the cache has space for only six rows
 		feed(fmt.Sprint(i), "x", 10)
 	}
 	out.want(t, "[]", "[]")

@@ -16,7 +16,7 @@ import (
 
 const (
 	// maxBatch is the largest batch that Append accepts. maxUncommitted limits the entries that are proposed but not
-	// yet committed; it leaves room for the batches that package statemachine has in flight.
+	// yet committed; it leaves space for the batches that package statemachine has in flight.
 	maxBatch       = 8 << 20
 	maxUncommitted = 16 << 20
 	// leaderTimeout is how long after the leader's last message a member still expects raft to deliver committed

@@ -215,7 +215,7 @@ func decompressSnappyBlock(dst, block []byte, limit int) ([]byte, error) {
 	return dst[:start+size], nil
 }
 
-// grow makes room to append n more bytes to dst.
+// grow makes space to append n more bytes to dst.
 func grow(dst []byte, n int) []byte {
 	if cap(dst)-len(dst) >= n {
 		return dst

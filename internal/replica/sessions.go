@@ -297,7 +297,7 @@ func (p *sessionPartition) update(r *wire.FetchResult) (changed bool) {
 	return changed
 }
 
-// create opens a session for a full request and returns its id. To make room, it may evict an older consumer session.
+// create opens a session for a full request and returns its id. To make space, it may evict an older consumer session.
 // If there is still no free slot or too little memory, or if the request has no partitions, create returns 0, and the
 // client continues without a session.
 func (s *fetchSessions) create(r *FetchRequest) int32 {

@@ -28,7 +28,7 @@ type Attempt struct {
 
 // Clients can open connections and then do nothing, so the number of concurrent TLS handshakes and logins is limited.
 // At the limit, the server accepts no new connections until one of these attempts ends. Once the oldest attempt has
-// taken minHandshakeTime, the server closes its connection to make room for another client. This way, many clients can
+// taken minHandshakeTime, the server closes its connection to make space for another client. This way, many clients can
 // connect at once, and idle clients cannot lock others out.
 const (
 	maxHandshakes    = 256
