@@ -21,7 +21,7 @@ var layers = [][]string{
 	{"kafka", "must", "loop", "vfs", "memory", "pattern"},
 	{"wire", "record", "config", "auth", "quota", "assign", "placement", "schema"},
 	{"storage", "metadata", "statemachine", "server", "peer"},
-	{"liveness", "sim"},
+	{"liveness", "sim", "diagnose"},
 	{"raft", "group", "txn", "sharestate", "tier"},
 	{"replica", "controller"},
 	{"share"},
@@ -29,6 +29,7 @@ var layers = [][]string{
 	{"node"},
 	{"admin"},
 	{"browse"},
+	{"monitor"},
 	{"streams", "connect", "registry", "gateway", "console", "simulation"},
 	{"daemon"},
 	{"cli", "gregortest"},
@@ -42,7 +43,7 @@ var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate
 // use none of these. This lets the simulator run a whole node in one goroutine, where a random seed determines
 // everything the node does.
 var ioPackages = []string{"loop", "vfs", "server", "peer", "streams", "connect", "console", "registry",
-	"daemon", "admin", "browse", "gateway", "cli", "gregortest", "cmd"}
+	"daemon", "admin", "browse", "monitor", "gateway", "cli", "gregortest", "cmd"}
 
 // ioImports are the standard packages that only ioPackages may import.
 var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto/rand", "net/http", "io/ioutil"}

@@ -1,0 +1,220 @@
+package console
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/diagnose"
+)
+
+// The JSON types of /v1 follow these rules. Offsets and producer ids are strings, because they may exceed 2^53. Times
+// are RFC 3339 in UTC. Rates are per second. A list is never null. A null number is unknown: the cluster does not
+// report it, the user may not see it, or it needs a second sample.
+
+// Error is the body of every response with a status of 400 or more.
+type Error struct {
+	Status  int    `json:"-"`
+	Code    string `json:"code"` // such as topic_exists, not_found, forbidden, login_required or invalid
+	Message string `json:"message"`
+	Hint    string `json:"hint,omitempty"`    // what to do
+	Command string `json:"command,omitempty"` // a command that helps, such as the one that grants a missing right
+	Field   string `json:"field,omitempty"`   // the field or parameter that is invalid
+	Kafka   string `json:"kafka,omitempty"`   // Kafka's error code, such as TOPIC_ALREADY_EXISTS
+	Nearest string `json:"nearest,omitempty"` // for not_found, the most similar name
+	// Position is the place of a syntax error in a filter, in characters from 1.
+	Position int `json:"position,omitempty"`
+}
+
+// List is one page of a list.
+type List[T any] struct {
+	Items   []T    `json:"items"`
+	Total   int    `json:"total"`             // the number of matching items on all pages
+	Next    string `json:"next,omitempty"`    // the cursor of the next page
+	Nearest string `json:"nearest,omitempty"` // if nothing matches q, the most similar name
+}
+
+// Change is the result of a request that changes something.
+type Change struct {
+	DryRun   bool     `json:"dry_run"`  // the request was only checked
+	Effect   string   `json:"effect"`   // what the request does, in full sentences
+	Warnings []string `json:"warnings"` // what the user should know first
+	Command  string   `json:"command"`  // the gregor command that does the same; empty if there is none
+}
+
+// Session describes the user and what the console offers.
+type Session struct {
+	User      string   `json:"user"` // empty if the port needs no login
+	Roles     []string `json:"roles"`
+	CanLogOut bool     `json:"can_log_out"` // the user has logged in with POST /v1/session
+	Local     bool     `json:"local"`       // only this machine can reach the port
+	ReadOnly  bool     `json:"read_only"`   // the console refuses all changes
+	// May lists the user's operations on the cluster: describe, describe_configs, create, alter and alter_configs.
+	May []string `json:"may"`
+	// Features lists what this cluster offers: messages, schemas, connectors, stats, acls, audit and dismiss.
+	Features  []string `json:"features"`
+	Cluster   string   `json:"cluster"`   // the cluster's name
+	Bootstrap string   `json:"bootstrap"` // the address for Kafka clients
+	Version   string   `json:"version"`   // of Gregor
+	Kafka     string   `json:"kafka"`     // the Kafka version that the nodes implement; empty for other clusters
+}
+
+// Login is a user's name and password.
+type Login struct {
+	User     string `json:"user"`
+	Password string `json:"password"`
+}
+
+// Cluster summarizes the cluster, as far as the user may see it.
+type Cluster struct {
+	ID       string    `json:"id"`
+	AsOf     time.Time `json:"as_of"`    // when the cluster was last examined
+	Headline string    `json:"headline"` // such as "Two things need attention"
+	Summary  string    `json:"summary"`  // such as "Everything else is fine: all 3 nodes are up…"
+	Critical int       `json:"critical"` // the number of critical problems
+	Warnings int       `json:"warnings"`
+
+	Nodes            int  `json:"nodes"`
+	NodesUp          int  `json:"nodes_up"`
+	Topics           int  `json:"topics"`     // without internal topics
+	Partitions       int  `json:"partitions"` // of those topics
+	UnderReplicated  int  `json:"under_replicated"`
+	Offline          int  `json:"offline"`
+	Groups           int  `json:"groups"`
+	GroupsBehind     int  `json:"groups_behind"`
+	Schemas          int  `json:"schemas"`
+	Connectors       int  `json:"connectors"`
+	ConnectorsFailed int  `json:"connectors_failed"`
+	Transactions     int  `json:"transactions"` // open ones
+	Connections      *int `json:"connections"`  // of Kafka clients, without the nodes' own
+
+	Size          int64    `json:"size"`      // bytes on disk, with all replicas
+	DiskUsed      *float64 `json:"disk_used"` // from 0 to 1, of the fullest disk
+	RecordsIn     *float64 `json:"records_in"`
+	BytesIn       *float64 `json:"bytes_in"`
+	BytesOut      *float64 `json:"bytes_out"`
+	AckP50Seconds *float64 `json:"ack_p50_seconds"` // time to acknowledge a write with acks=all
+	AckP99Seconds *float64 `json:"ack_p99_seconds"`
+}
+
+// Problems lists what needs attention, worst first.
+type Problems struct {
+	Items     []diagnose.Problem `json:"items"` // at most limit
+	Total     int                `json:"total"`
+	Dismissed []diagnose.Problem `json:"dismissed"` // problems that a user has hidden
+}
+
+// Dismissal hides a problem from all users, or shows it again.
+type Dismissal struct {
+	ID  string `json:"id"`  // of the problem
+	For string `json:"for"` // a duration such as 1h or 7d, "ever", or "0" to show the problem again
+}
+
+// Found is a result of the command menu.
+type Found struct {
+	Kind   string `json:"kind"` // topic, group, schema, connector, node or user
+	Name   string `json:"name"`
+	Detail string `json:"detail"` // such as "12 partitions, 86/s"
+	Link   string `json:"link"`   // its page in the console
+}
+
+// Series contains samples at regular times.
+type Series struct {
+	Times []int64 `json:"times"` // in seconds since 1970, ascending; starts at the first sample
+	Step  int     `json:"step"`  // seconds between samples
+	// Values has one value for each time, by the name of the series. Null is a gap.
+	Values map[string][]*float64 `json:"values"`
+}
+
+// Nodes describes all nodes.
+type Nodes struct {
+	Headline string  `json:"headline"` // such as "3 nodes, all in sync"
+	Summary  string  `json:"summary"`  // says which failures the cluster survives
+	Items    []Node  `json:"items"`
+	Quorum   *Quorum `json:"quorum"`
+	// Leaders shows where the partitions of the 20 largest topics are led.
+	Leaders     []TopicLeaders `json:"leaders"`
+	JoinCommand string         `json:"join_command"` // how to add a node; empty for other clusters
+}
+
+// Node is a broker.
+type Node struct {
+	ID         int32      `json:"id"`
+	Name       string     `json:"name"` // such as "node 1"
+	Address    string     `json:"address"`
+	Rack       string     `json:"rack"`
+	State      string     `json:"state"` // serving, fenced or unreachable
+	Controller bool       `json:"controller"`
+	Version    string     `json:"version"` // empty if unknown
+	Started    *time.Time `json:"started"`
+	Leaders    int        `json:"leaders"`
+	Replicas   int        `json:"replicas"`
+	OutOfSync  int        `json:"out_of_sync"` // replicas on this node that are not in sync
+	Size       int64      `json:"size"`        // bytes in this node's logs
+
+	DiskTotal   *int64     `json:"disk_total"`
+	DiskUsed    *int64     `json:"disk_used"`
+	DiskFullAt  *time.Time `json:"disk_full_at"` // a forecast; null if the disk is not filling
+	Cores       *int       `json:"cores"`
+	CPU         *float64   `json:"cpu"` // from 0 to 1, of all cores
+	MemoryUsed  *int64     `json:"memory_used"`
+	MemoryTotal *int64     `json:"memory_total"`
+	Connections *int       `json:"connections"`
+	BytesIn     *float64   `json:"bytes_in"`
+	BytesOut    *float64   `json:"bytes_out"`
+	// CertificateExpires is when the first of the node's TLS certificates expires.
+	CertificateExpires *time.Time `json:"certificate_expires"`
+}
+
+// Quorum is the metadata quorum.
+type Quorum struct {
+	Leader  int32          `json:"leader"` // -1 for none
+	Epoch   int32          `json:"epoch"`
+	Members []QuorumMember `json:"members"`
+}
+
+// QuorumMember is a voter or an observer.
+type QuorumMember struct {
+	Node   int32  `json:"node"`
+	Role   string `json:"role"` // leader, follower or observer
+	Offset int64  `json:"offset,string"`
+	Behind int64  `json:"behind"` // in offsets; -1 if unknown
+}
+
+// TopicLeaders lists the leaders of a topic's partitions.
+type TopicLeaders struct {
+	Topic      string  `json:"topic"`
+	Size       int64   `json:"size"`
+	Partitions int     `json:"partitions"`
+	Leaders    []int32 `json:"leaders"` // of the first 100 partitions; -1 for none
+}
+
+// Clients describes the connected Kafka clients.
+type Clients struct {
+	Connections int              `json:"connections"`
+	Hosts       int              `json:"hosts"`
+	Items       []ClientSoftware `json:"items"` // most connections first
+}
+
+// ClientSoftware describes the connections of one client library.
+type ClientSoftware struct {
+	Software    string   `json:"software"` // such as librdkafka; "unknown" if the client does not say
+	Versions    []string `json:"versions"`
+	Programs    []string `json:"programs"` // client ids; at most 20
+	Connections int      `json:"connections"`
+}
+
+// Transaction is an open transaction.
+type Transaction struct {
+	ID             string           `json:"id"`
+	State          string           `json:"state"`
+	Coordinator    int32            `json:"coordinator"`
+	Producer       int64            `json:"producer,string"`
+	Started        time.Time        `json:"started"`
+	TimeoutSeconds float64          `json:"timeout_seconds"`
+	Partitions     []TopicPartition `json:"partitions"` // where read_committed consumers have to wait for it
+}
+
+// TopicPartition identifies a partition.
+type TopicPartition struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+}

@@ -1,0 +1,93 @@
+package console
+
+import "time"
+
+// User is a user that has a password, a role or an ACL.
+type User struct {
+	Name     string   `json:"name"`
+	Password bool     `json:"password"` // the user can log in with a password
+	Roles    []string `json:"roles"`
+	Rules    []Rule   `json:"rules"` // the user's own ACLs
+}
+
+// UserDetail describes a user.
+type UserDetail struct {
+	User
+	Denials []Denial `json:"denials"` // of the last day
+}
+
+// Rule is an ACL.
+type Rule struct {
+	Principal  string `json:"principal"`  // such as User:ann or Role:billing
+	Permission string `json:"permission"` // allow or deny
+	Right      string `json:"right"`      // OPERATION=RESOURCE, such as read=orders, read=group:billing-* or alter=cluster
+	Host       string `json:"host"`
+	Sentence   string `json:"sentence"` // such as "may read the topic orders"
+}
+
+// Denial is an operation that a user attempted and that no ACL allows.
+type Denial struct {
+	Right    string    `json:"right"`    // for Grant.rights
+	Sentence string    `json:"sentence"` // such as "read the topic orders"
+	Times    int64     `json:"times"`
+	Last     time.Time `json:"last"`
+}
+
+// NewUser describes a user to create.
+type NewUser struct {
+	Name     string `json:"name"`
+	Password string `json:"password,omitempty"` // generated if absent
+	Replace  bool   `json:"replace,omitempty"`  // change the password if the user exists
+}
+
+// CreatedUser contains what a new user's programs need. The password cannot be read again.
+type CreatedUser struct {
+	Change
+	Password string            `json:"password"`
+	Files    map[string]string `json:"files"` // client settings by file name, such as java.properties
+}
+
+// Grant is a set of rights. Names may end in * to cover all names with that prefix.
+type Grant struct {
+	Principal string   `json:"principal"` // such as User:ann or Role:billing
+	Produce   []string `json:"produce,omitempty"`
+	Consume   []string `json:"consume,omitempty"`
+	Groups    []string `json:"groups,omitempty"`
+	Rights    []string `json:"rights,omitempty"` // as in Rule.right
+}
+
+// Role is a set of rights that users share.
+type Role struct {
+	Name    string   `json:"name"`
+	BuiltIn bool     `json:"built_in"`
+	Members []string `json:"members"`
+	Rules   []Rule   `json:"rules"`
+}
+
+// NewRole describes a role to create.
+type NewRole struct {
+	Name string `json:"name"`
+}
+
+// Explanation says whether a user may perform an operation, and why.
+type Explanation struct {
+	Allowed  bool   `json:"allowed"`
+	Sentence string `json:"sentence"`
+	Rules    []Rule `json:"rules"`           // all ACLs that apply to the user and the resource
+	Command  string `json:"command"`         // the command that would allow it; empty if it is allowed
+	Grant    *Grant `json:"grant,omitempty"` // the same, for POST /v1/access/allow
+}
+
+// AuditEntry is an entry of a node's audit log.
+type AuditEntry struct {
+	ID        string    `json:"id"`
+	Time      time.Time `json:"time"`
+	Node      int32     `json:"node"`
+	Type      string    `json:"type"` // change, authorization, authentication or security
+	Principal string    `json:"principal"`
+	Address   string    `json:"address"`
+	Granted   bool      `json:"granted"`
+	Sentence  string    `json:"sentence"`
+	Change    string    `json:"change"` // what the request changed, as JSON text; may be empty
+	Times     int       `json:"times"`
+}

@@ -1,0 +1,296 @@
+package console
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/diagnose"
+)
+
+// Topic summarizes a topic.
+type Topic struct {
+	Name            string `json:"name"`
+	Internal        bool   `json:"internal"`
+	Partitions      int    `json:"partitions"`
+	Replicas        int    `json:"replicas"`
+	UnderReplicated int    `json:"under_replicated"`
+	Offline         int    `json:"offline"`
+	// Records is the number of offsets between the start and the end. Compacted topics have fewer records.
+	Records     int64     `json:"records"`
+	Deleted     int64     `json:"deleted"` // the number of offsets before the start
+	Size        int64     `json:"size"`    // bytes on disk, with all replicas
+	RecordsIn   *float64  `json:"records_in"`
+	BytesIn     *float64  `json:"bytes_in"`     // estimated from the average size of a record
+	Trend       []float64 `json:"trend"`        // records_in during the last hour; at most 30 values, oldest first
+	RetentionMs *int64    `json:"retention_ms"` // -1 if records are never deleted by age
+	Compacted   bool      `json:"compacted"`
+	Groups      int       `json:"groups"`  // the number of groups that read it
+	Slowest     *Reader   `json:"slowest"` // the group that is furthest behind
+	Schema      string    `json:"schema"`  // the subject for its values; empty if there is none
+}
+
+// TopicDetail describes a topic.
+type TopicDetail struct {
+	Topic
+	ID        string `json:"id"`
+	Nodes     int    `json:"nodes"` // the number of nodes that have replicas
+	KeySchema string `json:"key_schema"`
+	// May lists the user's operations: read, write, alter, delete, describe_configs and alter_configs.
+	May []string `json:"may"`
+}
+
+// Reader is a group that reads a topic.
+type Reader struct {
+	Group      string   `json:"group"`
+	State      string   `json:"state"`
+	Members    int      `json:"members"`
+	Lag        int64    `json:"lag"` // in this topic
+	LagSeconds *float64 `json:"lag_seconds"`
+	Behind     bool     `json:"behind"` // the group's lag is a problem
+}
+
+// NewTopic describes a topic to create.
+type NewTopic struct {
+	Name       string            `json:"name"`
+	Partitions int32             `json:"partitions,omitempty"` // the cluster's default if absent
+	Replicas   int16             `json:"replicas,omitempty"`   // the cluster's default if absent
+	Config     map[string]string `json:"config,omitempty"`
+}
+
+// CreatedTopic describes a new topic.
+type CreatedTopic struct {
+	Change
+	Name       string `json:"name"`
+	Partitions int32  `json:"partitions"`
+	Replicas   int16  `json:"replicas"`
+}
+
+// TopicChange adds partitions to a topic.
+type TopicChange struct {
+	Partitions int `json:"partitions"` // the new total
+}
+
+// Setting is one config of a topic.
+type Setting struct {
+	Key      string  `json:"key"`
+	Value    *string `json:"value"`
+	Text     string  `json:"text"` // the value in human units, such as "7 days"
+	Default  *string `json:"default"`
+	Set      bool    `json:"set"`     // the value was set for this topic
+	Source   string  `json:"source"`  // topic, broker, broker-defaults, start or default
+	Type     string  `json:"type"`    // such as long, boolean or list
+	Subject  string  `json:"subject"` // Retention, Compaction, Durability, Messages, Segments or Other
+	Doc      string  `json:"doc"`
+	ReadOnly bool    `json:"read_only"`
+}
+
+// ConfigChange changes configs of a topic.
+type ConfigChange struct {
+	Config map[string]*string `json:"config"` // null restores the default
+}
+
+// Partition describes a partition.
+type Partition struct {
+	Partition int32    `json:"partition"`
+	Leader    int32    `json:"leader"`   // -1 for none
+	Replicas  []int32  `json:"replicas"` // the first is the preferred leader
+	InSync    []int32  `json:"in_sync"`
+	Start     *int64   `json:"start,string"`
+	End       *int64   `json:"end,string"`
+	Records   int64    `json:"records"`
+	Size      int64    `json:"size"` // of one replica
+	RecordsIn *float64 `json:"records_in"`
+}
+
+// Group summarizes a consumer group.
+type Group struct {
+	Name    string   `json:"name"`
+	Type    string   `json:"type"`  // classic, consumer, connect, or offsets for a group that never had members
+	State   string   `json:"state"` // as in Kafka, such as Stable, Empty or PreparingRebalance
+	Members int      `json:"members"`
+	Topics  []string `json:"topics"`
+	Lag     int64    `json:"lag"`
+	// LagSeconds is how long the oldest unread record has been waiting.
+	LagSeconds *float64  `json:"lag_seconds"`
+	Written    *float64  `json:"written"` // records per second
+	Read       *float64  `json:"read"`
+	Behind     bool      `json:"behind"` // the lag is a problem
+	Trend      []float64 `json:"trend"`  // lag_seconds during the last hour; at most 30 values, oldest first
+}
+
+// GroupDetail describes a consumer group.
+type GroupDetail struct {
+	Group
+	Coordinator int32  `json:"coordinator"`
+	Assignor    string `json:"assignor"`
+	// CaughtUpSeconds is how long the group needs to catch up; null if it is not catching up.
+	CaughtUpSeconds *float64 `json:"caught_up_seconds"`
+	// Diagnosis says why the group lags; null if it keeps up. Its severity is info if the lag is not a problem.
+	Diagnosis  *diagnose.Problem `json:"diagnosis"`
+	MemberList []Member          `json:"member_list"`
+	// Offsets lists the partitions, furthest behind first; at most 1,000.
+	Offsets    []GroupOffset    `json:"offsets"`
+	Partitions int              `json:"partitions"`
+	Events     []diagnose.Event `json:"events"` // newest first
+	May        []string         `json:"may"`    // the user's operations: read, which moves offsets, and delete
+}
+
+// Member is a member of a group.
+type Member struct {
+	ID         string `json:"id"`
+	Name       string `json:"name"` // the instance id or client id, made unique within the group
+	Client     string `json:"client"`
+	Host       string `json:"host"`
+	Partitions int    `json:"partitions"`
+}
+
+// GroupOffset is the position of a group in a partition.
+type GroupOffset struct {
+	TopicPartition
+	Member     string   `json:"member"` // the name of the member that reads it; empty for none
+	Host       string   `json:"host"`
+	Committed  *int64   `json:"committed,string"`
+	End        *int64   `json:"end,string"`
+	Lag        int64    `json:"lag"`
+	LagSeconds *float64 `json:"lag_seconds"`
+	Written    *float64 `json:"written"`
+	Read       *float64 `json:"read"`
+}
+
+// OffsetMove moves the offsets of a group in one topic.
+type OffsetMove struct {
+	Topic      string  `json:"topic"`
+	Partitions []int32 `json:"partitions,omitempty"` // all if absent
+	// To is beginning, end, an offset, -N for N records before the end, or @TIME, such as @-1h or
+	// @2026-12-17T06:45:52Z. Give either To or By.
+	To string `json:"to,omitempty"`
+	By int64  `json:"by,omitempty"` // records from the committed offset; negative to read them again
+	// WhenEmpty waits up to a minute for the members to leave. The error group_in_use means that they have not.
+	WhenEmpty bool `json:"when_empty,omitempty"`
+}
+
+// MovedOffsets is the effect of an OffsetMove.
+type MovedOffsets struct {
+	Change
+	Members    int           `json:"members"` // offsets can move only while this is 0
+	ReadAgain  int64         `json:"read_again"`
+	Skipped    int64         `json:"skipped"`
+	Partitions []MovedOffset `json:"partitions"` // largest change first
+}
+
+// MovedOffset is the change of one committed offset.
+type MovedOffset struct {
+	Partition int32  `json:"partition"`
+	From      *int64 `json:"from,string"`
+	To        int64  `json:"to,string"`
+	Change    int64  `json:"change"`
+}
+
+// Record is a record, decoded for people.
+type Record struct {
+	Partition int32     `json:"partition"`
+	Offset    int64     `json:"offset,string"`
+	Time      time.Time `json:"time"`
+	Size      int       `json:"size"`
+	Key       *Content  `json:"key"`
+	Value     *Content  `json:"value"` // null for a tombstone
+	Headers   []Header  `json:"headers"`
+	// Transaction is aborted or open if read_committed consumers do not see the record.
+	Transaction string `json:"transaction,omitempty"`
+	// Columns has the JSON text of each field that the columns parameter names, if the record has the field.
+	Columns map[string]string `json:"columns,omitempty"`
+	// Truncated means that a part of the key, value or headers is missing.
+	Truncated bool `json:"truncated,omitempty"`
+}
+
+// Content is a key or a value. It is always text, so that no JSON parser rounds its numbers.
+type Content struct {
+	// Format is json, text, base64, or schema for JSON that stands for Avro, Protobuf or JSON Schema data.
+	Format    string `json:"format"`
+	Text      string `json:"text"`
+	Size      int    `json:"size,omitempty"`      // bytes in the record; ignored in requests
+	Truncated bool   `json:"truncated,omitempty"` // Text is only the beginning
+	// SchemaID identifies the schema. In a request, it defaults to the latest version of the topic's subject.
+	SchemaID   int    `json:"schema_id,omitempty"`
+	SchemaType string `json:"schema_type,omitempty"` // AVRO, PROTOBUF or JSON; ignored in requests
+}
+
+// Header is a record header.
+type Header struct {
+	Key    string  `json:"key"`
+	Value  *string `json:"value"`
+	Base64 bool    `json:"base64,omitempty"` // the value is not text, and is encoded
+}
+
+// RecordsLine is one line of a stream of records. The first line has filter. The last has done or error.
+type RecordsLine struct {
+	Filter   string    `json:"filter,omitempty"` // how q was understood: none, text or expression
+	Records  []Record  `json:"records,omitempty"`
+	Progress *Progress `json:"progress,omitempty"`
+	// Done is end if all records were read, limit if enough were found, or time if the search ran for too long.
+	Done  string `json:"done,omitempty"`
+	Next  string `json:"next,omitempty"` // unless done is end, the cursor that continues the search
+	Error *Error `json:"error,omitempty"`
+}
+
+// Progress says how far a search has got. The numbers count from the start of the request.
+type Progress struct {
+	Read    int64      `json:"read"`
+	Of      int64      `json:"of"` // 0 in a live stream
+	Matches int64      `json:"matches"`
+	Reached *time.Time `json:"reached,omitempty"` // the time up to which, or back to which, all records were read
+	Rate    float64    `json:"rate"`              // records read per second; in a live stream, records that arrive
+	// Missing counts the records that lack a field of the expression, by field.
+	Missing map[string]int64 `json:"missing,omitempty"`
+	Waiting bool             `json:"waiting,omitempty"` // other searches have to finish first
+}
+
+// FilterCheck says how a filter is understood.
+type FilterCheck struct {
+	Filter string `json:"filter"` // none, text or expression
+}
+
+// Histogram shows when the records of a topic were written.
+type Histogram struct {
+	From   *time.Time `json:"from"` // null if the topic is empty
+	To     *time.Time `json:"to"`
+	Counts []int64    `json:"counts"` // records in intervals of equal length
+}
+
+// NewRecord is a record to produce.
+type NewRecord struct {
+	Partition *int32   `json:"partition,omitempty"` // chosen by the key if absent
+	Key       *Content `json:"key"`
+	Value     *Content `json:"value"`
+	Headers   []Header `json:"headers,omitempty"`
+}
+
+// Produced says where a record was written. A value that does not fit its schema is an error with the field "value".
+type Produced struct {
+	Change
+	Partition *int32 `json:"partition"`      // in a dry run, null if the record has no key
+	Offset    *int64 `json:"offset,string"`  // null in a dry run
+	Fits      string `json:"fits,omitempty"` // the schema that the value fits, such as "payments-value v4"
+}
+
+// Replay produces the matches of a search again.
+type Replay struct {
+	Q          string  `json:"q,omitempty"`
+	From       string  `json:"from,omitempty"`
+	Until      string  `json:"until,omitempty"`
+	Partitions []int32 `json:"partitions,omitempty"`
+	// Topic is the target. The default is the topic that a dead letter came from, or else the topic itself.
+	Topic string  `json:"topic,omitempty"`
+	Rate  float64 `json:"rate,omitempty"` // at most this many records per second
+}
+
+// ReplayLine is one line of the response to a Replay. The last has done or error.
+type ReplayLine struct {
+	Read    int64    `json:"read"`
+	Of      int64    `json:"of"`
+	Matches int64    `json:"matches"`
+	Sent    int64    `json:"sent"`     // 0 in a dry run
+	Copies  int64    `json:"replayed"` // matches that are themselves copies from an earlier replay
+	Topics  []string `json:"topics"`   // the targets
+	Done    bool     `json:"done,omitempty"`
+	Error   *Error   `json:"error,omitempty"`
+}
