@@ -1,0 +1,374 @@
+package diagnose
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+)
+
+const (
+	certificateWarning = 7 * 24 * time.Hour
+	diskWarning        = 2 * 24 * time.Hour // how soon a disk has to be full for a warning
+	maxClockDifference = 2 * time.Second
+)
+
+// Problems returns what needs attention: critical problems first, and otherwise in the order of the rules. A failure
+// that has many effects is one problem.
+func (s *Snapshot) Problems() []Problem {
+	if s.Failure != "" {
+		p := s.problem("cluster_unreachable", Critical, Subject{"cluster", ""}, "The cluster ", "does not answer", "")
+		p.Cause = sentence(s.Failure)
+		p.remedy(Remedy{Text: "Check that most nodes are running and can reach each other.", Command: Command("doctor")})
+		return []Problem{*p}
+	}
+	all := []Problem{}
+	add := func(p *Problem) {
+		if p != nil && p.Severity != Info {
+			all = append(all, *p)
+		}
+	}
+	add(s.noController())
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		for _, rule := range []func(*Node) *Problem{s.nodeDown, s.disk, s.outOfSync, s.certificate, s.clock} {
+			add(rule(n))
+		}
+	}
+	add(s.offline())
+	for i := range s.Connectors {
+		add(s.connector(&s.Connectors[i]))
+	}
+	for i := range s.Transactions {
+		add(s.longTransaction(&s.Transactions[i]))
+	}
+	groups := len(all)
+	for i := range s.Groups {
+		add(s.Lag(&s.Groups[i]))
+	}
+	slices.SortStableFunc(all[groups:], func(a, b Problem) int { return a.Since.Compare(b.Since) })
+	slices.SortStableFunc(all, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) }) // critical first
+	return all
+}
+
+// problem returns a problem whose sentence consists of before, highlight and after.
+func (s *Snapshot) problem(kind string, severity Severity, about Subject, before, highlight, after string) *Problem {
+	p := &Problem{ID: kind, Kind: kind, Severity: severity, Subject: about, Since: s.Time,
+		Sentence: before + highlight + after, Highlight: highlight, Evidence: []Evidence{}, Remedies: []Remedy{}}
+	if about.Name != "" {
+		p.ID += "/" + about.Name
+	}
+	if seen, ok := s.FirstSeen[p.ID]; ok {
+		p.Since = seen
+	}
+	return p
+}
+
+func (p *Problem) remedy(r Remedy) { p.Remedies = append(p.Remedies, r) }
+
+func (p *Problem) fact(format string, args ...any) {
+	p.Evidence = append(p.Evidence, Evidence{Text: fmt.Sprintf(format, args...)})
+}
+
+// sentence makes a sentence of the first line of an error message.
+func sentence(message string) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(message), "\n")
+	return strings.TrimSuffix(Clip(line, 300), ".") + "."
+}
+
+// NodeSubject returns the subject for a node.
+func NodeSubject(id int32) Subject { return Subject{"node", strconv.Itoa(int(id))} }
+
+func (s *Snapshot) nodeProblem(kind string, severity Severity, n *Node, verb, highlight, after string) *Problem {
+	return s.problem(kind, severity, NodeSubject(n.ID), fmt.Sprintf("Node %d %s ", n.ID, verb), highlight, after)
+}
+
+// affected counts partitions and lists their topics.
+type affected struct {
+	partitions int
+	topics     []string
+}
+
+func (s *Snapshot) partitionsWhere(holds func(*Topic, *Partition) bool) (a affected) {
+	for i := range s.Topics {
+		t, before := &s.Topics[i], a.partitions
+		for j := range t.Partitions {
+			if holds(t, &t.Partitions[j]) {
+				a.partitions++
+			}
+		}
+		if a.partitions > before {
+			a.topics = append(a.topics, t.Name)
+		}
+	}
+	return a
+}
+
+func (a affected) String() string { return Count(a.partitions, "partition") + " of " + Names(a.topics) }
+
+func (s *Snapshot) noController() *Problem {
+	if s.Controller >= 0 {
+		return nil
+	}
+	p := s.problem("no_controller", Critical, Subject{"cluster", ""}, "The cluster has ", "no controller", "")
+	p.Cause = "Most voters of the metadata quorum are down or cannot reach each other. " +
+		"Topics cannot change, and no partition can get a new leader."
+	p.remedy(Remedy{Text: "Start the nodes that are down.", Label: "See the nodes", Link: "/nodes"})
+	return p
+}
+
+func (s *Snapshot) nodeDown(n *Node) *Problem {
+	if n.Up() {
+		return nil
+	}
+	p := s.nodeProblem("node_down", Critical, n, "is", "down", "")
+	if n.State == "fenced" {
+		p.fact("The controller has taken it out of service.")
+	} else {
+		p.fact("It does not answer at %s.", cmp.Or(n.Address, "its address"))
+	}
+	here := func(q *Partition) bool { return slices.Contains(q.Replicas, n.ID) }
+	offline := s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) && q.Leader < 0 })
+	refusing := s.partitionsWhere(func(t *Topic, q *Partition) bool { return here(q) && t.refusesWrites(q) })
+	all := s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) })
+	var effects []string
+	if offline.partitions > 0 {
+		effects = append(effects, fmt.Sprintf("%v can be neither read nor written.", offline))
+	}
+	if refusing.partitions > 0 {
+		effects = append(effects, fmt.Sprintf("%v %s writes with acks=all, because too few replicas are in sync.",
+			refusing, Verb(refusing.partitions, "refuses", "refuse")))
+	}
+	switch p.Cause = strings.Join(effects, " "); {
+	case all.partitions == 0:
+		p.Cause = "It has no replicas, so no partition is affected."
+	case p.Cause == "":
+		p.Cause = fmt.Sprintf("%s %s one replica fewer. Other nodes lead them, so clients can still read and write.",
+			Count(all.partitions, "partition"), Verb(all.partitions, "has", "have"))
+	}
+	id := p.Subject.Name
+	p.remedy(Remedy{Text: "Start the node again. Its log says why it stopped.", Label: "See the nodes", Link: "/nodes"})
+	p.remedy(Remedy{Text: "If it is gone for good, move its replicas to other nodes, and then remove it.",
+		Command: Command("cluster", "drain", id) + " && " + Command("cluster", "remove", id)})
+	return p
+}
+
+// offline reports the partitions without a leader that nodeDown does not explain.
+func (s *Snapshot) offline() *Problem {
+	a := s.partitionsWhere(func(_ *Topic, p *Partition) bool {
+		return p.Leader < 0 && !slices.ContainsFunc(p.Replicas, func(id int32) bool {
+			n := s.Node(id)
+			return n != nil && !n.Up()
+		})
+	})
+	if a.partitions == 0 {
+		return nil
+	}
+	p := s.problem("partitions_offline", Critical, Subject{"cluster", ""},
+		Count(a.partitions, "partition")+Verb(a.partitions, " has ", " have "), "no leader", "")
+	p.Cause = fmt.Sprintf("No replica that was in sync is available for %v. Clients can neither read nor write there.", a)
+	p.remedy(Remedy{Text: "See which nodes have the replicas, and check their disks and logs.",
+		Command: Command("partition", "list", "--unhealthy"), Label: "See the partitions",
+		Link: "/topics/" + a.topics[0] + "/partitions"})
+	p.remedy(Remedy{Text: "If those replicas are lost, elect one that is behind. This loses the newest records.",
+		Command: Command("partition", "elect", a.topics[0], "--unclean")})
+	return p
+}
+
+// outOfSync reports a running node whose replicas are behind.
+func (s *Snapshot) outOfSync(n *Node) *Problem {
+	behind := func(p *Partition) bool {
+		return p.UnderReplicated() && slices.Contains(p.Replicas, n.ID) && !slices.Contains(p.InSync, n.ID)
+	}
+	a := s.partitionsWhere(func(_ *Topic, p *Partition) bool { return behind(p) })
+	if !n.Up() || a.partitions == 0 {
+		return nil
+	}
+	p := s.nodeProblem("out_of_sync", Warning, n, "has", Count(a.partitions, "replica")+" out of sync", "")
+	p.Cause = fmt.Sprintf("It is behind the leaders in %v. That is normal for a short time after a restart.", a)
+	refusing := s.partitionsWhere(func(t *Topic, p *Partition) bool { return behind(p) && t.refusesWrites(p) })
+	if refusing.partitions > 0 {
+		p.Severity = Critical
+		p.Cause = fmt.Sprintf("It is behind the leaders, so %v %s writes with acks=all.",
+			refusing, Verb(refusing.partitions, "refuses", "refuse"))
+	}
+	p.remedy(Remedy{Text: "If it does not catch up, check its disk and its network.",
+		Command: Command("partition", "list", "--unhealthy"), Label: "See the nodes", Link: "/nodes"})
+	return p
+}
+
+func (s *Snapshot) disk(n *Node) (p *Problem) {
+	filling := !n.DiskFullAt.IsZero() && n.DiskFullAt.Sub(s.Time) < diskWarning && n.DiskFree < n.DiskTotal/10*3
+	free := fmt.Sprintf("%s of %s are free", Bytes(n.DiskFree), Bytes(n.DiskTotal))
+	switch {
+	case n.DiskError != "":
+		p = s.nodeProblem("disk_failed", Critical, n, "has a", "failed disk", "")
+		p.Cause = "It serves no partitions until it is restarted: " + sentence(n.DiskError)
+		p.remedy(Remedy{Text: "Repair or replace the disk, and restart the node. It copies what it lacks from the others."})
+		return p
+	case n.DiskTotal <= 0 || n.DiskFree < 0:
+		return nil
+	case kafka.DiskFull(n.DiskTotal, n.DiskFree):
+		p = s.nodeProblem("disk_full", Critical, n, "has a", "full disk", "")
+		p.Cause = "It refuses writes: " + free + "."
+	case filling:
+		p = s.nodeProblem("disk_low", Warning, n, "will have a",
+			"full disk in "+Duration(max(n.DiskFullAt.Sub(s.Time), 2*time.Minute)), "")
+		p.Cause = free + ", and the data keeps growing."
+	case n.DiskFree < n.DiskTotal/20:
+		p = s.nodeProblem("disk_low", Warning, n, "has", "little disk space", " left")
+		p.Cause = "Only " + free + "."
+	default:
+		return nil
+	}
+	if t, size := s.largestOn(n.ID); t != nil {
+		p.fact("The largest topic on this node is %s, with %s.", t.Name, Bytes(size))
+		p.remedy(Remedy{Text: "Keep the records of " + t.Name + " for a shorter time.",
+			Label: "Change retention", Link: "/topics/" + t.Name + "/config"})
+	}
+	p.remedy(Remedy{Text: "Enlarge the disk, or add a node and spread the replicas.", Command: Command("cluster", "spread")})
+	return p
+}
+
+func (s *Snapshot) largestOn(node int32) (largest *Topic, size int64) {
+	for i := range s.Topics {
+		sum := int64(0)
+		for _, p := range s.Topics[i].Partitions {
+			if slices.Contains(p.Replicas, node) {
+				sum += p.Size
+			}
+		}
+		if sum > size {
+			largest, size = &s.Topics[i], sum
+		}
+	}
+	return largest, size
+}
+
+func (s *Snapshot) certificate(n *Node) *Problem {
+	left := n.CertificateExpires.Sub(s.Time)
+	if n.CertificateExpires.IsZero() || left > certificateWarning {
+		return nil
+	}
+	p := s.nodeProblem("certificate_expires", Warning, n, "has a certificate that", "expires in "+Duration(left), "")
+	if left <= 0 {
+		p = s.nodeProblem("certificate_expires", Critical, n, "has an", "expired certificate", "")
+	}
+	p.Cause = "Clients cannot connect with TLS after " + n.CertificateExpires.UTC().Format("2 Jan 2006, 15:04 UTC") + "."
+	p.remedy(Remedy{Text: "Replace the file in ssl.keystore.location. The node loads it without a restart."})
+	return p
+}
+
+// clock compares a node's clock with the median of all clocks.
+func (s *Snapshot) clock(n *Node) *Problem {
+	var all []time.Duration
+	for _, other := range s.Nodes {
+		if other.Version != "" {
+			all = append(all, other.ClockAhead)
+		}
+	}
+	if n.Version == "" {
+		return nil
+	}
+	slices.Sort(all)
+	ahead, direction := n.ClockAhead-all[len(all)/2], " ahead"
+	if ahead.Abs() < maxClockDifference {
+		return nil
+	} else if ahead < 0 {
+		direction = " behind"
+	}
+	p := s.nodeProblem("clock_differs", Warning, n, "has a clock that is", Duration(ahead.Abs())+direction, "")
+	p.Cause = "Timestamps, retention and the expiry of tokens depend on which node leads."
+	p.remedy(Remedy{Text: "Synchronize the clocks of all nodes, for example with chrony."})
+	return p
+}
+
+func (s *Snapshot) connector(c *Connector) *Problem {
+	failed := slices.DeleteFunc(slices.Clone(c.Tasks), func(t Task) bool { return t.State != "FAILED" })
+	about, path := Subject{"connector", c.Name}, "/connectors/"+url.PathEscape(c.Name)
+	restart := Remedy{Text: "Remove the cause, and then restart what has failed.", Label: "Restart",
+		Command: Command("connector", "restart", c.Name),
+		Request: &Request{"POST", "/connect" + path + "/restart?includeTasks=true&onlyFailed=true"}}
+	var p *Problem
+	switch {
+	case c.State == "FAILED":
+		p = s.problem("connector_failed", Critical, about, c.Name+" has ", "failed", "")
+		p.Cause = sentence(c.Trace)
+	case len(failed) == 0:
+		return nil
+	case len(failed) == 1:
+		p = s.problem("connector_failed", Critical, about, c.Name+" has a ", "failed task", "")
+		restart.Label = "Restart task"
+	default:
+		p = s.problem("connector_failed", Critical, about, c.Name+" has ", Count(len(failed), "failed task"), "")
+		restart.Label = "Restart tasks"
+	}
+	if p.Cause == "" {
+		p.Cause = fmt.Sprintf("Task %d: %s", failed[0].ID, sentence(failed[0].Trace))
+		if n := len(c.Tasks) - len(failed); n > 0 {
+			p.Cause += fmt.Sprintf(" %s %s on.", Count(n, "other task"), Verb(n, "goes", "go"))
+		}
+	}
+	p.remedy(restart)
+	p.remedy(Remedy{Text: "Check the connector's settings.", Label: "See the connector", Link: path})
+	return p
+}
+
+func (s *Snapshot) longTransaction(t *Transaction) *Problem {
+	open := s.Time.Sub(t.Started)
+	if open < s.LagLimit {
+		return nil
+	}
+	p := s.problem("transaction_open", Warning, Subject{"transaction", t.ID},
+		t.ID+" has had a transaction ", "open for "+Duration(open), "")
+	p.Since = t.Started
+	p.Cause = fmt.Sprintf("Consumers with isolation.level=read_committed wait for it in %s. It times out after %s.",
+		Count(len(t.Partitions), "partition"), Duration(t.Timeout))
+	p.remedy(abortRemedy(t))
+	return p
+}
+
+func abortRemedy(t *Transaction) Remedy {
+	return Remedy{Text: "If its producer is stuck, abort the transaction. The producer then has to be restarted.",
+		Command: Command("txn", "abort", t.ID), Label: "See transactions", Link: "/transactions"}
+}
+
+// Advice returns the risks that a cluster runs although nothing is wrong yet.
+func (s *Snapshot) Advice() (all []Problem) {
+	cluster := Subject{"cluster", ""}
+	single := s.partitionsWhere(func(_ *Topic, p *Partition) bool { return len(p.Replicas) == 1 })
+	if n := len(single.topics); n > 0 && len(s.Nodes) > 1 {
+		p := s.problem("one_replica", Warning, cluster, Count(n, "topic")+Verb(n, " has ", " have "), "one replica", "")
+		p.Cause = "A lost disk loses records of " + Names(single.topics) + "."
+		p.remedy(Remedy{Text: `Add replicas with "gregor partition move".`})
+		all = append(all, *p)
+	}
+	strict := s.partitionsWhere(func(t *Topic, p *Partition) bool {
+		return len(p.Replicas) > 1 && t.MinInSync >= len(p.Replicas)
+	})
+	if n := len(strict.topics); n > 0 {
+		p := s.problem("all_replicas_needed", Warning, cluster, Count(n, "topic")+Verb(n, " needs ", " need "),
+			"all replicas", " for writes")
+		p.Cause = "Restarting any node stops writes with acks=all to " + Names(strict.topics) + "."
+		p.remedy(Remedy{Text: "Add a replica, or lower min.insync.replicas."})
+		all = append(all, *p)
+	}
+	var versions []string
+	for _, n := range s.Nodes {
+		if n.Version != "" && !slices.Contains(versions, n.Version) {
+			versions = append(versions, n.Version)
+		}
+	}
+	if len(versions) > 1 {
+		p := s.problem("versions_differ", Warning, cluster, "The nodes run ", "different versions", "")
+		p.Cause = "They run " + Names(versions) + "."
+		p.remedy(Remedy{Text: "Finish the upgrade, one node at a time."})
+		all = append(all, *p)
+	}
+	return all
+}

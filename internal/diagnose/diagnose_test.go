@@ -1,0 +1,153 @@
+package diagnose
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// healthy returns three nodes, a topic with four partitions, and a group of two members that keeps up.
+func healthy() *Snapshot {
+	s := &Snapshot{Time: time.Date(2026, 12, 17, 7, 0, 0, 0, time.UTC), LagLimit: DefaultLagLimit}
+	for id := range int32(3) {
+		s.Nodes = append(s.Nodes, Node{ID: id, State: "serving", DiskTotal: 1e12, DiskFree: 5e11, Version: "1.0"})
+	}
+	s.Topics = []Topic{{Name: "payments", MinInSync: 2}}
+	s.Groups = []Group{{Name: "billing", Members: []Member{{Name: "billing-1", Host: "10.0.0.1", Partitions: 2},
+		{Name: "billing-2", Host: "10.0.0.2", Partitions: 2}}}}
+	g := &s.Groups[0]
+	for n := range int32(4) {
+		s.Topics[0].Partitions = append(s.Topics[0].Partitions,
+			Partition{Replicas: []int32{0, 1, 2}, InSync: []int32{0, 1, 2}, End: 1000, Size: 1e9})
+		g.Positions = append(g.Positions, Position{Topic: "payments", Partition: n, Member: &g.Members[n%2],
+			Committed: 990, End: 1000, Lag: 10, Waiting: 2 * time.Second, Written: 5, Read: 5})
+	}
+	return s
+}
+
+func text(p *Problem) string {
+	all := string(p.Severity) + ": " + p.Sentence + ". " + p.Cause
+	for _, e := range p.Evidence {
+		all += " " + e.Text
+	}
+	for _, r := range p.Remedies {
+		all += " " + r.Text + " " + r.Command + r.Link
+	}
+	return all
+}
+
+func check(t *testing.T, p *Problem, want []string) {
+	t.Helper()
+	for _, part := range want {
+		if !strings.Contains(text(p), part) {
+			t.Errorf("%q is missing in:\n%s", part, text(p))
+		}
+	}
+}
+
+func TestHealthyClusterHasNoProblems(t *testing.T) {
+	if s := healthy(); len(s.Problems())+len(s.Advice()) > 0 {
+		t.Error(s.Problems(), s.Advice())
+	}
+}
+
+func TestEachFailureIsOneProblem(t *testing.T) {
+	inSync := func(s *Snapshot, ids ...int32) {
+		for i := range s.Topics[0].Partitions {
+			s.Topics[0].Partitions[i].InSync = ids
+		}
+	}
+	for _, c := range []struct {
+		change func(*Snapshot)
+		want   []string
+	}{
+		{func(s *Snapshot) { s.Failure = "connection refused" }, []string{"critical: The cluster does not answer"}},
+		{func(s *Snapshot) { s.Controller = Unknown }, []string{"critical: The cluster has no controller"}},
+		{func(s *Snapshot) { s.Nodes[2].State = "fenced"; inSync(s, 0, 1) },
+			[]string{"critical: Node 2 is down. 4 partitions have one replica fewer", "gregor cluster drain 2"}},
+		{func(s *Snapshot) {
+			s.Nodes[2].State = "fenced"
+			s.Topics[0].Partitions[0] = Partition{Leader: Unknown, Replicas: []int32{2}}
+			s.Topics[0].Partitions[1] = Partition{Replicas: []int32{0, 2}, InSync: []int32{0}}
+		}, []string{"1 partition of payments can be neither read nor written. 1 partition of payments refuses writes"}},
+		{func(s *Snapshot) { s.Topics[0].Partitions[1].Leader = Unknown }, []string{"critical: 1 partition has no leader"}},
+		{func(s *Snapshot) { inSync(s, 0, 2) }, []string{"warning: Node 1 has 4 replicas out of sync"}},
+		{func(s *Snapshot) { inSync(s, 0, 2); s.Topics[0].MinInSync = 3 }, []string{"critical: Node 1", "refuse writes"}},
+		{func(s *Snapshot) { s.Nodes[1].DiskError = "I/O error" }, []string{"critical: Node 1 has a failed disk"}},
+		{func(s *Snapshot) { s.Nodes[1].DiskFree = 0 }, []string{"critical: Node 1 has a full disk", "payments, with 4 GB"}},
+		{func(s *Snapshot) { s.Nodes[1].DiskFree = 2e10 }, []string{"warning", "Only 20 GB of 1 TB are free"}},
+		{func(s *Snapshot) { s.Nodes[1].DiskFree, s.Nodes[1].DiskFullAt = 2e11, s.Time.Add(5*time.Hour) },
+			[]string{"Node 1 will have a full disk in 5 hours"}},
+		{func(s *Snapshot) { s.Nodes[0].CertificateExpires = s.Time.Add(72 * time.Hour) }, []string{"expires in 3 days"}},
+		{func(s *Snapshot) { s.Nodes[0].CertificateExpires = s.Time }, []string{"critical", "expired certificate"}},
+		{func(s *Snapshot) { s.Nodes[0].ClockAhead = -4 * time.Second }, []string{"Node 0 has a clock that is 4 s behind"}},
+		{func(s *Snapshot) {
+			s.Connectors = []Connector{{Name: "sink", Tasks: []Task{{0, "RUNNING", ""}, {1, "FAILED", "refused\n\tat x"}}}}
+		}, []string{"sink has a failed task. Task 1: refused. 1 other task goes on."}},
+		{func(s *Snapshot) { s.Transactions = []Transaction{{ID: "a'; rm x", Started: s.Time.Add(-time.Hour)}} },
+			[]string{"open for 60 min", `gregor txn abort 'a'\''; rm x'`}},
+	} {
+		s := healthy()
+		c.change(s)
+		if problems := s.Problems(); len(problems) != 1 {
+			t.Errorf("want one problem with %q, got %v", c.want, problems)
+		} else {
+			check(t, &problems[0], c.want)
+		}
+	}
+}
+
+func TestCausesOfLag(t *testing.T) {
+	behind := func(p *Position, written, read float64) {
+		p.Lag, p.Waiting, p.Written, p.Read = 10_000, 10*time.Minute, written, read
+	}
+	all := func(g *Group, written, read float64) {
+		for i := range g.Positions {
+			behind(&g.Positions[i], written, read)
+		}
+	}
+	for _, c := range []struct {
+		change func(*Snapshot, *Group)
+		want   []string
+	}{
+		{func(s *Snapshot, g *Group) {
+			all(g, 5, 0)
+			g.Members = nil
+			s.Events = []Event{{Time: s.Time, Subject: Subject{"group", "billing"}, Text: "billing-2 left"}}
+		}, []string{"warning: billing is 10 min behind and falling further. No consumer is running", "billing-2 left."}},
+		{func(_ *Snapshot, g *Group) { all(g, 0, 0); g.Members = nil }, []string{"info:", "40,000 records are waiting"}},
+		{func(s *Snapshot, g *Group) { all(g, 5, 0); s.Topics[0].Partitions[0].Leader = Unknown },
+			[]string{"info:", "partition 0 of payments, which has no leader"}},
+		{func(s *Snapshot, g *Group) {
+			behind(&g.Positions[3], 5, 0)
+			s.Transactions = []Transaction{{ID: "tx", Started: s.Time.Add(-10 * time.Minute),
+				Partitions: []PartitionID{{"payments", 3}}}}
+		}, []string{"tx has had a transaction open in partition 3"}},
+		{func(_ *Snapshot, g *Group) { all(g, 5, 4); g.Departures = 4 }, []string{"left 4 times", "max.poll.interval.ms"}},
+		{func(_ *Snapshot, g *Group) { behind(&g.Positions[3], 5, 0); g.Positions[3].Stalled = 8 * time.Minute },
+			[]string{"billing-2 is connected, but has committed nothing for 8 min", "/topics/payments/3/990", "--to 991"}},
+		{func(_ *Snapshot, g *Group) { all(g, 5, 55) }, []string{"info:", "catching up", "about 3 min"}},
+		{func(_ *Snapshot, g *Group) {
+			behind(&g.Positions[3], 27, 11)
+			g.Positions[3].HotKey, g.Positions[3].HotShare = "merchant-8841", 0.61
+		}, []string{"Partition 3 gets 27 records/s, and its consumer reads 11 of them.", "61%", "merchant-8841"}},
+		{func(_ *Snapshot, g *Group) { behind(&g.Positions[3], 5, 2.5) }, []string{"billing-2 reads 2.5", "10.0.0.2"}},
+		{func(_ *Snapshot, g *Group) { all(g, 5, 4) }, []string{"2 members read 16 records/s, and 20", "up to 4 members"}},
+		{func(_ *Snapshot, g *Group) { all(g, 5, 4); g.Members = make([]Member, 4) }, []string{"do not help", "-p 8"}},
+		{func(_ *Snapshot, g *Group) { all(g, Unknown, Unknown); g.Positions[0].Lost = 7 },
+			[]string{"10 min behind. It has 40,000 records to read", "deleted 7 records"}},
+	} {
+		s := healthy()
+		c.change(s, &s.Groups[0])
+		check(t, s.Lag(&s.Groups[0]), c.want)
+	}
+}
+
+func TestAdvice(t *testing.T) {
+	s := healthy()
+	s.Topics[0].Partitions[0].Replicas, s.Topics[0].MinInSync, s.Nodes[2].Version = []int32{0}, 3, "1.1"
+	advice := s.Advice()
+	for i, want := range []string{"1 topic has one replica", "1 topic needs all replicas", "They run 1.0 and 1.1"} {
+		check(t, &advice[i], []string{want})
+	}
+}

@@ -1,0 +1,225 @@
+// Package diagnose says what is wrong with a cluster, why, and what helps.
+//
+// Its rules are pure functions of a Snapshot, so they are tested without a cluster. The console, "gregor status",
+// "gregor doctor" and the notifications all use them. Package monitor takes the snapshots.
+package diagnose
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// Unknown is the value of a number in a snapshot that could not be determined.
+const Unknown = -1
+
+// DefaultLagLimit is the default of Snapshot.LagLimit. Kafka Connect commits once a minute, so a lower limit would
+// report healthy connectors.
+const DefaultLagLimit = 2 * time.Minute
+
+// Snapshot is the state of a cluster at one time. It must not be changed once it is shared.
+type Snapshot struct {
+	Time time.Time
+	ID   string
+	// Failure is why the cluster could not be examined. If it is set, the other fields are from an earlier time.
+	Failure    string
+	Controller int32         // Unknown if there is none
+	Voters     []int32       // of the metadata quorum; empty if the cluster does not report them
+	LagLimit   time.Duration // how far a group may be behind before that is a problem
+
+	Nodes        []Node  // by id
+	Topics       []Topic // by name
+	Groups       []Group // by name
+	Connectors   []Connector
+	Transactions []Transaction        // open ones, oldest first
+	Events       []Event              // oldest first
+	FirstSeen    map[string]time.Time // by Problem.ID
+}
+
+// Node is a broker.
+type Node struct {
+	ID                  int32
+	Address, Rack       string
+	State               string // serving, fenced or unreachable
+	DiskTotal, DiskFree int64
+	DiskError           string
+
+	// Only Gregor's nodes report the fields below. They are zero for other brokers.
+	Version            string
+	DiskFullAt         time.Time
+	CertificateExpires time.Time
+	ClockAhead         time.Duration // of the clock that took the snapshot
+}
+
+// Up reports whether clients can use the node.
+func (n *Node) Up() bool { return n != nil && n.State == "serving" }
+
+// Topic is a topic.
+type Topic struct {
+	Name, ID   string
+	Internal   bool
+	MinInSync  int               // min.insync.replicas; 0 if unknown
+	Config     map[string]string // a few important configs; nil if unknown
+	Partitions []Partition       // by number
+}
+
+// Partition is a partition of a topic.
+type Partition struct {
+	Leader           int32 // Unknown if there is none
+	Replicas, InSync []int32
+	Moving           bool
+	Start, End       int64
+	Size, TotalSize  int64   // bytes of the largest replica, and of all replicas
+	Rate             float64 // records per second
+}
+
+// Records returns the number of offsets in the partition.
+func (p *Partition) Records() int64 {
+	if p.Start < 0 || p.End < p.Start {
+		return 0
+	}
+	return p.End - p.Start
+}
+
+// UnderReplicated reports whether a replica is out of sync, other than one that is being added.
+func (p *Partition) UnderReplicated() bool {
+	return p.Leader >= 0 && len(p.InSync) < len(p.Replicas) && !p.Moving
+}
+
+// refusesWrites reports whether too few replicas are in sync for writes with acks=all.
+func (t *Topic) refusesWrites(p *Partition) bool {
+	return p.Leader >= 0 && len(p.InSync) < min(t.MinInSync, len(p.Replicas))
+}
+
+// Group is a consumer group.
+type Group struct {
+	Name, Type, State, Assignor string
+	Coordinator                 int32
+	Members                     []Member
+	Positions                   []Position // by topic and partition
+	Departures                  int        // how often members have left in the last ten minutes
+}
+
+// Member is a member of a group.
+type Member struct {
+	ID, Name, Client, Host string
+	Partitions             int
+}
+
+// Position is the progress of a group in a partition.
+type Position struct {
+	Topic          string
+	Partition      int32
+	Member         *Member // nil for none
+	Committed, End int64
+	Lag            int64
+	Lost           int64         // unread records that retention has deleted
+	Waiting        time.Duration // how long the oldest unread record has been waiting
+	Stalled        time.Duration // how long Committed has been seen unchanged while there was lag
+	Written, Read  float64       // records per second
+	// HotKey is the most frequent key among the newest records, and HotShare is its share of them, from 0 to 1.
+	HotKey   string
+	HotShare float64
+}
+
+// Progress sums up positions.
+type Progress struct {
+	Lag           int64
+	Waiting       time.Duration
+	Written, Read float64
+}
+
+// Progress returns the group's progress in a topic, or in all topics if topic is empty.
+func (g *Group) Progress(topic string) Progress {
+	sum, estimated := Progress{Written: Unknown, Read: Unknown}, false
+	for i := range g.Positions {
+		p := &g.Positions[i]
+		if topic != "" && p.Topic != topic {
+			continue
+		}
+		sum.Lag += p.Lag
+		sum.Waiting = max(sum.Waiting, p.Waiting)
+		estimated = estimated || p.Lag > 0 && p.Waiting >= 0
+		sum.Written, sum.Read = AddKnown(sum.Written, p.Written), AddKnown(sum.Read, p.Read)
+	}
+	if sum.Lag > 0 && !estimated {
+		sum.Waiting = Unknown
+	}
+	return sum
+}
+
+// CatchUp returns how long the group needs to read its lag, or Unknown if it is not catching up.
+func (p Progress) CatchUp() time.Duration {
+	const longest = 365 * 24 * 3600
+	if p.Lag == 0 || p.Written < 0 || p.Read <= p.Written {
+		return Unknown
+	}
+	return time.Duration(min(float64(p.Lag)/(p.Read-p.Written), longest) * float64(time.Second))
+}
+
+// AddKnown adds two numbers, and ignores one that is Unknown.
+func AddKnown(a, b float64) float64 {
+	if a < 0 || b < 0 {
+		return max(a, b)
+	}
+	return a + b
+}
+
+// Connector is a connector with its tasks.
+type Connector struct {
+	Name, State, Trace string
+	Tasks              []Task
+}
+
+// Task is a task of a connector.
+type Task struct {
+	ID           int
+	State, Trace string
+}
+
+// Transaction is an open transaction.
+type Transaction struct {
+	ID, State   string
+	Coordinator int32
+	Producer    int64
+	Started     time.Time
+	Timeout     time.Duration
+	Partitions  []PartitionID
+}
+
+// PartitionID identifies a partition.
+type PartitionID struct {
+	Topic     string
+	Partition int32
+}
+
+// Node returns the node with the given id, or nil.
+func (s *Snapshot) Node(id int32) *Node {
+	return find(s.Nodes, id, func(n *Node) int32 { return n.ID })
+}
+
+// Topic returns the topic with the given name, or nil.
+func (s *Snapshot) Topic(name string) *Topic {
+	return find(s.Topics, name, func(t *Topic) string { return t.Name })
+}
+
+// Group returns the group with the given name, or nil.
+func (s *Snapshot) Group(name string) *Group {
+	return find(s.Groups, name, func(g *Group) string { return g.Name })
+}
+
+// Partition returns a partition, or nil.
+func (s *Snapshot) Partition(topic string, number int32) *Partition {
+	if t := s.Topic(topic); t != nil && number >= 0 && int(number) < len(t.Partitions) {
+		return &t.Partitions[number]
+	}
+	return nil
+}
+
+func find[T any, K cmp.Ordered](sorted []T, want K, key func(*T) K) *T {
+	i, ok := slices.BinarySearchFunc(sorted, want, func(t T, k K) int { return cmp.Compare(key(&t), k) })
+	if !ok {
+		return nil
+	}
+	return &sorted[i]
+}
