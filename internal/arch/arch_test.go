@@ -63,6 +63,7 @@ var libraryUsers = map[string][]string{
 	"github.com/youmark/pkcs8":          {"auth"},
 	"github.com/go-jose/":               {"auth"},
 	"github.com/bufbuild/protocompile":  {"schema"},
+	"cel.dev/":                          {"browse"},
 	"github.com/coder/websocket":        {"gateway"},
 	"github.com/go-sql-driver/mysql":    {"internal/connect/jdbc", "internal/connect/mysql"},
 	"github.com/go-mysql-org/go-mysql":  {"internal/connect/mysql"},
@@ -72,7 +73,7 @@ var libraryUsers = map[string][]string{
 	"modernc.org/sqlite":                {"internal/connect/jdbc"},
 	"github.com/minio/minio-go/":        {"internal/connect/s3"},
 	"github.com/parquet-go/":            {"internal/connect/s3"},
-	"github.com/twmb/franz-go/pkg/kgo":  {"admin", "browse", "gateway", "cli", "streams", "connect", "console", "registry", "gregortest"},
+	"github.com/twmb/franz-go/pkg/kgo":  {"admin", "browse", "monitor", "gateway", "cli", "streams", "connect", "console", "registry", "gregortest"},
 	"github.com/twmb/franz-go/pkg/sr":   {"cli", "connect"},
 	"github.com/twmb/franz-go/pkg/kadm": {"admin", "streams", "connect", "console", "registry", "gregortest"},
 }

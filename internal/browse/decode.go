@@ -39,13 +39,15 @@ func ParseFormat(name string) (Format, error) {
 // maxSchemas limits the number of schemas that a Decoder caches.
 const maxSchemas = 64
 
+// Schemas returns the schema with the given id, or nil if there is none.
+type Schemas func(ctx context.Context, id int) (*schema.Schema, error)
+
 // Decoder renders keys and values in a given format. Data that is not in that format is shown as text. A Decoder is not
 // safe for concurrent use.
 type Decoder struct {
-	Format Format
-	// Schemas returns the schema with the given id, or nil if there is none. It is needed only for the Schema format.
-	Schemas func(ctx context.Context, id int) (*schema.Schema, error)
-	Tagged  bool // tag Avro union values with their type names; see schema.Schema.DecodeTagged
+	Format  Format
+	Schemas Schemas // needed only for the Schema format
+	Tagged  bool    // tag Avro union values with their type names; see schema.Schema.DecodeTagged
 
 	known map[int]*schema.Schema // nil for ids without a schema
 	line  bytes.Buffer
@@ -61,10 +63,10 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (shown []byte, isJSON
 		return data, json.Valid(data) && utf8.Valid(data), nil
 	case d.Format == Base64:
 		return base64.StdEncoding.AppendEncode([]byte{}, data), false, nil
-	case d.Format != Schema || len(data) < headerSize || data[0] != 0:
+	case d.Format != Schema || SchemaID(data) == 0:
 		return data, false, nil
 	}
-	s, err := d.schema(ctx, int(int32(binary.BigEndian.Uint32(data[1:]))))
+	s, err := d.Schema(ctx, SchemaID(data))
 	if s == nil {
 		return data, false, err
 	}
@@ -81,7 +83,16 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (shown []byte, isJSON
 // headerSize is the size of the prefix that serializers write before the data: a zero byte and the schema id.
 const headerSize = 5
 
-func (d *Decoder) schema(ctx context.Context, id int) (*schema.Schema, error) {
+// SchemaID returns the schema id that a key or value starts with, or 0 if it has none.
+func SchemaID(data []byte) int {
+	if len(data) < headerSize || data[0] != 0 {
+		return 0
+	}
+	return int(int32(binary.BigEndian.Uint32(data[1:])))
+}
+
+// Schema is like d.Schemas, but caches the result.
+func (d *Decoder) Schema(ctx context.Context, id int) (*schema.Schema, error) {
 	s, known := d.known[id]
 	if known {
 		return s, nil

@@ -19,13 +19,14 @@ import (
 type consumeOptions struct {
 	connection
 	format, null, offset, until, group, isolation string
-	decode, registry                              string
+	decode, registry, where                       string
 	json, exitAtEnd, follow, fromBeginning, regex bool
 	count                                         int64
 	partitions                                    string
 
 	print   recordPrinter
 	decoder browse.Decoder
+	filter  *browse.Filter // nil for none
 	from    admin.Position
 	to      *admin.Position // where to stop reading each partition; nil to wait for more records
 	numbers []int32         // the partitions to read; nil for all
@@ -61,8 +62,11 @@ With --decode, keys and values are shown in a different format:
   base64  as bytes in base64
   schema  as JSON, decoded with the schema registry
 
+With --where, only the records that match a filter are printed. ` + browse.FilterHelp + ` With --decode schema, the
+filter sees the decoded records.
+
 With --group, the command reads as a member of a consumer group. It resumes where the group left off and commits the
-offsets of the records it prints.
+offsets of the records it prints or filters out.
 
 JSON fields, one object per line: topic, partition, offset, timestamp (ms since 1970), key, value, headers (key, value).
 Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`,
@@ -71,6 +75,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
   gregor consume orders --offset -10 -e -f '%p/%o %d %k=%v\n'
   gregor consume orders --offset @-2h --until @-1h -o json | jq .value
   gregor consume orders --decode schema
+  gregor consume orders -e --where 'value.amount > 500'
   gregor consume --regex 'orders-.*' -f '%t %v\n'
   gregor consume orders -g billing -n 100`,
 		Args: atLeast(1, "topic name"),
@@ -89,6 +94,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	f.StringVarP(&o.output, "output", "o", "text", "output `FORMAT`: text or json")
 	f.BoolVar(&o.json, "json", false, "same as -o json")
 	f.StringVar(&o.decode, "decode", "text", "show keys and values as `FORMAT`: text, json, base64 or schema")
+	f.StringVar(&o.where, "where", "", "print only records that match this `FILTER`: words or a CEL expression")
 	f.StringVar(&o.registry, "registry", "", registryHelp)
 	f.StringVar(&o.null, "null-value", "", "print this `TEXT` for a null key or value")
 	f.StringVar(&o.offset, "offset", "beginning", "`WHERE` to start: beginning, end, N, -N or @TIME")
@@ -173,6 +179,9 @@ func (o *consumeOptions) check(cmd *cobra.Command) (err error) {
 			return err
 		}
 		o.decoder.Schemas = func(ctx context.Context, id int) (*schema.Schema, error) { return schemaByID(ctx, client, id) }
+	}
+	if o.filter, err = browse.ParseFilter(o.where, o.decoder.Schemas); err != nil {
+		return fmt.Errorf("--where: %w", err)
 	}
 	o.print = o.decoder.AppendJSON
 	if o.output == "text" {

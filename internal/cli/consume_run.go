@@ -5,6 +5,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -69,7 +72,19 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	if err == nil && ctx.Err() == nil {
 		c.progress.summary("consumed")
 	}
+	c.reportFailures(cmd.ErrOrStderr())
 	return err
+}
+
+// reportFailures says for which records the filter had no result, so that a misspelt field does not go unnoticed.
+func (c *consumption) reportFailures(w io.Writer) {
+	missing, other := c.o.filter.Failures()
+	for _, field := range slices.Sorted(maps.Keys(missing)) {
+		fmt.Fprintf(w, "gregor: no %s in %s\n", cell(field), plural(missing[field], "record"))
+	}
+	for _, reason := range slices.Sorted(maps.Keys(other)) {
+		fmt.Fprintf(w, "gregor: the filter failed for %s: %s\n", plural(other[reason], "record"), cell(reason))
+	}
 }
 
 // close leaves the consumer group and closes the client. disconnect cancels all of the client's requests.
@@ -138,7 +153,13 @@ func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool,
 	size, before := 0, c.written
 	defer func() { c.progress.add(c.written-before, int64(size)) }()
 	for _, r := range b.Records {
-		if !r.Attrs.IsControl() {
+		matches := !r.Attrs.IsControl()
+		if matches {
+			if matches, err = c.o.filter.MatchKafka(ctx, r); err != nil {
+				return false, err
+			}
+		}
+		if matches {
 			if c.line, err = c.o.print(ctx, c.line[:0], r); err != nil {
 				return false, err
 			}

@@ -76,6 +76,10 @@ func (c *call) stream() error {
 	if decoder.Format, err = browse.ParseFormat(values.Get("format")); err != nil {
 		return invalid(err)
 	}
+	filter, err := browse.ParseFilter(values.Get("q"), decoder.Schemas)
+	if err != nil {
+		return invalid(err)
+	}
 	if id := c.r.Header.Get("Last-Event-ID"); id != "" {
 		if q.Resume, err = parseID(id); err != nil {
 			return invalid(err)
@@ -111,7 +115,7 @@ func (c *call) stream() error {
 	ctx, cancel = context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.gateway.closing, cancel)() // the HTTP server does not close WebSocket connections
-	err = c.send(ctx, reader, &decoder, limit, next, out)
+	err = c.send(ctx, reader, filter, &decoder, limit, next, out)
 	if err != nil && c.gateway.closing.Err() != nil {
 		err = errStopping
 	}
@@ -151,7 +155,8 @@ func (g *Gateway) leave(c Client) {
 
 // send sends records until the end of the query. The error is nil if the client has received everything that it asked
 // for.
-func (c *call) send(ctx context.Context, reader *browse.Reader, decoder *browse.Decoder, limit int64, next map[int32]int64, out output) error {
+func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.Filter, decoder *browse.Decoder,
+	limit int64, next map[int32]int64, out output) error {
 	if reader.Finished() {
 		return nil
 	}
@@ -172,6 +177,11 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, decoder *browse.
 			for j, r := range b.Records {
 				next[b.Partition] = r.Offset + 1
 				if r.Attrs.IsControl() {
+					continue
+				}
+				if matches, err := filter.MatchKafka(ctx, r); err != nil {
+					return err
+				} else if !matches {
 					continue
 				}
 				if line, err = decoder.AppendJSON(ctx, line[:0], r); err != nil {

@@ -38,6 +38,9 @@ type Header struct {
 // HeaderCount returns the number of headers.
 func (r Record) HeaderCount() int { return r.headerCount }
 
+// EncodedHeaders returns the headers as they are in the batch.
+func (r Record) EncodedHeaders() []byte { return r.headers }
+
 // Headers decodes the record's headers. It returns nil if there are none.
 func (r Record) Headers() []Header {
 	if r.headerCount == 0 {

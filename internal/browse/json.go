@@ -1,0 +1,230 @@
+package browse
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
+)
+
+// The functions in this file find parts of JSON text without parsing or validating the rest.
+
+// maxElements limits the length of the arrays and objects that an expression can go through, and maxDepth limits how
+// far down it can go.
+const (
+	maxElements = 10_000
+	maxDepth    = 32
+)
+
+func skipSpace(text []byte) []byte {
+	for len(text) > 0 && text[0] <= ' ' {
+		text = text[1:]
+	}
+	return text
+}
+
+// cutValue splits text after its first JSON value, and removes the separator that follows. The value is empty if text
+// does not start with one.
+func cutValue(text []byte) (value, rest []byte) {
+	end, depth := 0, 0
+scan:
+	for ; end < len(text); end++ {
+		switch text[end] {
+		case '"':
+			for end++; end < len(text) && text[end] != '"'; end++ {
+				if text[end] == '\\' {
+					end++
+				}
+			}
+			if end >= len(text) {
+				return nil, nil
+			}
+		case '{', '[':
+			depth++
+		case '}', ']':
+			if depth--; depth < 0 {
+				break scan
+			}
+		case ',', ':', ' ', '\t', '\r', '\n':
+			if depth == 0 {
+				break scan
+			}
+		}
+	}
+	if rest = skipSpace(text[end:]); len(rest) > 0 && (rest[0] == ',' || rest[0] == ':') {
+		rest = skipSpace(rest[1:])
+	}
+	return text[:end], rest
+}
+
+// unquote returns the content of a JSON string, or false if text is not one.
+func unquote(text []byte) ([]byte, bool) {
+	if len(text) < 2 || text[0] != '"' {
+		return nil, false
+	}
+	if bytes.IndexByte(text, '\\') < 0 {
+		return text[1 : len(text)-1], true
+	}
+	var s string
+	err := json.Unmarshal(text, &s)
+	return []byte(s), err == nil
+}
+
+// eachMember calls visit for the members of an object, until it returns false.
+func eachMember(object []byte, visit func(name, value []byte) bool) {
+	if len(object) == 0 || object[0] != '{' {
+		return
+	}
+	for rest := skipSpace(object[1:]); ; {
+		var quoted, value []byte
+		quoted, rest = cutValue(rest)
+		value, rest = cutValue(rest)
+		if name, ok := unquote(quoted); !ok || len(value) == 0 || !visit(name, value) {
+			return
+		}
+	}
+}
+
+// member returns the value of an object's member, or nil.
+func member(object []byte, want string) (found []byte) {
+	eachMember(object, func(name, value []byte) bool {
+		if string(name) == want {
+			found = value
+		}
+		return found == nil
+	})
+	return found
+}
+
+// Field returns the JSON text at a path such as card.last4, or nil if there is none.
+func Field(text []byte, path string) []byte {
+	for name := range strings.SplitSeq(path, ".") {
+		text = member(skipSpace(text), name)
+	}
+	return text
+}
+
+// fromJSON converts JSON text to a CEL value. Whole numbers become integers, because a double would make large ids
+// equal. parent and name say where the text is in the record.
+func (e *expression) fromJSON(text []byte, parent *object, name string) ref.Val {
+	if s, ok := unquote(text); ok {
+		return types.String(s)
+	}
+	if len(text) > 0 && (text[0] == '{' || text[0] == '[') {
+		o := &object{e: e, text: text, parent: parent, name: name}
+		if parent != nil {
+			o.depth = parent.depth + 1
+		}
+		if o.depth > maxDepth {
+			return types.NewErr("the JSON is nested too deeply")
+		} else if text[0] == '[' {
+			return o.list()
+		}
+		return o
+	}
+	switch string(text) {
+	case "null":
+		return types.NullValue
+	case "true", "false":
+		return types.Bool(text[0] == 't')
+	}
+	if !bytes.ContainsAny(text, ".eE") {
+		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil {
+			return types.Int(n)
+		} else if u, err := strconv.ParseUint(string(text), 10, 64); err == nil {
+			return types.Uint(u)
+		}
+	}
+	if f, err := strconv.ParseFloat(string(text), 64); err == nil {
+		return types.Double(f)
+	}
+	return types.NewErr("invalid JSON")
+}
+
+// object is a JSON object as a CEL map. It reads only the members that are asked for.
+type object struct {
+	e      *expression
+	text   []byte
+	parent *object
+	name   string
+	depth  int
+}
+
+// list converts o, which is an array.
+func (o *object) list() ref.Val {
+	var elements []ref.Val
+	for element, rest := cutValue(skipSpace(o.text[1:])); len(element) > 0; element, rest = cutValue(rest) {
+		v := o.e.fromJSON(element, o, "")
+		if types.IsError(v) {
+			return v
+		} else if len(elements) == maxElements {
+			return types.NewErr("an array has more than %d elements", maxElements)
+		}
+		elements = append(elements, v)
+	}
+	return types.NewRefValList(types.DefaultTypeAdapter, elements)
+}
+
+// path returns the place of a member in the record, such as value.card.last4.
+func (o *object) path(name string) string {
+	for ; o != nil; o = o.parent {
+		if o.name != "" {
+			name = o.name + "." + name
+		}
+	}
+	return name
+}
+
+// Find implements traits.Mapper.
+func (o *object) Find(key ref.Val) (ref.Val, bool) {
+	name, _ := key.(types.String)
+	value := member(o.text, string(name))
+	if value == nil {
+		o.e.lacks = o.path(string(name[:min(len(name), 100)]))
+		return nil, false
+	}
+	return o.e.fromJSON(value, o, string(name)), true
+}
+
+// whole converts all members, for the operations that need them.
+func (o *object) whole() traits.Mapper {
+	members := map[ref.Val]ref.Val{}
+	eachMember(o.text, func(name, value []byte) bool {
+		members[types.String(name)] = o.e.fromJSON(value, o, string(name))
+		return len(members) < maxElements
+	})
+	return types.NewRefValMap(types.DefaultTypeAdapter, members)
+}
+
+// The methods below implement the rest of traits.Mapper.
+
+func (o *object) Contains(key ref.Val) ref.Val {
+	_, found := o.Find(key)
+	return types.Bool(found)
+}
+
+func (o *object) Get(key ref.Val) ref.Val {
+	if v, found := o.Find(key); found {
+		return v
+	}
+	return types.NewErr("no such key: %v", key)
+}
+
+func (o *object) Equal(other ref.Val) ref.Val {
+	if _, ok := other.(traits.Mapper); !ok {
+		return types.False
+	}
+	return o.whole().Equal(other)
+}
+
+func (o *object) Type() ref.Type                              { return types.MapType }
+func (o *object) Value() any                                  { return o.text }
+func (o *object) Size() ref.Val                               { return o.whole().Size() }
+func (o *object) Iterator() traits.Iterator                   { return o.whole().Iterator() }
+func (o *object) ConvertToType(t ref.Type) ref.Val            { return o.whole().ConvertToType(t) }
+func (o *object) ConvertToNative(t reflect.Type) (any, error) { return o.whole().ConvertToNative(t) }
