@@ -372,3 +372,38 @@ func (s *Snapshot) Advice() (all []Problem) {
 	}
 	return all
 }
+
+// Headline sums up a number of problems.
+func Headline(problems int) string {
+	words := []string{"Everything is fine", "One thing needs attention", "Two", "Three", "Four", "Five"}
+	switch {
+	case problems < 2:
+		return words[problems]
+	case problems < len(words):
+		return words[problems] + " things need attention"
+	}
+	return Number(problems) + " things need attention"
+}
+
+// Resilience says what happens if one more node fails.
+func (s *Snapshot) Resilience() string {
+	voters := 0
+	for _, id := range s.Voters {
+		if s.Node(id).Up() {
+			voters++
+		}
+	}
+	alone := s.partitionsWhere(func(_ *Topic, p *Partition) bool { return len(p.InSync) < 2 })
+	strict := s.partitionsWhere(func(t *Topic, p *Partition) bool { return len(p.InSync) <= t.MinInSync })
+	switch {
+	case len(s.Nodes) == 1:
+		return "The cluster stops whenever this node does. With three nodes, any one of them may fail."
+	case len(s.Voters) > 0 && 2*(voters-1) <= len(s.Voters):
+		return "If a voter fails now, the metadata quorum has no majority, and no partition can get a new leader."
+	case alone.partitions > 0:
+		return fmt.Sprintf("No other replica can take over %v if a node fails now.", alone)
+	case strict.partitions > 0:
+		return fmt.Sprintf("If a node fails now, writes with acks=all can stop for %v.", strict)
+	}
+	return "Any one of them may fail: every partition has another replica that takes over."
+}

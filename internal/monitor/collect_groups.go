@@ -1,0 +1,199 @@
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/diagnose"
+)
+
+// groupsPerRequest keeps the responses about groups small.
+const groupsPerRequest = 200
+
+// groupParts is a group that is being put together from several responses.
+type groupParts struct {
+	diagnose.Group
+	owners    map[diagnose.PartitionID]string // member ids
+	committed map[diagnose.PartitionID]int64  // nil until the coordinator has answered
+}
+
+// groups finds the groups that a node coordinates.
+func (c *collection) groups(ctx context.Context, n *diagnose.Node) {
+	listed := ask[*kmsg.ListGroupsResponse](ctx, c.client, n.ID, kmsg.NewPtrListGroupsRequest())
+	if listed == nil {
+		return
+	}
+	for chunk := range slices.Chunk(listed.Groups, groupsPerRequest) {
+		parts := map[string]*groupParts{}
+		var classic, consumer []string
+		for _, l := range chunk {
+			g := &groupParts{Group: diagnose.Group{Name: l.Group, State: l.GroupState, Type: typeOf(l), Coordinator: n.ID},
+				owners: map[diagnose.PartitionID]string{}}
+			switch parts[l.Group] = g; {
+			case g.State == "Empty":
+			case g.Type == "consumer":
+				consumer = append(consumer, l.Group)
+			default:
+				classic = append(classic, l.Group)
+			}
+		}
+		if !c.classicMembers(ctx, n.ID, classic, parts) || !c.consumerMembers(ctx, n.ID, consumer, parts) {
+			return
+		}
+		c.commits(ctx, n.ID, parts)
+		c.mu.Lock()
+		for _, g := range parts {
+			if g.committed != nil && g.Name != connectGroup {
+				c.Groups = append(c.Groups, g.assemble(&c.Snapshot))
+			}
+		}
+		c.mu.Unlock()
+	}
+}
+
+// connectGroup is the group in which Gregor's nodes share out connectors.
+const connectGroup = "gregor-connect"
+
+func typeOf(l kmsg.ListGroupsResponseGroup) string {
+	switch kind := strings.ToLower(l.GroupType); {
+	case kind != "" && kind != "classic":
+		return kind
+	case l.ProtocolType == "":
+		return "offsets"
+	case l.ProtocolType == "consumer":
+		return "classic"
+	}
+	return l.ProtocolType
+}
+
+func (g *groupParts) addMember(id string, instance *string, client, host string) {
+	m := diagnose.Member{ID: id, Name: cmp.Or(client, id), Client: client, Host: strings.TrimPrefix(host, "/")}
+	if instance != nil {
+		m.Name = *instance
+	}
+	g.Members = append(g.Members, m)
+}
+
+func (g *groupParts) assign(member, topic string, partitions []int32) {
+	for _, number := range partitions {
+		g.owners[diagnose.PartitionID{Topic: topic, Partition: number}] = member
+	}
+}
+
+func (c *collection) classicMembers(ctx context.Context, node int32, names []string, parts map[string]*groupParts) bool {
+	if len(names) == 0 {
+		return true
+	}
+	response := ask[*kmsg.DescribeGroupsResponse](ctx, c.client, node, &kmsg.DescribeGroupsRequest{Groups: names})
+	if response == nil {
+		return false
+	}
+	for _, d := range response.Groups {
+		if g := parts[d.Group]; g != nil && d.ErrorCode == 0 {
+			g.State, g.Assignor = d.State, d.Protocol
+			for _, m := range d.Members {
+				g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+				var assigned kmsg.ConsumerMemberAssignment
+				if d.ProtocolType == "consumer" && assigned.ReadFrom(m.MemberAssignment) == nil {
+					for _, t := range assigned.Topics {
+						g.assign(m.MemberID, t.Topic, t.Partitions)
+					}
+				}
+			}
+		}
+	}
+	return true
+}
+
+func (c *collection) consumerMembers(ctx context.Context, node int32, names []string, parts map[string]*groupParts) bool {
+	if len(names) == 0 {
+		return true
+	}
+	request := &kmsg.ConsumerGroupDescribeRequest{Groups: names}
+	response := ask[*kmsg.ConsumerGroupDescribeResponse](ctx, c.client, node, request)
+	if response == nil {
+		return false
+	}
+	for _, d := range response.Groups {
+		if g := parts[d.Group]; g != nil && d.ErrorCode == 0 {
+			g.State, g.Assignor = d.State, d.AssignorName
+			for _, m := range d.Members {
+				g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+				for _, t := range m.Assignment.TopicPartitions {
+					g.assign(m.MemberID, t.Topic, t.Partitions)
+				}
+			}
+		}
+	}
+	return true
+}
+
+// commits finds the committed offsets. It needs Kafka 3.0 or later, which answers for many groups at once (KIP-709).
+func (c *collection) commits(ctx context.Context, node int32, parts map[string]*groupParts) {
+	request := kmsg.NewPtrOffsetFetchRequest()
+	for name := range parts {
+		one := kmsg.NewOffsetFetchRequestGroup()
+		one.Group = name
+		request.Groups = append(request.Groups, one)
+	}
+	response := ask[*kmsg.OffsetFetchResponse](ctx, c.client, node, request)
+	if response == nil {
+		return
+	}
+	for _, answer := range response.Groups {
+		g := parts[answer.Group]
+		if g == nil || answer.ErrorCode != 0 {
+			continue
+		}
+		g.committed = map[diagnose.PartitionID]int64{}
+		for _, t := range answer.Topics {
+			for _, p := range t.Partitions {
+				if p.ErrorCode == 0 && p.Offset >= 0 {
+					g.committed[diagnose.PartitionID{Topic: cmp.Or(t.Topic, c.names[t.TopicID]), Partition: p.Partition}] = p.Offset
+				}
+			}
+		}
+	}
+}
+
+// assemble returns the group with its positions. Their lag is not known yet.
+func (g *groupParts) assemble(s *diagnose.Snapshot) diagnose.Group {
+	slices.SortFunc(g.Members, func(a, b diagnose.Member) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
+	})
+	members, uses := map[string]*diagnose.Member{}, map[string]int{}
+	for i := range g.Members {
+		m := &g.Members[i]
+		members[m.ID] = m
+		uses[m.Name]++
+	}
+	for _, m := range members {
+		if uses[m.Name] > 1 {
+			m.Name = fmt.Sprintf("%s-%s", m.Name, m.ID[max(len(m.ID)-4, 0):])
+		}
+		m.Name = diagnose.Clip(m.Name, 100)
+	}
+	for id := range g.owners {
+		if _, ok := g.committed[id]; !ok {
+			g.committed[id] = diagnose.Unknown
+		}
+	}
+	g.Positions = make([]diagnose.Position, 0, len(g.committed))
+	for id, offset := range g.committed {
+		if s.Partition(id.Topic, id.Partition) != nil {
+			p := diagnose.Position{Topic: id.Topic, Partition: id.Partition, Committed: offset, Member: members[g.owners[id]]}
+			if g.Positions = append(g.Positions, p); p.Member != nil {
+				p.Member.Partitions++
+			}
+		}
+	}
+	slices.SortFunc(g.Positions, func(a, b diagnose.Position) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return g.Group
+}

@@ -1,0 +1,163 @@
+package monitor
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/diagnose"
+)
+
+// One node at a time sends notifications, and which one changes exactly when something fails. If each node remembered
+// what it had sent, the next one would report the same problem again and never report its end. The list of reported
+// problems is therefore part of the cluster's metadata. A node changes it after the webhook has accepted a
+// notification, so a failure in between repeats a notification rather than losing it.
+
+const (
+	// maxReported limits the number of problems that have been reported and have not ended.
+	maxReported    = 20
+	webhookTimeout = 10 * time.Second
+)
+
+// Notification is the body of a request to the webhook.
+type Notification struct {
+	Event   string           `json:"event"` // started or ended
+	Cluster string           `json:"cluster"`
+	Text    string           `json:"text"` // one message for people; Slack and similar services show this field
+	Problem diagnose.Problem `json:"problem"`
+}
+
+// Notifier reports the start and the end of each critical problem to a webhook. It is not safe for concurrent use.
+type Notifier struct {
+	URL     string
+	Cluster string
+	// Delay is how long a problem has to last, or be gone, before that is reported.
+	Delay time.Duration
+	// Load and Store access a text that all nodes share.
+	Load  func() string
+	Store func(ctx context.Context, text string) error
+
+	reported map[string]diagnose.Problem // by id
+	loaded   string                      // the text that reported was last read from
+	unsaved  bool
+	differs  map[string]time.Time // since when each problem has differed from what was reported
+}
+
+// Pause tells the notifier that another node is responsible. It still shares what it has reported.
+func (n *Notifier) Pause(ctx context.Context) error {
+	n.differs = nil
+	return n.save(ctx)
+}
+
+// Observe reports what has changed. If the snapshot has failed, no problem ends. After an error, the next call tries
+// again.
+func (n *Notifier) Observe(ctx context.Context, s *diagnose.Snapshot, problems []diagnose.Problem) error {
+	if text := n.Load(); n.reported == nil || text != n.loaded && !n.unsaved {
+		n.reported, n.loaded = map[string]diagnose.Problem{}, text
+		var list []diagnose.Problem
+		_ = json.Unmarshal([]byte(text), &list) // the text is empty at first
+		for _, p := range list {
+			n.reported[p.ID] = p
+		}
+	}
+	changed := map[string]diagnose.Problem{}
+	if s.Failure == "" {
+		maps.Copy(changed, n.reported)
+	}
+	for _, p := range problems {
+		if _, known := n.reported[p.ID]; p.Severity == diagnose.Critical && known {
+			delete(changed, p.ID)
+		} else if p.Severity == diagnose.Critical {
+			changed[p.ID] = p
+		}
+	}
+	differs := map[string]time.Time{}
+	var err error
+	for _, id := range slices.Sorted(maps.Keys(changed)) {
+		since, ok := n.differs[id]
+		if !ok {
+			since = s.Time
+		}
+		if differs[id] = since; s.Time.Sub(since) >= n.Delay && err == nil {
+			if err = n.report(ctx, changed[id]); err == nil {
+				delete(differs, id)
+			}
+		}
+	}
+	n.differs = differs
+	return errors.Join(err, n.save(ctx))
+}
+
+// report sends the start of a problem, or its end if the start has been sent.
+func (n *Notifier) report(ctx context.Context, p diagnose.Problem) error {
+	_, ended := n.reported[p.ID]
+	note := Notification{"started", n.Cluster, fmt.Sprintf("%s: %s. %s", n.Cluster, p.Sentence, p.Cause), p}
+	if ended {
+		note.Event, note.Text = "ended", fmt.Sprintf("%s: resolved: %s.", n.Cluster, p.Sentence)
+	} else if len(n.reported) >= maxReported || len(p.ID) > 300 {
+		return nil
+	}
+	// Chat services take <…> for links and mentions, and clients choose some of these names.
+	note.Text = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(note.Text)
+	if err := n.post(ctx, note); err != nil {
+		return err
+	}
+	if n.unsaved = true; ended {
+		delete(n.reported, p.ID)
+	} else {
+		p.Cause, p.Evidence, p.Remedies = "", []diagnose.Evidence{}, []diagnose.Remedy{}
+		n.reported[p.ID] = p
+	}
+	return nil
+}
+
+func (n *Notifier) post(ctx context.Context, note Notification) error {
+	ctx, cancel := context.WithTimeout(ctx, webhookTimeout)
+	defer cancel()
+	body, err := json.Marshal(note)
+	if err != nil {
+		return err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, n.URL, bytes.NewReader(body))
+	var response *http.Response
+	if err == nil {
+		request.Header.Set("Content-Type", "application/json")
+		response, err = http.DefaultClient.Do(request)
+	}
+	if withURL := new(url.Error); errors.As(err, &withURL) {
+		err = withURL.Err // the URL is a secret
+	}
+	if err != nil {
+		return fmt.Errorf("call the webhook: %w", err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode/100 != 2 {
+		return fmt.Errorf("the webhook answered %s", response.Status)
+	}
+	return nil
+}
+
+func (n *Notifier) save(ctx context.Context) error {
+	if !n.unsaved {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	text, err := json.Marshal(slices.Collect(maps.Values(n.reported)))
+	if err == nil {
+		err = n.Store(ctx, string(text))
+	}
+	if err != nil {
+		return fmt.Errorf("share the list of reported problems: %w", err)
+	}
+	n.unsaved = false
+	return nil
+}

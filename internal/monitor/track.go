@@ -1,0 +1,363 @@
+package monitor
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/browse"
+	"github.com/gregorhq/gregor/internal/diagnose"
+)
+
+// Lag in time is how long the oldest unread record has been waiting. The record's timestamp is a poor measure, because
+// producers set it: a group that reads an import of last year's data would be a year behind. Dividing the lag by a
+// rate jumps with the traffic. So a tracker notes where each partition ended at which time, and looks up when the
+// committed offset was the end. Only for records from before its first note does it fall back to their timestamps.
+
+const (
+	// A rate covers between one and two windows. That of groups is long, because they commit only now and then.
+	topicWindow, groupWindow = 10 * time.Second, time.Minute
+	// minGroupSpan is how long a group has to be watched before its rates mean anything.
+	minGroupSpan = 10 * time.Second
+	// maxProbes and probeTimeout limit the reading of records for one snapshot.
+	maxProbes, probeTimeout = 200, time.Second
+	// fewOffsets is the lag up to which the unread offsets may well be transaction markers only.
+	fewOffsets = 8
+	// hotKeySample is the number of records in which a tracker looks for a frequent key, once in hotKeyInterval.
+	hotKeySample, hotKeyInterval = 1000, time.Minute
+)
+
+// tracker takes snapshots, and derives what takes more than one.
+type tracker struct {
+	options  Options
+	client   *kgo.Client
+	brokers  *admin.Client
+	previous *View
+	topics   map[string][]rate // of each partition, by topic id
+	watched  map[string]*groupTrack
+}
+
+type groupTrack struct {
+	seen       time.Time
+	departures []time.Time
+	positions  map[diagnose.PartitionID]*track
+}
+
+func newTracker(client *kgo.Client, o Options) *tracker {
+	return &tracker{options: o, client: client, brokers: admin.New(client, stepTimeout), previous: &View{},
+		watched: map[string]*groupTrack{}}
+}
+
+// snapshot returns the state of the cluster. If the cluster does not answer, the result says so.
+func (t *tracker) snapshot(ctx context.Context) *View {
+	v, err := t.collect(ctx)
+	if err != nil {
+		stale := *t.previous
+		v = &stale
+		v.Failure = admin.Explain(err, "").Error()
+	}
+	v.Time, v.LagLimit, v.FirstSeen = time.Now().UTC(), t.options.LagLimit, t.previous.FirstSeen
+	if err == nil {
+		t.partitionRates(v)
+		v.Events = t.events(v)
+		t.lag(ctx, v)
+	}
+	seen := map[string]time.Time{}
+	for _, p := range v.Problems() {
+		seen[p.ID] = p.Since
+	}
+	v.FirstSeen, t.previous = seen, v
+	return v
+}
+
+// mark is the value that an offset had at a time, in milliseconds since 1970.
+type mark struct{ time, offset int64 }
+
+// rate measures how fast an offset grows.
+type rate struct{ older, newer mark }
+
+// observe returns the growth per second, or diagnose.Unknown if it has been observed for less than minSpan.
+func (r *rate) observe(now mark, window, minSpan time.Duration) float64 {
+	switch {
+	case now.offset < 0:
+		return diagnose.Unknown
+	case r.newer.time == 0 || now.offset < r.newer.offset:
+		r.older, r.newer = now, now
+	case now.time-r.newer.time >= window.Milliseconds():
+		r.older, r.newer = r.newer, now
+	}
+	span := now.time - r.older.time
+	if span < max(minSpan.Milliseconds(), 1) {
+		return diagnose.Unknown
+	}
+	return float64(now.offset-r.older.offset) * 1000 / float64(span)
+}
+
+func (t *tracker) partitionRates(v *View) {
+	topics := make(map[string][]rate, len(v.Topics))
+	for _, topic := range v.Topics {
+		key := topic.ID + topic.Name
+		rates := t.topics[key]
+		rates = append(rates, make([]rate, max(len(topic.Partitions)-len(rates), 0))...)
+		for i := range topic.Partitions {
+			p := &topic.Partitions[i]
+			p.Rate = rates[i].observe(mark{v.Time.UnixMilli(), p.End}, topicWindow, time.Second)
+		}
+		topics[key] = rates
+	}
+	t.topics = topics
+}
+
+// track is what a tracker remembers about a group in a partition.
+type track struct {
+	ends          []mark // oldest first; begins with the last one that the group has read
+	written, read rate
+	next          int64 // the first unread offset
+	stalled       int64 // since when next has not changed although there was lag
+	probe         *probe
+}
+
+// probe is what the unread records themselves have shown.
+type probe struct {
+	at          time.Time
+	next, end   int64 // the range that was read
+	empty       bool  // the range has no records
+	first, last int64 // the timestamps of the first and last record; 0 if unknown
+
+	hotAt    time.Time
+	hotKey   string
+	hotShare float64
+}
+
+// note records where the partition ends now. It thins out older marks, so that two neighbors are at most a fifth of
+// their age apart. A week of lag then takes fewer than 200 marks.
+func (k *track) note(now mark) {
+	switch n := len(k.ends); {
+	case n > 0 && now.offset < k.ends[n-1].offset: // the topic has been replaced or truncated
+		k.ends, k.probe = nil, nil
+	case n > 1 && k.ends[n-2].offset == now.offset:
+		k.ends = k.ends[:n-1]
+	}
+	k.ends = append(k.ends, now)
+	kept := k.ends[:0]
+	for i, m := range k.ends {
+		if i+1 < len(k.ends) {
+			following := k.ends[i+1]
+			if following.offset <= k.next ||
+				len(kept) > 0 && following.time-kept[len(kept)-1].time <= (now.time-following.time)/5 {
+				continue
+			}
+		}
+		kept = append(kept, m)
+	}
+	k.ends = kept
+}
+
+// arrival estimates when the first unread record arrived. If that was before the first mark, exact is false, and the
+// time is that of the first mark.
+func (k *track) arrival() (ms int64, exact bool) {
+	if len(k.ends) < 2 || k.ends[0].offset > k.next {
+		return k.ends[0].time, false
+	}
+	a, b := k.ends[0], k.ends[1]
+	return a.time + int64(float64(b.time-a.time)*float64(k.next+1-a.offset)/float64(b.offset-a.offset)), true
+}
+
+// update sets a position's lag and rates. It reports whether the records could tell more.
+func (k *track) update(p *diagnose.Position, partition *diagnose.Partition, now int64, minSpan time.Duration) bool {
+	p.End, p.Written, p.Read = partition.End, diagnose.Unknown, diagnose.Unknown
+	if p.End < 0 && len(k.ends) == 0 {
+		return false
+	} else if p.End < 0 {
+		p.End = k.ends[len(k.ends)-1].offset
+	}
+	next := p.Committed
+	if next < 0 { // where such a consumer started is unknown, so only records that came later count
+		if next = k.next; len(k.ends) == 0 {
+			next = p.End
+		}
+	} else {
+		p.Lost = max(partition.Start-next, 0)
+	}
+	p.Written = k.written.observe(mark{now, p.End}, groupWindow, minSpan)
+	p.Read = k.read.observe(mark{now, next}, groupWindow, minSpan)
+	if next >= p.End || len(k.ends) == 0 || next > k.next || p.Committed >= 0 && p.Lost == 0 && next != k.next {
+		k.stalled = now
+	}
+	k.next = max(next, partition.Start)
+	k.note(mark{now, p.End})
+	if p.Lag = max(p.End-k.next, 0); p.Lag == 0 {
+		k.probe = nil
+		return false
+	}
+	arrival, exact := k.arrival()
+	p.Waiting, p.Stalled = time.Duration(now-arrival)*time.Millisecond, time.Duration(now-k.stalled)*time.Millisecond
+	known := k.probe != nil && k.probe.next == k.next && (!k.probe.empty || k.probe.end == p.End)
+	return !known && (!exact || p.Lag <= fewOffsets && p.Stalled > 0)
+}
+
+// applyProbe corrects a position with what its records have shown.
+func (k *track) applyProbe(p *diagnose.Position, now time.Time, lagLimit time.Duration) {
+	if p.Lag == 0 {
+		return
+	}
+	_, exact := k.arrival()
+	switch found := k.probe; {
+	case found == nil:
+	case found.empty && found.next == k.next && found.end == p.End:
+		p.Lag, p.Waiting, p.Stalled = 0, 0, 0
+		return
+	case !exact && found.first > 0:
+		p.Waiting = max(p.Waiting, now.Sub(time.UnixMilli(found.first)))
+		if p.Written < 0 && now.Sub(time.UnixMilli(found.last)) < lagLimit {
+			p.Written = float64(p.Lag) / max(p.Waiting.Seconds(), 1)
+		}
+	}
+	if k.probe != nil {
+		p.HotKey, p.HotShare = k.probe.hotKey, k.probe.hotShare
+	}
+	if !exact && p.Waiting == 0 {
+		p.Waiting = diagnose.Unknown
+	}
+}
+
+// tracked is a position with its track.
+type tracked struct {
+	*diagnose.Position
+	track *track
+}
+
+// group returns the track of a group.
+func (t *tracker) group(name string, now time.Time) *groupTrack {
+	g := t.watched[name]
+	if g == nil {
+		g = &groupTrack{positions: map[diagnose.PartitionID]*track{}}
+		t.watched[name] = g
+	}
+	g.seen = now
+	return g
+}
+
+// lag completes the positions of all groups.
+func (t *tracker) lag(ctx context.Context, v *View) {
+	var all, unsure []tracked
+	for i := range v.Groups {
+		g, watched := &v.Groups[i], t.group(v.Groups[i].Name, v.Time)
+		watched.departures = slices.DeleteFunc(watched.departures, func(at time.Time) bool {
+			return v.Time.Sub(at) > 10*time.Minute
+		})
+		g.Departures = len(watched.departures)
+		positions := make(map[diagnose.PartitionID]*track, len(g.Positions))
+		for j := range g.Positions {
+			p := &g.Positions[j]
+			id := diagnose.PartitionID{Topic: p.Topic, Partition: p.Partition}
+			k := watched.positions[id]
+			if k == nil {
+				k = &track{}
+			}
+			if k.update(p, v.Partition(p.Topic, p.Partition), v.Time.UnixMilli(), min(minGroupSpan, v.LagLimit)) {
+				unsure = append(unsure, tracked{p, k})
+			}
+			positions[id], all = k, append(all, tracked{p, k})
+		}
+		watched.positions = positions
+	}
+	for name, g := range t.watched {
+		if v.Time.Sub(g.seen) > groupWindow { // not at once: its coordinator may be moving
+			delete(t.watched, name)
+		}
+	}
+	t.probe(ctx, v, unsure, all)
+	for _, one := range all {
+		one.track.applyProbe(one.Position, v.Time, v.LagLimit)
+	}
+}
+
+// probe reads records for the positions that have waited longest for it, and looks for frequent keys.
+func (t *tracker) probe(ctx context.Context, v *View, unsure, all []tracked) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	probed := func(one tracked) time.Time { return cmp.Or(one.track.probe, &probe{}).at }
+	slices.SortFunc(unsure, func(a, b tracked) int { return cmp.Or(probed(a).Compare(probed(b)), cmp.Compare(b.Lag, a.Lag)) })
+	for _, one := range unsure[:min(len(unsure), maxProbes)] {
+		if source := t.source(v, one.Position); source != nil && ctx.Err() == nil {
+			one.readTimes(ctx, source, v.Time)
+		}
+	}
+	for _, one := range all {
+		if one.Waiting < min(minGroupSpan, v.LagLimit) || one.Member == nil || ctx.Err() != nil || !isHot(v, one.Position) {
+			continue
+		}
+		k := one.track
+		if k.probe = cmp.Or(k.probe, &probe{next: diagnose.Unknown}); v.Time.Sub(k.probe.hotAt) > hotKeyInterval {
+			if source := t.source(v, one.Position); source != nil {
+				k.probe.hotAt = v.Time
+				k.probe.hotKey, k.probe.hotShare = hotKey(ctx, source, one.Position)
+			}
+		}
+	}
+}
+
+// source returns nil if the position's partition has no leader.
+func (t *tracker) source(v *View, p *diagnose.Position) *browse.Source {
+	leader := v.Partition(p.Topic, p.Partition).Leader
+	if leader < 0 {
+		return nil
+	}
+	return browse.NewSource(t.client, admin.Topic{Name: p.Topic, ID: v.Topic(p.Topic).ID,
+		Partitions: []admin.Partition{{Partition: p.Partition, Leader: leader}}}, probeTimeout)
+}
+
+// readTimes finds the timestamps of the first unread record, and of the last if the write rate is unknown.
+func (one tracked) readTimes(ctx context.Context, source *browse.Source, now time.Time) {
+	found := cmp.Or(one.track.probe, &probe{})
+	one.track.probe = found
+	found.at, found.next, found.end, found.empty = now, one.track.next, one.End, true
+	err := source.Scan(ctx, one.Partition, found.next, one.End, func(r *browse.Record) error {
+		if r.Transaction == browse.Aborted {
+			return nil
+		}
+		found.first, found.empty = r.Timestamp, false
+		return browse.ErrStop
+	})
+	if err != nil {
+		found.next, found.empty = diagnose.Unknown, false
+	} else if one.Written < 0 && one.Member == nil {
+		_ = source.Scan(ctx, one.Partition, max(one.End-2, found.next), one.End, func(r *browse.Record) error {
+			found.last = r.Timestamp
+			return nil
+		})
+	}
+}
+
+// isHot reports whether a partition gets more than twice the average of the topic's other partitions.
+func isHot(v *View, p *diagnose.Position) bool {
+	partitions, sum := v.Topic(p.Topic).Partitions, 0.0
+	own := partitions[p.Partition].Rate
+	if own <= 0 {
+		return false
+	}
+	for i := range partitions {
+		sum += max(partitions[i].Rate, 0)
+	}
+	return own*float64(len(partitions)-1) > 2*(sum-own)
+}
+
+// hotKey returns the most frequent key among the newest records that is short text, and its share of them.
+func hotKey(ctx context.Context, source *browse.Source, p *diagnose.Position) (key string, share float64) {
+	counts, total := map[string]int{}, 0
+	_ = source.Scan(ctx, p.Partition, max(p.End-hotKeySample, 0), p.End, func(r *browse.Record) error {
+		if total++; len(r.Key) > 0 && len(r.Key) <= 200 && utf8.Valid(r.Key) && r.Key[0] >= ' ' {
+			if counts[string(r.Key)]++; counts[string(r.Key)] > counts[key] {
+				key = string(r.Key)
+			}
+		}
+		return nil
+	})
+	return key, float64(counts[key]) / float64(max(total, 1))
+}
