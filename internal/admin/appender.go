@@ -27,6 +27,23 @@ func Clients(address string, dial Dial) Connect {
 	return func(options ...kgo.Opt) (*kgo.Client, error) { return kgo.NewClient(slices.Concat(own, options)...) }
 }
 
+// As returns a function that creates clients with the given client id.
+func (connect Connect) As(id string) Connect {
+	return func(options ...kgo.Opt) (*kgo.Client, error) {
+		return connect(append([]kgo.Opt{kgo.ClientID(id)}, options...)...)
+	}
+}
+
+// SetClusterConfig connects, sets a config for all brokers, and disconnects.
+func (connect Connect) SetClusterConfig(ctx context.Context, key, value string) error {
+	client, err := connect()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return New(client, appendTimeout).AlterConfigs(ctx, AllBrokers, []ConfigChange{{key, &value}}, false)
+}
+
 // Appender writes records to a topic in the background.
 type Appender struct{ client *kgo.Client }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // ListedGroup is the group summary that Groups returns.
@@ -227,7 +228,30 @@ func (g Group) inUse() error {
 	if len(clients) > 0 {
 		members += " (" + strings.Join(clients, ", ") + ")"
 	}
-	return fmt.Errorf("group %q is in use: %s; stop its members first", g.Group, members)
+	return &InUseError{g.Group, members}
+}
+
+// InUseError is returned for a change that is not allowed while a group has members.
+type InUseError struct{ group, members string }
+
+func (e *InUseError) Error() string {
+	return fmt.Sprintf("group %q is in use: %s; stop its members first", e.group, e.members)
+}
+
+// RemoveMember removes a member from its group, as if it had left.
+func (c *Client) RemoveMember(ctx context.Context, group, member string) error {
+	request := kmsg.NewPtrLeaveGroupRequest()
+	request.Group, request.MemberID = group, member
+	request.Members = []kmsg.LeaveGroupRequestMember{{MemberID: member}}
+	response, err := request.RequestWith(ctx, c.kafka)
+	if err != nil {
+		return err
+	}
+	code := response.ErrorCode
+	for _, m := range response.Members {
+		code = cmp.Or(code, m.ErrorCode)
+	}
+	return codeError(code, nil)
 }
 
 // DeleteGroup deletes a group and all of its committed offsets. It fails if the group has members.
@@ -345,6 +369,21 @@ func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicP
 	if len(g.Members) > 0 {
 		return nil, g.inUse()
 	}
+	g.Group = name
+	return c.planReset(ctx, g, partitions, to)
+}
+
+// PreviewReset is like PlanReset, but also works while the group has members. It returns their number.
+func (c *Client) PreviewReset(ctx context.Context, name string, partitions []TopicPartition, to Position) (
+	plan []OffsetReset, members int, err error) {
+	g, err := c.Group(ctx, name)
+	if err == nil {
+		plan, err = c.planReset(ctx, g, partitions, to)
+	}
+	return plan, len(g.Members), err
+}
+
+func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicPartition, to Position) ([]OffsetReset, error) {
 	committed := map[TopicPartition]*int64{}
 	for _, o := range g.Offsets {
 		committed[TopicPartition{o.Topic, o.Partition}] = o.Committed
@@ -353,7 +392,7 @@ func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicP
 		partitions = g.partitions()
 	}
 	if len(partitions) == 0 {
-		return nil, fmt.Errorf("group %q has no committed offsets: specify the topics to reset", name)
+		return nil, fmt.Errorf("group %q has no committed offsets: specify the topics to reset", g.Group)
 	}
 	s, err := c.span(ctx, to, topicsOf(partitions))
 	if err != nil {

@@ -27,6 +27,9 @@ type Need struct {
 	right Right
 }
 
+// Right returns the right that the operation needs.
+func (n Need) Right() Right { return n.right }
+
 // Needs returns the operations that a user has attempted since the given time and that no ACL allows. With
 // authorizer.mode=observe, the cluster allowed them anyway. Needs queries all brokers, because each one knows only
 // about its own clients. The "silent" result lists the brokers that did not respond.

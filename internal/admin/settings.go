@@ -3,6 +3,7 @@ package admin
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -29,19 +30,23 @@ func (c Connection) WriteSettings(dir string, replace bool) error {
 		files["ca.pem"] = string(authority)
 		c.TLS = &TLS{CA: filepath.Join(dir, "ca.pem"), SkipHostname: c.TLS.SkipHostname}
 	}
-	files["java.properties"] = c.JavaProperties()
-	var conf, env strings.Builder
-	for _, s := range c.settings() {
-		fmt.Fprintf(&conf, "%s=%s\n", s.librdkafka, s.value)
-		fmt.Fprintf(&env, "%s=%s\n", s.variable, s.value)
-	}
-	files["librdkafka.conf"], files["env"] = conf.String(), env.String()
+	maps.Copy(files, c.SettingsFiles())
 	for name, text := range files { // any order
 		if err := writePrivate(filepath.Join(dir, name), text); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// SettingsFiles returns the files that WriteSettings writes, except ca.pem, by name.
+func (c Connection) SettingsFiles() map[string]string {
+	var conf, env strings.Builder
+	for _, s := range c.settings() {
+		fmt.Fprintf(&conf, "%s=%s\n", s.librdkafka, s.value)
+		fmt.Fprintf(&env, "%s=%s\n", s.variable, s.value)
+	}
+	return map[string]string{"java.properties": c.JavaProperties(), "librdkafka.conf": conf.String(), "env": env.String()}
 }
 
 // writePrivate creates or replaces a file that only the owner can read, even if other users could read the file that it

@@ -108,6 +108,7 @@ type API struct {
 	// withoutLogin lists the clients that have not logged in. It is separate from refusals, the list of denied
 	// operations, so that a flood of entries in one list does not evict entries from the other.
 	withoutLogin refusals
+	clients      clientCounts
 	observed     atomic.Int64 // caches the result of a.observes, along with the metadata version
 }
 
@@ -180,6 +181,10 @@ type session struct {
 
 	counted time.Time // see countWithoutLogin
 
+	client Client
+	listed bool // list has been called
+	counts bool // the connection is counted for client
+
 	transactionalID string // from the last produce request that had one
 
 	// topics caches the operations that the client may perform on each topic it uses, according to the ACLs as of
@@ -232,6 +237,9 @@ func (s *session) Drained() { s.records.Flush() }
 // node may have failed.
 func (s *session) Closed() {
 	s.records.Close()
+	if s.counts {
+		s.api.clients.add(s.client, -1)
+	}
 	if s.broker != kafka.NoNode {
 		s.api.Liveness.Suspect(s.broker)
 	}
@@ -278,6 +286,9 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	}
 	if fromClient && h.Key != wire.KeyAPIVersions {
 		s.countWithoutLogin(h.ClientID)
+		if !s.listed {
+			s.list(h.ClientID)
+		}
 	}
 	if h.Version < max(row.min, row.serves) || h.Version > row.max {
 		if h.Key == wire.KeyAPIVersions {

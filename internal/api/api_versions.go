@@ -24,6 +24,9 @@ func handleAPIVersions(a *API, r *request) {
 		r.reply(resp)
 		return
 	}
+	if s := r.session; !s.listed {
+		s.client.Software, s.client.Version = clientText(req.ClientSoftwareName), clientText(req.ClientSoftwareVersion)
+	}
 	for _, row := range a.advertised {
 		resp.ApiKeys = append(resp.ApiKeys, apiKey(row))
 	}

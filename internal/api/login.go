@@ -49,7 +49,8 @@ type Login struct {
 	peer    server.Peer
 	options *LoginOptions
 
-	negotiated bool // the client has sent ApiVersions in a supported version
+	negotiated bool   // the client has sent ApiVersions in a supported version
+	client     Client // from ApiVersions
 	mechanism  string
 	raw        bool             // SASL messages are raw frames with no header
 	scram      *auth.ScramLogin // set between the client's two messages
@@ -88,7 +89,7 @@ func (a *API) NewLogin(peer server.Peer, options *LoginOptions) *Login {
 func (l *Login) Open(peer server.Peer) server.Session {
 	peer.User = l.user
 	s := l.api.open(peer)
-	s.login, s.end = l, l.end
+	s.login, s.end, s.client = l, l.end, l.client
 	return s
 }
 
@@ -207,6 +208,9 @@ func (l *Login) apiVersions(frame []byte) (response []byte, err error) {
 	s := l.api.Open(l.peer)
 	defer s.Closed()
 	err = s.Request(frame, &forwardedSlot{answered: func(frame []byte) { response = frame }})
+	if own, ok := s.(*session); ok {
+		l.client = own.client
+	}
 	return response, err
 }
 

@@ -248,7 +248,13 @@ func (e *expression) variable(name string, c content) ref.Val {
 }
 
 // Time returns the record's timestamp.
-func (r *Record) Time() time.Time { return time.UnixMilli(r.Timestamp).UTC() }
+func (r *Record) Time() time.Time { return Time(r.Timestamp) }
+
+// Time converts a timestamp. Producers can send any number, so it limits the result to the years that RFC 3339 has.
+func Time(ms int64) time.Time {
+	const endOf9999 = 253402300799999
+	return time.UnixMilli(min(max(ms, -1), endOf9999)).UTC()
+}
 
 // Size returns the size of the key, the value and the headers in bytes.
 func (r *Record) Size() int {

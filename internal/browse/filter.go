@@ -36,22 +36,28 @@ const (
 	Open    = "open"
 )
 
-// Headers returns the record's headers.
+// maxHeaders limits the headers of a record. A few compressed bytes can hold millions of them.
+const maxHeaders = 10_000
+
+// Headers returns the record's headers, or none if there are too many.
 func (r *Record) Headers() []batch.Header {
-	if r.headers != nil {
+	if r.headers != nil || r.HeaderCount() > maxHeaders {
 		return r.headers
 	}
 	return r.Record.Headers()
 }
 
 // Kafka returns the record as the Kafka client represents it. The result shares the record's bytes.
-func (r *Record) Kafka(topic string) *kgo.Record {
+func (r *Record) Kafka(topic string) (*kgo.Record, error) {
+	if r.HeaderCount() > maxHeaders {
+		return nil, fmt.Errorf("record %s/%d/%d has more than %d headers", topic, r.Partition, r.Offset, maxHeaders)
+	}
 	k := &kgo.Record{Topic: topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Time(), Key: r.Key,
 		Value: r.Value}
 	for _, h := range r.Headers() {
 		k.Headers = append(k.Headers, kgo.RecordHeader(h))
 	}
-	return k
+	return k, nil
 }
 
 // FilterError is a mistake in a filter.

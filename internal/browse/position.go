@@ -84,7 +84,7 @@ func parseTime(text string, now time.Time) (ms int64, err error) {
 	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && ms >= 0 {
 		return ms, nil
 	}
-	if d, err := parseDuration(text); err == nil {
+	if d, err := ParseDuration(text); err == nil {
 		return now.Add(-d.Abs()).UnixMilli(), nil
 	}
 	for _, layout := range []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", "2006-01-02"} {
@@ -95,8 +95,8 @@ func parseTime(text string, now time.Time) (ms int64, err error) {
 	return 0, fmt.Errorf("invalid time %q: use -1h (an hour ago), -7d, 2006-01-31, 2006-01-31T15:04:05Z, or milliseconds since 1970", text)
 }
 
-// parseDuration parses a Go duration or a number of days.
-func parseDuration(text string) (time.Duration, error) {
+// ParseDuration parses a Go duration or a number of days.
+func ParseDuration(text string) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		n, err := strconv.ParseFloat(days, 64)
 		return time.Duration(n * 24 * float64(time.Hour)), err

@@ -162,6 +162,37 @@ func (s *Search[T]) read(ctx context.Context, p *strand[T]) error {
 	return nil
 }
 
+// Newest appends the newest n matches in the ranges to found, newest first. It returns the number of all matches.
+// Without a filter, that is the number of offsets, and the other records are not read.
+func Newest[T any](ctx context.Context, source *Source, ranges []admin.Range, filter *Filter, n int,
+	convert func(*Record) (T, error), found *[]T) (matches int64, err error) {
+	s := NewSearch(source, ranges, filter, true, n, convert)
+	for matches < int64(n) && !s.Finished() {
+		value, ok, err := s.Next(ctx)
+		if err != nil {
+			return matches, err
+		} else if ok {
+			*found, matches = append(*found, value), matches+1
+		}
+	}
+	if filter == nil {
+		return Length(ranges), nil
+	}
+	for _, p := range s.all {
+		matches += int64(len(p.pending))
+		if err := source.Scan(ctx, p.unread.Partition, p.unread.From, p.unread.To, func(r *Record) error {
+			ok, err := filter.Match(ctx, r)
+			if ok {
+				matches++
+			}
+			return err
+		}); err != nil {
+			return matches, err
+		}
+	}
+	return matches, nil
+}
+
 // Cursor encodes the ranges that are left to search.
 func (s *Search[T]) Cursor() string {
 	var b []byte

@@ -55,7 +55,7 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 			if _, _, err := o.Resolve(); err != nil {
 				return usageError{err}
 			}
-			o.Connectors = connectors(kafka.Level + ".0")
+			o.Connectors, o.Version = connectors(kafka.Level+".0"), softwareVersion()
 			var started func(*daemon.Daemon, string)
 			if log.forPeople(cmd.ErrOrStderr()) {
 				started = func(d *daemon.Daemon, dir string) { welcome(cmd.ErrOrStderr(), d, dir) }
@@ -68,7 +68,7 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 	f.StringArrayVar(&o.Listen, "listen", nil, "listen on `HOST:PORT` (default 127.0.0.1:9092)")
 	f.StringArrayVar(&o.Advertise, "advertise", nil,
 		"advertise `HOST:PORT` to clients (default: the address\nthey connected to)")
-	f.StringVar(&o.HTTP, "http", "", "serve metrics and health on `HOST:PORT`, or \"off\"\n(default "+daemon.DefaultHTTP+")")
+	f.StringVar(&o.HTTP, "http", "", "serve the console and metrics on `HOST:PORT`, or \"off\"\n(default "+daemon.DefaultHTTP+")")
 	f.IntVar(&o.NodeID, "node-id", -1, "id of this node (default: the next free one)")
 	f.StringSliceVar(&o.Join, "join", nil,
 		"join the cluster of the node at `HOST:PORT`, or use an\ninvitation to join a secure cluster")
@@ -129,10 +129,12 @@ func welcome(out io.Writer, d *daemon.Daemon, dir string) {
 	}
 	fmt.Fprintf(out, "Gregor is ready for Kafka clients on %s (node %d).\n", strings.Join(addresses, ", "), d.Node().ID())
 	fmt.Fprintf(out, "Its data is in %s", dir)
-	if url := d.HTTPURL(); url != "" {
-		fmt.Fprintf(out, ", and its metrics are at %s", url)
+	if url := d.ConsoleURL(); url != "" {
+		fmt.Fprintf(out, ".\nOpen the console at %s\n", url)
+	} else {
+		fmt.Fprint(out, ".\n")
 	}
-	fmt.Fprintf(out, ".\nTry %q in another terminal. Press Ctrl-C to stop the node.\n", firstCommand(addresses))
+	fmt.Fprintf(out, "Try %q in another terminal. Press Ctrl-C to stop the node.\n", firstCommand(addresses))
 }
 
 // firstCommand returns a command to try first. It includes the node's address, unless that is defaultBootstrap, which
@@ -159,6 +161,9 @@ func welcomeAdmin(out io.Writer, d *daemon.Daemon, settings string) {
 	fmt.Fprint(out, "  create a topic            gregor topic create hello\n")
 	fmt.Fprint(out, "  let a program connect     gregor user create NAME\n")
 	fmt.Fprint(out, "  add a node                gregor cluster invite\n")
+	if url := d.ConsoleURL(); url != "" {
+		fmt.Fprintf(out, "  console                   %s\n", url)
+	}
 	if url := d.HTTPURL(); url != "" {
 		fmt.Fprintf(out, "  metrics                   %s/metrics\n", url)
 	}

@@ -1,64 +1,146 @@
 package console
 
-// The routes of /v1. Lists take q, sort (a field, with - for descending), limit and cursor. Every change takes
-// dry_run=true. Bodies are JSON.
-//
-//	GET    /v1/session                                    Session; 401 login_required
-//	POST   /v1/session                        Login       Session
-//	DELETE /v1/session                                    204
-//	GET    /v1/cluster                                    Cluster
-//	GET    /v1/problems?limit=                            Problems
-//	POST   /v1/problems/dismiss               Dismissal   Change
-//	GET    /v1/changes?limit=                             List[diagnose.Event]
-//	GET    /v1/find?q=                                    List[Found]
-//	GET    /v1/series?name=a,b&for=1h                     Series
-//	         cluster, or node=ID: bytes_in bytes_out records_in ack_p50_seconds ack_p99_seconds connections cpu
-//	           memory_used disk_used (from 0 to 1)
-//	         topic=NAME: records_in bytes_in;  group=NAME: written read lag lag_seconds
-//	GET    /v1/topics?internal=true                       List[Topic]
-//	         sort: name records_in bytes_in size records partitions retention_ms lag_seconds
-//	POST   /v1/topics                         NewTopic    CreatedTopic
-//	GET    /v1/topics/{topic}                             TopicDetail
-//	PATCH  /v1/topics/{topic}                 TopicChange Change
-//	DELETE /v1/topics/{topic}                             Change
-//	GET    /v1/topics/{topic}/config                      List[Setting]
-//	PATCH  /v1/topics/{topic}/config          ConfigChange Change
-//	GET    /v1/topics/{topic}/partitions                  List[Partition]; sort: partition size records records_in
-//	GET    /v1/topics/{topic}/consumers                   List[Reader]
-//	GET    /v1/topics/{topic}/records                     lines of RecordsLine
-//	         order=newest|oldest|live q= partition=0,2 from= until= limit=100 cursor= columns=value.a,value.b
-//	         from and until bound the range in either order: beginning, end, N, -N, @-1h, @2026-12-17T06:45:00Z
-//	POST   /v1/topics/{topic}/records         NewRecord   Produced
-//	DELETE /v1/topics/{topic}/records?before=&partition=  Change
-//	GET    /v1/topics/{topic}/records/{partition}/{offset}        Record; 404 record_deleted says where it went
-//	GET    /v1/topics/{topic}/records/{partition}/{offset}/value  the bytes, as a file
-//	GET    /v1/topics/{topic}/download?format=ndjson|csv  a file; q, partition, from, until, columns as above
-//	GET    /v1/topics/{topic}/histogram?buckets=&partition=       Histogram
-//	POST   /v1/topics/{topic}/replay          Replay      lines of ReplayLine
-//	GET    /v1/filter?q=                                  FilterCheck; 400 invalid_filter with position
-//	GET    /v1/groups?state=                              List[Group]; sort: name lag lag_seconds members
-//	GET    /v1/groups/{group}                             GroupDetail
-//	DELETE /v1/groups/{group}                             Change
-//	POST   /v1/groups/{group}/offsets         OffsetMove  MovedOffsets
-//	DELETE /v1/groups/{group}/members/{member}            Change
-//	GET    /v1/nodes                                      Nodes
-//	GET    /v1/nodes/{node}                               Node
-//	DELETE /v1/nodes/{node}                               Change
-//	POST   /v1/leaders/elect?topic=                       Change
-//	GET    /v1/clients                                    Clients
-//	GET    /v1/transactions                               List[Transaction]
-//	DELETE /v1/transactions/{id}                          Change
-//	GET    /v1/users                                      List[User]
-//	POST   /v1/users                          NewUser     CreatedUser
-//	GET    /v1/users/{user}                               UserDetail
-//	DELETE /v1/users/{user}                               Change
-//	GET    /v1/roles                                      List[Role]
-//	POST   /v1/roles                          NewRole     Change
-//	DELETE /v1/roles/{role}                               Change
-//	PUT    /v1/roles/{role}/members/{user}                Change
-//	DELETE /v1/roles/{role}/members/{user}                Change
-//	GET    /v1/acls?topic=                                List[Rule]
-//	POST   /v1/access/allow, deny, revoke     Grant       Change
-//	GET    /v1/access/explain?user=&right=read=orders     Explanation
-//	GET    /v1/audit?by=&on=                              List[AuditEntry]
-//	GET    /v1/openapi.json
+import (
+	"reflect"
+	"strings"
+)
+
+// route is one operation of /v1. The OpenAPI document is generated from the routes.
+type route struct {
+	method, path, summary string
+	parameters            []string // of the query; each is described in openapi_test.go
+	body, result          reflect.Type
+	mediaType             string // of a result that is not one JSON value
+	changes               bool   // it takes dry_run, and a read-only console refuses it
+	messages              bool   // it shows the contents of records
+	streams               bool   // it has no deadline
+	serve                 func(*call) (any, error)
+}
+
+const (
+	listParameters  = "?q&sort&limit&cursor"
+	rangeParameters = "?q&partition&from&until&columns"
+	ndjson          = "application/x-ndjson"
+)
+
+func routes() []route {
+	return append(append(clusterRoutes(), topicRoutes()...), accessRoutes()...)
+}
+
+func clusterRoutes() []route {
+	return []route{
+		plain("GET /v1/session", "Describe the user, and what the console offers", (*call).session),
+		withoutChange(accepting[Login](plain("POST /v1/session", "Log in, and get a cookie", (*call).session))),
+		withoutChange(raw("DELETE /v1/session", "Log out", "", (*call).noContent)),
+		raw("GET /v1/openapi.json", "Describe this API", "application/json", (*call).describeAPI),
+		plain("GET /v1/cluster", "Summarize the cluster", (*call).cluster),
+		plain("GET /v1/problems?limit", "List what needs attention", (*call).problems),
+		withBody("POST /v1/problems/dismiss", "Hide a problem from all users", (*call).dismiss),
+		plain("GET /v1/changes?limit", "List recent changes, newest first", (*call).changes),
+		plain("GET /v1/find?q", "Find anything by a part of its name", (*call).find),
+		plain("GET /v1/series?name&for&node&topic&group", "Get samples for charts", (*call).series),
+		plain("GET /v1/nodes", "Describe all nodes", (*call).nodes),
+		plain("GET /v1/nodes/{node}", "Describe a node", (*call).node),
+		plain("DELETE /v1/nodes/{node}", "Remove a stopped node", (*call).removeNode),
+		plain("POST /v1/leaders/elect?topic", "Make the preferred replicas leaders", (*call).elect),
+		plain("GET /v1/clients", "List the connected Kafka clients", (*call).clients),
+		plain("GET /v1/transactions"+listParameters, "List open transactions; sort by started or id", (*call).transactions),
+		plain("DELETE /v1/transactions/{id}", "Abort a transaction", (*call).abort),
+		plain("GET /v1/groups"+listParameters+"&state", "List groups; sort by lag_seconds, lag, members or name",
+			(*call).groups),
+		plain("GET /v1/groups/{group}", "Describe a group, and say why it lags", (*call).group),
+		plain("DELETE /v1/groups/{group}", "Delete a group that has no members", (*call).deleteGroup),
+		streaming(withBody("POST /v1/groups/{group}/offsets", "Move a group's offsets", (*call).moveOffsets)),
+		plain("DELETE /v1/groups/{group}/members/{member}", "Remove a member", (*call).removeMember),
+	}
+}
+
+func topicRoutes() []route {
+	const topic, record = "/v1/topics/{topic}", "/v1/topics/{topic}/records/{partition}/{offset}"
+	return []route{
+		plain("GET /v1/topics"+listParameters+"&internal",
+			"List topics; sort by name, records_in, bytes_in, size, records, partitions, retention_ms or lag_seconds",
+			(*call).topics),
+		withBody("POST /v1/topics", "Create a topic", (*call).createTopic),
+		plain("GET "+topic, "Describe a topic", (*call).topic),
+		withBody("PATCH "+topic, "Add partitions", (*call).addPartitions),
+		plain("DELETE "+topic, "Delete a topic", (*call).deleteTopic),
+		plain("GET "+topic+"/config", "List a topic's configs", (*call).config),
+		withBody("PATCH "+topic+"/config", "Change a topic's configs", (*call).changeConfig),
+		plain("GET "+topic+"/partitions"+listParameters, "List partitions; sort by partition, size, records or records_in",
+			(*call).partitions),
+		plain("GET "+topic+"/consumers"+listParameters, "List the groups that read a topic; sort by lag_seconds or group",
+			(*call).readers),
+		showing(lines[RecordsLine]("GET "+topic+"/records"+rangeParameters+"&order&limit&cursor",
+			"Search or follow the records", (*call).records)),
+		withBody("POST "+topic+"/records", "Produce a record", (*call).produce),
+		plain("DELETE "+topic+"/records?before&partition", "Delete the oldest records", (*call).deleteRecords),
+		showing(plain("GET "+record, "Get one record", (*call).record)),
+		showing(raw("GET "+record+"/value", "Download a record's value", "application/octet-stream", (*call).value)),
+		showing(streaming(raw("GET "+topic+"/download"+rangeParameters+"&format",
+			"Download the matching records, partition by partition", ndjson, (*call).download))),
+		plain("GET "+topic+"/histogram?buckets&partition", "Count the records by time", (*call).histogram),
+		showing(accepting[Replay](lines[ReplayLine]("POST "+topic+"/replay", "Produce the matching records again",
+			(*call).replay))),
+		plain("GET /v1/filter?q", "Check a filter", (*call).checkFilter),
+	}
+}
+
+func accessRoutes() []route {
+	return []route{
+		plain("GET /v1/users"+listParameters, "List users", (*call).users),
+		withBody("POST /v1/users", "Create a user, or change a password", (*call).createUser),
+		plain("GET /v1/users/{user}", "Describe a user, with recent denials", (*call).user),
+		plain("DELETE /v1/users/{user}", "Delete a user's password", (*call).deleteUser),
+		plain("GET /v1/roles"+listParameters, "List roles", (*call).roles),
+		withBody("POST /v1/roles", "Create a role", (*call).createRole),
+		plain("DELETE /v1/roles/{role}", "Delete a role", (*call).deleteRole),
+		plain("PUT /v1/roles/{role}/members/{user}", "Give a user a role", (*call).changeMember),
+		plain("DELETE /v1/roles/{role}/members/{user}", "Take a role from a user", (*call).changeMember),
+		plain("GET /v1/acls"+listParameters+"&topic", "List ACLs", (*call).acls),
+		withBody("POST /v1/access/allow", "Allow operations", (*call).grant),
+		withBody("POST /v1/access/deny", "Deny operations, whatever else allows them", (*call).grant),
+		withBody("POST /v1/access/revoke", "Remove the ACLs that allow or deny operations", (*call).grant),
+		plain("GET /v1/access/explain?user&right", "Say whether a user may do something, and why", (*call).explainAccess),
+		plain("GET /v1/audit"+listParameters+"&by&on", "List the newest entries of all audit logs", (*call).audit),
+	}
+}
+
+// raw returns a route whose handler writes the response. pattern has the form "METHOD PATH?PARAMETER&PARAMETER".
+func raw(pattern, summary, mediaType string, serve func(*call) error) route {
+	method, target, _ := strings.Cut(pattern, " ")
+	path, query, _ := strings.Cut(target, "?")
+	return route{method: method, path: path, summary: summary, mediaType: mediaType, changes: method != "GET",
+		parameters: strings.FieldsFunc(query, func(r rune) bool { return r == '&' }),
+		serve:      func(c *call) (any, error) { return nil, serve(c) }}
+}
+
+// plain returns a route that answers with one JSON value.
+func plain[Result any](pattern, summary string, serve func(*call) (Result, error)) route {
+	r := raw(pattern, summary, "", nil)
+	r.result, r.serve = reflect.TypeFor[Result](), func(c *call) (any, error) { return serve(c) }
+	return r
+}
+
+// withBody is like plain, for a request with a JSON body.
+func withBody[Body, Result any](pattern, summary string, serve func(*call, *Body) (Result, error)) route {
+	return accepting[Body](plain(pattern, summary, func(c *call) (result Result, err error) {
+		body := new(Body)
+		if err := c.decode(body); err != nil {
+			return result, err
+		}
+		return serve(c, body)
+	}))
+}
+
+// lines returns a route that answers with lines of JSON.
+func lines[Line any](pattern, summary string, serve func(*call) error) route {
+	r := streaming(raw(pattern, summary, ndjson, serve))
+	r.result = reflect.TypeFor[Line]()
+	return r
+}
+
+func accepting[Body any](r route) route { r.body = reflect.TypeFor[Body](); return r }
+func streaming(r route) route           { r.streams = true; return r }
+func showing(r route) route             { r.messages = true; return r }
+func withoutChange(r route) route       { r.changes = false; return r }

@@ -110,7 +110,7 @@ type Dismissal struct {
 
 // Found is a result of the command menu.
 type Found struct {
-	Kind   string `json:"kind"` // topic, group, schema, connector, node or user
+	Kind   string `json:"kind"` // topic, group, schema, connector or node
 	Name   string `json:"name"`
 	Detail string `json:"detail"` // such as "12 partitions, 86/s"
 	Link   string `json:"link"`   // its page in the console

@@ -241,7 +241,9 @@ type Progress struct {
 	Rate    float64    `json:"rate"`              // records read per second; in a live stream, records that arrive
 	// Missing counts the records that lack a field of the expression, by field.
 	Missing map[string]int64 `json:"missing,omitempty"`
-	Waiting bool             `json:"waiting,omitempty"` // other searches have to finish first
+	// Failures counts the records for which the expression had another error, by message.
+	Failures map[string]int64 `json:"failures,omitempty"`
+	Waiting  bool             `json:"waiting,omitempty"` // other searches have to finish first
 }
 
 // FilterCheck says how a filter is understood.

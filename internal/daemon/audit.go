@@ -249,6 +249,22 @@ func (l *auditLog) append(line []byte) (err error) {
 	return err
 }
 
+// tail returns the last bytes of the current file. Any goroutine may call it.
+func (l *auditLog) tail(most int64) ([]byte, error) {
+	file, err := l.fs.Open(l.name)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = file.Release() }()
+	size, err := file.Size()
+	if err != nil {
+		return nil, err
+	}
+	data := make([]byte, min(size, most))
+	_, err = file.ReadAt(data, size-int64(len(data)))
+	return data, err
+}
+
 func (l *auditLog) rotate() error {
 	file := l.file
 	l.file = nil

@@ -44,43 +44,49 @@ import (
 
 // Daemon is a running node.
 type Daemon struct {
-	node       *node.Node
-	peers      *peer.Sockets
-	link       *peerLink // secures the connections to other nodes
-	server     *server.Server
-	http       *httpHost
-	alone      []*httpHost // each serves one API, such as the schema registry, on the port where tools expect it
-	registry   *registry.Registry
-	gateway    *gateway.Gateway
-	connectors *connectors // nil if this node runs none
-	logger     *slog.Logger
-	advertised map[string]listener
-	secrets    *secrets                // nil if the node is not secure
-	hosts      []string                // the names and addresses in a secure node's certificate
-	admission  *node.Admission         // set if the node has just joined with an invitation
-	open       atomic.Bool             // as in Config
-	audit      *auditLog               // nil if the audit log is disabled
-	tls        map[string]*tlsIdentity // by listener
-	sasl       map[string]saslSettings // by listener
-	users      chan struct{}           // signalled when users change
-	passwords  processorShare          // limits password checks
-	addresses  []net.Addr
-	requests   requestCounts
-	memory     *memory.Budget
-	ready      chan struct{}
-	failed     chan error
-	closing    chan struct{} // closed by Close
-	closeOnce  sync.Once
-	closeErr   error
+	node         *node.Node
+	peers        *peer.Sockets
+	link         *peerLink // secures the connections to other nodes
+	server       *server.Server
+	http         *httpHost
+	alone        []*httpHost // each serves one API, such as the schema registry, on the port where tools expect it
+	registry     *registry.Registry
+	gateway      *gateway.Gateway
+	connectors   *connectors // nil if this node runs none
+	console      *webConsole
+	hasConsole   bool     // the HTTP port serves the console
+	consoleHosts []string // console.hosts
+	stats        *nodeStats
+	watchers     sync.WaitGroup // the goroutines that take samples and send notifications
+	logger       *slog.Logger
+	advertised   map[string]listener
+	secrets      *secrets                // nil if the node is not secure
+	hosts        []string                // the names and addresses in a secure node's certificate
+	admission    *node.Admission         // set if the node has just joined with an invitation
+	open         atomic.Bool             // as in Config
+	audit        *auditLog               // nil if the audit log is disabled
+	tls          map[string]*tlsIdentity // by listener
+	sasl         map[string]saslSettings // by listener
+	users        chan struct{}           // signalled when users change
+	passwords    processorShare          // limits password checks
+	addresses    []net.Addr
+	requests     requestCounts
+	memory       *memory.Budget
+	ready        chan struct{}
+	failed       chan error
+	closing      chan struct{} // closed by Close
+	closeOnce    sync.Once
+	closeErr     error
 }
 
 // Config configures Start.
 type Config struct {
-	Static config.Static
-	FS     vfs.FS // nil for the real disk
-	Dir    string // the data directory; "" for the one in Static
-	HTTP   string // as in Options
-	Logger *slog.Logger
+	Static  config.Static
+	FS      vfs.FS // nil for the real disk
+	Dir     string // the data directory; "" for the one in Static
+	HTTP    string // as in Options
+	Logger  *slog.Logger
+	Version string // of Gregor, as the console shows it
 	// Connectors lists the connector plugins that the node can run. If it is empty or HTTP is off, the node does not
 	// run any of the cluster's connectors.
 	Connectors []*connect.Plugin
@@ -127,7 +133,11 @@ func Start(ctx context.Context, c Config) (*Daemon, error) {
 		d.logger = slog.New(slog.DiscardHandler)
 	}
 	d.open.Store(c.open)
-	d.memory = memoryBudget(layers)
+	d.memory, d.stats = memoryBudget(layers), newNodeStats(c)
+	d.hasConsole, d.consoleHosts = layers.String("console") != "off", layers.List("console.hosts")
+	if err := checkWebhook(layers); err != nil {
+		return nil, err
+	}
 	if d.advertised, err = advertised(layers); err != nil {
 		return nil, err
 	}
@@ -183,7 +193,20 @@ func Start(ctx context.Context, c Config) (*Daemon, error) {
 	if d.connectors != nil {
 		go d.connectors.watch()
 	}
+	d.watch(layers)
 	return d, nil
+}
+
+// watch starts taking samples for the console, and sending notifications.
+func (d *Daemon) watch(layers config.Layers) {
+	if d.hasConsole {
+		d.watchers.Go(d.record)
+	}
+	if layers.String("notify.webhook.url") != "" {
+		ctx, cancel := context.WithCancel(context.Background())
+		d.watchers.Go(func() { <-d.closing; cancel() })
+		d.watchers.Go(func() { d.console.notify(ctx, layers) })
+	}
 }
 
 func (d *Daemon) closeHTTP() {
@@ -258,6 +281,7 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 	}
 	d.registry = d.newRegistry(own)
 	d.gateway = d.newGateway(own)
+	d.console = d.newConsole(layers, o.Endpoints[len(o.Endpoints)-len(listens):])
 	if d.connectors != nil {
 		d.connectors.connect(own)
 	}
@@ -584,6 +608,14 @@ func (d *Daemon) Addresses() []net.Addr { return d.addresses }
 // HTTPURL returns the URL of the HTTP port, which serves metrics and other pages, or "" if the node has no such port.
 func (d *Daemon) HTTPURL() string { return d.http.url() }
 
+// ConsoleURL returns the URL of the console, or "" if the node does not serve one.
+func (d *Daemon) ConsoleURL() string {
+	if !d.hasConsole {
+		return ""
+	}
+	return d.http.url()
+}
+
 // AdminSettings returns the path of the client settings file for a secure cluster's admin, or "" if this node has none.
 func (d *Daemon) AdminSettings() string {
 	if d.secrets != nil {
@@ -604,7 +636,9 @@ func (d *Daemon) Node() *node.Node { return d.node }
 func (d *Daemon) Close() error {
 	d.closeOnce.Do(func() {
 		close(d.closing)
-		d.connectors.close() // first, so that connectors can still write their last records and offsets
+		d.console.close()
+		d.watchers.Wait()
+		d.connectors.close() // early, so that connectors can still write their last records and offsets
 		// Refuse new connections so that clients try another node. Existing connections are served until other nodes
 		// have taken over this node's partitions.
 		d.server.StopAccepting()
@@ -701,7 +735,8 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	if err != nil {
 		return err
 	}
-	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors, Secure: o.Secure, Insecure: o.Insecure})
+	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors, Secure: o.Secure, Insecure: o.Insecure,
+		Version: o.Version})
 	if err != nil {
 		if err == ctx.Err() {
 			logger.Info("stopped before the node was ready")

@@ -9,13 +9,13 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/gateway"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
@@ -93,12 +93,7 @@ func (d *Daemon) dialAs(c gateway.Client) admin.Dial {
 
 // serveGateway serves the gateway, with the same authentication and authorization as the Kafka port.
 func (d *Daemon) serveGateway(w http.ResponseWriter, r *http.Request) {
-	conn, secure := r.Context().Value(httpConnKey{}).(*httpConn)
-	// otherSites.Check accepts all GET requests, because cross-origin pages cannot read the responses. But such pages
-	// could still exhaust the user's limit on open streams, so check every request as if it were a POST.
-	strict := r.WithContext(r.Context())
-	strict.Method = http.MethodPost
-	if err := otherSites.Check(strict); err != nil {
+	if err := console.CheckOrigin(r); err != nil { // such pages could exhaust the user's limit on open streams
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
@@ -106,22 +101,14 @@ func (d *Daemon) serveGateway(w http.ResponseWriter, r *http.Request) {
 	if client == nil {
 		return
 	}
-	session := gateway.Session{Valid: func() bool { return true }, URL: "http://" + r.Host}
-	if secure {
+	session := gateway.Session{Valid: d.http.access.stillValid(r), URL: "http://" + r.Host}
+	if _, secure := r.Context().Value(httpConnKey{}).(*httpConn); secure {
 		session.URL = "https://" + r.Host
-		if conn.login != nil {
-			login := conn.login // a later request may replace it
-			session.Valid = func() bool { return !login.Revoked() }
-		}
 	}
 	if strings.HasPrefix(r.RequestURI, gatewayPath+"/") {
 		session.URL += gatewayPath
 	}
-	principal := auth.Anonymous
-	if client.User != "" {
-		principal = auth.Principal{Type: cmp.Or(client.Type, auth.Anonymous.Type), Name: client.User}
-	}
-	session.Client = gateway.Client{Principal: principal, Host: client.RemoteHost}
+	session.Client = gateway.Client{Principal: principalOf(client), Host: client.RemoteHost}
 	d.gateway.Serve(w, r, session)
 }
 
@@ -220,15 +207,11 @@ func (d *Daemon) answerForGateway(path string, r *wire.RegistryRequest) *wire.Re
 // The owner of any other host name can point it at 127.0.0.1 (DNS rebinding). A web page under that name could then
 // read records and change schemas and connectors without a login, because the browser would treat this node as part of
 // the same site. For requests over other interfaces, localName returns true.
-func localName(r *http.Request) bool {
+// It also accepts the given names.
+func localName(r *http.Request, names []string) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if local == nil || !local.IP.IsLoopback() {
 		return true
 	}
-	host := r.Host
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	_, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	return err == nil || host == "localhost" || strings.HasSuffix(host, ".localhost")
+	return console.CheckHost(r, names) == nil
 }

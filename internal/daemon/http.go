@@ -3,7 +3,6 @@ package daemon
 import (
 	"errors"
 	"fmt"
-	"html"
 	"net"
 	"net/http"
 	"net/http/pprof"
@@ -24,7 +23,6 @@ import (
 // httpHost serves everything that a node offers over HTTP, on one address. Pages are registered with h.handle.
 type httpHost struct {
 	mux      *http.ServeMux
-	pages    []httpPage
 	server   *http.Server
 	listener net.Listener
 	plain    net.Listener // the plaintext listener from httpAccess.listen; may be nil
@@ -54,45 +52,16 @@ func (h *httpHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// httpPage is an entry on the index page.
-type httpPage struct{ Path, Title string }
+func newHTTPHost() *httpHost { return &httpHost{mux: http.NewServeMux()} }
 
-func newHTTPHost() *httpHost {
-	h := &httpHost{mux: http.NewServeMux()}
-	h.mux.HandleFunc("GET /{$}", h.index)
-	return h
-}
-
-// handle registers a page and, unless title is empty, links to it from the index. The pattern syntax is that of
-// http.ServeMux. If the port is protected, clients need permission to perform operation o on the cluster. If o is 0, no
-// permission is required.
-func (h *httpHost) handle(pattern, title string, o auth.Operation, handler http.HandlerFunc) {
-	if title != "" {
-		h.pages = append(h.pages, httpPage{pattern[strings.IndexByte(pattern, '/'):], title})
-	}
+// handle registers a page. The pattern syntax is that of http.ServeMux. If the port is protected, clients need
+// permission to perform operation o on the cluster. If o is 0, no permission is required.
+func (h *httpHost) handle(pattern string, o auth.Operation, handler http.HandlerFunc) {
 	h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		if o == 0 || h.access == nil || h.access.permit(w, r, o) {
 			handler(w, r)
 		}
 	})
-}
-
-const indexHead = `<!DOCTYPE html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>Gregor</title>
-<style>body{font:16px/1.5 system-ui,sans-serif;max-width:40rem;margin:3rem auto;padding:0 1rem;color-scheme:light dark}td{padding:.2rem 1.5rem .2rem 0}</style>
-</head><body><h1>Gregor</h1><table>
-`
-
-// index lists the pages. It avoids html/template, which would make the binary 4 MB larger: that package calls methods
-// through reflection, so the linker would have to keep every exported method.
-func (h *httpHost) index(w http.ResponseWriter, _ *http.Request) {
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	page := []byte(indexHead)
-	for _, p := range h.pages {
-		path, title := html.EscapeString(p.Path), html.EscapeString(p.Title)
-		page = fmt.Appendf(page, "<tr><td><a href=\"%s\">%s</a></td><td>%s</td></tr>\n", path, path, title)
-	}
-	_, _ = w.Write(append(page, "</table></body></html>\n"...))
 }
 
 // listen binds the address. If address is empty, listen uses DefaultHTTP, or any free port if the default port is
@@ -126,7 +95,13 @@ func (h *httpHost) serve() {
 	}
 }
 
-// url returns the URL of the index page, or "" if the host is not listening.
+// local reports whether only this machine can reach the host.
+func (h *httpHost) local() bool {
+	tcp, ok := h.listener.Addr().(*net.TCPAddr)
+	return ok && tcp.IP.IsLoopback()
+}
+
+// url returns the URL of the host, or "" if the host is not listening.
 func (h *httpHost) url() string {
 	switch {
 	case h.listener == nil:
@@ -146,18 +121,18 @@ func (h *httpHost) close() {
 	}
 }
 
-// serveHTTP opens the HTTP port, unless the address is "off". The port serves metrics, health and profiles, and the
-// APIs for schemas, records and connectors. It is protected in the same way as the first TLS listener that
-// authenticates its clients. If there is no such listener, the port requires no login.
+// serveHTTP opens the HTTP port, unless the address is "off". The port serves the console, metrics, health and
+// profiles, and the APIs for schemas, records and connectors. It is protected in the same way as the first TLS listener
+// that authenticates its clients. If there is no such listener, the port requires no login.
 func (d *Daemon) serveHTTP(address string, listens []listener) error {
 	if i := slices.IndexFunc(listens, func(l listener) bool { return usesTLS(l.protocol) && d.authenticates(l) }); i >= 0 {
 		d.http.access = &httpAccess{d, listens[i]}
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), newCollector(d))
-	d.http.handle("GET /metrics", "metrics for Prometheus", auth.Describe, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP)
-	d.http.handle("GET /healthz", "whether the node is healthy", 0, d.healthz)
-	d.http.handle("GET /readyz", "whether the node is serving clients", 0, d.readyz)
+	d.http.handle("GET /metrics", auth.Describe, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP)
+	d.http.handle("GET /healthz", 0, d.healthz)
+	d.http.handle("GET /readyz", 0, d.readyz)
 	if address == "off" {
 		return nil
 	}
@@ -165,17 +140,21 @@ func (d *Daemon) serveHTTP(address string, listens []listener) error {
 		return err
 	}
 	// Profiles slow the node down and expose its internals, so they are restricted to administrators and local users.
-	if tcp, ok := d.http.listener.Addr().(*net.TCPAddr); ok && tcp.IP.IsLoopback() || d.http.access != nil {
-		d.http.handle("/debug/pprof/", "Go runtime profiles", auth.Alter, pprof.Index)
-		d.http.handle("/debug/pprof/cmdline", "", auth.Alter, pprof.Cmdline)
-		d.http.handle("/debug/pprof/profile", "", auth.Alter, pprof.Profile)
-		d.http.handle("/debug/pprof/symbol", "", auth.Alter, pprof.Symbol)
-		d.http.handle("/debug/pprof/trace", "", auth.Alter, pprof.Trace)
+	if d.http.local() || d.http.access != nil {
+		d.http.handle("/debug/pprof/", auth.Alter, pprof.Index)
+		d.http.handle("/debug/pprof/cmdline", auth.Alter, pprof.Cmdline)
+		d.http.handle("/debug/pprof/profile", auth.Alter, pprof.Profile)
+		d.http.handle("/debug/pprof/symbol", auth.Alter, pprof.Symbol)
+		d.http.handle("/debug/pprof/trace", auth.Alter, pprof.Trace)
 	}
-	d.http.handle(registryPath+"/", "schema registry", 0, d.serveRegistry)
-	d.http.handle(gatewayPath+"/", "records over HTTP", 0, http.StripPrefix(gatewayPath, http.HandlerFunc(d.serveGateway)).ServeHTTP)
+	d.http.handle(registryPath+"/", 0, d.serveRegistry)
+	d.http.handle(gatewayPath+"/", 0, http.StripPrefix(gatewayPath, http.HandlerFunc(d.serveGateway)).ServeHTTP)
 	if d.connectors != nil {
-		d.http.handle(connectPath+"/", "connectors", 0, http.StripPrefix(connectPath, http.HandlerFunc(d.serveConnectors)).ServeHTTP)
+		d.http.handle(connectPath+"/", 0, http.StripPrefix(connectPath, http.HandlerFunc(d.serveConnectors)).ServeHTTP)
+	}
+	if d.hasConsole {
+		d.http.handle("/", 0, d.servePage)
+		d.http.handle(apiPath, 0, d.serveAPI)
 	}
 	d.http.serve()
 	if strings.HasSuffix(address, ":0") { // nodes with random ports may share a machine, so skip the well-known ports

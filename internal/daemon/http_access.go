@@ -9,10 +9,12 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/api"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/server"
 )
 
@@ -108,25 +110,52 @@ func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer
 	}
 	client := c.peer
 	if usesSASL(a.like.protocol) && client.Type == "" {
-		user, password, given := r.BasicAuth()
-		if !given {
-			w.Header().Set("WWW-Authenticate", `Basic realm="Gregor", charset="UTF-8"`)
-			return nil, refuseHTTP(w, r, http.StatusUnauthorized, "log in with a user name and a password")
-		}
-		// A proxy may send requests from several clients over one connection.
-		if header := r.Header.Get("Authorization"); c.login == nil || !hmac.Equal([]byte(c.authorization), []byte(header)) || c.login.Revoked() {
-			c.login = a.daemon.node.API.NewLogin(client, &api.LoginOptions{CheckPassword: a.daemon.passwords.run})
-			c.authorization = header
-			if err := c.login.Password(user, password); err != nil {
-				c.login = nil
-				return nil, a.refuseLogin(w, r, c, err)
+		if client.User, _ = a.session(r); client.User == "" {
+			if client.User = a.basicLogin(w, r, c); client.User == "" {
+				return nil, false
 			}
 		}
-		client.User = user
 	}
 	c.attempt.End()
 	w.Header().Del("Connection")
 	return &client, true
+}
+
+// basicLogin returns the user in the Authorization header. If it returns "", it has written an error response.
+func (a *httpAccess) basicLogin(w http.ResponseWriter, r *http.Request, c *httpConn) string {
+	user, password, given := r.BasicAuth()
+	if !given {
+		askForLogin(w, r, "log in with a user name and a password")
+		return ""
+	}
+	// A proxy may send requests from several clients over one connection.
+	header := r.Header.Get("Authorization")
+	if c.login == nil || !hmac.Equal([]byte(c.authorization), []byte(header)) || c.login.Revoked() {
+		if !a.checkPassword(w, r, c, user, password) {
+			return ""
+		}
+		c.authorization = header
+	}
+	return user
+}
+
+// checkPassword sets c.login. If it returns false, it has written an error response.
+func (a *httpAccess) checkPassword(w http.ResponseWriter, r *http.Request, c *httpConn, user, password string) bool {
+	c.login = a.daemon.node.API.NewLogin(c.peer, &api.LoginOptions{CheckPassword: a.daemon.passwords.run})
+	c.authorization = ""
+	if err := c.login.Password(user, password); err != nil {
+		c.login = nil
+		return a.refuseLogin(w, r, c, err)
+	}
+	return true
+}
+
+// askForLogin refuses a request. The console has its own form, so its requests must not make the browser show one.
+func askForLogin(w http.ResponseWriter, r *http.Request, reason string) {
+	if r.Header.Get("X-Requested-With") == "" {
+		w.Header().Set("WWW-Authenticate", `Basic realm="Gregor", charset="UTF-8"`)
+	}
+	refuseHTTP(w, r, http.StatusUnauthorized, reason)
 }
 
 func (a *httpAccess) refuseLogin(w http.ResponseWriter, r *http.Request, c *httpConn, err error) bool {
@@ -134,10 +163,7 @@ func (a *httpAccess) refuseLogin(w http.ResponseWriter, r *http.Request, c *http
 		return refuseHTTP(w, r, http.StatusServiceUnavailable, "starting")
 	}
 	c.attempt.Fail(err)
-	if !c.attempt.Refuse(func() {
-		w.Header().Set("WWW-Authenticate", `Basic realm="Gregor", charset="UTF-8"`)
-		refuseHTTP(w, r, http.StatusUnauthorized, auth.ErrCredentials.Error())
-	}) {
+	if !c.attempt.Refuse(func() { askForLogin(w, r, auth.ErrCredentials.Error()) }) {
 		panic(http.ErrAbortHandler) // closes the connection
 	}
 	return false
@@ -147,6 +173,12 @@ func (a *httpAccess) refuseLogin(w http.ResponseWriter, r *http.Request, c *http
 func refuseHTTP(w http.ResponseWriter, r *http.Request, status int, reason string) bool {
 	_ = r.Context().Value(httpConnKey{}).(net.Conn).SetDeadline(time.Now().Add(time.Second)) // don't wait for the rest of the request
 	w.Header().Set("Connection", "close")
-	http.Error(w, reason, status)
+	if !strings.HasPrefix(r.URL.Path, apiPath) {
+		http.Error(w, reason, status)
+	} else if status == http.StatusServiceUnavailable {
+		console.WriteError(w, unavailable(reason))
+	} else {
+		console.WriteError(w, &console.Error{Status: status, Code: "login_required", Message: reason})
+	}
 	return false
 }

@@ -96,7 +96,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	counter(descRecordsIn, in.RecordsIn.Load())
 	counter(descBatchesIn, in.BatchesIn.Load())
 	counter(descBytesIn, in.BytesIn.Load())
-	counter(descBytesOut, in.BytesOut.Load())
+	counter(descBytesOut, in.BytesOut.Load()+in.BytesToFollowers.Load())
 	counter(descProduceFail, in.FailedProduce.Load())
 	counter(descFetchFail, in.FailedFetch.Load())
 	gauge(descSessions, int64(c.d.node.Replicas.FetchSessions()))

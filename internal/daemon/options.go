@@ -20,7 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/peer"
 )
 
-// DefaultHTTP is the default address of the HTTP port, which serves metrics and other pages.
+// DefaultHTTP is the default address of the HTTP port, which serves the console, metrics and other pages.
 const DefaultHTTP = "127.0.0.1:9464"
 
 // Options are the settings of a process. If several fields set the same key, the order of precedence is Set, then the
@@ -38,6 +38,7 @@ type Options struct {
 	Set        []string          // key=value
 	Environ    []string          // as from os.Environ; GREGOR_SET has key=value pairs
 	Connectors []*connect.Plugin // as in Config
+	Version    string            // as in Config
 	Flags      []string          // flags that environment variables can set, for "did you mean" hints
 }
 

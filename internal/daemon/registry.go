@@ -34,7 +34,7 @@ const (
 // this node reaches itself.
 func (d *Daemon) newRegistry(own metadata.Endpoint) *registry.Registry {
 	return registry.New(registry.Options{
-		Client: d.clientsAsNode(own), Logger: d.logger,
+		Client: d.clientsAsNode(own).As(NodeClientID), Logger: d.logger,
 		Local: func() bool {
 			_, other := d.node.LeaderOf(registry.Topic, 0)
 			return !other
@@ -72,7 +72,7 @@ func (d *Daemon) clientsAsNode(own metadata.Endpoint) admin.Connect {
 // because the port is taken, the node carries on without this listener.
 func (d *Daemon) serveAlone(address, path string, handler http.HandlerFunc) {
 	h := &httpHost{mux: http.NewServeMux(), access: d.http.access}
-	h.handle("/", "", 0, handler)
+	h.handle("/", 0, handler)
 	if err := h.listen(address); err != nil {
 		d.logger.Info("usual port unavailable; serving this API on the HTTP port only", "path", path, "reason", err)
 		return
@@ -123,6 +123,10 @@ func (d *Daemon) answerForwarded(r *wire.RegistryRequest, reply func(*wire.Regis
 			reply(d.connectors.answer(r.Method, path, r.Body))
 			return
 		}
+		if question, ok := strings.CutPrefix(r.Path, statsPath); ok {
+			reply(d.answerQuestion(question))
+			return
+		}
 		if path, ok := strings.CutPrefix(r.Path, gatewayPath); ok {
 			reply(d.answerForGateway(path, r))
 			return
@@ -146,7 +150,7 @@ func (d *Daemon) httpClient(w http.ResponseWriter, r *http.Request) *server.Peer
 			return known
 		}
 	}
-	if !localName(r) {
+	if !localName(r, d.consoleHosts) {
 		http.Error(w, "use localhost or an IP address to reach this port", http.StatusMisdirectedRequest)
 		return nil
 	}

@@ -118,6 +118,14 @@ func (n *Node) LeaderOf(topic string, partition int32) (a peer.Address, other bo
 	return a, true
 }
 
+// AddressOf returns the address of a broker. If the broker is this node, other is false.
+func (n *Node) AddressOf(id kafka.NodeID) (a peer.Address, other bool) {
+	if b := n.publisher.Image().Broker(id); b != nil {
+		a, _ = n.peers.address(b)
+	}
+	return a, id != n.id
+}
+
 // BrokerFor chooses a broker for a name, and returns the broker's address. If the chosen broker is this node, other is
 // false. The HTTP gateway uses BrokerFor to keep all of a group's consumers on one node, which need not be the group's
 // coordinator. Only active brokers are considered. All nodes choose the same broker, and most names stay on the same

@@ -62,6 +62,8 @@ const (
 	Schemas
 	// Connectors is for forwarded connector requests.
 	Connectors
+	// Console is for the statistics that the console shows.
+	Console
 )
 
 // ErrUnreachable is returned, wrapped, when a node cannot be reached or does not respond. The node may or may not have

@@ -158,6 +158,9 @@ type deadlines struct {
 	mu    sync.Mutex
 	first *Produce // the newest request; the others are linked through deadline.next
 	armed bool     // tick is scheduled
+
+	timed     time.Time // when the last request that is timed arrived
+	latencies Latencies
 }
 
 // deadline is a produce request's entry in the list.
@@ -165,14 +168,19 @@ type deadline struct {
 	list       *deadlines
 	prev, next *Produce
 	at         time.Time
+	timed      time.Time // when the request arrived; zero if it is not timed
 }
 
 func (d *deadlines) init(rt loop.Runtime, l loop.Loop) { d.rt, d.loop = rt, l }
 
 func (d *deadlines) watch(r *Produce) {
-	at := d.rt.Now().Add(time.Duration(max(r.TimeoutMs, 0)) * time.Millisecond)
+	now := d.rt.Now()
+	at := now.Add(time.Duration(max(r.TimeoutMs, 0)) * time.Millisecond)
 	d.mu.Lock()
 	r.deadline = deadline{list: d, next: d.first, at: at}
+	if now.Sub(d.timed) >= timingInterval {
+		d.timed, r.deadline.timed = now, now
+	}
 	if d.first != nil {
 		d.first.deadline.prev = r
 	}
@@ -198,6 +206,9 @@ func (d *deadline) cancel() {
 	}
 	if d.next != nil {
 		d.next.deadline.prev = d.prev
+	}
+	if !d.timed.IsZero() {
+		list.latencies.add(list.rt.Now().Sub(d.timed))
 	}
 	*d = deadline{}
 	list.mu.Unlock()

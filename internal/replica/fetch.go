@@ -260,7 +260,11 @@ func (r *FetchRequest) count() {
 			m.Stats.FailedFetch.Add(1)
 		}
 	}
-	m.Stats.BytesOut.Add(int64(bytes))
+	if r.Follower != nil {
+		m.Stats.BytesToFollowers.Add(int64(bytes))
+	} else {
+		m.Stats.BytesOut.Add(int64(bytes))
+	}
 }
 
 // park makes the request wait. Its partitions wake it when there is something new for it.

@@ -102,7 +102,8 @@ type Fetching struct {
 // Stats counts requests and records.
 type Stats struct {
 	BatchesIn, RecordsIn, BytesIn atomic.Int64
-	BytesOut                      atomic.Int64
+	BytesOut                      atomic.Int64 // to consumers
+	BytesToFollowers              atomic.Int64
 	BytesReplicated               atomic.Int64 // from leaders to this node
 	ProduceRequests               atomic.Int64
 	FetchRequests                 atomic.Int64

@@ -8,11 +8,11 @@ import (
 )
 
 // RegistryRequest forwards an HTTP request to the node that can answer it. Despite its name, it carries requests not
-// only for the schema registry, but also for connectors and for the HTTP gateway's consumers.
+// only for the schema registry, but also for connectors, the HTTP gateway's consumers and the console.
 type RegistryRequest struct {
 	peerMessage
 	Method string // the HTTP method
-	Path   string // including the query; begins with /connect/ or /rest/ unless it is for the schema registry
+	Path   string // including the query; begins with /connect/, /rest/ or /console/, except for the schema registry
 	Body   []byte
 	Header []string // alternating names and values
 }

@@ -1,0 +1,51 @@
+package api
+
+import (
+	"maps"
+	"strings"
+	"sync"
+)
+
+// Client describes a program that is connected.
+type Client struct {
+	Software, Version string // as it has said in ApiVersions (KIP-511)
+	ID, Host          string
+}
+
+// clientCounts counts the connections of each client.
+type clientCounts struct {
+	mu     sync.Mutex
+	counts map[Client]int
+}
+
+// Clients returns the number of open connections of each client.
+func (a *API) Clients() map[Client]int {
+	a.clients.mu.Lock()
+	defer a.clients.mu.Unlock()
+	return maps.Clone(a.clients.counts)
+}
+
+func (c *clientCounts) add(client Client, n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.counts == nil {
+		c.counts = map[Client]int{}
+	}
+	if c.counts[client] += n; c.counts[client] == 0 {
+		delete(c.counts, client)
+	}
+}
+
+// clientText returns a short copy of text that a client has chosen.
+func clientText(text string) string {
+	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), 64)], ""))
+}
+
+// list counts the connection when its first request from a client arrives.
+func (s *session) list(id []byte) {
+	if s.listed = true; s.forwarded || s.peer.RemotePort == 0 { // the session has no connection of its own
+		return
+	}
+	s.client.ID, s.client.Host, s.counts = clientText(string(id)), s.peer.RemoteHost, true
+	s.api.clients.add(s.client, 1)
+}

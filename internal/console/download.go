@@ -1,0 +1,106 @@
+package console
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/csv"
+	"encoding/json"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/browse"
+)
+
+// eachMatch calls visit for the matches in a selection, partition by partition.
+func (c *call) eachMatch(s *selection, visit func(*browse.Record) error) error {
+	for _, r := range s.ranges {
+		err := s.source.Scan(c.ctx, r.Partition, r.From, r.To, func(r *browse.Record) error {
+			if matches, err := s.filter.Match(c.ctx, r); !matches {
+				return err
+			} else if r.Transaction == browse.Aborted {
+				return nil
+			}
+			return visit(r)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *call) download() error {
+	s, err := c.selectByQuery()
+	if err != nil {
+		return err
+	}
+	p, err := c.presenter(detailBytes)
+	format := cmp.Or(c.parameter("format"), "ndjson")
+	if format != "ndjson" && format != "csv" {
+		err = invalid("format", "invalid format %q: use ndjson or csv", format)
+	}
+	if err = cmp.Or(err, c.enter(c.searches, nil)); err == nil {
+		err = c.open(s)
+	}
+	if err != nil {
+		return err
+	}
+	c.attach(s.name + "." + format)
+	if format == "csv" {
+		err = c.downloadCSV(s, p)
+	} else {
+		err = c.downloadLines(s)
+	}
+	if err != nil {
+		panic(http.ErrAbortHandler) // closes the connection, so that a part of the file does not pass for all of it
+	}
+	return nil
+}
+
+// downloadLines writes the records as "gregor produce --json" reads them, so they are not decoded.
+func (c *call) downloadLines(s *selection) error {
+	out := bufio.NewWriterSize(&stream{call: c, mediaType: ndjson}, 64<<10)
+	var decoder browse.Decoder
+	var line []byte
+	err := c.eachMatch(s, func(r *browse.Record) error {
+		k, err := r.Kafka(s.name)
+		if err == nil {
+			line, err = decoder.AppendJSON(c.ctx, line[:0], k)
+		}
+		if err == nil {
+			_, err = out.Write(line)
+		}
+		return err
+	})
+	return cmp.Or(err, out.Flush())
+}
+
+func (c *call) downloadCSV(s *selection, p *presenter) error {
+	out := csv.NewWriter(bufio.NewWriterSize(&stream{call: c, mediaType: "text/csv; charset=utf-8"}, 64<<10))
+	_ = out.Write(append([]string{"time", "partition", "offset", "key", "value"}, p.columns...)) // Error reports it
+	err := c.eachMatch(s, func(r *browse.Record) error {
+		shown, err := p.record(r)
+		if err != nil {
+			return err
+		}
+		row := []string{browse.TimeText(r.Timestamp), strconv.Itoa(int(r.Partition)), strconv.FormatInt(r.Offset, 10),
+			cell(cmp.Or(shown.Key, &Content{}).Text), cell(cmp.Or(shown.Value, &Content{}).Text)}
+		for _, name := range p.columns {
+			text := shown.Columns[name]
+			_ = json.Unmarshal([]byte(text), &text) // only strings change
+			row = append(row, cell(text))
+		}
+		return out.Write(row)
+	})
+	out.Flush()
+	return cmp.Or(err, out.Error())
+}
+
+// cell keeps a spreadsheet from running text as a formula.
+func cell(text string) string {
+	if _, err := strconv.ParseFloat(text, 64); err != nil && strings.IndexAny(text, "=+-@\t\r") == 0 {
+		return "'" + text
+	}
+	return text
+}

@@ -1,0 +1,79 @@
+package console
+
+import (
+	"sync"
+	"time"
+)
+
+// limit bounds the number of requests of one kind that run at the same time, in all and for each user. Further
+// requests wait. The HTTP server's limit on connections bounds how many do.
+type limit struct {
+	most, each int
+
+	mu    sync.Mutex
+	total int
+	users map[Client]int
+	freed chan struct{} // closed when a request leaves
+}
+
+func newLimit(most, each int) *limit {
+	return &limit{most: most, each: each, users: map[Client]int{}, freed: make(chan struct{})}
+}
+
+// try returns nil if the request may run, and otherwise a channel that says when to try again.
+func (l *limit) try(c Client) <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.total >= l.most || l.users[c] >= l.each {
+		return l.freed
+	}
+	l.total++
+	l.users[c]++
+	return nil
+}
+
+func (l *limit) leave(c Client) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.total--
+	if l.users[c]--; l.users[c] == 0 {
+		delete(l.users, c)
+	}
+	close(l.freed)
+	l.freed = make(chan struct{})
+}
+
+// enter waits until the request may run, and makes it leave the limit at its end. If waiting is nil, enter gives up
+// after the usual timeout. Otherwise, it calls waiting once a second until that returns an error.
+func (c *call) enter(l *limit, waiting func() error) error {
+	for began := time.Now(); ; {
+		freed := l.try(c.Client)
+		if freed == nil {
+			c.cleanUp = append(c.cleanUp, func() { l.leave(c.Client) })
+			return nil
+		}
+		if waiting != nil {
+			if err := waiting(); err != nil {
+				return err
+			}
+		} else if time.Since(began) > timeout-2*time.Second {
+			return errBusy
+		}
+		select {
+		case <-c.ctx.Done():
+			return c.ctx.Err()
+		case <-freed:
+		case <-time.After(time.Second):
+		}
+	}
+}
+
+// sleep returns an error if the request ends first.
+func (c *call) sleep(d time.Duration) error {
+	select {
+	case <-c.ctx.Done():
+		return c.ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}

@@ -1,0 +1,7 @@
+//go:build !unix
+
+package daemon
+
+import "github.com/gregorhq/gregor/internal/diagnose"
+
+func cpuSeconds() float64 { return diagnose.Unknown }

@@ -1,0 +1,125 @@
+package daemon
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/console"
+)
+
+// A browser logs in once and gets a cookie with the user's name, an expiry time and a signature. Nodes store nothing,
+// so any node accepts the cookie, also after a restart. The signature covers the user's stored credentials: a new
+// password, or deleting the user, ends all of the user's sessions.
+
+// sessionLifetime is how long a session lasts after its last use, roughly.
+const sessionLifetime = 12 * time.Hour
+
+// cookieName includes a part of the cluster's id, because browsers send a cookie to all ports of a host.
+func (a *httpAccess) cookieName() string {
+	return fmt.Sprintf("__Host-gregor-%x", sha256.Sum256([]byte(a.daemon.node.ClusterID())))[:22]
+}
+
+// sign returns the value of a session cookie, or "" if the user has no password.
+func (a *httpAccess) sign(user string, end int64) string {
+	image := a.daemon.node.Image()
+	credentials := image.Credentials(user)
+	if len(credentials) == 0 {
+		return ""
+	}
+	// In a secure cluster, the token secret keeps a copy of the metadata from being enough to forge a cookie.
+	code := hmac.New(sha256.New, append([]byte(image.LoginSecret()), a.daemon.node.API.TokenSecret...))
+	claim := base64.RawURLEncoding.EncodeToString([]byte(user)) + "." + strconv.FormatInt(end, 10)
+	code.Write([]byte("console session " + claim))
+	for _, c := range credentials {
+		code.Write([]byte(c.ServerKey))
+	}
+	return claim + "." + base64.RawURLEncoding.EncodeToString(code.Sum(nil))
+}
+
+// session returns the user of a request's cookie, or "" if it has no valid one. An Authorization header takes
+// precedence over the cookie.
+func (a *httpAccess) session(r *http.Request) (user string, end time.Time) {
+	cookie, err := r.Cookie(a.cookieName())
+	if err != nil || r.Header.Get("Authorization") != "" {
+		return "", end
+	}
+	encoded, rest, _ := strings.Cut(cookie.Value, ".")
+	expiry, _, _ := strings.Cut(rest, ".")
+	name, _ := base64.RawURLEncoding.DecodeString(encoded) // after an error, the signature does not match
+	seconds, _ := strconv.ParseInt(expiry, 10, 64)
+	if want := a.sign(string(name), seconds); want == "" || seconds <= time.Now().Unix() ||
+		!hmac.Equal([]byte(want), []byte(cookie.Value)) {
+		return "", end
+	}
+	return string(name), time.Unix(seconds, 0)
+}
+
+// setCookie starts a session, or ends it if user is empty.
+func (a *httpAccess) setCookie(w http.ResponseWriter, user string) *http.Cookie {
+	cookie := &http.Cookie{Name: a.cookieName(), Path: "/", MaxAge: -1, Secure: true, HttpOnly: true,
+		SameSite: http.SameSiteLaxMode}
+	if user != "" {
+		cookie.Value, cookie.MaxAge = a.sign(user, time.Now().Add(sessionLifetime).Unix()), int(sessionLifetime.Seconds())
+	}
+	http.SetCookie(w, cookie)
+	return cookie
+}
+
+// renewSession extends a session that is an hour old. It reports whether the request has a session.
+func (a *httpAccess) renewSession(w http.ResponseWriter, r *http.Request) bool {
+	user, end := a.session(r)
+	if user != "" && time.Until(end) < sessionLifetime-time.Hour {
+		a.setCookie(w, user)
+	}
+	return user != ""
+}
+
+// changeSession handles the requests that log in and out, and leaves all others alone. After a login, it returns the
+// request with the new cookie. If it returns false, it has written the response.
+func (a *httpAccess) changeSession(w http.ResponseWriter, r *http.Request) (*http.Request, bool) {
+	c, secure := r.Context().Value(httpConnKey{}).(*httpConn)
+	switch {
+	case r.URL.Path != apiPath+"session" || !secure || !usesSASL(a.like.protocol):
+	case r.Method == http.MethodDelete:
+		a.setCookie(w, "")
+		w.WriteHeader(http.StatusNoContent)
+		return nil, false
+	case r.Method == http.MethodPost:
+		login, refused := console.ReadLogin(w, r)
+		if refused != nil {
+			console.WriteError(w, refused)
+			return nil, false
+		} else if !a.checkPassword(w, r, c, login.User, login.Password) {
+			return nil, false
+		}
+		r = r.Clone(r.Context())
+		r.Header.Del("Authorization")
+		r.Header.Del("Cookie")
+		r.AddCookie(a.setCookie(w, login.User))
+	}
+	return r, true
+}
+
+// stillValid returns a function that reports whether the login of an authenticated request is still valid. The receiver
+// may be nil.
+func (a *httpAccess) stillValid(r *http.Request) func() bool {
+	c, secure := r.Context().Value(httpConnKey{}).(*httpConn)
+	switch {
+	case a == nil:
+		return func() bool { return true }
+	case !secure:
+		return a.daemon.open.Load
+	case !usesSASL(a.like.protocol) || c.peer.Type != "":
+		return func() bool { return true }
+	case r.Header.Get("Authorization") == "":
+		return func() bool { user, _ := a.session(r); return user != "" }
+	}
+	login := c.login // a later request may replace it
+	return func() bool { return !login.Revoked() }
+}

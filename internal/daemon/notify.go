@@ -1,0 +1,73 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/console"
+	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/monitor"
+)
+
+const (
+	// reportedKey is the cluster-wide config in which the nodes share what they have reported.
+	reportedKey = "notify.reported"
+	// notifyInterval is how often a node looks for something to report, and notifyRetry how often after an error.
+	notifyInterval, notifyRetry = 500 * time.Millisecond, 10 * time.Second
+)
+
+// checkWebhook returns an error if the webhook's URL is set but invalid. The error omits the URL, which is a secret.
+func checkWebhook(l config.Layers) error {
+	text := l.String("notify.webhook.url")
+	if u, err := url.Parse(text); text != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
+		return errors.New("invalid notify.webhook.url: use a URL that starts with https:// or http://")
+	}
+	return nil
+}
+
+// notify reports critical problems to the webhook until the node stops.
+func (c *webConsole) notify(ctx context.Context, l config.Layers) {
+	n := &monitor.Notifier{URL: l.String("notify.webhook.url"), Cluster: c.name,
+		Delay: time.Duration(l.Int("notify.delay.ms")) * time.Millisecond,
+		Load:  func() string { return c.Config(reportedKey) },
+		Store: func(ctx context.Context, text string) error {
+			return c.connect.As(monitor.ClientID).SetClusterConfig(ctx, reportedKey, text)
+		}}
+	for wait := notifyInterval; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+		wait = notifyInterval
+		if err := c.notifyOnce(ctx, n); err != nil && ctx.Err() == nil {
+			c.logger.Warn("notifications are delayed; retrying", "error", err)
+			wait = notifyRetry
+		}
+	}
+}
+
+// notifyOnce reports problems if this node is the active controller. If there is none, the running node with the
+// lowest id stands in.
+func (c *webConsole) notifyOnce(ctx context.Context, n *monitor.Notifier) error {
+	quorum := c.node.Quorum()
+	if !quorum.Leads && quorum.LeaderNode != kafka.NoNode {
+		return n.Pause(ctx)
+	}
+	v, err := c.monitor.View(ctx)
+	if err != nil {
+		return err
+	}
+	if !quorum.Leads && v.Failure == "" && slices.ContainsFunc(v.Nodes, func(other diagnose.Node) bool {
+		return other.Up() && other.ID < int32(c.node.ID())
+	}) {
+		return n.Pause(ctx)
+	}
+	problems, _ := console.SplitDismissed(v.Problems(), c.Config(console.DismissedKey))
+	return n.Observe(ctx, &v.Snapshot, problems)
+}

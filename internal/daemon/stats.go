@@ -1,0 +1,181 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/peer"
+	"github.com/gregorhq/gregor/internal/replica"
+	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/wire"
+)
+
+const (
+	// statsPath begins the questions that the consoles of nodes ask each other.
+	statsPath = "/console/"
+	// historyFile keeps the node's samples over a restart. It is written every saveInterval.
+	historyFile, maxHistoryFile, saveInterval = "history", 1 << 20, 10 * time.Minute
+	// maxClients limits the programs that a node lists, and auditTail limits how much of its audit log it returns.
+	maxClients, auditTail = 500, 256 << 10
+)
+
+// nodeStats is what a node measures about itself.
+type nodeStats struct {
+	fs       vfs.FS
+	file     string
+	version  string
+	started  time.Time
+	recorder monitor.Recorder
+	loaded   sync.Once
+	memory   func() int64 // of the machine or the container
+
+	mu       sync.Mutex // guards the fields below
+	acks     replica.Latencies
+	p50, p99 float64
+}
+
+func newNodeStats(c Config) *nodeStats {
+	return &nodeStats{fs: c.FS, file: path.Join(c.Dir, historyFile), version: cmp.Or(c.Version, "unknown"),
+		started: time.Now(), p50: diagnose.Unknown, p99: diagnose.Unknown,
+		memory: sync.OnceValue(func() int64 { available, _ := AvailableMemory(); return available })}
+}
+
+// history returns the recorder. Loading it late keeps the file from delaying the node's start.
+func (s *nodeStats) history() *monitor.Recorder {
+	s.loaded.Do(func() {
+		if data, err := vfs.ReadFile(s.fs, s.file, maxHistoryFile); err == nil {
+			_ = s.recorder.Load(data) // the charts then start empty
+		}
+	})
+	return &s.recorder
+}
+
+// record takes samples until the node stops.
+func (d *Daemon) record() {
+	s, saved, unsaved := d.stats, time.Now(), 0
+	save := func() {
+		data, err := s.history().Save()
+		if err == nil {
+			err = vfs.ReplaceFile(s.fs, s.file, data, false)
+		}
+		if saved, unsaved = time.Now(), 0; err != nil {
+			d.logger.Debug("cannot save the samples for charts", "error", err)
+		}
+	}
+	for wait := time.Second; ; wait = monitor.RecordInterval - time.Since(time.Now().Truncate(monitor.RecordInterval)) {
+		select {
+		case <-d.closing:
+			if unsaved > 1 {
+				save()
+			}
+			return
+		case <-time.After(wait): // all nodes take their samples at the same times
+		}
+		acks := d.node.Replicas.Acknowledgements()
+		s.mu.Lock()
+		s.p50, s.p99, s.acks = acks.Quantile(&s.acks, 0.5), acks.Quantile(&s.acks, 0.99), acks
+		s.mu.Unlock()
+		s.history().Record(d.measure())
+		if unsaved++; time.Since(saved) >= saveInterval {
+			save()
+		}
+	}
+}
+
+// measure returns the node's statistics, except the forecast for its disk.
+func (d *Daemon) measure() *monitor.Stats {
+	in := &d.node.Replicas.Stats
+	s := &monitor.Stats{Version: d.stats.version, Started: d.stats.started, MemoryUsed: residentMemory(),
+		MemoryTotal: d.stats.memory(), DiskUsed: diagnose.Unknown,
+		Counters: monitor.Counters{Time: time.Now(), CPUSeconds: cpuSeconds(), Cores: runtime.NumCPU(),
+			RecordsIn: in.RecordsIn.Load(), BytesIn: in.BytesIn.Load(), BytesOut: in.BytesOut.Load()}}
+	d.stats.mu.Lock()
+	s.AckP50, s.AckP99 = d.stats.p50, d.stats.p99
+	d.stats.mu.Unlock()
+	if total, free, err := d.node.Directory().Usage(); err == nil && total > 0 {
+		s.DiskUsed = 1 - float64(free)/float64(total)
+	}
+	for _, identity := range d.tls { // any order
+		if end := expiry(identity.current.Load()); s.CertificateExpires.IsZero() || end.Before(s.CertificateExpires) {
+			s.CertificateExpires = end
+		}
+	}
+	for client, n := range d.node.API.Clients() { // any order
+		if client.ID == NodeClientID || client.ID == monitor.ClientID {
+			continue
+		}
+		if s.Connections += n; len(s.Clients) < maxClients {
+			s.Clients = append(s.Clients, monitor.Client{Software: client.Software, Version: client.Version,
+				ID: client.ID, Host: client.Host, Connections: n})
+		}
+	}
+	return s
+}
+
+// residentMemory returns the process's resident memory in bytes, where the system has /proc.
+func residentMemory() int64 {
+	var size, pages int64
+	text, _ := os.ReadFile("/proc/self/statm")
+	if _, err := fmt.Sscan(string(text), &size, &pages); err != nil {
+		return diagnose.Unknown
+	}
+	return pages * int64(os.Getpagesize())
+}
+
+// askNode asks a node, which may be this one, a question of answerQuestion.
+func (d *Daemon) askNode(ctx context.Context, id int32, question string, into any) (err error) {
+	var response *wire.RegistryResponse
+	if address, other := d.node.AddressOf(kafka.NodeID(id)); other {
+		response, err = d.forwardHTTP(ctx, address, peer.Console,
+			&wire.RegistryRequest{Method: http.MethodGet, Path: statsPath + question})
+	} else {
+		response = d.answerQuestion(question)
+	}
+	if err != nil {
+		return err
+	} else if response.ErrorCode != 0 || response.Status != http.StatusOK {
+		return fmt.Errorf("node %d does not answer this question; it may be running an older version", id)
+	}
+	return json.Unmarshal(response.Body, into)
+}
+
+// answerQuestion answers a node's console. That console has checked its user's permissions.
+func (d *Daemon) answerQuestion(question string) *wire.RegistryResponse {
+	var answer any
+	u, err := url.Parse(question)
+	switch {
+	case err != nil:
+	case u.Path == "stats":
+		s := d.measure()
+		s.DiskFullAt, answer = d.stats.history().DiskFullAt(s.Time), s
+	case u.Path == "series":
+		span, _ := time.ParseDuration(u.Query().Get("for"))
+		series := map[string]monitor.Samples{}
+		for _, name := range u.Query()["name"] {
+			series[name] = d.stats.history().Samples(name, time.Now(), span)
+		}
+		answer = series
+	case u.Path == "audit" && d.audit != nil:
+		answer, err = d.audit.tail(auditTail)
+	default:
+		err = errors.ErrUnsupported
+	}
+	body, invalid := json.Marshal(answer)
+	if err != nil || invalid != nil {
+		return &wire.RegistryResponse{Status: http.StatusNotFound}
+	}
+	return &wire.RegistryResponse{Status: http.StatusOK, Body: body}
+}
