@@ -60,6 +60,7 @@ const (
 // dial to connect to brokers.
 func NewAppender(address, topic string, dial Dial) *Appender {
 	client, err := Clients(address, dial)(kgo.DefaultProduceTopic(topic), kgo.AllowAutoTopicCreation(),
+		kgo.ClientID("gregor-appender"),
 		kgo.MaxBufferedBytes(maxAppending), kgo.RecordDeliveryTimeout(appendTimeout))
 	must.NoError(err, "create a client")
 	return &Appender{client}

@@ -19,7 +19,7 @@ func (c *consumption) plan(ctx context.Context, cmd *cobra.Command) error {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, c.o.timeout)
 	defer cancel()
-	s := &session{ctx, cmd, &c.o.connection, admin.New(client, c.o.timeout)}
+	s := &session{ctx, cmd, &c.o.connection, admin.New(client, c.o.timeout), client}
 	if c.topics, err = c.o.matchTopics(s, c.topics); err != nil {
 		return err
 	}

@@ -106,9 +106,9 @@ var sections = []struct {
 	title    string
 	commands []string
 }{
-	{"Run a node:", []string{"start", "health"}},
+	{"Run a node:", []string{"start", "health", "doctor", "support"}},
 	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "connect", "connector"}},
-	{"Operate a cluster:", []string{"status", "cluster", "partition", "config", "user", "role", "bench", "dump"}},
+	{"Operate a cluster:", []string{"status", "console", "cluster", "partition", "config", "user", "role", "bench", "dump"}},
 	{"Other commands:", []string{"context", "completion", "version"}},
 }
 
@@ -131,6 +131,7 @@ Exit status: 0 on success, 1 on failure, 2 for a usage error.`,
 		SilenceErrors: true,
 	},
 		startCommand(), statusCommand(), healthCommand(), topicCommand(), partitionCommand(), produceCommand(), consumeCommand(), groupCommand(), txnCommand(), schemaCommand(), connectorCommand(), connectCommand(),
+		consoleCommand(), doctorCommand(), supportCommand(),
 		configCommand(), clusterCommand(), userCommand(), roleCommand(), contextCommand(), benchCommand(), dumpCommand(), versionCommand())
 	root.Flags().BoolP("version", "v", false, "print the version")
 	showHelp := root.RunE

@@ -275,7 +275,7 @@ func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic 
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
-	s := &session{ctx, cmd, &o.connection, admin.New(client, o.timeout)}
+	s := &session{ctx, cmd, &o.connection, admin.New(client, o.timeout), client}
 	if o.create {
 		created, err := s.createTopic(admin.NewTopic{Name: topic, Partitions: -1, Replication: -1}, nil, true)
 		if err != nil {

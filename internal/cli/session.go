@@ -10,16 +10,18 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
 // session is one run of a command that is connected to a cluster.
 type session struct {
-	ctx   context.Context // canceled on Ctrl-C and, except for long-running commands, after --timeout
-	cmd   *cobra.Command
-	flags *connection
-	admin *admin.Client
+	ctx    context.Context // canceled on Ctrl-C and, except for long-running commands, after --timeout
+	cmd    *cobra.Command
+	flags  *connection
+	admin  *admin.Client
+	client *kgo.Client // the one that admin uses
 }
 
 // command adds the -o flag to a command and connects it to the cluster before it runs. Once it is connected, the
@@ -47,7 +49,7 @@ func (c *connection) longCommand(cmd *cobra.Command, run func(s *session, args [
 				return err
 			}
 			defer client.Close()
-			return c.explain(run(&session{ctx, cmd, c, admin.New(client, c.timeout)}, args))
+			return c.explain(run(&session{ctx, cmd, c, admin.New(client, c.timeout), client}, args))
 		})
 	}
 	return cmd

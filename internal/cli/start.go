@@ -115,7 +115,8 @@ func flagsFromEnvironment(flags *pflag.FlagSet, environ []string) (rest []string
 }
 
 // clientVariables are read by the commands that connect to a cluster.
-var clientVariables = map[string]bool{"GREGOR_BOOTSTRAP": true, "GREGOR_CONTEXT": true, clientVariable: true, registryVariable: true, connectVariable: true}
+var clientVariables = map[string]bool{"GREGOR_BOOTSTRAP": true, "GREGOR_CONTEXT": true, clientVariable: true, registryVariable: true, connectVariable: true,
+	consoleVariable: true}
 
 // welcome prints the node's addresses, its data directory, and a command to try next.
 func welcome(out io.Writer, d *daemon.Daemon, dir string) {

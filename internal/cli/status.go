@@ -17,6 +17,8 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/monitor"
 )
 
 // statusUnreachable is the exit status of "gregor status" if no broker answers.
@@ -27,18 +29,24 @@ func statusCommand() *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:   "status",
 		Short: "Show the health of a cluster on one screen",
-		Long: `Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable.
+		Long: `The command says what needs attention, why, and what helps. A cluster is healthy if nothing critical is
+wrong and all replicas are in sync. Warnings, such as a group that is behind, do not change the exit status.
 
-JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, disks, leaders, replicas), topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, problems, warnings.`,
+Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable.
+
+JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, disks, leaders, replicas),
+topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, problems, warnings, and details,
+which has both with their causes and remedies.`,
 		Example: `  gregor status
   gregor status -b kafka.example.org:9092 -o json
   gregor status > status.txt || mail -s kafka ops@example.org < status.txt`,
 		Args: noArguments,
 	}, func(s *session, _ []string) error {
-		status, err := s.admin.Status(s.ctx)
-		if err != nil {
-			return err
+		v := monitor.Examine(s.ctx, s.client, monitor.Options{})
+		if v.Failure != "" {
+			return cmp.Or(s.ctx.Err(), errors.New(v.Failure))
 		}
+		status := statusOf(v)
 		if err := s.print(status, func(w *strings.Builder) error { return writeStatus(w, status) }); err != nil {
 			return err
 		}
@@ -60,7 +68,75 @@ JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced
 	return cmd
 }
 
-func writeStatus(w *strings.Builder, s admin.Status) error {
+// clusterStatus summarizes the health of a cluster.
+type clusterStatus struct {
+	Healthy         bool               `json:"healthy"`
+	Cluster         string             `json:"cluster"`
+	Controller      int32              `json:"controller"` // -1: none
+	Brokers         []brokerStatus     `json:"brokers"`
+	Topics          int                `json:"topics"`          // excluding internal topics
+	InternalTopics  int                `json:"internal_topics"` // such as __consumer_offsets
+	Partitions      int                `json:"partitions"`      // across all topics
+	Leaderless      int                `json:"leaderless"`
+	UnderReplicated int                `json:"under_replicated"`
+	Moving          int                `json:"moving"` // partitions whose replicas are being moved
+	Groups          int                `json:"groups"`
+	Problems        []string           `json:"problems"` // why the cluster is not healthy
+	Warnings        []string           `json:"warnings"` // what else needs attention
+	Details         []diagnose.Problem `json:"details"`
+}
+
+// brokerStatus is a broker with the number of partitions it leads and the number of replicas it hosts.
+type brokerStatus struct {
+	admin.Broker
+	Leaders  int `json:"leaders"`
+	Replicas int `json:"replicas"`
+}
+
+// degrades reports whether a problem makes a cluster unhealthy. Scripts that restart one node after the other wait for
+// health, so replicas that are catching up count, too.
+func degrades(p diagnose.Problem) bool {
+	return p.Severity == diagnose.Critical || p.Kind == "out_of_sync"
+}
+
+func statusOf(v *monitor.View) clusterStatus {
+	s := clusterStatus{Cluster: v.ID, Controller: v.Controller, Groups: len(v.Groups), Problems: []string{},
+		Warnings: []string{}, Details: v.Problems()}
+	for _, p := range s.Details {
+		if degrades(p) {
+			s.Problems = append(s.Problems, p.Sentence)
+		} else {
+			s.Warnings = append(s.Warnings, p.Sentence)
+		}
+	}
+	leaders, replicas := map[int32]int{}, map[int32]int{}
+	for _, t := range v.Topics {
+		if t.Internal {
+			s.InternalTopics++
+		} else {
+			s.Topics++
+		}
+		for _, p := range t.Partitions {
+			s.Partitions++
+			leaders[p.Leader]++
+			for _, id := range p.Replicas {
+				replicas[id]++
+			}
+			if p.Moving {
+				s.Moving++
+			} else if p.UnderReplicated() {
+				s.UnderReplicated++
+			}
+		}
+	}
+	for _, b := range v.Brokers {
+		s.Brokers = append(s.Brokers, brokerStatus{b, leaders[b.ID], replicas[b.ID]})
+	}
+	s.Healthy, s.Leaderless = len(s.Problems) == 0, leaders[diagnose.Unknown]
+	return s
+}
+
+func writeStatus(w *strings.Builder, s clusterStatus) error {
 	state := "healthy"
 	if !s.Healthy {
 		state = "degraded"
@@ -82,18 +158,32 @@ func writeStatus(w *strings.Builder, s admin.Status) error {
 	if err := t.write(w); err != nil {
 		return err
 	}
-	writeItems(w, "problems:", s.Problems)
-	writeItems(w, "warnings:", s.Warnings)
+	writeProblems(w, "problems:", slices.DeleteFunc(slices.Clone(s.Details), func(p diagnose.Problem) bool { return !degrades(p) }))
+	writeProblems(w, "warnings:", slices.DeleteFunc(slices.Clone(s.Details), degrades))
 	return nil
 }
 
-func writeItems(w *strings.Builder, title string, items []string) {
-	if len(items) == 0 {
+// shownProblems is how many problems, and how many warnings, fit on a screen.
+const shownProblems = 5
+
+func writeProblems(w *strings.Builder, title string, problems []diagnose.Problem) {
+	if len(problems) == 0 {
 		return
 	}
 	fmt.Fprintf(w, "\n%s\n", title)
-	for _, item := range items {
-		fmt.Fprintf(w, "  %s\n", item)
+	for _, p := range problems[:min(len(problems), shownProblems)] {
+		lines := []string{p.Sentence, "  " + p.Cause}
+		for _, r := range p.Remedies {
+			if lines = append(lines, "  "+r.Text); r.Command != "" {
+				lines = append(lines, "    "+r.Command)
+			}
+		}
+		for _, line := range lines {
+			fmt.Fprintf(w, "  %s\n", strings.Map(printable, line))
+		}
+	}
+	if more := len(problems) - shownProblems; more > 0 {
+		fmt.Fprintf(w, "  and %s more; see \"gregor doctor\"\n", countText(int64(more)))
 	}
 }
 

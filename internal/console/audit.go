@@ -30,8 +30,8 @@ type auditLine struct {
 var auditVerbs = map[string]string{
 	"CreateTopics": "created", "DeleteTopics": "deleted", "CreatePartitions": "added partitions to",
 	"DeleteRecords": "deleted records of", "AlterConfigs": "changed the configs of", "DeleteGroups": "deleted the group",
-	"IncrementalAlterConfigs": "changed the configs of", "CreateACLs": "added ACLs for", "DeleteACLs": "removed ACLs of",
-	"AlterUserSCRAMCredentials": "changed the password of", "ElectLeaders": "elected leaders for",
+	"IncrementalAlterConfigs": "changed the configs of", "CreateAcls": "added ACLs for", "DeleteAcls": "removed ACLs of",
+	"AlterUserScramCredentials": "changed the password of", "ElectLeaders": "elected leaders for",
 }
 
 func (c *call) audit() (List[AuditEntry], error) {

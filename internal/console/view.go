@@ -98,7 +98,7 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 	})
 	v.Events = keep(all.Events, c.seesEvent)
 	if !c.may(auth.Describe, auth.Cluster, auth.ClusterName) {
-		v.Usage, v.Quorum, v.Connectors = nil, nil, nil
+		v.Usage, v.Brokers, v.Quorum, v.Connectors = nil, nil, nil, nil
 		v.Nodes = keep(all.Nodes, func(n *diagnose.Node) bool {
 			*n = diagnose.Node{ID: n.ID, Address: n.Address, Rack: n.Rack, State: n.State,
 				DiskTotal: diagnose.Unknown, DiskFree: diagnose.Unknown}

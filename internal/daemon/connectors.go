@@ -74,7 +74,8 @@ func (d *Daemon) newConnectors(plugins []*connect.Plugin, files, path string) *c
 
 // connect tells the worker the address at which all nodes reach this one.
 func (c *connectors) connect(own metadata.Endpoint) {
-	c.options.Client, c.options.URL = c.daemon.clientsAsNode(own), "http://"+peer.Address{Host: own.Host, Port: own.Port}.String()
+	c.options.Client = c.daemon.clientsAsNode(own).As(ownClients + "connect")
+	c.options.URL = "http://" + peer.Address{Host: own.Host, Port: own.Port}.String()
 }
 
 // idle reports whether the cluster has never had connectors.

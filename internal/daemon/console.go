@@ -12,7 +12,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -189,7 +188,20 @@ func (c *webConsole) Config(key string) string {
 
 // Registry implements console.Host.
 func (c *webConsole) Registry(ctx context.Context, client console.Client, path string) (int, []byte) {
-	return c.gateway.Registry(ctx, gatewayClient(client), http.MethodGet, path, nil)
+	return getFrom(ctx, path, func(w http.ResponseWriter, r *http.Request) {
+		c.registry.Serve(w, r, r.URL.EscapedPath(), c.mayUseSchemas(peerOf(gatewayClient(client))))
+	})
+}
+
+// getFrom sends a GET request to a handler, and returns the status and the body of the response.
+func getFrom(ctx context.Context, path string, handler http.HandlerFunc) (int, []byte) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, path, http.NoBody)
+	if err != nil {
+		return http.StatusBadRequest, nil
+	}
+	w := &recorder{header: http.Header{}}
+	handler(w, request)
+	return w.status, w.body.Bytes()
 }
 
 // Schema implements console.Host.
@@ -231,8 +243,10 @@ func (c *webConsole) subjects(ctx context.Context) (subjects []string, err error
 	if c.node.Image().Topic(registry.Topic) == nil {
 		return nil, nil
 	}
-	response := c.registry.Do(ctx, registry.Request{Method: http.MethodGet, Path: "/subjects"})
-	err = json.Unmarshal(response.Body, &subjects) // fails for an error, which is an object
+	_, body := getFrom(ctx, "/subjects", func(w http.ResponseWriter, r *http.Request) {
+		c.registry.Serve(w, r, r.URL.Path, nil)
+	})
+	err = json.Unmarshal(body, &subjects) // fails for an error, which is an object
 	slices.Sort(subjects)
 	return subjects, err
 }
@@ -244,13 +258,11 @@ func (c *webConsole) connectorStates(ctx context.Context) ([]diagnose.Connector,
 	} else if c.connectors.metrics() == nil {
 		return nil, errors.New("the worker is starting")
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, monitor.ConnectorsPath, strings.NewReader(""))
-	if err != nil {
-		return nil, err
+	status, body := getFrom(ctx, monitor.ConnectorsPath, func(w http.ResponseWriter, r *http.Request) {
+		c.connectors.serve(w, r, func(auth.Operation) bool { return true })
+	})
+	if status != http.StatusOK {
+		return nil, fmt.Errorf("the worker answered with status %d", status)
 	}
-	w := &recorder{header: http.Header{}}
-	if c.connectors.serve(w, request, func(auth.Operation) bool { return true }); w.status != http.StatusOK {
-		return nil, fmt.Errorf("the worker answered with status %d", w.status)
-	}
-	return monitor.ParseConnectors(w.body.Bytes())
+	return monitor.ParseConnectors(body)
 }

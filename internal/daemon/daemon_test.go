@@ -188,22 +188,6 @@ func TestKafkaDataDirectoryIsRefused(t *testing.T) {
 	}
 }
 
-func TestIndexPageLinksToAllPages(t *testing.T) {
-	d := start(t, Config{FS: vfs.NewMemory(), Dir: "/data"})
-	w := httptest.NewRecorder()
-	d.http.mux.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
-	for _, p := range d.http.pages {
-		if !strings.Contains(w.Body.String(), `href="`+p.Path+`"`) {
-			t.Errorf("there is no link to %s", p.Path)
-		}
-		page := httptest.NewRecorder()
-		d.http.mux.ServeHTTP(page, httptest.NewRequest(http.MethodGet, p.Path, nil))
-		if page.Code != http.StatusOK {
-			t.Errorf("%s: %d", p.Path, page.Code)
-		}
-	}
-}
-
 func TestAdvertisedAddress(t *testing.T) {
 	for text, want := range map[string]string{"": "10.0.0.7", "example.org:1": "example.org", "OUT://example.org:1": "10.0.0.7", "IN://in.example.org:1": "in.example.org"} {
 		all, err := advertised(layersOf(config.Static{"advertised.listeners": text}))

@@ -34,7 +34,7 @@ const (
 // this node reaches itself.
 func (d *Daemon) newRegistry(own metadata.Endpoint) *registry.Registry {
 	return registry.New(registry.Options{
-		Client: d.clientsAsNode(own).As(NodeClientID), Logger: d.logger,
+		Client: d.clientsAsNode(own).As(ownClients + "registry"), Logger: d.logger,
 		Local: func() bool {
 			_, other := d.node.LeaderOf(registry.Topic, 0)
 			return !other

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"runtime"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,6 +27,8 @@ import (
 const (
 	// statsPath begins the questions that the consoles of nodes ask each other.
 	statsPath = "/console/"
+	// ownClients begins the client ids that nodes use. The console does not count them as clients.
+	ownClients = "gregor-"
 	// historyFile keeps the node's samples over a restart. It is written every saveInterval.
 	historyFile, maxHistoryFile, saveInterval = "history", 1 << 20, 10 * time.Minute
 	// maxClients limits the programs that a node lists, and auditTail limits how much of its audit log it returns.
@@ -114,7 +117,7 @@ func (d *Daemon) measure() *monitor.Stats {
 		}
 	}
 	for client, n := range d.node.API.Clients() { // any order
-		if client.ID == NodeClientID || client.ID == monitor.ClientID {
+		if strings.HasPrefix(client.ID, ownClients) {
 			continue
 		}
 		if s.Connections += n; len(s.Clients) < maxClients {

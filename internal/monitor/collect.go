@@ -73,7 +73,7 @@ func (c *collection) layout(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.ID, c.Controller, c.Quorum = cluster.ID, cluster.Controller, cluster.Quorum
+	c.ID, c.Controller, c.Brokers, c.Quorum = cluster.ID, cluster.Controller, cluster.Brokers, cluster.Quorum
 	for _, b := range cluster.Brokers {
 		c.Nodes = append(c.Nodes, nodeOf(b))
 		if cluster.Quorum != nil && cluster.Quorum.IsVoter(b.ID) {

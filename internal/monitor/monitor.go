@@ -50,7 +50,8 @@ type Options struct {
 // View is a snapshot, with the facts that no rule needs. It must not be changed.
 type View struct {
 	diagnose.Snapshot
-	Quorum   *admin.Quorum // nil if unknown
+	Brokers  []admin.Broker // as the cluster lists them
+	Quorum   *admin.Quorum  // nil if unknown
 	Usage    map[int32]*Usage
 	Subjects []string
 }

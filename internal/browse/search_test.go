@@ -1,0 +1,86 @@
+package browse_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/browse"
+)
+
+// TestCursorsFindEachMatchOnce searches in pages of many sizes. In the topic "random", timestamps are in no order.
+func TestCursorsFindEachMatchOnce(t *testing.T) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.ProducerBatchMaxBytes(2000),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	brokers, random, start := admin.New(client, time.Minute), rand.New(rand.NewPCG(1, 2)), time.Now().Add(-time.Hour)
+	for _, name := range []string{"ordered", "random"} {
+		if _, err := brokers.CreateTopic(t.Context(), admin.NewTopic{Name: name, Partitions: 5, Replication: 1}); err != nil {
+			t.Fatal(err)
+		}
+		var records []*kgo.Record
+		var want []string
+		for i := range 3000 {
+			r := &kgo.Record{Topic: name, Partition: random.Int32N(random.Int32N(4) + 1), Key: fmt.Appendf(nil, "%04d", i),
+				Timestamp: start.Add(time.Duration(i) * time.Millisecond)}
+			if name == "random" {
+				r.Timestamp = start.Add(time.Duration(random.IntN(3000)) * time.Millisecond)
+			}
+			if records = append(records, r); random.IntN(100) == 0 || i > 1000 && i < 1200 {
+				r.Value, want = []byte("match"), append(want, string(r.Key))
+			}
+		}
+		if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		for _, limit := range []int{3, 40, 1000} {
+			for _, newestFirst := range []bool{false, true} {
+				got := searchInPages(t, client, name, newestFirst, limit)
+				if name == "random" {
+					slices.Sort(got)
+				} else if newestFirst {
+					slices.Reverse(got)
+				}
+				if !slices.Equal(got, want) {
+					t.Errorf("%s in pages of %d, newest first %v: got %v, want %v", name, limit, newestFirst, got, want)
+				}
+			}
+		}
+	}
+}
+
+func searchInPages(t *testing.T, client *kgo.Client, name string, newestFirst bool, limit int) (keys []string) {
+	brokers := admin.New(client, time.Minute)
+	topics, err := brokers.Topics(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	partitions, _ := browse.ChoosePartitions(topics[0], nil)
+	filter, _ := browse.ParseFilter("match", nil)
+	ranges, err := brokers.Ranges(t.Context(), partitions, admin.Position{}, nil, false)
+	for err == nil && len(ranges) > 0 {
+		s := browse.NewSearch(browse.NewSource(client, topics[0], time.Minute), ranges, filter, newestFirst, limit,
+			func(r *browse.Record) (string, error) { return string(r.Key), nil })
+		for end := len(keys) + limit; len(keys) < end && !s.Finished(); {
+			if key, found, err := s.Next(t.Context()); err != nil {
+				t.Fatal(err)
+			} else if found {
+				keys = append(keys, key)
+			}
+		}
+		ranges, err = browse.ParseCursor(s.Cursor(), topics[0])
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return keys
+}

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/console"
+	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/server"
+)
+
+// defaultConsole is next to a node's HTTP port, so that both can run on one machine.
+const defaultConsole = "127.0.0.1:9465"
+
+func consoleCommand() *cobra.Command {
+	c := &connection{}
+	var address string
+	var allowChanges bool
+	cmd := &cobra.Command{
+		Use:   "console",
+		Short: "Serve the web console for any Kafka cluster",
+		Long: `Every Gregor node serves the console on its HTTP port. This command serves it for any cluster that runs Kafka
+3.0 or later, until you press Ctrl-C.
+
+The console needs no login, and uses the permissions of this command's connection. It therefore listens only on this
+machine, and changes nothing unless you give --allow-changes. It does not show what only Gregor's nodes can tell:
+schemas, connectors, clients, processor time and the audit log.`,
+		Example: `  gregor console --bootstrap kafka.example.org:9092
+  gregor console --command-config client.properties --allow-changes`,
+		Args: noArguments,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return interruptible(cmd, func(ctx context.Context) error { return c.serveConsole(ctx, cmd, address, allowChanges) })
+		},
+	}
+	c.flags(cmd, cmd.Flags())
+	cmd.Flags().StringVar(&address, "http", defaultConsole, "listen on `HOST:PORT`")
+	cmd.Flags().BoolVar(&allowChanges, "allow-changes", false, "let the console change the cluster")
+	return cmd
+}
+
+func (c *connection) serveConsole(ctx context.Context, cmd *cobra.Command, address string, allowChanges bool) error {
+	if at, err := net.ResolveTCPAddr("tcp", address); err != nil || !at.IP.IsLoopback() {
+		return wrongUsage("invalid --http %q: the console has no login, so use a loopback address such as %s", address,
+			defaultConsole)
+	}
+	connect, err := c.clients(ctx)
+	if err != nil {
+		return err
+	}
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return fmt.Errorf("%w; choose a different address with --http HOST:PORT", err)
+	}
+	watch := monitor.New(monitor.Options{Connect: connect})
+	defer watch.Close()
+	name, _, _ := strings.Cut(c.address, ",")
+	pages := console.New(console.Options{Monitor: watch, Name: name, Version: softwareVersion(), ReadOnly: !allowChanges,
+		Connect: func(console.Client) admin.Connect { return connect }})
+	web := server.NewHTTP(pages.Standalone(c.address))
+	defer context.AfterFunc(ctx, func() { pages.Close(); _ = web.Close() })()
+	fmt.Fprintf(cmd.ErrOrStderr(), "The console for %s is at http://%s\nPress Ctrl-C to stop it.\n", c.address, listener.Addr())
+	if err := web.Serve(listener); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+// clients checks that a broker answers, and returns a function that creates further clients without that check.
+func (c *connection) clients(ctx context.Context) (admin.Connect, error) {
+	client, err := c.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	base := client.Opts()
+	return func(options ...kgo.Opt) (*kgo.Client, error) {
+		return kgo.NewClient(append(base[:len(base):len(base)], options...)...)
+	}, nil
+}

@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"archive/zip"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/vfs"
+)
+
+func contains(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("%q is missing in\n%.3000s", part, text)
+		}
+	}
+}
+
+func TestDoctorWorksWithoutANode(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "server.properties")
+	if err := os.WriteFile(file, []byte("log.retention.hours=soon\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := run("", "doctor", "-b", freeAddress(t), "--config", file, "--data-dir", filepath.Join(file, "data"))
+	if contains(t, r.stdout, "✗ settings", "log.retention.hours", "✗ disk", "✗ cluster", "connection refused"); r.status != 1 {
+		t.Errorf("exit status %d", r.status)
+	}
+}
+
+func TestSupportArchiveHasNoRecordsOrSecrets(t *testing.T) {
+	d, err := daemon.Start(t.Context(), daemon.Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "127.0.0.1:0",
+		Static: config.Static{"listeners": "127.0.0.1:0", "delegation.token.secret.key": "hunter2"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	t.Setenv("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
+	must(t, "", "topic", "create", "orders")
+	must(t, "", "produce", "orders", "-k", "hunter2", "hunter2")
+	dir := t.TempDir()
+	name := filepath.Join(dir, "support.zip")
+	must(t, "", "support", name, "--console", d.HTTPURL(), "--data-dir", dir, "--seconds", "1")
+	archive, err := zip.OpenReader(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	files := map[string]string{}
+	for _, f := range archive.File {
+		r, _ := f.Open()
+		text, _ := io.ReadAll(r)
+		if files[f.Name] = string(text); strings.Contains(files[f.Name], "hunter2") {
+			t.Errorf("%s contains a secret", f.Name)
+		}
+	}
+	contains(t, files["doctor.txt"], "1 node, 1 topic and 0 groups, without problems")
+	contains(t, files["settings-0.json"], `"delegation.token.secret.key": "•••"`)
+	contains(t, files["cluster.json"]+files["metrics-after.txt"]+files["goroutines.txt"], "orders", "gregor_", "goroutine")
+}
+
+func TestConsoleForAnyCluster(t *testing.T) {
+	b, address := start(t), freeAddress(t)
+	must(t, "", "topic", "create", "orders")
+	must(t, "{\"n\":1}\n{\"n\":2}\n{}\n", "produce", "orders")
+	r := run("", "consume", "orders", "-e", "--where", "value.n > 1")
+	if contains(t, r.stderr, "no value.n in 1 record"); r.stdout != "{\"n\":2}\n" {
+		t.Errorf("consume --where printed %q", r.stdout)
+	}
+	contains(t, run("", "console", "--http", "0.0.0.0:0").stderr, "loopback")
+	process(t, "console", "-b", b.Addr(), "--http", address)
+	send := func(method, path, host string) string {
+		request, _ := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, nil)
+		request.Host = host
+		response, err := http.DefaultClient.Do(request)
+		for deadline := time.Now().Add(20 * time.Second); err != nil && time.Now().Before(deadline); {
+			time.Sleep(10 * time.Millisecond)
+			response, err = http.DefaultClient.Do(request)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		text, _ := io.ReadAll(response.Body)
+		return string(text)
+	}
+	contains(t, send("GET", "/v1/topics", ""), `"name":"orders"`, `"records":3`)
+	contains(t, send("GET", "/v1/topics/orders/records?q=value.n==1", ""), `"offset":"0"`)
+	contains(t, send("DELETE", "/v1/topics/orders", ""), "read_only")
+	contains(t, send("GET", "/v1/topics", "rebound.example"), "unknown_host")
+}

@@ -1,0 +1,59 @@
+package daemon
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/vfs"
+)
+
+// TestStoppedControllerIsReportedOnce stops the node that would have sent the notification.
+func TestStoppedControllerIsReportedOnce(t *testing.T) {
+	notes := make(chan string, 100)
+	webhook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var n monitor.Notification
+		if err := json.NewDecoder(r.Body).Decode(&n); err != nil {
+			t.Error(err)
+		} else if n.Problem.Kind == "node_down" { // with so short a delay, a slow election would be reported, too
+			notes <- n.Event + " " + n.Problem.ID
+		}
+	}))
+	defer webhook.Close()
+	var configs []Config
+	var nodes []*Daemon
+	for i := range 3 {
+		configs = append(configs, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0",
+			"notify.webhook.url": webhook.URL, "notify.delay.ms": "300"}})
+		if i > 0 {
+			configs[i].Static["join"] = nodes[0].Addresses()[0].String()
+		}
+		nodes = append(nodes, startHTTP(t, configs[i]))
+		configs[i].Static["listeners"] = nodes[i].Addresses()[0].String()
+	}
+	b := &browser{t: t, d: nodes[1], web: new(http.Client)}
+	b.until("GET /v1/nodes", "Any one of them may fail")
+	b.want("GET /v1/nodes/2", "", `"version":"unknown"`) // only node 2 itself knows it
+	leader := slices.IndexFunc(nodes, func(d *Daemon) bool { return d.node.Quorum().Leads })
+	expect := func(event string) {
+		t.Helper()
+		select {
+		case got := <-notes:
+			if want := event + " node_down/" + strconv.Itoa(leader); got != want {
+				t.Fatalf("got %q, want %q", got, want)
+			}
+		case <-time.After(time.Minute):
+			t.Fatalf("no notification that the problem has %s", event)
+		}
+	}
+	_ = nodes[leader].Close()
+	expect("started")
+	startHTTP(t, configs[leader])
+	expect("ended")
+}

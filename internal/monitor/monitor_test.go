@@ -1,0 +1,155 @@
+package monitor
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"sort"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/diagnose"
+)
+
+// TestLagInTimeMatchesArrivals compares the estimate with the true arrival of each record, for a group that reads half
+// of a day's uneven traffic.
+func TestLagInTimeMatchesArrivals(t *testing.T) {
+	random, k := rand.New(rand.NewPCG(1, 2)), &track{}
+	var ends []mark
+	for now, end := int64(1), int64(0); now < 86_400_000; now += 10_000 {
+		if hour := now / 3_600_000; hour%4 != 3 && now > 1 {
+			end += random.Int64N(100 * (hour%5 + 1))
+		}
+		ends = append(ends, mark{now, end})
+		p := &diagnose.Position{Committed: end / 2}
+		k.update(p, &diagnose.Partition{End: end}, now, minGroupSpan)
+		if p.Lag == 0 {
+			continue
+		}
+		arrived := ends[sort.Search(len(ends), func(i int) bool { return ends[i].offset > p.Committed })].time
+		if want := float64(now - arrived); math.Abs(float64(p.Waiting.Milliseconds())-want) > want/5+10_000 {
+			t.Fatalf("after %d ms: lag is %v, want %v ms", now, p.Waiting, want)
+		}
+		if len(k.ends) > 200 {
+			t.Fatalf("%d marks", len(k.ends))
+		}
+	}
+}
+
+func TestOldTimestampsCountOnlyBeforeTheFirstMark(t *testing.T) {
+	now := time.Now()
+	k := &track{probe: &probe{first: now.Add(-time.Hour).UnixMilli()}}
+	observe := func(committed, end int64) time.Duration {
+		now = now.Add(10 * time.Second)
+		p := &diagnose.Position{Committed: committed}
+		k.update(p, &diagnose.Partition{End: end}, now.UnixMilli(), minGroupSpan)
+		k.applyProbe(p, now, time.Minute)
+		return p.Waiting
+	}
+	if got := observe(0, 100); got < time.Hour {
+		t.Errorf("records from before the first snapshot have waited %v", got)
+	}
+	if got := observe(100, 200); got > 10*time.Second {
+		t.Errorf("records that have just come have waited %v", got)
+	}
+}
+
+func TestTransactionMarkersAreNotLag(t *testing.T) {
+	k, p := &track{}, &diagnose.Position{Committed: 5}
+	if !k.update(p, &diagnose.Partition{End: 6}, 1000, minGroupSpan) {
+		t.Fatal("the tracker does not read the last offset")
+	}
+	k.probe = &probe{next: 5, end: 6, empty: true}
+	if k.applyProbe(p, time.UnixMilli(1000), time.Minute); p.Lag != 0 {
+		t.Errorf("lag is %d", p.Lag)
+	}
+}
+
+func TestSeriesSurviveARestartWithAGap(t *testing.T) {
+	var before, after Recorder
+	now := time.Unix(1_800_000_000, 0)
+	record := func(r *Recorder, n int) {
+		for i := range n {
+			now = now.Add(RecordInterval)
+			r.Record(&Stats{Counters: Counters{Time: now, BytesIn: int64(i) * 500}, DiskUsed: 0.5 + float64(i)/36_000})
+		}
+	}
+	record(&before, 720)
+	if left := before.DiskFullAt(now).Sub(now); left < 46*time.Hour || left > 50*time.Hour {
+		t.Errorf("a disk that grows by 1%% per hour from 52%% is full in %v", left)
+	}
+	if data, err := before.Save(); err != nil || after.Load(data) != nil {
+		t.Fatal(err)
+	}
+	now = now.Add(time.Minute)
+	record(&after, 2)
+	s := after.Samples("bytes_in", now, time.Hour)
+	if want := []float32{50, -1, -1, -1, -1, -1, -1, -1, 50}; len(s.Values) != 360 || !slices.Equal(s.Values[351:], want) {
+		t.Errorf("%d values that end with %v", len(s.Values), s.Values[351:])
+	}
+	if s := after.Samples("bytes_in", now, 24*time.Hour); s.Step != 120 || s.Values[10] != 50 {
+		t.Errorf("a day: %+v", s)
+	}
+}
+
+func TestOnlyTheBusiestTopicsHaveSeries(t *testing.T) {
+	var c charted
+	for i := range 5 * maxCharted {
+		c.add(fmt.Sprint(i), time.Now(), float64(i/(5*maxCharted-1)), 1)
+	}
+	if len(c.subjects) != maxCharted || c.subjects[fmt.Sprint(5*maxCharted-1)] == nil {
+		t.Errorf("%d topics have series", len(c.subjects))
+	}
+}
+
+func TestNotifiersShareWhatTheyHaveReported(t *testing.T) {
+	notes, statuses := make(chan string, 10), make(chan int, 1)
+	webhook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var n Notification
+		select {
+		case status := <-statuses:
+			w.WriteHeader(status)
+		default:
+			_ = json.NewDecoder(r.Body).Decode(&n)
+			notes <- n.Text
+		}
+	}))
+	defer webhook.Close()
+	shared, s := "", &diagnose.Snapshot{Time: time.Now()}
+	node := func() *Notifier {
+		return &Notifier{URL: webhook.URL, Cluster: "shop", Delay: 10 * time.Second, Load: func() string { return shared },
+			Store: func(_ context.Context, text string) error { shared = text; return nil }}
+	}
+	down := []diagnose.Problem{{ID: "a", Severity: diagnose.Critical, Sentence: "<!here> is down", Cause: "Why."},
+		{ID: "b", Severity: diagnose.Warning}}
+	first, second := node(), node()
+	for i, step := range []struct {
+		n        *Notifier
+		problems []diagnose.Problem
+		want     string
+	}{
+		{first, down, ""}, {first, nil, ""}, // too short
+		{first, down, ""}, {first, down, "503"}, {first, down, "shop: &lt;!here&gt; is down. Why."}, {first, down, ""},
+		{second, down, ""}, {second, down, ""}, {second, nil, ""}, {second, nil, "resolved"},
+		{first, nil, ""}, {first, nil, ""},
+	} {
+		if s.Time = s.Time.Add(10 * time.Second); step.want == "503" {
+			statuses <- http.StatusServiceUnavailable
+		}
+		got := ""
+		if err := step.n.Observe(t.Context(), s, step.problems); err != nil {
+			got = err.Error()
+		} else if len(notes) > 0 {
+			got = <-notes
+		}
+		if !strings.Contains(got, step.want) || step.want == "" && got != "" {
+			t.Errorf("step %d: got %q, want %q", i, got, step.want)
+		}
+	}
+}
