@@ -2,16 +2,22 @@ package worker_test
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 const script = "testdata/rest.txt"
@@ -105,7 +111,7 @@ func mask(response string) string {
 		case map[string]any:
 			for key := range v {
 				switch key {
-				case "worker_id", "version", "commit", "kafka_cluster_id":
+				case "worker_id", "version", "commit", "kafka_cluster_id", "last_modified":
 					v[key] = "*"
 				default:
 					visit(v[key])
@@ -120,4 +126,28 @@ func mask(response string) string {
 	visit(body)
 	text, _ := json.Marshal(body)
 	return string(text)
+}
+
+func TestLogLevelOfAllWorkers(t *testing.T) {
+	broker := gregortest.Start(t).Addr()
+	var logger atomic.Pointer[slog.Logger]
+	probe := &connect.Plugin{Class: "Probe", Sink: func(context.Context, connect.Config) (connect.Sink, error) { return nil, errors.New("not used") },
+		Check: func(ctx context.Context, _ connect.Config) (map[string]string, error) {
+			logger.Store(worker.HostOf(ctx).Logger)
+			return nil, nil
+		}}
+	first := startWorkerWith(t, func(o *worker.Options) { o.Plugins = []*connect.Plugin{probe} }, broker)
+	first.until("GET", "/health", "", "healthy")
+	first.until("PUT", "/connector-plugins/Probe/config/validate", `{"name":"p","connector.class":"Probe","topics":"t"}`, `"error_count":0`)
+	if logger.Load().Enabled(t.Context(), slog.LevelDebug) {
+		t.Fatal("connectors log debug messages by default")
+	}
+	second := startWorker(t, broker)
+	second.until("PUT", "/admin/loggers/root?scope=cluster", `{"level":"debug"}`, "204")
+	for _, w := range []*testWorker{first, second} {
+		w.until("GET", "/admin/loggers/root", "", "DEBUG")
+	}
+	if !logger.Load().Enabled(t.Context(), slog.LevelDebug) {
+		t.Error("connectors do not log debug messages")
+	}
 }

@@ -33,6 +33,7 @@ const (
 type state struct {
 	config Options
 	logger *slog.Logger
+	level  *logLevel
 
 	mu         sync.Mutex
 	connectors map[string]*connector
@@ -40,7 +41,7 @@ type state struct {
 	topics     map[string][]string                  // the topics that a connector has used
 	positions  map[string]map[string]sourcePosition // by connector and canonical(source)
 	restarts   []restart                            // restart commands that have not been carried out yet
-	live       bool                                 // caught up with the topics; until then, restarts are ignored
+	live       bool                                 // caught up with the topics; until then, commands are ignored
 }
 
 // connector is the desired state of a connector.
@@ -80,8 +81,8 @@ type restart struct {
 	Task         *int   `json:"task,omitempty"` // restart only this task; a Gregor extension
 }
 
-func newState(config Options) *state {
-	return &state{config: config, logger: config.Logger, connectors: map[string]*connector{}, statuses: map[string]status{}, topics: map[string][]string{},
+func newState(config Options, level *logLevel) *state {
+	return &state{config: config, logger: config.Logger, level: level, connectors: map[string]*connector{}, statuses: map[string]status{}, topics: map[string][]string{},
 		positions: map[string]map[string]sourcePosition{}}
 }
 
@@ -116,6 +117,7 @@ func (s *state) applyConfig(key string, value []byte) error {
 		Tasks      int               `json:"tasks"`
 		State      string            `json:"state"`
 		StateV2    string            `json:"state.v2"`
+		Level      string            `json:"level"`
 	}
 	if value != nil {
 		if err := json.Unmarshal(value, &v); err != nil {
@@ -159,6 +161,10 @@ func (s *state) applyConfig(key string, value []byte) error {
 			return err
 		}
 		s.restarts = append(s.restarts, r)
+	case loggerKey:
+		if value != nil && s.live && !s.level.set(v.Level) {
+			return fmt.Errorf("invalid log level %q", v.Level)
+		}
 	}
 	return nil
 }

@@ -129,13 +129,15 @@ const FilesSetting = "connector.files.dir"
 // New returns a worker, which does nothing until it receives a request or Run is called. The caller must call Close
 // after Run. The context bounds the time spent loading plugins.
 func New(ctx context.Context, options Options) (*Worker, error) {
+	level := new(logLevel)
+	options.Logger = slog.New(levelHandler{options.Logger.Handler(), level})
 	options.Plugins = plugin.Load(ctx, options.Logger, options.PluginPath, options.Plugins)
 	client, err := options.Client(kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
 	if err != nil {
 		return nil, err
 	}
 	w := &Worker{
-		options: options, logger: options.Logger, client: client, state: newState(options), ready: make(chan struct{}), changed: make(chan struct{}, 1),
+		options: options, logger: options.Logger, client: client, state: newState(options, level), ready: make(chan struct{}), changed: make(chan struct{}, 1),
 		bodies:  server.NewBodies(maxRequest),
 		running: map[taskID]*run{}, plans: map[string]*plan{}, reported: map[string]status{}, statuses: map[int32]*kgo.Record{},
 	}

@@ -1,0 +1,396 @@
+package worker
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/connect"
+)
+
+// read calls f with the connector that the request's path names. It holds w.state.mu during the call.
+func (w *Worker) read(r *http.Request, f func(name string, c *connector) (answer, error)) (answer, error) {
+	name := r.PathValue("name")
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	c := w.state.connectors[name]
+	if c == nil || c.config == nil {
+		return answer{}, refuse(http.StatusNotFound, "Connector %s not found", name)
+	}
+	return f(name, c)
+}
+
+func (w *Worker) getConnectors(r *http.Request) (answer, error) {
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	names := []string{}
+	for name, c := range w.state.connectors {
+		if c.config != nil {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	expand := r.URL.Query()["expand"]
+	if len(expand) == 0 {
+		return ok(names)
+	}
+	return ok(object(func(yield func(string, any) bool) {
+		for _, name := range names {
+			if one := w.expanded(name, expand); one != nil && !yield(name, one) {
+				return
+			}
+		}
+	}))
+}
+
+// expanded returns the status of a connector, its configuration, or both. It returns nil if the connector has been
+// deleted.
+func (w *Worker) expanded(name string, parts []string) map[string]any {
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	c := w.state.connectors[name]
+	if c == nil || c.config == nil {
+		return nil
+	}
+	one := map[string]any{}
+	if slices.Contains(parts, "status") {
+		one["status"] = w.statusOf(name, c)
+	}
+	if slices.Contains(parts, "info") {
+		one["info"] = w.infoOf(name, c)
+	}
+	return one
+}
+
+// connectorInfo describes a connector.
+type connectorInfo struct {
+	Name   string            `json:"name"`
+	Config map[string]string `json:"config"`
+	Tasks  []taskID          `json:"tasks"`
+	Type   string            `json:"type"`
+}
+
+func (w *Worker) infoOf(name string, c *connector) connectorInfo {
+	info := connectorInfo{name, c.config, []taskID{}, w.kind(c.config)}
+	for i := range c.tasks {
+		info.Tasks = append(info.Tasks, taskID{name, i})
+	}
+	return info
+}
+
+func (w *Worker) kind(config map[string]string) string { return kindOf(w.options.plugin(config)) }
+
+func kindOf(p *connect.Plugin) string {
+	switch {
+	case p == nil:
+		return "unknown"
+	case p.Source != nil:
+		return "source"
+	}
+	return "sink"
+}
+
+func (w *Worker) getConnector(r *http.Request) (answer, error) {
+	return w.read(r, func(name string, c *connector) (answer, error) { return ok(w.infoOf(name, c)) })
+}
+
+func (w *Worker) getConfig(r *http.Request) (answer, error) {
+	return w.read(r, func(_ string, c *connector) (answer, error) { return ok(c.config) })
+}
+
+func (w *Worker) getTasks(r *http.Request) (answer, error) {
+	return w.read(r, func(name string, c *connector) (answer, error) {
+		tasks := []map[string]any{}
+		for i, config := range c.tasks {
+			tasks = append(tasks, map[string]any{"id": taskID{name, i}, "config": config})
+		}
+		return ok(tasks)
+	})
+}
+
+// reportedStatus is a status in the REST API.
+type reportedStatus struct {
+	ID       *int   `json:"id,omitempty"`
+	State    string `json:"state"`
+	WorkerID string `json:"worker_id"`
+	Version  string `json:"version,omitempty"`
+	Trace    string `json:"trace,omitempty"`
+}
+
+func (s status) reported(id *int) reportedStatus {
+	r := reportedStatus{ID: id, State: s.State, WorkerID: s.WorkerID, Version: s.Version}
+	if s.Trace != nil {
+		r.Trace = *s.Trace
+	}
+	return r
+}
+
+func (w *Worker) statusOf(name string, c *connector) map[string]any {
+	tasks := []reportedStatus{}
+	for i := range c.tasks {
+		if s, ok := w.state.statuses[taskID{name, i}.statusKey()]; ok {
+			tasks = append(tasks, s.reported(&i))
+		}
+	}
+	s, ok := w.state.statuses["connector-"+name]
+	if !ok {
+		s.State = unassigned
+	}
+	return map[string]any{"name": name, "connector": s.reported(nil), "tasks": tasks, "type": w.kind(c.config)}
+}
+
+func (w *Worker) getStatus(r *http.Request) (answer, error) {
+	a, err := w.read(r, func(name string, c *connector) (answer, error) { return ok(w.statusOf(name, c)) })
+	if err != nil {
+		return a, refuse(http.StatusNotFound, "No status found for connector %s", r.PathValue("name"))
+	}
+	return a, nil
+}
+
+func (w *Worker) getTaskStatus(r *http.Request) (answer, error) {
+	task, err := strconv.Atoi(r.PathValue("task"))
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	s, found := w.state.statuses[taskID{r.PathValue("name"), task}.statusKey()]
+	if err != nil || !found {
+		return answer{}, refuse(http.StatusNotFound, "No status found for task %s-%s", r.PathValue("name"), r.PathValue("task"))
+	}
+	return ok(s.reported(&task))
+}
+
+// change writes the records that decide returns for a connector. decide receives nil if the connector does not exist,
+// and must not keep the pointer after it returns.
+func (w *Worker) change(r *http.Request, name string, decide func(c *connector) ([]*kgo.Record, error)) error {
+	return w.configs.write(r.Context(), func() ([]*kgo.Record, error) {
+		w.state.mu.Lock()
+		defer w.state.mu.Unlock()
+		c := w.state.connectors[name]
+		if c != nil && c.config == nil {
+			c = nil
+		}
+		return decide(c)
+	})
+}
+
+// records returns a record for each key-value pair. It returns an error if a value cannot be encoded as JSON.
+func records(pairs ...any) (list []*kgo.Record, err error) {
+	for i := 0; i < len(pairs); i += 2 {
+		r, err := configRecord(pairs[i].(string), pairs[i+1])
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, r)
+	}
+	return list, nil
+}
+
+func (w *Worker) postConnector(r *http.Request) (answer, error) {
+	var request struct {
+		Name         string            `json:"name"`
+		Config       map[string]scalar `json:"config"`
+		InitialState string            `json:"initial_state"`
+	}
+	if err := decodeBody(r, &request); err != nil {
+		return answer{}, err
+	}
+	target := strings.ToUpper(request.InitialState)
+	switch target {
+	case "", running:
+		target = started
+	case paused, stopped:
+	default:
+		return answer{}, refuse(http.StatusBadRequest, "invalid initial_state %q: use RUNNING, PAUSED or STOPPED", request.InitialState)
+	}
+	name := strings.TrimSpace(request.Name)
+	if name == "" {
+		name = string(request.Config["name"])
+	}
+	return w.putConnector(r, name, texts(request.Config), func(c *connector) ([]*kgo.Record, error) {
+		if c != nil {
+			return nil, refuse(http.StatusConflict, "Connector %s already exists", name)
+		}
+		return records("target-state-"+name, targetState(target))
+	})
+}
+
+func targetState(target string) map[string]string {
+	old := target
+	if target == stopped { // Kafka Connect before version 3.5 does not support this state
+		old = paused
+	}
+	return map[string]string{"state": old, "state.v2": target}
+}
+
+// putConnector writes the configuration of a connector. It first calls the "before" callback. Any records that the
+// callback returns are written ahead of the configuration.
+func (w *Worker) putConnector(r *http.Request, name string, config map[string]string, before func(*connector) ([]*kgo.Record, error)) (answer, error) {
+	if config == nil {
+		return answer{}, refuse(http.StatusBadRequest, "the request has no configuration")
+	}
+	if given, ok := config["name"]; ok && given != name {
+		return answer{}, refuse(http.StatusBadRequest, "Connector name configuration (%s) doesn't match connector name in the URL (%s)", given, name)
+	}
+	config = maps.Clone(config)
+	config["name"] = name
+	if found, err := w.checkFully(r.Context(), config); err != nil {
+		return answer{}, err
+	} else if len(found) > 0 {
+		return answer{}, found
+	}
+	created := false
+	err := w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+		first, err := before(c)
+		if err != nil {
+			return nil, err
+		}
+		created = c == nil
+		if created && first == nil {
+			if first, err = records("target-state-"+name, targetState(started)); err != nil {
+				return nil, err
+			}
+		}
+		own, err := records("connector-"+name, map[string]any{"properties": config})
+		return append(first, own...), err
+	})
+	if err != nil {
+		return answer{}, err
+	}
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	a := answer{status: http.StatusOK, body: connectorInfo{name, config, []taskID{}, w.kind(config)}}
+	if c := w.state.connectors[name]; c != nil && !created {
+		a.body = w.infoOf(name, c)
+	}
+	if created {
+		a.status = http.StatusCreated
+	}
+	return a, nil
+}
+
+func (w *Worker) putConfig(r *http.Request) (answer, error) {
+	var config map[string]scalar
+	if err := decodeBody(r, &config); err != nil {
+		return answer{}, err
+	}
+	return w.putConnector(r, r.PathValue("name"), texts(config), func(*connector) ([]*kgo.Record, error) { return nil, nil })
+}
+
+func (w *Worker) patchConfig(r *http.Request) (answer, error) {
+	var patch map[string]*scalar
+	if err := decodeBody(r, &patch); err != nil {
+		return answer{}, err
+	}
+	var config map[string]string
+	if _, err := w.read(r, func(_ string, c *connector) (answer, error) {
+		config = maps.Clone(c.config)
+		return answer{}, nil
+	}); err != nil {
+		return answer{}, err
+	}
+	for key, value := range patch {
+		if value == nil {
+			delete(config, key)
+		} else {
+			config[key] = string(*value)
+		}
+	}
+	return w.putConnector(r, r.PathValue("name"), config, func(*connector) ([]*kgo.Record, error) { return nil, nil })
+}
+
+func (w *Worker) deleteConnector(r *http.Request) (answer, error) {
+	name := r.PathValue("name")
+	return answer{status: http.StatusNoContent}, w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+		if c == nil {
+			return nil, refuse(http.StatusNotFound, "Connector %s not found", name)
+		}
+		return records("connector-"+name, nil, "target-state-"+name, nil)
+	})
+}
+
+// setTarget returns the handler that pauses, resumes or stops a connector.
+func (w *Worker) setTarget(target string, status int) func(*http.Request) (answer, error) {
+	return func(r *http.Request) (answer, error) {
+		name := r.PathValue("name")
+		return answer{status: status}, w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+			switch {
+			case c == nil:
+				return nil, refuse(http.StatusNotFound, "Unknown connector %s", name)
+			case c.target == target:
+				return nil, nil
+			case target == stopped:
+				return records("target-state-"+name, targetState(target), "commit-"+name, map[string]int{"tasks": 0})
+			case c.target == stopped: // writing the configuration again makes the leader plan tasks
+				return records("target-state-"+name, targetState(target), "connector-"+name, map[string]any{"properties": c.config})
+			}
+			return records("target-state-"+name, targetState(target))
+		})
+	}
+}
+
+func (w *Worker) postRestart(r *http.Request) (answer, error) {
+	name, query := r.PathValue("name"), r.URL.Query()
+	command := restart{IncludeTasks: query.Get("includeTasks") == "true", OnlyFailed: query.Get("onlyFailed") == "true"}
+	if err := w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+		if c == nil {
+			return nil, refuse(http.StatusNotFound, "Unknown connector: %s", name)
+		}
+		return records("restart-connector-"+name, command)
+	}); err != nil {
+		return answer{}, err
+	}
+	if !command.IncludeTasks && !command.OnlyFailed {
+		return answer{status: http.StatusNoContent}, nil
+	}
+	a, err := w.read(r, func(name string, c *connector) (answer, error) {
+		s := w.statusOf(name, c)
+		mark := func(r *reportedStatus) {
+			if !command.OnlyFailed || r.State == failed {
+				r.State, r.Trace = restarting, ""
+			}
+		}
+		if command.IncludeTasks {
+			for i := range s["tasks"].([]reportedStatus) {
+				mark(&s["tasks"].([]reportedStatus)[i])
+			}
+		}
+		own := s["connector"].(reportedStatus)
+		mark(&own)
+		s["connector"] = own
+		return ok(s)
+	})
+	a.status = http.StatusAccepted
+	return a, err
+}
+
+func (w *Worker) postTaskRestart(r *http.Request) (answer, error) {
+	name := r.PathValue("name")
+	task, err := strconv.Atoi(r.PathValue("task"))
+	return answer{status: http.StatusNoContent}, w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+		if c == nil || err != nil || task < 0 || task >= len(c.tasks) {
+			return nil, refuse(http.StatusNotFound, "Unknown task: %s-%s", name, r.PathValue("task"))
+		}
+		return records("restart-connector-"+name, restart{Task: &task})
+	})
+}
+
+func (w *Worker) getTopics(r *http.Request) (answer, error) {
+	name := r.PathValue("name")
+	w.state.mu.Lock()
+	defer w.state.mu.Unlock()
+	topics := append([]string{}, w.state.topics[name]...)
+	slices.Sort(topics)
+	return ok(map[string]any{name: map[string]any{"topics": topics}})
+}
+
+func (w *Worker) resetTopics(r *http.Request) (answer, error) {
+	return w.read(r, func(name string, _ *connector) (answer, error) {
+		for _, topic := range w.state.topics[name] {
+			w.produceStatus("status-topic-"+topic+":connector-"+name, nil)
+		}
+		return answer{status: http.StatusAccepted}, nil
+	})
+}

@@ -1,0 +1,129 @@
+package worker
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/transform"
+)
+
+func (w *Worker) getPlugins(r *http.Request) (answer, error) {
+	plugins := []map[string]string{}
+	add := func(class, kind, version string) {
+		plugins = append(plugins, map[string]string{"class": class, "type": kind, "version": version})
+	}
+	for _, p := range w.options.Plugins {
+		add(p.Class, kindOf(p), p.Version)
+	}
+	if r.URL.Query().Get("connectorsOnly") == "false" {
+		for _, class := range transform.Classes() {
+			add(class, "transformation", w.options.Version)
+		}
+	}
+	return ok(plugins)
+}
+
+// definition describes an option in the REST API.
+type definition struct {
+	Name         string   `json:"name"`
+	Type         string   `json:"type"`
+	Required     bool     `json:"required"`
+	Default      *string  `json:"default_value"`
+	Importance   string   `json:"importance"`
+	Doc          string   `json:"documentation"`
+	Group        *string  `json:"group"`
+	OrderInGroup int      `json:"order_in_group"`
+	Width        string   `json:"width"`
+	DisplayName  string   `json:"display_name"`
+	Dependents   []string `json:"dependents"`
+}
+
+// definitions returns the options of a plugin and the names of their groups.
+func definitions(p *connect.Plugin) (list []definition, groups []string) {
+	inGroup := map[string]int{}
+	for _, o := range options(p) {
+		d := definition{Name: o.Name, Type: string(o.Type), Required: o.Required, Importance: o.Importance, Doc: o.Doc, OrderInGroup: -1, Width: "MEDIUM",
+			DisplayName: o.DisplayName, Dependents: []string{}}
+		if o.Default != "" || !o.Required {
+			d.Default = &o.Default
+		}
+		if d.Type == "" {
+			d.Type = string(connect.TextOption)
+		}
+		if d.Importance == "" {
+			d.Importance = "MEDIUM"
+		}
+		if d.DisplayName == "" {
+			d.DisplayName = o.Name
+		}
+		if o.Group != "" {
+			inGroup[o.Group]++
+			d.Group, d.OrderInGroup = &o.Group, inGroup[o.Group]
+			if !slices.Contains(groups, o.Group) {
+				groups = append(groups, o.Group)
+			}
+		}
+		list = append(list, d)
+	}
+	return list, groups
+}
+
+func (w *Worker) pluginOf(r *http.Request) (*connect.Plugin, error) {
+	p := w.options.plugin(map[string]string{"connector.class": r.PathValue("class")})
+	if p == nil {
+		return nil, refuse(http.StatusNotFound, "Unknown plugin %s.", r.PathValue("class"))
+	}
+	return p, nil
+}
+
+func (w *Worker) getPluginConfig(r *http.Request) (answer, error) {
+	p, err := w.pluginOf(r)
+	if err != nil {
+		return answer{}, err
+	}
+	list, _ := definitions(p)
+	return ok(list)
+}
+
+func (w *Worker) validate(r *http.Request) (answer, error) {
+	p, err := w.pluginOf(r)
+	if err != nil {
+		return answer{}, err
+	}
+	var sent map[string]scalar
+	if err := decodeBody(r, &sent); err != nil {
+		return answer{}, err
+	}
+	config := texts(sent)
+	if class, ok := config["connector.class"]; ok && w.options.plugin(map[string]string{"connector.class": class}) != p {
+		return answer{}, refuse(http.StatusBadRequest, "Included connector type %s does not match request type %s", class, r.PathValue("class"))
+	}
+	config["connector.class"] = p.Class
+	p = w.options.plugin(config)
+	found, err := w.checkFully(r.Context(), config)
+	if err != nil {
+		return answer{}, err
+	}
+	list, groups := definitions(p)
+	type value struct {
+		Name        string   `json:"name"`
+		Value       *string  `json:"value"`
+		Recommended []string `json:"recommended_values"`
+		Errors      []string `json:"errors"`
+		Visible     bool     `json:"visible"`
+	}
+	configs := []map[string]any{}
+	count := 0
+	for i, option := range options(p) {
+		v := value{Name: option.Name, Recommended: append([]string{}, option.Allowed...), Errors: append([]string{}, found[option.Name]...), Visible: true}
+		if given, ok := config[option.Name]; ok {
+			v.Value = &given
+		} else if option.Default != "" {
+			v.Value = &option.Default
+		}
+		count += len(v.Errors)
+		configs = append(configs, map[string]any{"definition": list[i], "value": v})
+	}
+	return ok(map[string]any{"name": p.Class, "error_count": count, "groups": groups, "configs": configs})
+}
