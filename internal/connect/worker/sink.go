@@ -18,6 +18,9 @@ import (
 const (
 	// sinkBatch is the maximum number of records in one call to Put.
 	sinkBatch = 2000
+	// batchesPerPoll is how many batches a task takes from its consumer at once. It converts each batch while the sink
+	// writes the one before.
+	batchesPerPoll = 4
 	// minRetryPause and maxRetryPause bound the exponential backoff between retries of Put.
 	minRetryPause, maxRetryPause = 100 * time.Millisecond, 10 * time.Second
 )
@@ -120,7 +123,7 @@ func (s *sinkRun) copy(ctx context.Context) error {
 	keeper, _ := s.sink.(connect.Keeper)
 	for ctx.Err() == nil {
 		wait, cancel := context.WithDeadline(ctx, due)
-		fetches := s.client.PollRecords(wait, sinkBatch)
+		fetches := s.client.PollRecords(wait, batchesPerPoll*sinkBatch)
 		cancel()
 		for _, e := range fetches.Errors() {
 			if errors.Is(e.Err, kerr.FencedInstanceID) { // another worker has started this task
@@ -130,10 +133,14 @@ func (s *sinkRun) copy(ctx context.Context) error {
 				s.logger.Warn("cannot read records", "topic", e.Topic, "partition", e.Partition, "error", e.Err)
 			}
 		}
-		if records := fetches.Records(); len(records) > 0 && ctx.Err() == nil {
-			if err := s.put(ctx, records); err != nil {
+		var converted []*connect.Record
+		for rest := fetches.Records(); len(rest) > 0 && ctx.Err() == nil; {
+			n := min(len(rest), sinkBatch)
+			var err error
+			if converted, err = s.put(ctx, rest[:n], converted, rest[n:min(len(rest), n+sinkBatch)]); err != nil {
 				return err
 			}
+			rest = rest[n:]
 		}
 		if time.Now().After(due) || keeper != nil && keeper.Full() {
 			if err := s.commit(ctx); err != nil {
@@ -152,38 +159,84 @@ func (s *sinkRun) copy(ctx context.Context) error {
 	return nil
 }
 
-// put converts records and passes them to the sink, retrying until the sink accepts them.
-func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
+// put converts records and passes them to the sink. converted contains the results for the first records, if they are
+// already known. While the sink writes, put converts the next records, and returns those results.
+func (s *sinkRun) put(ctx context.Context, records []*kgo.Record, converted []*connect.Record, next []*kgo.Record) (ahead []*connect.Record, err error) {
+	s.activity.read(len(records))
 	accepted := false
-	defer func() {
-		if _, ok := s.sink.(connect.Keeper); ok && !accepted {
+	batch, originals, err := s.convert(ctx, records, converted)
+	if err == nil {
+		var converting sync.WaitGroup
+		if len(next) > 0 {
+			converting.Go(func() { ahead = s.convertAhead(next) })
+		}
+		accepted, err = s.deliver(ctx, batch, originals)
+		converting.Wait()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !accepted {
+		if _, ok := s.sink.(connect.Keeper); ok {
 			// Commit nothing more. The sink may have written some of these records to the same file as earlier records.
 			// Committing the earlier records would make the next task start in the middle of that file, and write files
 			// with different boundaries instead of writing the same file again.
-			s.mu.Lock()
 			clear(s.last)
-			s.mu.Unlock()
 		}
-	}()
-	s.activity.read(len(records))
-	var batch []*connect.Record
-	var originals []*kgo.Record
+		return nil, err
+	}
+	for i, r := range records {
+		if i+1 < len(records) && records[i+1].Partition == r.Partition && records[i+1].Topic == r.Topic {
+			continue
+		}
+		if s.last[r.Topic] == nil {
+			s.last[r.Topic] = map[int32]*kgo.Record{}
+		}
+		s.last[r.Topic][r.Partition] = r
+	}
+	return ahead, nil
+}
+
+// convertAhead converts records up to the first error. It leaves that error to convert, which handles errors in order.
+func (s *sinkRun) convertAhead(records []*kgo.Record) []*connect.Record {
+	converted := make([]*connect.Record, 0, len(records))
 	for _, r := range records {
+		c, err := s.pipeline.fromKafka(r)
+		if err != nil {
+			break
+		}
+		converted = append(converted, c)
+	}
+	return converted
+}
+
+// convert returns the batch for the sink, and the original of each record in it. It leaves out records that a
+// transformation has dropped, and invalid records that the task may skip.
+func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record, converted []*connect.Record) (batch []*connect.Record, originals []*kgo.Record, err error) {
+	batch, originals = make([]*connect.Record, 0, len(records)), make([]*kgo.Record, 0, len(records))
+	for i, r := range records {
 		if !s.topics[r.Topic] {
 			if err := s.track(r.Topic); err != nil {
-				return err
+				return nil, nil, err
 			}
 			s.topics[r.Topic] = true
 		}
-		converted, err := s.pipeline.fromKafka(r)
-		if err != nil {
+		var c *connect.Record
+		if i < len(converted) {
+			c = converted[i]
+		} else if c, err = s.pipeline.fromKafka(r); err != nil {
 			if err := s.reject(ctx, r, err); err != nil {
-				return err
+				return nil, nil, err
 			}
-		} else if converted != nil {
-			batch, originals = append(batch, converted), append(originals, r)
+		}
+		if c != nil {
+			batch, originals = append(batch, c), append(originals, r)
 		}
 	}
+	return batch, originals, nil
+}
+
+// deliver calls Put until the sink accepts the batch. If the context is canceled first, it returns false and no error.
+func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, originals []*kgo.Record) (accepted bool, err error) {
 	var rejected connect.Rejected
 	for pause := minRetryPause; len(batch) > 0; pause = min(2*pause, maxRetryPause) {
 		started := time.Now()
@@ -192,38 +245,29 @@ func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
 		var retry *connect.RetryError
 		switch {
 		case err != nil && ctx.Err() != nil:
-			return nil // the records are not committed
+			return false, nil
 		case errors.As(err, &retry):
 			s.activity.Retries.Add(1)
 			s.logger.Warn("retrying the sink's batch", "pause", pause, "error", err)
 			select {
 			case <-ctx.Done():
-				return nil
+				return false, nil
 			case <-time.After(pause):
 			}
 			continue
 		case errors.As(err, &rejected):
 			for i, cause := range rejected {
 				if err := s.reject(ctx, originals[i], &recordError{putting, s.config["connector.class"], cause}); err != nil {
-					return err
+					return false, err
 				}
 			}
 		case err != nil:
-			return err
+			return false, err
 		}
 		break
 	}
 	s.activity.wrote(len(batch) - len(rejected))
-	accepted = true
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, r := range records {
-		if s.last[r.Topic] == nil {
-			s.last[r.Topic] = map[int32]*kgo.Record{}
-		}
-		s.last[r.Topic][r.Partition] = r
-	}
-	return nil
+	return true, nil
 }
 
 // reject skips a record that cannot be written, and writes it to the dead letter queue if there is one. It returns an
