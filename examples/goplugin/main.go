@@ -9,12 +9,12 @@ import (
 	"github.com/gregorhq/gregor/connect/plugin"
 )
 
-func main() {
-	plugin.Main(&connect.Plugin{Class: "CounterSource", Version: "1.0", Source: start, Options: []connect.Option{
-		{Name: "topic", Required: true, Doc: "The topic to write the numbers to."},
-		{Name: "interval.ms", Type: connect.IntOption, Default: "500", Doc: "How long to wait between numbers."},
-	}})
-}
+func main() { plugin.Main(counterSource) }
+
+var counterSource = &connect.Plugin{Class: "CounterSource", Version: "1.0", Source: start, Options: []connect.Option{
+	{Name: "topic", Required: true, Doc: "The topic to write the numbers to."},
+	{Name: "interval.ms", Type: connect.IntOption, Default: "500", Doc: "How long to wait between numbers."},
+}}
 
 // source identifies what the connector reads. The worker stores one position for it.
 var source = map[string]any{"name": "counter"}

@@ -1,16 +1,12 @@
-// Package connecttest starts workers and databases for connector tests.
+// Package connecttest starts nodes and databases for connector tests.
 package connecttest
 
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"os/user"
@@ -22,10 +18,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // Eventually waits until done returns true. It fails the test after two minutes. The timeout is that long because the
@@ -39,48 +33,6 @@ func Eventually(t testing.TB, done func() bool, problem string) {
 	}
 }
 
-// StartWorker starts a worker, and returns the address of its REST API. The worker's default converter for keys and
-// values is JsonConverter.
-func StartWorker(t testing.TB, broker string, plugins ...*connect.Plugin) (url string, stop func()) {
-	t.Helper()
-	return StartWorkerWith(t, broker, func(o *worker.Options) { o.Plugins = plugins })
-}
-
-// StartWorkerWith is like StartWorker, but first calls edit to adjust the options.
-func StartWorkerWith(t testing.TB, broker string, edit func(*worker.Options)) (url string, stop func()) {
-	t.Helper()
-	var handler http.Handler
-	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) { handler.ServeHTTP(rw, r) }))
-	options, _, _, err := worker.ParseOptions(map[string]string{
-		"key.converter": "JsonConverter", "value.converter": "JsonConverter", "heartbeat.interval.ms": "100",
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	options.Logger, options.URL = slog.New(slog.NewTextHandler(t.Output(), nil)), server.URL
-	options.Client = func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(append(more, kgo.SeedBrokers(broker), kgo.MetadataMinAge(50*time.Millisecond))...)
-	}
-	edit(&options)
-	w, err := worker.New(t.Context(), options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	handler = w
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if err := w.Run(ctx); err != nil {
-			t.Error(err)
-		}
-		w.Close()
-	}()
-	stop = func() { cancel(); <-done; server.Close() }
-	t.Cleanup(stop)
-	return server.URL, stop
-}
-
 // Create creates or updates a connector.
 func Create(t testing.TB, url, name string, config map[string]string) {
 	t.Helper()
@@ -89,28 +41,8 @@ func Create(t testing.TB, url, name string, config map[string]string) {
 	}
 }
 
-// Call sends a request with a JSON body. It returns an error unless the request succeeds within 30 seconds.
-func Call(method, url string, body any) error {
-	text, err := json.Marshal(body)
-	if err != nil {
-		return err
-	}
-	request, err := http.NewRequest(method, url, bytes.NewReader(text))
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	response, err := (&http.Client{Timeout: 30 * time.Second}).Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode >= 300 {
-		reason, _ := io.ReadAll(response.Body)
-		return fmt.Errorf("%s %s: %s: %s", method, url, response.Status, reason)
-	}
-	return nil
-}
+// Call is workertest.Call for requests whose response does not matter.
+func Call(method, url string, body any) error { return workertest.Call(method, url, body, nil) }
 
 // server is a process with its own data directory.
 type server struct {

@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/httpsink"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // receiver is a server that rejects every tenth record and is sometimes unavailable.
@@ -88,7 +89,7 @@ func TestRefusedRecordsAreDeadLetters(t *testing.T) {
 			if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
-			url, _ := connecttest.StartWorker(t, broker.Addr(), httpsink.Plugins("1")...)
+			url, _ := workertest.Start(t, broker.Addr(), httpsink.Plugins("1")...)
 			config := map[string]string{
 				"connector.class": "io.aiven.kafka.connect.http.HttpSinkConnector", "topics": "orders", "http.url": server.URL + "/${topic}",
 				"key.converter": "StringConverter", "value.converter": "JsonConverter", "value.converter.schemas.enable": "false",

@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/jdbc"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 func TestPostgreSQL(t *testing.T) {
@@ -51,7 +52,7 @@ func TestTableReachesOtherDatabase(t *testing.T) {
 	from, to := connecttest.StartPostgres(t), connecttest.StartMariaDB(t)
 	from.Run("CREATE TABLE orders (id serial PRIMARY KEY, item text NOT NULL, price numeric(8,2))")
 	broker := gregortest.Start(t)
-	url, stop := connecttest.StartWorker(t, broker.Addr(), jdbc.Plugins("1")...)
+	url, stop := workertest.Start(t, broker.Addr(), jdbc.Plugins("1")...)
 	connecttest.Create(t, url, "read", map[string]string{
 		"connector.class": "JdbcSource", "connection.url": postgresOf(from).url, "connection.user": "postgres", "topic.prefix": "shop_",
 		"mode": "incrementing", "incrementing.column.name": "id", "poll.interval.ms": "50", "table.whitelist": "orders",
@@ -80,7 +81,7 @@ func TestTableReachesOtherDatabase(t *testing.T) {
 	from.Kill()
 	stop()
 	from.Start()
-	connecttest.StartWorker(t, broker.Addr(), jdbc.Plugins("1")...)
+	workertest.Start(t, broker.Addr(), jdbc.Plugins("1")...)
 	from.Run("INSERT INTO orders (id, item) VALUES (100, 'oil')")
 	arrived(want + "\n100|oil|NULL|NULL")
 }

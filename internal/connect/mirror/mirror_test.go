@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/mirror"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // broker is a broker in any Kafka cluster.
@@ -153,7 +154,7 @@ func testMove(t *testing.T, before broker) {
 	}
 	reader.Close()
 
-	url, stop := connecttest.StartWorker(t, after.Addr(), mirror.Plugins("1")...)
+	url, stop := workertest.Start(t, after.Addr(), mirror.Plugins("1")...)
 	connecttest.Create(t, url, "old", fast(before, "Mirror", map[string]string{"tasks.max": "2"}))
 	wantOnce(t, after, "orders", 3, 1000)
 	target := kadm.NewClient(client(t, after))
@@ -165,7 +166,7 @@ func testMove(t *testing.T, before broker) {
 	}, "the group's offsets were not copied")
 
 	stop() // the next worker continues without duplicating records
-	_, _ = connecttest.StartWorker(t, after.Addr(), mirror.Plugins("1")...)
+	_, _ = workertest.Start(t, after.Addr(), mirror.Plugins("1")...)
 	produce(t, before, "orders", 3, 1000, 1200)
 	twice := 0
 	for one := range consume(t, client(t, after, append(group, fromStart("orders")...)...), 3600-len(read)) {
@@ -202,8 +203,8 @@ func testMove(t *testing.T, before broker) {
 // TestClustersMirrorEachOther checks that no record is copied back to the cluster that it came from.
 func TestClustersMirrorEachOther(t *testing.T) {
 	a, b := gregortest.Start(t), gregortest.Start(t)
-	toB, _ := connecttest.StartWorker(t, b.Addr(), mirror.Plugins("1")...)
-	toA, _ := connecttest.StartWorker(t, a.Addr(), mirror.Plugins("1")...)
+	toB, _ := workertest.Start(t, b.Addr(), mirror.Plugins("1")...)
+	toA, _ := workertest.Start(t, a.Addr(), mirror.Plugins("1")...)
 	for _, topic := range []string{"same", "renamed"} {
 		createTopic(t, a, topic, 2)
 		createTopic(t, b, topic, 2)
@@ -249,7 +250,7 @@ func TestSeparateConnectors(t *testing.T) {
 	if err := kadm.NewClient(client(t, source)).CommitAllOffsets(t.Context(), "billing", offsets); err != nil {
 		t.Fatal(err)
 	}
-	url, _ := connecttest.StartWorker(t, target.Addr(), mirror.Plugins("1")...)
+	url, _ := workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	for _, class := range []string{"Source", "Checkpoint", "Heartbeat"} {
 		connecttest.Create(t, url, class, fast(source, "org.apache.kafka.connect.mirror.Mirror"+class+"Connector", map[string]string{"source.cluster.alias": "old"}))
 	}
@@ -275,7 +276,7 @@ func TestReplacedTopic(t *testing.T) {
 	source, target := gregortest.Start(t), gregortest.Start(t)
 	createTopic(t, source, "orders", 1)
 	produce(t, source, "orders", 1, 0, 20)
-	url, stop := connecttest.StartWorker(t, target.Addr(), mirror.Plugins("1")...)
+	url, stop := workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	connecttest.Create(t, url, "old", fast(source, "Mirror", nil))
 	wantOnce(t, target, "orders", 1, 20)
 	stop()
@@ -284,7 +285,7 @@ func TestReplacedTopic(t *testing.T) {
 	}
 	createTopic(t, source, "orders", 1)
 	produce(t, source, "orders", 1, 20, 100)
-	_, _ = connecttest.StartWorker(t, target.Addr(), mirror.Plugins("1")...)
+	_, _ = workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	wantOnce(t, target, "orders", 1, 100)
 }
 
@@ -294,7 +295,7 @@ func TestOnlyNewRecords(t *testing.T) {
 	source, target := gregortest.Start(t), gregortest.Start(t)
 	createTopic(t, source, "orders", 1)
 	produce(t, source, "orders", 1, 0, 10)
-	url, stop := connecttest.StartWorker(t, target.Addr(), mirror.Plugins("1")...)
+	url, stop := workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	connecttest.Create(t, url, "old", fast(source, "Mirror", map[string]string{"consumer.auto.offset.reset": "latest"}))
 	connecttest.Eventually(t, func() bool {
 		response, err := http.Get(url + "/connectors/old/offsets")
@@ -309,7 +310,7 @@ func TestOnlyNewRecords(t *testing.T) {
 	produce(t, source, "orders", 1, 10, 20)
 	createTopic(t, source, "later", 1)
 	produce(t, source, "later", 1, 0, 10)
-	_, _ = connecttest.StartWorker(t, target.Addr(), mirror.Plugins("1")...)
+	_, _ = workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	wantOnce(t, target, "later", 1, 10)
 	found := consume(t, client(t, target, fromStart("orders")...), 10)
 	for i := 10; i < 20; i++ {
@@ -333,7 +334,7 @@ func TestRefusedTopic(t *testing.T) {
 	createTopic(t, source, "orders", 2) // so the connector has to add a partition
 	createTopic(t, source, "others", 1)
 	produce(t, source, "others", 1, 0, 10)
-	url, _ := connecttest.StartWorker(t, target.Addr(), mirror.Plugins("1")...)
+	url, _ := workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	connecttest.Create(t, url, "old", fast(source, "Mirror", nil))
 	wantOnce(t, target, "others", 1, 10)
 }
@@ -350,7 +351,7 @@ func TestACLsAreCopied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	url, _ := connecttest.StartWorker(t, target.Addr(), mirror.Plugins("1")...)
+	url, _ := workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	connecttest.Create(t, url, "old", fast(source, "Mirror", nil))
 	var got []auth.ACL
 	connecttest.Eventually(t, func() bool {
@@ -366,7 +367,7 @@ func TestACLsAreCopied(t *testing.T) {
 
 func TestMistakesAreExplained(t *testing.T) {
 	source, target := gregortest.Start(t, gregortest.Secure()), gregortest.Start(t)
-	url, _ := connecttest.StartWorker(t, target.Addr(), mirror.Plugins("1")...)
+	url, _ := workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	for _, c := range []struct{ option, value, want string }{
 		{"source.cluster.bootstrap.servers", "127.0.0.1:1", "connection refused; check the address"},
 		{"source.cluster.bootstrap.servers", source.Addr(), "check the address, source.cluster.security.protocol and the login"},

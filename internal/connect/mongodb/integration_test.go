@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/mongodb"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // insert inserts the documents with ids in [first, last).
@@ -42,7 +43,7 @@ func count(server *connecttest.MongoDB, collection string, filter bson.D) int64 
 // way. The second collection must end up equal to the first.
 func TestServerCrashes(t *testing.T) {
 	server, broker := connecttest.StartMongoDB(t), gregortest.Start(t)
-	url, _ := connecttest.StartWorker(t, broker.Addr(), mongodb.Plugins("1")...)
+	url, _ := workertest.Start(t, broker.Addr(), mongodb.Plugins("1")...)
 	insert(t, server, "orders", 0, 5000)
 	connecttest.Create(t, url, "in", map[string]string{
 		"connector.class": "com.mongodb.kafka.connect.MongoSourceConnector", "connection.uri": server.URI(), "database": "shop", "collection": "orders", "startup.mode": "copy_existing",
@@ -251,7 +252,7 @@ func TestMistakesStopTask(t *testing.T) {
 // TestValuesWithSchema writes documents with a schema to a topic.
 func TestValuesWithSchema(t *testing.T) {
 	server, broker := connecttest.StartMongoDB(t), gregortest.Start(t)
-	url, _ := connecttest.StartWorker(t, broker.Addr(), mongodb.Plugins("1")...)
+	url, _ := workertest.Start(t, broker.Addr(), mongodb.Plugins("1")...)
 	insert(t, server, "orders", 7, 8)
 	connecttest.Create(t, url, "in", map[string]string{
 		"connector.class": "MongoSourceConnector", "connection.uri": server.URI(), "database": "shop", "startup.mode": "copy_existing", "publish.full.document.only": "true",

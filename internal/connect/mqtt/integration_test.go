@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/mqtt"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 const (
@@ -59,7 +60,7 @@ func expectAll(t *testing.T, broker, topic string, values []string) {
 // TestServerCrashes kills the server while a source is receiving messages and a sink is sending them.
 func TestServerCrashes(t *testing.T) {
 	server, broker := connecttest.StartMosquitto(t), gregortest.Start(t)
-	url, _ := connecttest.StartWorker(t, broker.Addr(), mqtt.Plugins("1")...)
+	url, _ := workertest.Start(t, broker.Addr(), mqtt.Plugins("1")...)
 	address := fmt.Sprintf("tcp://127.0.0.1:%d", server.Port)
 	connecttest.Create(t, url, "in", map[string]string{"connector.class": sourceClass, "mqtt.server.uri": address, "mqtt.topics": "sensors/#", "kafka.topic": "t"})
 	connecttest.Create(t, url, "out", map[string]string{"connector.class": sinkClass, "mqtt.server.uri": address, "topics": "t", "mqtt.topic": "state/${key}", "mqtt.retained.enabled": "true"})

@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/mysql"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // onBoth runs a test with MariaDB and with MySQL.
@@ -30,7 +31,7 @@ func onBoth(t *testing.T, test func(t *testing.T, d *connecttest.MariaDB)) {
 
 func startWorker(t *testing.T, broker string) (url string, stop func()) {
 	t.Helper()
-	return connecttest.StartWorker(t, broker, mysql.Plugins()...)
+	return workertest.Start(t, broker, mysql.Plugins()...)
 }
 
 // follow creates the connector "m".

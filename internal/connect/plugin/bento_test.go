@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // TestBento generates 100 records with a Bento input and sends them to an HTTP server with a Bento output. The server
@@ -39,7 +39,7 @@ func TestBento(t *testing.T) {
 	}))
 	defer server.Close()
 	broker := gregortest.Start(t)
-	url, _ := connecttest.StartWorkerWith(t, broker.Addr(), func(o *worker.Options) { o.PluginPath = []string{programs} })
+	url, _ := workertest.StartWith(t, broker.Addr(), func(o *worker.Options) { o.PluginPath = []string{programs} })
 	api := rest{t, url}
 	api.until("/health", "healthy")
 	create := func(name, config string) {

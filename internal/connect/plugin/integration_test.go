@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // TestPythonExample runs the example connectors: one writes files to a topic, and the other sends them to a web server.
@@ -52,7 +53,7 @@ func TestPythonExample(t *testing.T) {
 		}
 	}
 	start := func() (api rest, stop func()) {
-		url, stop := connecttest.StartWorkerWith(t, broker.Addr(), func(o *worker.Options) { o.PluginPath, o.Files = []string{program}, dir })
+		url, stop := workertest.StartWith(t, broker.Addr(), func(o *worker.Options) { o.PluginPath, o.Files = []string{program}, dir })
 		api = rest{t, url}
 		api.until("/health", "healthy")
 		return api, stop

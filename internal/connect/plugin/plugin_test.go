@@ -32,6 +32,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 	"github.com/gregorhq/gregor/internal/connect/recorded"
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // The test binary can also run as a plugin, or as a node that uses the plugin. Its file name selects the mode.
@@ -290,7 +291,7 @@ func config(options ...string) string {
 // TestPluginsAreLikeNativeConnectors runs the same connectors in the worker and as a plugin, and compares what they do.
 func TestPluginsAreLikeNativeConnectors(t *testing.T) {
 	broker, dir := gregortest.Start(t), t.TempDir()
-	url, _ := connecttest.StartWorkerWith(t, broker.Addr(), func(o *worker.Options) {
+	url, _ := workertest.StartWith(t, broker.Addr(), func(o *worker.Options) {
 		o.Plugins, o.PluginPath = connectors("Native"), []string{link(t, pluginName)}
 		o.Logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	})
@@ -427,7 +428,7 @@ func (l *log) String() string {
 func TestBrokenPlugins(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "of the node")
 	broker, logged := gregortest.Start(t), &log{}
-	url, _ := connecttest.StartWorkerWith(t, broker.Addr(), func(o *worker.Options) {
+	url, _ := workertest.StartWith(t, broker.Addr(), func(o *worker.Options) {
 		o.PluginPath = []string{link(t, pluginName)}
 		o.Logger = slog.New(slog.NewTextHandler(logged, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		o.Providers = map[string]func(string, string) (string, error){"vault": func(string, string) (string, error) { return "eins\n\"zwei\"\n", nil }}
@@ -485,7 +486,7 @@ func TestOnlyAdministratorsChoosePrograms(t *testing.T) {
 	if err := os.Chmod(writable, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	url, _ := connecttest.StartWorkerWith(t, gregortest.Start(t).Addr(), func(o *worker.Options) {
+	url, _ := workertest.StartWith(t, gregortest.Start(t).Addr(), func(o *worker.Options) {
 		o.Plugins, o.PluginPath, o.Files = file.Plugins("1"), []string{dir, writable, filepath.Join(dir, "missing")}, "/"
 	})
 	api := rest{t, url}

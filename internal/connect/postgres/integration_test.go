@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/postgres"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // database is a PostgreSQL server started by the test.
@@ -30,7 +31,7 @@ func startDatabase(t *testing.T) *database {
 
 func startWorker(t *testing.T, broker string) (url string, stop func()) {
 	t.Helper()
-	return connecttest.StartWorker(t, broker, postgres.Plugin())
+	return workertest.Start(t, broker, postgres.Plugin())
 }
 
 // follow creates the connector.

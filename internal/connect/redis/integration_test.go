@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/redis"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // open starts the sink with the given options and defaults for the rest.
@@ -106,7 +107,7 @@ func TestServerCrashes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	url, _ := connecttest.StartWorker(t, broker.Addr(), redis.Plugin("1"))
+	url, _ := workertest.Start(t, broker.Addr(), redis.Plugin("1"))
 	write := func(from, to int) {
 		var records []*kgo.Record
 		for n := from; n < to; n++ {

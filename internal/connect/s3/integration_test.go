@@ -27,6 +27,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/s3"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // The tests run in parallel, because each of them starts its own store and has to wait for it: a new store takes 17
@@ -213,7 +214,7 @@ func TestRestore(t *testing.T) {
 	const records = 2500
 	broker, store := gregortest.Start(t), startStore(t)
 	produce(t, broker.Addr(), 0, records, 1000)
-	url, stop := connecttest.StartWorker(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
+	url, stop := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
 	formats := map[string]string{"json": "JsonFormat", "avro": "AvroFormat", "parquet": "ParquetFormat"}
 	for name, format := range formats {
 		connecttest.Create(t, url, name, store.config(map[string]string{"format.class": format, "topics.dir": name, "flush.size": "500", "partitioner.class": "FieldPartitioner", "partition.field.name": "country"}))
@@ -227,7 +228,7 @@ func TestRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		start := func() (string, func()) { return connecttest.StartWorker(t, target.Addr(), s3.Plugins("1", 1<<30)...) }
+		start := func() (string, func()) { return workertest.Start(t, target.Addr(), s3.Plugins("1", 1<<30)...) }
 		url, stop := start()
 		connecttest.Create(t, url, "restore", store.config(map[string]string{"connector.class": "S3SourceConnector", "topics": "orders", "topics.dir": name, "record.batch.max.size": "70", "s3.poll.interval.ms": "100"}))
 		found := map[string]int{}
@@ -259,7 +260,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
 	produce(t, broker.Addr(), 0, 1, 1)
-	url, _ := connecttest.StartWorker(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
+	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
 	for name, c := range map[string]struct{ option, value, want string }{
 		"bucket": {"s3.bucket.name", "fils", "the bucket fils does not exist"},
 		"secret": {"aws.secret.access.key", "wrong-secret", "the store rejected the access key"},
@@ -286,7 +287,7 @@ func TestRotation(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
 	produce(t, broker.Addr(), 0, 150, 150)
-	url, _ := connecttest.StartWorker(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
+	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
 	text := map[string]string{"format.class": "JsonFormat", "flush.size": "1000"}
 	byTime := maps.Clone(text)
 	maps.Copy(byTime, map[string]string{"topics.dir": "time", "partitioner.class": "HourlyPartitioner", "timestamp.extractor": "Record", "rotate.interval.ms": "3600000"})
@@ -316,7 +317,7 @@ func TestRotation(t *testing.T) {
 func TestLowMemory(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
-	url, _ := connecttest.StartWorker(t, broker.Addr(), s3.Plugins("1", 1000)...)
+	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1000)...)
 	connecttest.Create(t, url, "files", store.config(map[string]string{"format.class": "JsonFormat", "flush.size": "1000000"}))
 	for n := 150; n <= 450; n += 150 {
 		produce(t, broker.Addr(), n-150, n, n)
@@ -335,7 +336,7 @@ func TestFormats(t *testing.T) {
 	t.Parallel()
 	broker, store := gregortest.Start(t), startStore(t)
 	produce(t, broker.Addr(), 0, 200, 200)
-	url, _ := connecttest.StartWorker(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
+	url, _ := workertest.Start(t, broker.Addr(), s3.Plugins("1", 1<<30)...)
 	for name, more := range map[string]map[string]string{
 		"json":    {"format.class": "io.confluent.connect.s3.format.json.JsonFormat", "s3.compression.type": "gzip"},
 		"avro":    {"format.class": "io.confluent.connect.s3.format.avro.AvroFormat"},

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/search"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // get returns the response body of a GET request.
@@ -146,7 +147,7 @@ func testCrash(t *testing.T, server *connecttest.OpenSearch) {
 		}
 	}
 	write(0, count/2)
-	url, _ := connecttest.StartWorker(t, broker.Addr(), search.Plugins("1")...)
+	url, _ := workertest.Start(t, broker.Addr(), search.Plugins("1")...)
 	connecttest.Create(t, url, "s", map[string]string{
 		"connector.class": "OpensearchSinkConnector", "topics": "crash", "connection.url": server.URL(), "key.converter": "StringConverter",
 		"value.converter": "JsonConverter", "value.converter.schemas.enable": "false",
