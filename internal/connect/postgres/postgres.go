@@ -286,7 +286,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		<-ctx.Done()
 		return nil, nil
 	}
-	records, err := s.stream.read(ctx)
+	records, err := s.stream.poll(ctx)
 	if ctx.Err() != nil {
 		return nil, nil
 	}
@@ -296,6 +296,9 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 func (s *source) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+	if s.stream != nil {
+		s.stream.stop()
+	}
 	var errs []error
 	if s.replication != nil {
 		errs = append(errs, s.replication.Close(ctx))

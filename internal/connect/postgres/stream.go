@@ -65,10 +65,12 @@ type stream struct {
 	transaction *pglogrepl.BeginMessage // nil between two transactions
 	done        bool                    // whether the connector wrote the transaction before its last restart
 
-	// The database may delete the log up to s.confirmed. The read method has returned the changes up to s.returned.
-	// They are in Kafka by the time the method is called again, so that call advances s.confirmed.
-	confirmed, returned pglogrepl.LSN
-	reported            time.Time
+	returned     pglogrepl.LSN // read has returned the changes up to here, or has them in its batch
+	confirmation confirmation
+	reported     time.Time
+
+	backlog bool       // the last batch was full
+	next    *nextBatch // if it is not nil, its goroutine owns the fields above, except for confirmation
 }
 
 // reportInterval is how often the connector reports its progress to the database.
@@ -85,7 +87,6 @@ func (s *source) follow(ctx context.Context, position map[string]any) error {
 
 // read waits for changes, and returns them.
 func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
-	s.confirmed = s.returned
 	batch, changes := s.source.batch, s.source.changes
 	// Use read deadlines: creating a context with a timeout for each message would add about 10% overhead.
 	socket := s.source.replication.Conn()
@@ -132,6 +133,7 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 
 // take returns the batch's records. It sets a position only on the last one, because the worker ignores the rest.
 func (s *stream) take() []connect.SourceRecord {
+	s.backlog = s.source.batch.Full()
 	records := s.source.batch.Take()
 	if last := &records[len(records)-1]; last.Position == nil { // heartbeats already have one
 		last.Position = s.last.position(s.last.messageType, s.last.committed)
@@ -140,11 +142,11 @@ func (s *stream) take() []connect.SourceRecord {
 }
 
 // report sends the connector's progress to the database. Without reports, the database closes the connection after a
-// minute (wal_sender_timeout). Until the end of the first transaction, s.confirmed is 0, which does not move the
-// replication slot.
+// minute (wal_sender_timeout). Until the end of the first transaction, the reported position is 0, which does not move
+// the replication slot.
 func (s *stream) report(ctx context.Context) error {
 	s.reported = time.Now()
-	return pglogrepl.SendStandbyStatusUpdate(ctx, s.source.replication, pglogrepl.StandbyStatusUpdate{WALWritePosition: s.confirmed})
+	return pglogrepl.SendStandbyStatusUpdate(ctx, s.source.replication, pglogrepl.StandbyStatusUpdate{WALWritePosition: s.confirmation.lsn()})
 }
 
 func (s *stream) receive(ctx context.Context, data []byte) error {
@@ -156,7 +158,7 @@ func (s *stream) receive(ctx context.Context, data []byte) error {
 		}
 		if s.transaction == nil && len(s.source.batch.Records) == 0 { // the log up to here has no changes for the connector
 			s.returned = max(s.returned, m.ServerWALEnd)
-			s.confirmed = s.returned
+			s.confirmation.skipTo(s.returned)
 		}
 		if m.ReplyRequested {
 			return s.report(ctx)
