@@ -32,7 +32,8 @@ func (n *connectionNotices) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Du
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
-	case errors.Is(err, context.Canceled): // not a failure: the command is exiting, or another broker responded
+	case errors.Is(err, context.Canceled), errors.Is(err, kgo.ErrClientClosed):
+		// Not a failure: the command is exiting, or another broker responded.
 	case err == nil && n.down[address]:
 		delete(n.down, address)
 		fmt.Fprintf(n.out, "gregor: reconnected to %s\n", address)
