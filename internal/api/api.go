@@ -31,6 +31,7 @@ import (
 	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/memory"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/quota"
 	"github.com/gregorhq/gregor/internal/raft"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/server"
@@ -85,6 +86,8 @@ type Options struct {
 	Audit func(AuditEvent)
 	// Memory is the pool from which requests and responses reserve memory; nil for no limit.
 	Memory *memory.Pool
+	// Quotas records how much of their quotas clients have used.
+	Quotas *quota.Ledger
 	// Observe counts requests; it may be nil.
 	Observe Observer
 }
@@ -97,6 +100,8 @@ type Observer interface {
 // API handles requests from all connections.
 type API struct {
 	Options
+	Throttled [quota.Kinds]ThrottleStats
+
 	rows       map[int16]*row
 	advertised []*row
 	timers     loop.Loop
@@ -130,12 +135,13 @@ func New(o Options) *API {
 
 // request is a decoded request.
 type request struct {
-	session *session
-	slot    server.Slot
-	header  wire.Header
-	body    kmsg.Request
-	frame   []byte   // the encoded request; only set for requests to the controller, which may be forwarded
-	token   [16]byte // identifies a request to the controller, which may receive it more than once
+	session  *session
+	slot     server.Slot
+	header   wire.Header
+	body     kmsg.Request
+	frame    []byte   // the encoded request; only set for requests to the controller, which may be forwarded
+	token    [16]byte // identifies a request to the controller, which may receive it more than once
+	throttle int32    // the minimum throttle time for the response, in milliseconds
 	// If intercept is not nil, reply passes the response to it instead of sending it.
 	intercept func(kmsg.Response)
 }
@@ -146,6 +152,9 @@ func (r *request) reply(response kmsg.Response) {
 	if r.intercept != nil {
 		r.intercept(response)
 		return
+	}
+	if r.throttle > 0 {
+		raiseThrottle(response, r.throttle)
 	}
 	r.slot.Send(wire.AppendResponse(r.slot.Buffer(), r.header.Correlation, response), nil)
 }
@@ -178,7 +187,8 @@ type session struct {
 	end   time.Time // when the login expires; zero if it does not
 	again *Login    // the reauthentication in progress, or nil
 
-	counted time.Time // see countWithoutLogin
+	counted  time.Time // see countWithoutLogin
+	throttle throttle
 
 	transactionalID string // from the last produce request that had one
 
@@ -215,7 +225,7 @@ func (a *API) open(peer server.Peer) *session {
 
 // identify sets the client's principal and address.
 func (s *session) identify(peer server.Peer) {
-	s.peer, s.principal = peer, auth.Anonymous
+	s.peer, s.principal, s.throttle.resolved = peer, auth.Anonymous, false
 	if peer.User != "" {
 		s.principal = auth.Principal{Type: cmp.Or(peer.Type, auth.Anonymous.Type), Name: peer.User}
 	}
@@ -226,12 +236,18 @@ func (s *session) identify(peer server.Peer) {
 
 // Drained is called once the server has dispatched all requests received so far. It appends the batches collected from
 // produce requests.
-func (s *session) Drained() { s.records.Flush() }
+func (s *session) Drained() {
+	if s.timed() {
+		defer s.addTime(s.api.Runtime.Now())
+	}
+	s.records.Flush()
+}
 
 // Closed cancels the connection's pending fetch requests. If a node was at the other end, Closed also reports that the
 // node may have failed.
 func (s *session) Closed() {
 	s.records.Close()
+	s.chargeTime()
 	if s.broker != kafka.NoNode {
 		s.api.Liveness.Suspect(s.broker)
 	}
@@ -287,8 +303,13 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 		}
 		return fmt.Errorf("%w: version %d of %s is not supported; use versions %d to %d", wire.ErrMalformed, h.Version, wire.Name(h.Key), max(row.min, row.serves), row.max)
 	}
+	var throttle int32
+	if s.timed() {
+		throttle = s.chargeTime()
+		defer s.addTime(s.api.Runtime.Now())
+	}
 	if h.Key == wire.KeyProduce {
-		return s.produce(h, slot)
+		return s.produce(h, slot, max(throttle, s.charge(s.throttle.quotas[quota.Produce], float64(len(frame)))))
 	}
 	// This request must see the records produced by earlier requests on this connection.
 	s.records.Flush()
@@ -317,7 +338,7 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	}
 	h.ClientID = bytes.Clone(h.ClientID)
 	h.Body = nil
-	r := &request{session: s, slot: slot, header: h, body: body}
+	r := &request{session: s, slot: slot, header: h, body: body, throttle: throttle}
 	if row.tokens && !s.mayUseTokens() {
 		r.reply(refusal(body, kafka.DelegationTokenRequestNotAllowed))
 		return nil

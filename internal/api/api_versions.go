@@ -88,5 +88,5 @@ const GroupVersion = "group.version"
 func SupportedFeatures() []metadata.FeatureRange {
 	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33}, {Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
-		{Name: metadata.DelegationTokens}}
+		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}}
 }

@@ -120,6 +120,7 @@ var auditedFields = map[string]bool{
 	"Topic": true, "TopicNames": true, "Name": true, "ResourceName": true, "Principal": true, "Host": true, "Group": true, "Groups": true, "Feature": true,
 	"BrokerID": true, "VoterID": true, "ResourceType": true, "ResourcePatternType": true, "Operation": true, "Op": true, "PermissionType": true,
 	"Partition": true, "NumPartitions": true, "ReplicationFactor": true, "Count": true, "Replicas": true, "Offset": true, "MaxVersionLevel": true,
+	"Type": true, "Key": true, "Remove": true,
 	"Mechanism": true, "PrincipalType": true, "PrincipalName": true, "OwnerPrincipalType": true, "OwnerPrincipalName": true,
 }
 
@@ -135,7 +136,8 @@ func audited(v reflect.Value, left *int) any {
 		fields := map[string]any{}
 		for i := range v.NumField() {
 			name, f := v.Type().Field(i).Name, v.Field(i)
-			if !auditedFields[name] && !holdsStructs(f.Type()) {
+			isQuota := name == "Value" && f.Kind() == reflect.Float64
+			if !auditedFields[name] && !isQuota && !holdsStructs(f.Type()) {
 				continue
 			}
 			if value := audited(f, left); value != nil {

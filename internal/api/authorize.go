@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/controller"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/server"
@@ -216,6 +217,8 @@ func refusal(body kmsg.Request, code kafka.ErrorCode) kmsg.Response {
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
 		refuseUsers(req, resp.(*kmsg.AlterUserSCRAMCredentialsResponse), code, text)
 		return resp
+	case *kmsg.AlterClientQuotasRequest:
+		return controller.QuotaResults(req, func(_ int, c *int16, t **string) { *c, *t = code.Code(), text })
 	case *kmsg.ElectLeadersRequest:
 		refuseElections(req, resp.(*kmsg.ElectLeadersResponse), code, text)
 	case *kmsg.AlterPartitionAssignmentsRequest:

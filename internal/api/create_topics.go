@@ -14,20 +14,44 @@ func handleCreateTopics(a *API, r *request) {
 	var refused []kmsg.CreateTopicsResponseTopic
 	repeated := repeats(a, req.Topics, func(t *kmsg.CreateTopicsRequestTopic) string { return t.Topic })
 	mayCreate := r.mayCreate()
-	req.Topics = permitted(a, req.Topics, func(t *kmsg.CreateTopicsRequestTopic) bool { return mayCreate(t.Topic) || repeated(t) }, func(t *kmsg.CreateTopicsRequestTopic) {
-		topic := kmsg.NewCreateTopicsResponseTopic()
-		topic.Topic, topic.ErrorCode, topic.ErrorMessage = t.Topic, kafka.TopicAuthorizationFailed.Code(), message("Authorization failed.")
-		refused = append(refused, topic)
-	})
+	refuse := func(code kafka.ErrorCode, text string) func(*kmsg.CreateTopicsRequestTopic) {
+		return func(t *kmsg.CreateTopicsRequestTopic) {
+			topic := kmsg.NewCreateTopicsResponseTopic()
+			topic.Topic, topic.ErrorCode, topic.ErrorMessage = t.Topic, code.Code(), message(text)
+			refused = append(refused, topic)
+		}
+	}
+	req.Topics = permitted(a, req.Topics, func(t *kmsg.CreateTopicsRequestTopic) bool { return mayCreate(t.Topic) || repeated(t) },
+		refuse(kafka.TopicAuthorizationFailed, "Authorization failed."))
+	m := r.mutations(6, req.ValidateOnly)
+	req.Topics = admitted(m, req.Topics, a.newPartitions, refuse(kafka.ThrottlingQuotaExceeded, tooManyMutations))
 	a.Controller.CreateTopicsOnce(r.token, &req, func(resp *kmsg.CreateTopicsResponse) {
 		for i := range resp.Topics {
-			if t := &resp.Topics[i]; t.ErrorCode == 0 && !r.sees(auth.DescribeConfigs, auth.Topic, t.Topic) {
+			t := &resp.Topics[i]
+			if t.ErrorCode != 0 {
+				continue
+			}
+			m.succeeded(t.Topic)
+			if !r.sees(auth.DescribeConfigs, auth.Topic, t.Topic) {
 				t.ConfigErrorCode, t.NumPartitions, t.ReplicationFactor, t.Configs = kafka.TopicAuthorizationFailed.Code(), -1, -1, nil
 			}
 		}
-		resp.Topics = append(resp.Topics, refused...)
+		resp.Topics, resp.ThrottleMillis = append(resp.Topics, refused...), m.finish()
 		r.replyApplied(resp)
 	})
+}
+
+// newPartitions returns a topic's name, and the number of partitions that creating it would add.
+func (a *API) newPartitions(t *kmsg.CreateTopicsRequestTopic) (topic string, partitions int) {
+	switch image := a.Image(); {
+	case image.Topic(t.Topic) != nil:
+		return t.Topic, 0
+	case len(t.ReplicaAssignment) > 0:
+		return t.Topic, len(t.ReplicaAssignment)
+	case t.NumPartitions == -1:
+		return t.Topic, int(a.Layers(image, "").Int("num.partitions"))
+	}
+	return t.Topic, int(t.NumPartitions)
 }
 
 // mayCreate returns a function that reports whether the client may create a topic.

@@ -2,11 +2,13 @@ package api
 
 import (
 	"encoding/binary"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/quota"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/wire"
 )
@@ -24,6 +26,7 @@ func handleFetch(a *API, r *request) {
 	}
 	fetch := fetchRequest(req, follower)
 	fetch.Connection = r.session.records
+	var limit quota.Quota
 	if follower != nil {
 		r.session.follower = follower
 		r.slot.Exempt()
@@ -33,6 +36,10 @@ func handleFetch(a *API, r *request) {
 			fetch.Access = r.session
 		}
 		fetch.MaxBytes = min(fetch.MaxBytes, int32(a.Layers(a.Image(), "").Int("fetch.max.bytes")))
+		if limit = r.session.throttle.quotas[quota.Fetch]; limit.Rate > 0 { // smaller responses mean shorter delays
+			burst := int32(min(a.Quotas.Burst(limit), math.MaxInt32))
+			fetch.MaxBytes, fetch.MinBytes = min(fetch.MaxBytes, burst), min(fetch.MinBytes, burst)
+		}
 	}
 	if a.RackAware {
 		fetch.Rack = req.Rack
@@ -42,7 +49,7 @@ func handleFetch(a *API, r *request) {
 			refuseFetch(r, req, resp.Error)
 			return
 		}
-		answerFetch(a, r, req.Version, resp)
+		answerFetch(a, r, req.Version, resp, limit)
 	})
 }
 
@@ -125,7 +132,7 @@ func refuseFetch(r *request, req *kmsg.FetchRequest, code kafka.ErrorCode) {
 
 // answerFetch writes the response. Partitions stay in the order in which they were read; adjacent partitions of the
 // same topic share an entry.
-func answerFetch(a *API, r *request, version int16, resp *replica.FetchResponse) {
+func answerFetch(a *API, r *request, version int16, resp *replica.FetchResponse, limit quota.Quota) {
 	w := wire.FetchResponse{Version: version}
 	var endpoints []wire.Endpoint
 	topics := 0
@@ -149,6 +156,8 @@ func answerFetch(a *API, r *request, version int16, resp *replica.FetchResponse)
 		from = to
 	}
 	b = w.End(b, endpoints)
+	size := binary.BigEndian.Uint32(b) // includes the records, which are not in b
+	w.SetThrottle(b, max(r.throttle, r.session.charge(limit, float64(size))))
 	r.slot.Send(b, w.Splices)
 }
 

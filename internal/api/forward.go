@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/controller"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/quota"
 	"github.com/gregorhq/gregor/internal/server"
 	"github.com/gregorhq/gregor/internal/wire"
 )
@@ -48,6 +49,9 @@ func (a *API) passToController(r *request, row *row) {
 		}
 		row.serve(a, &local)
 	}, func(resp kmsg.Response, err error) {
+		if row.quota == quota.Mutations && err == nil {
+			r.muteFor(resp)
+		}
 		remote, ok := resp.(*wire.ForwardResponse)
 		switch {
 		case ok && remote.ErrorCode != kafka.None.Code():
@@ -194,6 +198,10 @@ func errorsIn(resp kmsg.Response, visit func(code *int16, text **string)) {
 	case *kmsg.AlterUserSCRAMCredentialsResponse:
 		for i := range r.Results {
 			visit(&r.Results[i].ErrorCode, &r.Results[i].ErrorMessage)
+		}
+	case *kmsg.AlterClientQuotasResponse:
+		for i := range r.Entries {
+			visit(&r.Entries[i].ErrorCode, &r.Entries[i].ErrorMessage)
 		}
 	case *kmsg.CreateACLsResponse:
 		for i := range r.Results {

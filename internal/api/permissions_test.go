@@ -118,6 +118,7 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.AlterPartitionAssignments, needs: "Alter Cluster"},
 	{key: kmsg.ListPartitionReassignments, needs: "Describe Cluster"},
 	{key: kmsg.DescribeClientQuotas, needs: "DescribeConfigs Cluster"},
+	{key: kmsg.AlterClientQuotas, needs: "AlterConfigs Cluster"},
 	{key: kmsg.DescribeUserSCRAMCredentials, needs: "Describe Cluster"},
 	{key: kmsg.AlterUserSCRAMCredentials, needs: "Alter Cluster"},
 	{key: kmsg.DescribeQuorum, needs: "Describe Cluster"},

@@ -25,6 +25,7 @@ type produceRequest struct {
 	slot        server.Slot
 	version     int16
 	correlation int32
+	throttle    int32 // the throttle time for the response, in milliseconds
 	topics      []producedTopic
 	result      wire.ProduceResult
 	endpoints   []wire.Endpoint
@@ -52,7 +53,7 @@ func newProduceRequest() *produceRequest {
 
 // produce stages the batches of a produce request. They are appended once all requests received so far on the
 // connection have been staged.
-func (s *session) produce(h wire.Header, slot server.Slot) error {
+func (s *session) produce(h wire.Header, slot server.Slot, throttle int32) error {
 	parsed, err := wire.ParseProduce(h.Version, h.Body)
 	if err != nil {
 		return err
@@ -66,7 +67,7 @@ func (s *session) produce(h wire.Header, slot server.Slot) error {
 	r := newProduceRequest()
 	r.api, r.session, r.slot, r.version, r.correlation = s.api, s, slot, h.Version, h.Correlation
 	r.topics, r.endpoints, r.confirmed = r.topics[:0], r.endpoints[:0], false
-	r.transactional = false
+	r.transactional, r.throttle = false, throttle
 	r.Begin(parsed.Acks, parsed.TimeoutMs, parsed.Partitions)
 	if parsed.TransactionalID != nil {
 		r.Transaction = replica.Transaction{ID: s.intern(parsed.TransactionalID), Add: h.Version >= 12, Abortable: h.Version >= 11}
@@ -275,7 +276,7 @@ func (r *produceRequest) answer() {
 		}
 		b = w.EndTopic(b)
 	}
-	b = w.End(b, 0, r.endpoints)
+	b = w.End(b, r.throttle, r.endpoints)
 	slot := r.slot
 	r.release()
 	slot.Send(b, nil)

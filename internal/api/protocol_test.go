@@ -46,7 +46,6 @@ var missing = []struct {
 	why  string
 }{
 	{[]int16{34}, "A node has only one log directory."},
-	{[]int16{49}, "Gregor has no client quotas. DescribeClientQuotas returns an empty list."},
 	{[]int16{71, 72}, "Kafka offers these APIs only if a metrics receiver plugin is installed."},
 	{[]int16{76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92}, "Gregor has no share groups."},
 	{[]int16{88, 89, 93}, "Gregor has no streams groups. Kafka Streams works with the classic protocol."},
@@ -60,8 +59,8 @@ func describeProtocol(t *testing.T) string {
 Gregor implements the Apache Kafka 4.4 protocol. This page lists all client APIs, with the versions that Kafka and
 Gregor advertise. Clients may send controller requests to any node, which forwards them. As in Kafka, clients
 must send requests for a partition to its leader, and requests for a group or a transactional id to its coordinator.
-[permissions.md](permissions.md) lists the permissions that clients need. The *quota* column names the client quota that
-applies in Kafka. Gregor has no client quotas. The delegation token APIs are available only if the node has a
+[permissions.md](permissions.md) lists the permissions that clients need. The *quota* column names the
+[client quota](operations/quotas.md) that applies. The delegation token APIs are available only if the node has a
 [secret](operations/passwords.md#delegation-tokens) for them.
 
 | key | API | Kafka | Gregor | handled by | quota |
@@ -115,12 +114,8 @@ func describeRow(t *testing.T, key int16, r *row) string {
 	if r.controller {
 		by = "the controller"
 	}
-	quota := r.quota
-	if quota == requestQuota {
-		quota = "request time"
-	}
 	served := versions(fmt.Sprint(r.min), fmt.Sprint(r.max))
-	return fmt.Sprintf("%s | %s | %s", served, by, quota)
+	return fmt.Sprintf("%s | %s | %s", served, by, r.quota)
 }
 
 // apiNames matches the names at the start of a pattern, such as CreateTopics, (Add|Remove)RaftVoter or

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/quota"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -37,8 +38,8 @@ type row struct {
 	// cluster is the cluster operation that a client must be allowed to perform; 0 if the handler calls request.may
 	// instead, or if all clients may use the API.
 	cluster auth.Operation
-	// quota is the client quota that applies in Kafka. It is for documentation only: Gregor has no client quotas.
-	quota quota
+	// quota is the client quota that applies in addition to quota.RequestTime, if any. See throttle.go.
+	quota quota.Kind
 }
 
 type callers uint8
@@ -48,15 +49,6 @@ const (
 	nodes
 )
 
-type quota string
-
-const (
-	requestQuota  quota = "" // processing time, for all client requests
-	produceQuota  quota = "produce"
-	fetchQuota    quota = "fetch"
-	mutationQuota quota = "controller mutation"
-)
-
 // table lists every supported API. The versions match those that Apache Kafka 4.4 advertises on a broker listener.
 // Clients depend on these ranges: a client may use any version that is advertised, and some clients look for exact
 // ranges.
@@ -64,8 +56,8 @@ var table = []row{
 	// If the range does not begin at 0, librdkafka before 2.11 concludes that the broker does not support compression
 	// (KAFKA-18659). So versions 0 to 2 of Produce are advertised but not served, as in Kafka. Produce has no handler
 	// here: see session.produce.
-	{key: kmsg.Produce, min: 0, max: 13, serves: 3, quota: produceQuota},
-	{key: kmsg.Fetch, min: 4, max: 18, handle: handleFetch, quota: fetchQuota},
+	{key: kmsg.Produce, min: 0, max: 13, serves: 3, quota: quota.Produce},
+	{key: kmsg.Fetch, min: 4, max: 18, handle: handleFetch, quota: quota.Fetch},
 	{key: kmsg.ListOffsets, min: 1, max: 11, handle: handleListOffsets},
 	{key: kmsg.Metadata, min: 0, max: 13, handle: handleMetadata},
 	{key: kmsg.OffsetCommit, min: 2, max: 10, handle: handleOffsetCommit},
@@ -79,8 +71,8 @@ var table = []row{
 	{key: kmsg.ListGroups, min: 0, max: 5, handle: handleListGroups},
 	{key: kmsg.SASLHandshake, min: 0, max: 1, handle: handleSaslHandshake},
 	{key: kmsg.ApiVersions, min: 0, max: 5, handle: handleAPIVersions},
-	{key: kmsg.CreateTopics, min: 2, max: 7, handle: handleCreateTopics, controller: true, quota: mutationQuota},
-	{key: kmsg.DeleteTopics, min: 1, max: 6, handle: handleDeleteTopics, controller: true, quota: mutationQuota},
+	{key: kmsg.CreateTopics, min: 2, max: 7, handle: handleCreateTopics, controller: true, quota: quota.Mutations},
+	{key: kmsg.DeleteTopics, min: 1, max: 6, handle: handleDeleteTopics, controller: true, quota: quota.Mutations},
 	{key: kmsg.DeleteRecords, min: 0, max: 2, handle: handleDeleteRecords, changes: true},
 	{key: kmsg.InitProducerID, min: 0, max: 5, handle: handleInitProducerID},
 	{key: kmsg.AddPartitionsToTxn, min: 0, max: 5, nodesFrom: 4, handle: handleAddPartitionsToTxn},
@@ -96,7 +88,7 @@ var table = []row{
 	{key: kmsg.AlterConfigs, min: 0, max: 2, handle: handleAlterConfigs, controller: true},
 	{key: kmsg.DescribeLogDirs, min: 1, max: 5, handle: handleDescribeLogDirs, cluster: auth.Describe},
 	{key: kmsg.SASLAuthenticate, min: 0, max: 2, handle: handleSaslAuthenticate},
-	{key: kmsg.CreatePartitions, min: 0, max: 3, handle: handleCreatePartitions, controller: true, quota: mutationQuota},
+	{key: kmsg.CreatePartitions, min: 0, max: 3, handle: handleCreatePartitions, controller: true, quota: quota.Mutations},
 	{key: kmsg.CreateDelegationToken, min: 1, max: 3, handle: handleCreateDelegationToken, controller: true, tokens: true},
 	{key: kmsg.RenewDelegationToken, min: 1, max: 2, handle: handleRenewDelegationToken, controller: true, tokens: true},
 	{key: kmsg.ExpireDelegationToken, min: 1, max: 2, handle: handleExpireDelegationToken, controller: true, tokens: true},
@@ -108,6 +100,7 @@ var table = []row{
 	{key: kmsg.ListPartitionReassignments, min: 0, max: 0, handle: handleListPartitionReassignments, controller: true, cluster: auth.Describe},
 	{key: kmsg.OffsetDelete, min: 0, max: 0, handle: handleOffsetDelete, changes: true},
 	{key: kmsg.DescribeClientQuotas, min: 0, max: 1, handle: handleDescribeClientQuotas, cluster: auth.DescribeConfigs},
+	{key: kmsg.AlterClientQuotas, min: 0, max: 1, handle: handleAlterClientQuotas, controller: true, cluster: auth.AlterConfigs},
 	{key: kmsg.DescribeUserSCRAMCredentials, min: 0, max: 0, handle: handleDescribeUserScramCredentials, cluster: auth.Describe},
 	{key: kmsg.AlterUserSCRAMCredentials, min: 0, max: 0, handle: handleAlterUserScramCredentials, controller: true, cluster: auth.Alter},
 	// An operator should find out quickly that the quorum has no leader, so the request does not wait long for an

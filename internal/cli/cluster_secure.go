@@ -17,6 +17,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // securing is the result of "gregor cluster secure".
@@ -193,7 +194,7 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 		}
 		result.More = more
 		for _, v := range clients {
-			if v.ClientID != ownClientID && v.ClientID != daemon.NodeClientID {
+			if v.ClientID != ownClientID && v.ClientID != wire.NodeClientID {
 				result.Clients = append(result.Clients, v)
 			}
 		}

@@ -108,7 +108,7 @@ var sections = []struct {
 }{
 	{"Run a node:", []string{"start", "health"}},
 	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "connect", "connector"}},
-	{"Operate a cluster:", []string{"status", "cluster", "partition", "config", "user", "role", "bench", "dump"}},
+	{"Operate a cluster:", []string{"status", "cluster", "partition", "config", "user", "role", "quota", "bench", "dump"}},
 	{"Other commands:", []string{"context", "completion", "version"}},
 }
 
@@ -131,7 +131,7 @@ Exit status: 0 on success, 1 on failure, 2 for a usage error.`,
 		SilenceErrors: true,
 	},
 		startCommand(), statusCommand(), healthCommand(), topicCommand(), partitionCommand(), produceCommand(), consumeCommand(), groupCommand(), txnCommand(), schemaCommand(), connectorCommand(), connectCommand(),
-		configCommand(), clusterCommand(), userCommand(), roleCommand(), contextCommand(), benchCommand(), dumpCommand(), versionCommand())
+		configCommand(), clusterCommand(), userCommand(), roleCommand(), quotaCommand(), contextCommand(), benchCommand(), dumpCommand(), versionCommand())
 	root.Flags().BoolP("version", "v", false, "print the version")
 	showHelp := root.RunE
 	root.RunE = func(cmd *cobra.Command, args []string) error {

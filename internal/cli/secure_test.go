@@ -26,7 +26,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // host is a machine with its own home directory, on which gregor runs.
@@ -311,7 +311,7 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 	for listed := false; !listed; { // until the client has used a node that has restarted
 		state := secure(0)
 		if state.State != "ready" || slices.ContainsFunc(state.Clients, func(c admin.AnonymousClient) bool {
-			return c.Address != "127.0.0.1" || c.ClientID == daemon.NodeClientID
+			return c.Address != "127.0.0.1" || c.ClientID == wire.NodeClientID
 		}) {
 			t.Fatalf("third step: %+v", state)
 		}

@@ -24,7 +24,7 @@ func userCommand() *cobra.Command {
 		Example: `  gregor user create alice
   gregor user allow alice --consume orders --group billing
   gregor user why alice read orders`,
-	}, userCreate(c), userList(c), userDelete(c), userAllow(c), userDeny(c), userRevoke(c), userWhy(c), userNeeds(c))
+	}, userCreate(c), userList(c), userDelete(c), userAllow(c), userDeny(c), userRevoke(c), userWhy(c), userNeeds(c), userLimit(c))
 	c.flags(user, user.PersistentFlags())
 	return user
 }

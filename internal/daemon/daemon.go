@@ -479,6 +479,10 @@ type protocol struct{ *Daemon }
 
 func (p protocol) Open(peer server.Peer) server.Session { return p.node.API.Open(peer) }
 
+func (p protocol) AdmitConnection(peer server.Peer) (time.Duration, bool) {
+	return p.node.API.AdmitConnection(peer)
+}
+
 func (d *Daemon) serve(ctx context.Context, c Config, layers config.Layers, listens []listener, sockets []net.Listener) error {
 	d.http.open.Store(true)
 	for _, h := range d.alone {

@@ -78,7 +78,7 @@ func (d *Daemon) dialAs(c gateway.Client) admin.Dial {
 			return nil, err
 		}
 		_ = conn.SetDeadline(time.Now().Add(peer.DialTimeout))
-		_, err = conn.Write(wire.AppendRequest(nil, 0, NodeClientID, &wire.ActAsRequest{Principal: c.Principal.String(), RemoteHost: c.Host}))
+		_, err = conn.Write(wire.AppendRequest(nil, 0, wire.NodeClientID, &wire.ActAsRequest{Principal: c.Principal.String(), RemoteHost: c.Host}))
 		if err == nil {
 			// Discarding the frame reader loses no buffered data: the node sends nothing more until the next request.
 			_, err = wire.NewFrameReader(conn).Next()
@@ -168,7 +168,7 @@ func (o *otherGateway) RoundTrip(r *http.Request) (*http.Response, error) {
 		request.Header = append(request.Header, name, r.Header.Get(name))
 	}
 	_ = conn.SetDeadline(time.Now().Add(forwardTimeout))
-	if _, err := conn.Write(wire.AppendRequest(nil, 0, NodeClientID, request)); err != nil {
+	if _, err := conn.Write(wire.AppendRequest(nil, 0, wire.NodeClientID, request)); err != nil {
 		return nil, err
 	}
 	frame, err := wire.NewFrameReader(conn).Next()

@@ -478,7 +478,7 @@ func TestClientConnectionsCannotActAsNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, err := conn.Write(wire.AppendRequest(nil, 0, NodeClientID, &wire.ActAsRequest{Principal: "Node:0", RemoteHost: "127.0.0.1"})); err != nil {
+	if _, err := conn.Write(wire.AppendRequest(nil, 0, wire.NodeClientID, &wire.ActAsRequest{Principal: "Node:0", RemoteHost: "127.0.0.1"})); err != nil {
 		t.Fatal(err)
 	}
 	if answer, err := wire.NewFrameReader(conn).Next(); err == nil {

@@ -169,7 +169,7 @@ func invitedPeers(ctx context.Context, i auth.Invitation) (context.Context, *pee
 		return nil, nil, err
 	}
 	ctx, refuse := context.WithCancelCause(ctx)
-	peers := peer.New(NodeClientID)
+	peers := peer.New(wire.NodeClientID)
 	peers.Secure = func(to peer.Address, conn net.Conn) (net.Conn, error) {
 		if time.Now().After(i.Expires) {
 			refuse(errInvitationExpired)

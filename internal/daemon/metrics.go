@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/quota"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/wire"
 )
@@ -42,6 +43,8 @@ var (
 	descRejected    = describe("connections_rejected_total", "Connections closed because of invalid input, a timeout or an I/O error.")
 	descNetworkIn   = describe("network_in_bytes_total", "Bytes read from clients.")
 	descNetworkOut  = describe("network_out_bytes_total", "Bytes sent to clients.")
+	descThrottles   = describe("quota_throttles_total", "Times that a client was throttled, by quota.", "quota")
+	descThrottled   = describe("quota_throttle_seconds_total", "Sum of the delays for throttled clients, by quota.", "quota")
 	descRequests    = describe("requests_total", "Requests, by API.", "api")
 	descRecordsIn   = describe("records_in_total", "Records appended.")
 	descBatchesIn   = describe("batches_in_total", "Record batches appended.")
@@ -92,6 +95,11 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 		if n := c.d.requests[key].Load(); n > 0 {
 			counter(descRequests, n, wire.Name(int16(key)))
 		}
+	}
+	for kind := range quota.Kinds {
+		throttled := &c.d.node.API.Throttled[kind]
+		counter(descThrottles, throttled.Count.Load(), kind.String())
+		out <- prometheus.MustNewConstMetric(descThrottled, prometheus.CounterValue, float64(throttled.Nanoseconds.Load())/1e9, kind.String())
 	}
 	counter(descRecordsIn, in.RecordsIn.Load())
 	counter(descBatchesIn, in.BatchesIn.Load())

@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/peer"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // peerLink connects this node to other nodes, using TLS where they require it.
@@ -51,13 +52,10 @@ func (d *Daemon) newPeerLink(l config.Layers, listens []listener) (*peerLink, er
 	return link, nil
 }
 
-// NodeClientID is the client id in requests between nodes.
-const NodeClientID = "gregor-node"
-
 // newSockets returns a peer.Network whose connections are secured by d.link. The callback returns this node, or nil
 // while the node is joining a cluster.
 func (d *Daemon) newSockets(own func() *node.Node) *peer.Sockets {
-	s := peer.New(NodeClientID)
+	s := peer.New(wire.NodeClientID)
 	s.Secure = func(to peer.Address, conn net.Conn) (net.Conn, error) { return d.link.secure(own(), to, conn) }
 	return s
 }

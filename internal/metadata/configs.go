@@ -16,9 +16,13 @@ const (
 	// RoleResource is for roles, which are specific to Gregor. A role has one config key for each of its members, such
 	// as User:alice, plus the key RoleExists.
 	RoleResource ResourceType = 100
+	// QuotaResource is for client quotas. The name is that of a quota.Entity, and each config is one of its quotas.
+	// The config APIs cannot read or change these resources.
+	QuotaResource ResourceType = 101
 )
 
-// Resource is something that has configs: a topic, a broker, a group, a client metrics subscription or a role.
+// Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role
+// or an entity with client quotas.
 type Resource struct {
 	Type ResourceType
 	Name string

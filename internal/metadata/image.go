@@ -42,6 +42,9 @@ type Image struct {
 	aclVersion int64      // see ACLVersion
 	aclChange  *aclChange // the newest change to the ACLs
 
+	quotaVersion  int64 // see QuotaVersion
+	quotaEntities int
+
 	invitations btree.Map[string, *InvitationRecord] // used or revoked invitations, by raft id
 
 	partitions int // in all topics
@@ -252,6 +255,16 @@ func (i *Image) ACLChanges(version int64) (changes []auth.Change, ok bool) {
 	slices.Reverse(changes)
 	return changes, c != nil && c.version == version
 }
+
+// QuotaFeature is the feature that a broker advertises if it enforces client quotas. Like UserCredentials, it has only
+// level 0.
+const QuotaFeature = "client.quotas"
+
+// QuotaVersion returns a number that changes whenever client quotas change. It is 0 only if there are no quotas.
+func (i *Image) QuotaVersion() int64 { return i.quotaVersion }
+
+// QuotaEntityCount returns the number of entities that have client quotas.
+func (i *Image) QuotaEntityCount() int { return i.quotaEntities }
 
 // DelegationTokens is the feature that a broker advertises if it can read delegation token records. Like
 // UserCredentials, it has only level 0.

@@ -23,7 +23,7 @@ func (i *Image) Delta() *Delta {
 			topics: copyTree(&i.topics), ids: copyTree(&i.ids), brokers: copyTree(&i.brokers),
 			configs: copyTree(&i.configs), features: copyTree(&i.features), users: copyTree(&i.users),
 			acls: copyTree(&i.acls), aclVersion: i.aclVersion, aclChange: i.aclChange, invitations: copyTree(&i.invitations),
-			tokens: copyTree(&i.tokens),
+			tokens: copyTree(&i.tokens), quotaVersion: i.quotaVersion, quotaEntities: i.quotaEntities,
 		},
 		ownTopics: map[kafka.TopicID]*Topic{}, ownPartitions: map[*Partition]bool{},
 		topics: map[kafka.TopicID]bool{}, partitions: map[PartitionID]bool{}, configs: map[Resource]bool{},
@@ -266,6 +266,10 @@ func (d *Delta) setConfig(r *ConfigRecord) {
 	c := old.with(r.Key, value, r.Value == nil)
 	if member, err := auth.ParsePrincipal(r.Key); err == nil && r.Resource.Type == RoleResource && c.Len() != old.Len() {
 		d.next.changedACL(d.next.offset, auth.Change{Membership: auth.Membership{Role: r.Resource.Name, Member: member}, Removed: r.Value == nil})
+	}
+	if r.Resource.Type == QuotaResource {
+		d.next.quotaVersion = max(d.next.offset, 1)
+		d.next.quotaEntities += min(c.Len(), 1) - min(old.Len(), 1)
 	}
 	if c.Len() == 0 {
 		d.next.configs.Delete(key)

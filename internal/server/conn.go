@@ -48,9 +48,11 @@ type conn struct {
 	raw    syscall.RawConn // nil if the connection is not a TCP socket
 	out    sender
 
-	session Session
-	attempt *Attempt // nil if the client neither uses TLS nor logs in
-	login   Login    // nil if the listener does not require a login
+	session   Session
+	throttler Throttler     // the session, or nil if it never delays requests
+	delay     time.Duration // how long the reading goroutine must wait before it continues
+	attempt   *Attempt      // nil if the client neither uses TLS nor logs in
+	login     Login         // nil if the listener does not require a login
 
 	// buffer[from:to] has been read but not dispatched. Used by the reading goroutine only.
 	buffer   []byte
@@ -97,12 +99,19 @@ func newConn(s *Server, nc net.Conn, peer Peer) *conn {
 
 // serve handles the connection until it is closed.
 func (c *conn) serve() {
-	err := c.authenticate()
+	err := net.ErrClosed
+	if c.pause() {
+		err = c.authenticate()
+	}
 	if err == nil {
+		c.throttler, _ = c.session.(Throttler)
 		err = c.readLoop()
 	}
 	c.close()
 	c.dropBuffer()
+	if c.attempt != nil {
+		c.attempt.End() // in case the connection was closed during the pause
+	}
 	if c.session != nil {
 		c.session.Closed()
 	}
@@ -153,7 +162,7 @@ func (c *conn) drain() error {
 			return c.compact()
 		}
 		c.holdPartial(int64(len(c.buffer))) // the buffer stays in use during the wait, so charge it to the memory pool
-		if !c.awaitCapacity() {
+		if !c.awaitCapacity() || !c.pause() {
 			return net.ErrClosed
 		}
 	}
@@ -166,7 +175,7 @@ func (c *conn) setDraining() {
 }
 
 // dispatch passes the complete requests in the buffer to the session. more is true if it had to stop because too many
-// responses are pending.
+// responses are pending, or because the session has delayed a request.
 func (c *conn) dispatch() (more bool, err error) {
 	for began := time.Now(); c.to-c.from >= 4; {
 		size, err := c.frameSize()
@@ -180,6 +189,11 @@ func (c *conn) dispatch() (more bool, err error) {
 			return true, nil
 		}
 		frame := c.buffer[c.from+4 : c.from+4+size : c.from+4+size]
+		if c.throttler != nil {
+			if c.delay = c.throttler.Delay(frame); c.delay > 0 {
+				return true, nil
+			}
+		}
 		c.from += 4 + size
 		c.server.Stats.Requests.Add(1)
 		if err := c.request(frame); err != nil {

@@ -261,11 +261,17 @@ func (s *Server) accept(name string, listener net.Listener) {
 // admit starts serving a connection, unless there are too many. logins is nil if clients do not log in.
 func (s *Server) admit(name string, nc net.Conn, logins LoginListener) {
 	peer := newPeer(name, nc)
+	delay, withinQuota := time.Duration(0), true
+	if limiter, ok := s.protocol.(ConnectionLimiter); ok {
+		delay, withinQuota = limiter.AdmitConnection(peer)
+	}
 	s.mu.Lock()
 	reason := ""
 	switch {
 	case s.closed:
 		reason = "shutting down"
+	case !withinQuota:
+		reason = "the address has exceeded its connection_creation_rate quota"
 	case s.config.MaxConnections > 0 && len(s.conns) >= s.config.MaxConnections:
 		reason = fmt.Sprintf("max.connections (%d) reached", s.config.MaxConnections)
 	case s.config.MaxConnectionsPerIP > 0 && s.perIP[peer.RemoteHost] >= s.config.MaxConnectionsPerIP:
@@ -281,6 +287,7 @@ func (s *Server) admit(name string, nc net.Conn, logins LoginListener) {
 		return
 	}
 	c := newConn(s, nc, peer)
+	c.delay = delay
 	if logins != nil {
 		c.login = logins.NewLogin(peer)
 	}

@@ -71,3 +71,6 @@ func (f *FrameReader) Next() ([]byte, error) {
 	}
 	return frame, nil
 }
+
+// NodeClientID is the client id in requests between nodes.
+const NodeClientID = "gregor-node"

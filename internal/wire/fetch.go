@@ -183,3 +183,12 @@ func (w *FetchResponse) End(b []byte, endpoints []Endpoint) []byte {
 	}
 	return EndFrame(b, w.extra)
 }
+
+// SetThrottle replaces the throttle time in a frame that was started with Begin.
+func (w *FetchResponse) SetThrottle(frame []byte, throttleMs int32) {
+	at := 8 // after the size and the correlation id
+	if w.flexible() {
+		at++ // the header's tagged fields
+	}
+	binary.BigEndian.PutUint32(frame[at:], uint32(throttleMs))
+}

@@ -83,11 +83,13 @@ java_users() {
 	out=$(tool ConfigCommand $b --alter --entity-name bob --delete-config SCRAM-SHA-512 2>&1 || true)
 	has "$out" 'ResourceNotFound'
 
-	if [ "$AGAINST" = gregor ]; then
-		step "kafka-configs: quotas are rejected"
-		out=$(tool ConfigCommand $b --alter --entity-name alice --add-config producer_byte_rate=1000 2>&1 || true)
-		has "$out" 'UnsupportedVersion'
-	fi
+	step "kafka-configs: set, describe and delete quotas"
+	tool ConfigCommand $b --alter --entity-name alice --add-config producer_byte_rate=1000,request_percentage=12.5
+	tool ConfigCommand $b --alter --entity-default --entity-type clients --entity-name app --add-config consumer_byte_rate=2000
+	has "$(tool ConfigCommand $b --describe --entity-name alice)" 'producer_byte_rate=1000.0'
+	has "$(tool ConfigCommand $b --describe --entity-default --entity-type clients --entity-name app)" 'consumer_byte_rate=2000.0'
+	tool ConfigCommand $b --alter --entity-name alice --delete-config producer_byte_rate,request_percentage
+	hasnt "$(tool ConfigCommand $b --describe --entity-name alice)" 'Quota'
 }
 
 java_secure() {

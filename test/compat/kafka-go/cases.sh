@@ -4,7 +4,7 @@ KAFKA_GO=v0.4.51
 
 # See test/compat/SKIPPED.md. KAFKA_GO_SKIP lists the tests to skip, and KAFKA_GO_BELOW the subtests. A test with
 # skipped subtests runs separately.
-KAFKA_GO_SKIP='ClientQuotas|UserScramCredentials|^TestReaderReadCompactedMessage$'
+KAFKA_GO_SKIP='UserScramCredentials|^TestReaderReadCompactedMessage$'
 KAFKA_GO_BELOW='TestConn/^nettest
 TestReaderConsumerGroup/^(verify_offset_committed|consumer_group_commits_on_close|consumer_group_rebalance$)'
 

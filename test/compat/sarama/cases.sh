@@ -4,7 +4,6 @@ SARAMA=v1.61.1
 TOXIPROXY=v2.12.0
 
 # See test/compat/SKIPPED.md.
-SARAMA_SKIP='^TestFuncAdminQuotas$'
 # This test produces with acks=1 and immediately reads the latest offset. In Gregor, that offset includes a record only
 # when all in-sync replicas have it on disk, which is a few milliseconds later than in Kafka.
 SARAMA_HASTE='^TestFuncAdminListOffsets$'
@@ -32,7 +31,7 @@ install_sarama_functional() {
 # containers.
 sarama_functional() {
 	{ unshare -n -m true && command -v ip; } >/dev/null 2>&1 || skip "it needs permission to create network namespaces"
-	export SARAMA SARAMA_SKIP
+	export SARAMA
 	# The case does not use the node that test/compat/run has started. It starts its own in new namespaces.
 	[ -n "${INSIDE:-}" ] || exec unshare -n -m env INSIDE=1 bash "$COMPAT/run" --one=sarama-functional
 	ip link set lo up
@@ -56,7 +55,7 @@ replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector'
 	for port in ${PORTS//,/ } 8474; do wait_for "$port" || die "nothing listens on port $port"; done
 	until_true 60 serving 5
 	cd "$CACHE/sarama-tests/$SARAMA"
-	sarama_tests -test.skip "$SARAMA_SKIP|$SARAMA_HASTE" ${SARAMA_RUN:+-test.run "$SARAMA_RUN"} || status=$?
+	sarama_tests -test.skip "$SARAMA_HASTE" ${SARAMA_RUN:+-test.run "$SARAMA_RUN"} || status=$?
 	# With this setting, the latest offset advances without waiting for the disks. Kafka behaves like this, too.
 	[ "$AGAINST" = kafka ] || gregor config set --broker-defaults log.ack.durability=memory
 	[ -n "${SARAMA_RUN:-}" ] || sarama_tests -test.run "$SARAMA_HASTE" || status=$?

@@ -1,0 +1,237 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/quota"
+)
+
+func quotaCommand() *cobra.Command {
+	c := &connection{}
+	family := commandFamily(&cobra.Command{
+		Use:   "quota",
+		Short: "Limit how fast clients may produce, consume and connect",
+		Example: `  gregor quota set user=alice --produce 10MB --consume 20MB
+  gregor quota set 'client-id=*' --cpu 50
+  gregor quota list`,
+	}, quotaSet(c), quotaDelete(c), quotaList(c))
+	c.flags(family, family.PersistentFlags())
+	return family
+}
+
+const entityHelp = `An entity is user=NAME, client-id=NAME, both of these, or ip=ADDRESS. The name * stands for the default: each user, client id or address that has no quota of its own gets that much. Each node enforces quotas on its own.`
+
+const quotaFields = `JSON fields of each item: user, client_id, ip (each null if it is not part of the entity, and "" for the default), quota, value.`
+
+// quotaFlags describes the flag for each kind of quota.
+var quotaFlags = [quota.Kinds]struct{ name, usage string }{
+	quota.Produce:     {"produce", "`BYTES` per second that clients may write, such as 10MB"},
+	quota.Fetch:       {"consume", "`BYTES` per second that clients may read"},
+	quota.RequestTime: {"cpu", "`PERCENT` of one processor that their requests may use"},
+	quota.Mutations:   {"partitions", "`NUMBER` of partitions per second that they may create or delete"},
+	quota.Connections: {"connections", "`NUMBER` of connections per second that an address may open"},
+}
+
+func quotaSet(c *connection) *cobra.Command {
+	return setQuotas(c, parseEntity, &cobra.Command{
+		Use:   "set ENTITY…",
+		Short: "Set quotas on a user, a client id or an IP address",
+		Long:  entityHelp + "\n\nThe value \"none\" removes a quota.\n\n" + quotaFields,
+		Example: `  gregor quota set user=alice --produce 10MB --consume 20MB
+  gregor quota set user=alice client-id=backfill --produce 1MB
+  gregor quota set 'user=*' --cpu 50 --partitions 5
+  gregor quota set ip=10.0.0.7 --connections 20
+  gregor quota set user=alice --produce none`,
+		Args: atLeast(1, "entity"),
+	})
+}
+
+func userLimit(c *connection) *cobra.Command {
+	cmd := setQuotas(c, func(args []string) (admin.Quota, error) { return parseEntity([]string{"user=" + args[0]}) }, &cobra.Command{
+		Use:               "limit USER",
+		Short:             "Limit how fast a user may produce and consume",
+		Long:              "This is short for \"gregor quota set user=USER\". The value \"none\" removes a quota.\n\n" + quotaFields,
+		Example:           `  gregor user limit alice --produce 10MB --consume 20MB`,
+		Args:              exactly(1, "user name"),
+		ValidArgsFunction: c.completeUsers,
+	})
+	_ = cmd.Flags().MarkHidden(quotaFlags[quota.Connections].name) // only addresses have this quota
+	return cmd
+}
+
+// setQuotas returns a command that sets quotas on the entity in its arguments.
+func setQuotas(c *connection, entity func(args []string) (admin.Quota, error), use *cobra.Command) *cobra.Command {
+	var values [quota.Kinds]string
+	cmd := c.command(use, func(s *session, args []string) error {
+		q, err := entity(args)
+		if err != nil {
+			return err
+		}
+		var changes []admin.Quota
+		for kind := range quota.Kinds {
+			if values[kind] == "" {
+				continue
+			}
+			if (kind == quota.Connections) != (q.IP != nil) {
+				return wrongUsage("--connections applies only to ip=ADDRESS, and all other quotas only to users and client ids")
+			}
+			if q.Value, err = parseQuota(kind, values[kind]); err != nil {
+				return err
+			}
+			q.Key = kind.String()
+			changes = append(changes, q)
+		}
+		if len(changes) == 0 {
+			return wrongUsage("missing quota: use a flag such as --produce 10MB")
+		}
+		return s.changeQuotas(changes)
+	})
+	for kind, flag := range quotaFlags {
+		cmd.Flags().StringVar(&values[kind], flag.name, "", flag.usage)
+	}
+	return cmd
+}
+
+func (s *session) changeQuotas(changes []admin.Quota) error {
+	if err := s.admin.SetQuotas(s.ctx, changes); err != nil {
+		return err
+	}
+	return s.print(changes, func(w *strings.Builder) error { return quotaTable(changes).write(w) })
+}
+
+func quotaDelete(c *connection) *cobra.Command {
+	return c.command(&cobra.Command{
+		Use:     "delete ENTITY…",
+		Aliases: []string{"rm"},
+		Short:   "Remove all quotas from a user, a client id or an IP address",
+		Long:    entityHelp + "\n\n" + quotaFields,
+		Example: `  gregor quota delete user=alice`,
+		Args:    atLeast(1, "entity"),
+	}, func(s *session, args []string) error {
+		entity, err := parseEntity(args)
+		if err != nil {
+			return err
+		}
+		quotas, err := s.admin.Quotas(s.ctx)
+		if err != nil {
+			return err
+		}
+		quotas = slices.DeleteFunc(quotas, func(q admin.Quota) bool { return entityText(q) != entityText(entity) })
+		if len(quotas) == 0 {
+			return fmt.Errorf("%s has no quotas; see \"gregor quota list\"", entityText(entity))
+		}
+		for i := range quotas {
+			quotas[i].Value = 0
+		}
+		return s.changeQuotas(quotas)
+	})
+}
+
+func quotaList(c *connection) *cobra.Command {
+	return c.command(&cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List all quotas",
+		Long:    quotaFields,
+		Example: `  gregor quota list`,
+		Args:    noArguments,
+	}, func(s *session, _ []string) error {
+		quotas, err := s.admin.Quotas(s.ctx)
+		if err != nil {
+			return err
+		}
+		return s.printList("quotas", len(quotas), quotas, func() *table { return quotaTable(quotas) })
+	})
+}
+
+func quotaTable(quotas []admin.Quota) *table {
+	rows := newTable("ENTITY", "QUOTA", "LIMIT")
+	for _, q := range quotas {
+		name, limit := q.Key, strconv.FormatFloat(q.Value, 'f', -1, 64)
+		kind, known := quota.ParseKind(q.Key)
+		if known {
+			name = quotaFlags[kind].name
+		}
+		switch {
+		case q.Value == 0:
+			limit = "none"
+		case kind == quota.Produce || kind == quota.Fetch:
+			limit = bytesText(int64(q.Value)) + "/s"
+		case kind == quota.RequestTime:
+			limit += "%"
+		default:
+			limit += "/s"
+		}
+		rows.add(entityText(q), name, limit)
+	}
+	return rows
+}
+
+// parseEntity parses arguments such as user=alice and client-id=*.
+func parseEntity(args []string) (q admin.Quota, err error) {
+	fields := map[string]**string{quota.User: &q.User, quota.ClientID: &q.ClientID, quota.IP: &q.IP}
+	var components []quota.Component
+	for _, arg := range args {
+		kind, name, _ := strings.Cut(arg, "=")
+		if fields[kind] == nil || name == "" {
+			return q, wrongUsage("invalid entity %q: use user=NAME, client-id=NAME or ip=ADDRESS", arg)
+		}
+		c := quota.Component{Type: kind}
+		if name != "*" {
+			c.Name = &name
+		}
+		components = append(components, c)
+	}
+	entity, err := quota.NewEntity(components)
+	if err != nil {
+		return q, usageError{err}
+	}
+	for _, c := range entity {
+		*fields[c.Type] = cmp.Or(c.Name, new(""))
+	}
+	return q, nil
+}
+
+// entityText is the inverse of parseEntity.
+func entityText(q admin.Quota) string {
+	var parts []string
+	for i, name := range []*string{q.User, q.ClientID, q.IP} {
+		if name != nil {
+			parts = append(parts, []string{quota.User, quota.ClientID, quota.IP}[i]+"="+cmp.Or(*name, "*"))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+// parseQuota parses the value of a quota flag. It returns 0 for "none".
+func parseQuota(kind quota.Kind, text string) (float64, error) {
+	if text == "none" {
+		return 0, nil
+	}
+	number := strings.TrimRight(text, "kKMGiB%/s ")
+	units, example := map[string]float64{"": 1}, "20"
+	switch kind {
+	case quota.Produce, quota.Fetch:
+		units = map[string]float64{"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
+		example = "500kB or 10MiB"
+	case quota.RequestTime:
+		units["%"] = 1
+	}
+	value, err := strconv.ParseFloat(number, 64)
+	unit := units[strings.TrimSuffix(strings.TrimSpace(text[len(number):]), "/s")]
+	if value *= unit; unit > 1 {
+		value = math.Round(value)
+	}
+	if err != nil || kind.Check(value) != nil {
+		return 0, wrongUsage("invalid --%s %q: use a positive amount, such as %s, or \"none\"", quotaFlags[kind].name, text, example)
+	}
+	return value, nil
+}

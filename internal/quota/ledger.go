@@ -1,0 +1,94 @@
+package quota
+
+import (
+	"sync"
+	"time"
+)
+
+// Each account is a token bucket. It fills at the quota's rate, up to a burst. A client takes what it has used, even if
+// the bucket does not contain that much, because the node learns the size of a request only when it has received it.
+// The bucket is then in debt, and the client must wait until the debt is paid.
+//
+// Kafka instead measures a rate over the last eleven seconds. That lets a new client send ten seconds' worth of data at
+// once, and then stalls it for seconds at a time. A bucket with a small burst keeps the client close to its rate.
+
+const (
+	// maxAccounts limits the size of a ledger. Once it is reached, all further clients share one account for each kind.
+	maxAccounts = 100_000
+	// sweepInterval is the minimum time between two searches for full buckets, which the ledger can forget.
+	sweepInterval = 10 * time.Second
+	// MaxDelay is the longest delay that a ledger returns. The debt may be larger.
+	MaxDelay = 24 * time.Hour
+)
+
+// Ledger records how much of their quotas clients have used. It is safe for concurrent use.
+type Ledger struct {
+	bursts [Kinds]time.Duration
+
+	mu      sync.Mutex // guards the fields below
+	buckets map[[16]byte]bucket
+	swept   time.Time
+}
+
+type bucket struct {
+	used float64   // how far the bucket is from being full
+	rate float64   // of the quota at the last use
+	at   time.Time // of the last use
+}
+
+// usedAt returns how far the bucket is from being full at the given time. The clock may have been set back.
+func (b bucket) usedAt(now time.Time) float64 {
+	return max(b.used-b.rate*max(now.Sub(b.at).Seconds(), 0), 0)
+}
+
+// NewLedger returns an empty ledger. An idle client can save up its quota for the duration of burst, or of
+// mutationBurst for Mutations.
+func NewLedger(burst, mutationBurst time.Duration) *Ledger {
+	l := &Ledger{buckets: map[[16]byte]bucket{}}
+	for kind := range Kinds {
+		l.bursts[kind] = burst
+	}
+	l.bursts[Mutations] = mutationBurst
+	return l
+}
+
+// Burst returns how much a client with a full bucket can use without a delay.
+func (l *Ledger) Burst(q Quota) float64 { return q.Rate * l.bursts[q.Kind].Seconds() }
+
+// Delay returns how long the clients that share a quota must wait for the debt to be paid, or 0 if there is none.
+func (l *Ledger) Delay(q Quota, now time.Time) time.Duration { return l.Charge(q, 0, now) }
+
+// Charge records that a client has used an amount of its quota, and returns the resulting delay. A negative amount is
+// a refund.
+func (l *Ledger) Charge(q Quota, amount float64, now time.Time) time.Duration {
+	if q.Rate == 0 {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sweep(now)
+	b, known := l.buckets[q.account]
+	if !known && len(l.buckets) >= maxAccounts {
+		q.account = [16]byte{byte(q.Kind)}
+		b = l.buckets[q.account]
+	}
+	b = bucket{max(b.usedAt(now)+amount, 0), q.Rate, now}
+	if known || b.used > 0 {
+		l.buckets[q.account] = b
+	}
+	seconds := max(b.used-l.Burst(q), 0) / q.Rate
+	return time.Duration(min(seconds, MaxDelay.Seconds()) * float64(time.Second))
+}
+
+// sweep forgets full buckets, which behave just like new ones.
+func (l *Ledger) sweep(now time.Time) {
+	if now.Sub(l.swept).Abs() < sweepInterval {
+		return
+	}
+	l.swept = now
+	for account, b := range l.buckets { // any order
+		if b.usedAt(now) == 0 {
+			delete(l.buckets, account)
+		}
+	}
+}
