@@ -11,7 +11,7 @@ export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect cross clean
+.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-quotas cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -92,6 +92,9 @@ bench-streams: build ## benchmark streams against Java Kafka Streams; BENCH_FLAG
 
 bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects and scales loads
 	SYSTEMS=postgres,s3,java test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
+
+bench-quotas: build ## measure how closely client quotas hold; takes two minutes
+	$(GO) test -count=1 -tags integration -v ./test/bench/quotas
 
 TARGETS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARCHITECTURE selects one

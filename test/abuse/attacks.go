@@ -54,6 +54,8 @@ var attacks = []attack{
 	{name: "markers", about: "transactions with 500 partitions that end immediately", clients: manyMarkers},
 	{name: "unverified-batches", about: "100 producers that send large batches outside their transactions", clients: unverifiedBatches},
 	{name: "transactional-offsets", about: "transactions that commit 500 offsets with metadata, and never end", clients: transactionalOffsets},
+	{name: "throttled-clients", about: "1,000 producers that exceed a default quota, some with a new 30 KB client id in each request", clients: throttledClients},
+	{name: "quotas", about: "quotas for as many users as possible, and requests that list them", clients: manyQuotas},
 	{name: "stalled-clients", about: "300 connections that never read their responses", clients: stalledClients},
 	{name: "slow-senders", about: "400 connections that announce large requests and send a byte a second", clients: slowSenders},
 	{name: "half-readers", about: "100 consumers that stop in the middle of a large response", clients: halfReaders},

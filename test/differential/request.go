@@ -213,8 +213,30 @@ func (g *generator) internalTopic() string {
 	return "~internal"
 }
 
+// quotaValue is value for the quota APIs. The quotas are so high that they never delay this test's own requests.
+func (g *generator) quotaValue(name string) any {
+	switch name {
+	case "Type", "EntityType":
+		return pick(g, "user", "user", "client-id", "client-id", "ip")
+	case "Name", "Match":
+		return pick[any](g, nil, "~a", "~a", "~b/,=", "10.0.0.1")
+	case "MatchType":
+		return pick(g, 0, 0, 1, 2)
+	case "Key":
+		return pick(g, "producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate")
+	case "Value":
+		return pick(g, 1e9, 1e9, 2e9, 2e9, 1e9+0.5, 1e12, 0, -1)
+	case "Remove", "ValidateOnly", "Strict":
+		return g.IntN(4) == 0
+	}
+	return nil
+}
+
 // value returns a valid value for a field, or nil for the protocol's default.
 func (g *generator) value(name string) any {
+	if strings.HasSuffix(g.api, "ClientQuotas") {
+		return g.quotaValue(name)
+	}
 	switch name {
 	case "Topic", "TopicName":
 		if g.api == "Metadata" && g.IntN(20) == 0 {
