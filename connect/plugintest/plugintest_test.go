@@ -91,7 +91,7 @@ func TestLargeBacklog(t *testing.T) {
 	var values, invalid []string
 	var want []int64
 	for i := range int64(10_000) {
-		if i%2000 == 0 && i < 4000 || i%2999 == 0 {
+		if i == 0 || i == 3000 || i == 7500 || i == 8999 {
 			invalid = append(invalid, fmt.Sprint("{", i))
 			values = append(values, invalid[len(invalid)-1])
 		} else {

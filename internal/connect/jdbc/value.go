@@ -46,7 +46,7 @@ func (c *values) convert(schema *connect.Schema, value any, dataType string) (an
 		if isJSON(dataType) && !json.Valid([]byte(v)) {
 			return nil, fmt.Errorf("the column has type %s, but the string is not valid JSON", dataType)
 		}
-		return v, nil
+		return value, nil // returning v would allocate a new interface value
 	case nil, int64, float64, bool, []byte:
 		return v, nil
 	case int8:

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// sinkBatch is the maximum number of records in one call to Put.
-	sinkBatch = 2000
+	// sinkBatch is the maximum number of records in one call to Put. It is the default batch.size of the JDBC sink.
+	sinkBatch = 3000
 	// batchesPerPoll is how many batches a task takes from its consumer at once. It converts each batch while the sink
 	// writes the one before.
 	batchesPerPoll = 4
