@@ -6,9 +6,11 @@
 package postgres
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"slices"
@@ -17,6 +19,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
@@ -178,6 +181,9 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	}
 	for name, value := range parameters {
 		config.RuntimeParams[name] = value
+	}
+	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
+		return pgproto3.NewFrontend(bufio.NewReaderSize(r, 128<<10), w) // by default, the driver reads only 8 KiB at a time
 	}
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {

@@ -3,6 +3,7 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -175,6 +176,9 @@ func (s *stream) receive(ctx context.Context, data []byte) error {
 }
 
 func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
+	if m := parseInsert(data.WALData); m != nil {
+		return s.change(ctx, data.WALStart, m.RelationID, "c", "INSERT", 0, nil, m.Tuple)
+	}
 	message, err := pglogrepl.Parse(data.WALData)
 	if err != nil {
 		return err
@@ -193,7 +197,7 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 	case *pglogrepl.RelationMessage:
 		return s.define(ctx, m)
 	case *pglogrepl.InsertMessage:
-		return s.change(ctx, data.WALStart, m.RelationID, "c", "INSERT", 0, nil, m.Tuple)
+		return errors.New("the database sent a malformed insert message")
 	case *pglogrepl.UpdateMessage:
 		return s.change(ctx, data.WALStart, m.RelationID, "u", "UPDATE", m.OldTupleType, m.OldTuple, m.NewTuple)
 	case *pglogrepl.DeleteMessage:
