@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"syscall"
 
@@ -118,6 +119,8 @@ func (c *connection) runWorker(cmd *cobra.Command, options worker.Options, addre
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	daemon.TuneHeap()
+	ballast := make([]byte, ballastSize)
+	defer runtime.KeepAlive(ballast)
 	first, err := c.dial(ctx) // its error explains why the cluster cannot be reached
 	if err != nil {
 		return err
@@ -169,3 +172,8 @@ func (c *connection) runWorker(cmd *cobra.Command, options worker.Options, addre
 	}
 	return c.explain(err)
 }
+
+// ballastSize is the size of an allocation that a worker never touches, so it takes no physical memory. It makes the
+// garbage collector run less often. Connectors allocate heavily but keep little, and with a small heap the collections
+// would take a fifth of their throughput. A higher GOGC would also multiply the memory of sinks with large buffers.
+const ballastSize = 40 << 20
