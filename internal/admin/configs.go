@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 )
 
-// Resource is something that has configs: a topic, a broker, all brokers or a group.
+// Resource is something that has configs: a topic, a broker, all brokers, a group or a client metrics subscription.
 type Resource struct {
 	kind kmsg.ConfigResourceType
 	name string
@@ -23,6 +23,11 @@ type Resource struct {
 
 // TopicResource returns the config resource for a topic.
 func TopicResource(name string) Resource { return Resource{kmsg.ConfigResourceTypeTopic, name} }
+
+// ClientMetricsResource returns the config resource for a client metrics subscription (KIP-714).
+func ClientMetricsResource(name string) Resource {
+	return Resource{kmsg.ConfigResourceTypeClientMetrics, name}
+}
 
 // GroupResource returns the config resource for a group.
 func GroupResource(name string) Resource { return Resource{kmsg.ConfigResourceTypeGroupConfig, name} }
@@ -55,6 +60,8 @@ func (r Resource) String() string {
 		return "topic " + r.name
 	case r.kind == kmsg.ConfigResourceTypeGroupConfig:
 		return "group " + r.name
+	case r.kind == kmsg.ConfigResourceTypeClientMetrics:
+		return "client metrics subscription " + r.name
 	case r.name == "":
 		return "all brokers"
 	}

@@ -35,6 +35,7 @@ import (
 	"github.com/gregorhq/gregor/internal/raft"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/telemetry"
 	"github.com/gregorhq/gregor/internal/txn"
 	"github.com/gregorhq/gregor/internal/wire"
 )
@@ -88,6 +89,8 @@ type Options struct {
 	Memory *memory.Pool
 	// Quotas records how much of their quotas clients have used.
 	Quotas *quota.Ledger
+	// Telemetry stores the metrics that clients push. It is nil if the node does not export metrics.
+	Telemetry *telemetry.Store
 	// Observe counts requests; it may be nil.
 	Observe Observer
 }
@@ -112,8 +115,9 @@ type API struct {
 	refusals   refusals
 	// withoutLogin lists the clients that have not logged in. It is separate from refusals, the list of denied
 	// operations, so that a flood of entries in one list does not evict entries from the other.
-	withoutLogin refusals
-	observed     atomic.Int64 // caches the result of a.observes, along with the metadata version
+	withoutLogin  refusals
+	observed      atomic.Int64 // caches the result of a.observes, along with the metadata version
+	subscriptions subscriptions
 }
 
 // New returns the API of a node.
@@ -122,7 +126,7 @@ func New(o Options) *API {
 		local: o.Runtime.Loop("local requests"), refusals: refusals{max: maxRefusals}, withoutLogin: refusals{max: maxWithoutLogin}}
 	for i := range table {
 		row := &table[i]
-		if row.tokens && len(o.TokenSecret) == 0 {
+		if row.tokens && len(o.TokenSecret) == 0 || row.telemetry && o.Telemetry == nil {
 			continue
 		}
 		a.rows[row.key.Int16()] = row
@@ -187,8 +191,9 @@ type session struct {
 	end   time.Time // when the login expires; zero if it does not
 	again *Login    // the reauthentication in progress, or nil
 
-	counted  time.Time // see countWithoutLogin
-	throttle throttle
+	counted   time.Time // see countWithoutLogin
+	throttle  throttle
+	telemetry telemetryState
 
 	transactionalID string // from the last produce request that had one
 

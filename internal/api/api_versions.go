@@ -24,6 +24,7 @@ func handleAPIVersions(a *API, r *request) {
 		r.reply(resp)
 		return
 	}
+	r.session.telemetry.software, r.session.telemetry.softwareVersion = AuditText(req.ClientSoftwareName), AuditText(req.ClientSoftwareVersion)
 	for _, row := range a.advertised {
 		resp.ApiKeys = append(resp.ApiKeys, apiKey(row))
 	}

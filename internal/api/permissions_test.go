@@ -77,6 +77,7 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.DescribeGroups, needs: "Describe Group"},
 	{key: kmsg.ListGroups, needs: "Describe Cluster or Describe Group", lists: "Groups"},
 	{key: kmsg.SASLHandshake}, {key: kmsg.ApiVersions}, {key: kmsg.SASLAuthenticate}, {key: kmsg.DescribeCluster},
+	{key: kmsg.GetTelemetrySubscriptions}, {key: kmsg.PushTelemetry},
 	{key: kmsg.CreateTopics, needs: "Create Topic or Create Cluster"},
 	{key: kmsg.DeleteTopics, needs: "Delete Topic or Delete Cluster", edit: func(r kmsg.Request) {
 		req := r.(*kmsg.DeleteTopicsRequest)

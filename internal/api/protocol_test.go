@@ -46,7 +46,6 @@ var missing = []struct {
 	why  string
 }{
 	{[]int16{34}, "A node has only one log directory."},
-	{[]int16{71, 72}, "Kafka offers these APIs only if a metrics receiver plugin is installed."},
 	{[]int16{76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92}, "Gregor has no share groups."},
 	{[]int16{88, 89, 93}, "Gregor has no streams groups. Kafka Streams works with the classic protocol."},
 	{[]int16{94}, "Each controller is also a broker, so UnregisterBroker is enough."},
@@ -61,7 +60,8 @@ Gregor advertise. Clients may send controller requests to any node, which forwar
 must send requests for a partition to its leader, and requests for a group or a transactional id to its coordinator.
 [permissions.md](permissions.md) lists the permissions that clients need. The *quota* column names the
 [client quota](operations/quotas.md) that applies. The delegation token APIs are available only if the node has a
-[secret](operations/passwords.md#delegation-tokens) for them.
+[secret](operations/passwords.md#delegation-tokens) for them, and the [telemetry](operations/telemetry.md) APIs only if
+it has an HTTP port.
 
 | key | API | Kafka | Gregor | handled by | quota |
 |--|--|--|--|--|--|

@@ -35,6 +35,8 @@ type row struct {
 
 	// tokens marks the delegation token APIs. They are available only on nodes that have a token secret.
 	tokens bool
+	// telemetry marks the client telemetry APIs. They are available only on nodes that export metrics.
+	telemetry bool
 	// cluster is the cluster operation that a client must be allowed to perform; 0 if the handler calls request.may
 	// instead, or if all clients may use the API.
 	cluster auth.Operation
@@ -114,6 +116,8 @@ var table = []row{
 	{key: kmsg.ListTransactions, min: 0, max: 2, handle: handleListTransactions},
 	{key: kmsg.ConsumerGroupHeartbeat, min: 0, max: 1, handle: handleConsumerGroupHeartbeat},
 	{key: kmsg.ConsumerGroupDescribe, min: 0, max: 1, handle: handleConsumerGroupDescribe},
+	{key: kmsg.GetTelemetrySubscriptions, min: 0, max: 0, handle: handleGetTelemetrySubscriptions, telemetry: true},
+	{key: kmsg.PushTelemetry, min: 0, max: 0, handle: handlePushTelemetry, telemetry: true},
 	{key: kmsg.ListConfigResources, min: 0, max: 1, handle: handleListConfigResources, cluster: auth.DescribeConfigs},
 	{key: kmsg.DescribeTopicPartitions, min: 0, max: 0, handle: handleDescribeTopicPartitions},
 	{key: kmsg.AddRaftVoter, min: 0, max: 1, handle: handleAddRaftVoter, controller: true, cluster: auth.Alter},

@@ -19,7 +19,7 @@ const module = "github.com/gregorhq/gregor/"
 // the ones below also contain packages that are planned but do not exist yet.
 var layers = [][]string{
 	{"kafka", "must", "loop", "vfs", "memory", "pattern"},
-	{"wire", "record", "config", "auth", "quota", "assign", "placement", "schema"},
+	{"wire", "record", "config", "auth", "quota", "assign", "placement", "schema", "telemetry"},
 	{"storage", "metadata", "statemachine", "server", "peer"},
 	{"liveness", "sim"},
 	{"raft", "group", "txn", "sharestate", "tier"},

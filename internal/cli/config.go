@@ -29,10 +29,11 @@ func configCommand() *cobra.Command {
 	return group
 }
 
-// resourceFlags holds the flags that select what a config command acts on: a topic, a broker, all brokers or a group.
+// resourceFlags holds the flags that select what a config command acts on: a topic, a broker, all brokers, a group
+// or a client metrics subscription.
 type resourceFlags struct {
-	topic, broker, group string
-	allBrokers           bool
+	topic, broker, group, subscription string
+	allBrokers                         bool
 }
 
 func (r *resourceFlags) flags(cmd *cobra.Command, c *connection) {
@@ -41,6 +42,7 @@ func (r *resourceFlags) flags(cmd *cobra.Command, c *connection) {
 	f.StringVar(&r.broker, "broker", "", "configs of the broker with this `ID`")
 	f.BoolVar(&r.allBrokers, "broker-defaults", false, "configs of all brokers in the cluster")
 	f.StringVar(&r.group, "group", "", "configs of this `GROUP`")
+	f.StringVar(&r.subscription, "client-metrics", "", "configs of the client metrics subscription with this `NAME`")
 	_ = cmd.RegisterFlagCompletionFunc("topic", c.completeTopics)
 	_ = cmd.RegisterFlagCompletionFunc("group", c.completeGroups)
 	_ = cmd.RegisterFlagCompletionFunc("broker", c.completeBrokers)
@@ -64,8 +66,11 @@ func (r *resourceFlags) resource(f *pflag.FlagSet) (admin.Resource, error) {
 	if f.Changed("group") {
 		chosen = append(chosen, admin.GroupResource(r.group))
 	}
+	if f.Changed("client-metrics") {
+		chosen = append(chosen, admin.ClientMetricsResource(r.subscription))
+	}
 	if len(chosen) != 1 {
-		return admin.Resource{}, wrongUsage("give exactly one of --topic, --broker, --broker-defaults or --group")
+		return admin.Resource{}, wrongUsage("give exactly one of --topic, --broker, --broker-defaults, --group or --client-metrics")
 	}
 	return chosen[0], nil
 }

@@ -231,7 +231,7 @@ func closeAll(sockets []net.Listener) {
 func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, listens []listener) (err error) {
 	o := node.Options{
 		Runtime: loop.Real(), FS: c.FS, Dir: c.Dir, Config: c.Static, Logger: d.logger, Peers: d.peers,
-		Endpoints: d.endpoints(layers, listens), OwnAddress: d.ownAddress, Advertised: d.advertise, Failed: d.fail, UsersChanged: d.usersChanged, Observe: &d.requests, Memory: d.memory, Admit: d.admit,
+		Endpoints: d.endpoints(layers, listens), OwnAddress: d.ownAddress, Advertised: d.advertise, Failed: d.fail, UsersChanged: d.usersChanged, Observe: &d.requests, Telemetry: newTelemetry(c.HTTP), Memory: d.memory, Admit: d.admit,
 		TokenSecret: d.tokenSecret(layers),
 	}
 	if o.Seeds, err = seeds(layers, o.Endpoints); err != nil {

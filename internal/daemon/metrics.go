@@ -118,6 +118,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	c.disk(gauge)
 	c.partitions(gauge)
 	c.lag(gauge)
+	c.clients(out)
 	c.connectors(out)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/must"
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/replica"
+	"github.com/gregorhq/gregor/internal/telemetry"
 )
 
 // layers resolves effective configs: dynamic ones in the metadata override static ones, which override the defaults.
@@ -77,6 +78,8 @@ func (c configs) Check(kind metadata.ResourceType, name, key, value string) erro
 		return config.CheckBrokerChange(key, value, name != "")
 	case metadata.GroupResource:
 		return config.CheckGroupChange(key, value, c.layers.of(metadata.Empty(), ""))
+	case metadata.ClientMetricsResource:
+		return telemetry.CheckConfig(key, value)
 	case metadata.RoleResource:
 		if p, err := auth.ParsePrincipal(key); key != metadata.RoleExists && (err != nil || p.Type != auth.Anonymous.Type || len(key) > maxMember) {
 			return fmt.Errorf("invalid role member %q: use User:NAME", key)
@@ -90,6 +93,9 @@ func (c configs) Check(kind metadata.ResourceType, name, key, value string) erro
 const maxMember = 1100
 
 func (c configs) IsList(kind metadata.ResourceType, key string) bool {
+	if kind == metadata.ClientMetricsResource {
+		return key == telemetry.MetricsKey || key == telemetry.MatchKey
+	}
 	k := c.key(kind, key)
 	return k != nil && k.Type == config.List
 }

@@ -42,6 +42,7 @@ import (
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/server"
 	"github.com/gregorhq/gregor/internal/storage"
+	"github.com/gregorhq/gregor/internal/telemetry"
 	"github.com/gregorhq/gregor/internal/txn"
 	"github.com/gregorhq/gregor/internal/vfs"
 	"github.com/gregorhq/gregor/internal/wire"
@@ -91,6 +92,8 @@ type Options struct {
 	// UsersChanged is called when users may have been deleted, or may have new passwords. It must not block. It may be
 	// nil.
 	UsersChanged func()
+	// Telemetry stores the metrics that clients push; it may be nil.
+	Telemetry *telemetry.Store
 	// Observe counts requests; it may be nil.
 	Observe api.Observer
 }
@@ -281,7 +284,7 @@ func (n *Node) connect(static config.Layers) {
 		CommittedOffset: n.publisher.committedOffset,
 		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serving.Load, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,
-		RackAware: static.String("replica.selector.class") == rackAwareSelector,
+		RackAware: static.String("replica.selector.class") == rackAwareSelector, Telemetry: n.o.Telemetry,
 		Quotas: quota.NewLedger(time.Duration(static.Int("quota.window.size.seconds"))*time.Second,
 			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
 	})

@@ -1,0 +1,38 @@
+package api
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+)
+
+// handlePushTelemetry stores a client's metrics (KIP-714).
+func handlePushTelemetry(a *API, r *request) {
+	r.reply(&kmsg.PushTelemetryResponse{ErrorCode: a.pushTelemetry(r, r.body.(*kmsg.PushTelemetryRequest)).Code()})
+}
+
+func (a *API) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) kafka.ErrorCode {
+	state, now := &r.session.telemetry, a.Runtime.Now()
+	if req.ClientInstanceID == [16]byte{} || req.ClientInstanceID == state.terminated {
+		return kafka.InvalidRequest
+	}
+	client, plan := r.telemetryPlan(req.ClientInstanceID)
+	if wait := state.nextPush.Sub(now); !req.Terminating && wait > 0 && wait <= plan.Interval { // longer if the clock was set back
+		return kafka.ThrottlingQuotaExceeded
+	}
+	state.nextPush = now.Add(plan.Interval / 2) // clients' timers are not exact
+	if req.Terminating {
+		state.terminated = req.ClientInstanceID
+	}
+	switch {
+	case req.SubscriptionID != plan.ID:
+		return kafka.UnknownSubscriptionID
+	case req.CompressionType != 0:
+		return kafka.UnsupportedCompressionType
+	case len(req.Metrics) > int(a.maxTelemetry()):
+		return kafka.TelemetryTooLarge
+	case a.Telemetry.Push(client, &plan, req.Metrics, now) != nil:
+		return kafka.InvalidRecord
+	}
+	return kafka.None
+}
