@@ -80,26 +80,27 @@ func (m *machine) quotaChanges(entry *kmsg.AlterClientQuotasRequestEntry) (name 
 		return "", nil, errorFrom(kafka.InvalidRequest, err)
 	}
 	name = entity.String()
-	var seen [quota.Kinds]bool
+	seen := map[string]bool{}
 	for _, op := range entry.Ops {
 		kind, known := quota.ParseKind(op.Key)
-		switch {
+		_, set := m.image().Config(metadata.QuotaResource, name, op.Key)
+		record := &metadata.ConfigRecord{Resource: metadata.Resource{Type: metadata.QuotaResource, Name: name}, Key: op.Key}
+		repeated := seen[op.Key]
+		switch seen[op.Key] = true; {
+		case repeated:
+			return name, nil, errorf(kafka.InvalidRequest, "the request changes %.60q more than once", op.Key)
+		case op.Remove && !set:
+			continue
+		case op.Remove:
 		case !known:
 			return name, nil, errorf(kafka.InvalidRequest, "unknown quota %.60q", op.Key)
 		case !entity.Allows(kind):
 			return name, nil, errorf(kafka.InvalidRequest, "%s cannot be set on entity type %s", kind, entity[0].Type)
-		case seen[kind]:
-			return name, nil, errorf(kafka.InvalidRequest, "the request changes %s more than once", kind)
-		}
-		seen[kind] = true
-		record := &metadata.ConfigRecord{Resource: metadata.Resource{Type: metadata.QuotaResource, Name: name}, Key: op.Key}
-		if !op.Remove {
+		default:
 			if err := kind.Check(op.Value); err != nil {
 				return name, nil, errorFrom(kafka.InvalidRequest, err)
 			}
 			record.Value = new(strconv.FormatFloat(op.Value, 'g', -1, 64))
-		} else if _, set := m.image().Config(metadata.QuotaResource, name, op.Key); !set {
-			continue
 		}
 		records = append(records, record)
 	}

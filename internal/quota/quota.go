@@ -66,7 +66,7 @@ const (
 )
 
 // maxName limits the length of the names in an entity.
-const maxName = 255
+const maxName = 300
 
 // Component is one part of an entity.
 type Component struct {

@@ -60,6 +60,9 @@ func (g *generator) request(key, version int16) kmsg.Request {
 	if u, ok := r.(*kmsg.UnregisterBrokerRequest); ok && u.BrokerID == 1 { // Kafka's only broker would not register again
 		u.BrokerID = 77
 	}
+	if q, ok := r.(*kmsg.AlterClientQuotasRequest); ok && len(q.Entries) > 1 { // Kafka merges the results for a repeated entity
+		q.Entries = q.Entries[:1]
+	}
 	if m, ok := r.(*kmsg.MetadataRequest); ok { // a request has either names or ids
 		byID := func(t kmsg.MetadataRequestTopic) bool { return t.TopicID != [16]byte{} }
 		if slices.ContainsFunc(m.Topics, byID) {
@@ -159,13 +162,14 @@ func (g *generator) slice(name string, field reflect.Value) {
 // what the client asked for: it writes only one of two batches for a partition, for example.
 var once = map[string]bool{"Produce.Topics": true, "Produce.Partitions": true, "JoinGroup.Protocols": true, "OffsetFetch.Groups": true, "Fetch.Topics": true,
 	"Fetch.Partitions": true, "DeleteRecords.Topics": true, "DeleteRecords.Partitions": true, "DescribeConfigs.Resources": true,
-	"DescribeLogDirs.Topics": true, "AddPartitionsToTxn.Transactions": true, "WriteTxnMarkers.Markers": true}
+	"DescribeLogDirs.Topics": true, "AddPartitionsToTxn.Transactions": true, "WriteTxnMarkers.Markers": true,
+	"AlterClientQuotas.Entity": true}
 
 func (g *generator) removeDuplicates(field reflect.Value) {
 	seen, kept := map[string]bool{}, reflect.MakeSlice(field.Type(), 0, field.Len())
 	for i := range field.Len() {
 		duplicate := false
-		for _, name := range []string{"Topic", "TopicID", "Partition", "Name", "Group", "ResourceName", "TransactionalID", "ProducerID"} {
+		for _, name := range []string{"Topic", "TopicID", "Partition", "Name", "Group", "ResourceName", "TransactionalID", "ProducerID", "Type"} {
 			if f := field.Index(i).FieldByName(name); f.IsValid() { // some versions send the topic's name, others its id
 				id := fmt.Sprint(name, f.Interface())
 				duplicate = duplicate || seen[id]

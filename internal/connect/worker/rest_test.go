@@ -111,7 +111,7 @@ func mask(response string) string {
 		case map[string]any:
 			for key := range v {
 				switch key {
-				case "worker_id", "version", "commit", "kafka_cluster_id", "last_modified":
+				case "worker_id", "version", "commit", "kafka_cluster_id":
 					v[key] = "*"
 				default:
 					visit(v[key])
@@ -142,6 +142,9 @@ func TestLogLevelOfAllWorkers(t *testing.T) {
 	if logger.Load().Enabled(t.Context(), slog.LevelDebug) {
 		t.Fatal("connectors log debug messages by default")
 	}
+	first.until("PUT", "/admin/loggers/root", `{"level":"LOUD"}`, "404")
+	first.until("PUT", "/admin/loggers/root", `{"level":"ERROR"}`, `200 ["root"]`)
+	first.until("GET", "/admin/loggers", "", `{"root":{"level":"ERROR","last_modified":1`)
 	second := startWorker(t, broker)
 	second.until("PUT", "/admin/loggers/root?scope=cluster", `{"level":"debug"}`, "204")
 	for _, w := range []*testWorker{first, second} {
