@@ -24,9 +24,7 @@ func handleAPIVersions(a *API, r *request) {
 		r.reply(resp)
 		return
 	}
-	if s := r.session; !s.listed {
-		s.client.Software, s.client.Version = clientText(req.ClientSoftwareName), clientText(req.ClientSoftwareVersion)
-	}
+	r.session.telemetry.software, r.session.telemetry.softwareVersion = AuditText(req.ClientSoftwareName), AuditText(req.ClientSoftwareVersion)
 	for _, row := range a.advertised {
 		resp.ApiKeys = append(resp.ApiKeys, apiKey(row))
 	}
@@ -91,5 +89,5 @@ const GroupVersion = "group.version"
 func SupportedFeatures() []metadata.FeatureRange {
 	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33}, {Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
-		{Name: metadata.DelegationTokens}}
+		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}}
 }

@@ -49,13 +49,13 @@ type Login struct {
 	peer    server.Peer
 	options *LoginOptions
 
-	negotiated bool   // the client has sent ApiVersions in a supported version
-	client     Client // from ApiVersions
-	mechanism  string
-	raw        bool             // SASL messages are raw frames with no header
-	scram      *auth.ScramLogin // set between the client's two messages
-	claimed    claim            // the claim that scram verifies
-	refused    error            // why the OAUTHBEARER token is invalid; the login fails on the next message
+	negotiated                bool   // the client has sent ApiVersions in a supported version
+	software, softwareVersion string // from ApiVersions
+	mechanism                 string
+	raw                       bool             // SASL messages are raw frames with no header
+	scram                     *auth.ScramLogin // set between the client's two messages
+	claimed                   claim            // the claim that scram verifies
+	refused                   error            // why the OAUTHBEARER token is invalid; the login fails on the next message
 
 	user   string                // set when the client has logged in
 	end    time.Time             // when the login expires; zero for never
@@ -89,7 +89,8 @@ func (a *API) NewLogin(peer server.Peer, options *LoginOptions) *Login {
 func (l *Login) Open(peer server.Peer) server.Session {
 	peer.User = l.user
 	s := l.api.open(peer)
-	s.login, s.end, s.client = l, l.end, l.client
+	s.login, s.end = l, l.end
+	s.telemetry.software, s.telemetry.softwareVersion = l.software, l.softwareVersion
 	return s
 }
 
@@ -209,7 +210,7 @@ func (l *Login) apiVersions(frame []byte) (response []byte, err error) {
 	defer s.Closed()
 	err = s.Request(frame, &forwardedSlot{answered: func(frame []byte) { response = frame }})
 	if own, ok := s.(*session); ok {
-		l.client = own.client
+		l.software, l.softwareVersion = own.telemetry.software, own.telemetry.softwareVersion
 	}
 	return response, err
 }

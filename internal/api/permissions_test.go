@@ -77,6 +77,7 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.DescribeGroups, needs: "Describe Group"},
 	{key: kmsg.ListGroups, needs: "Describe Cluster or Describe Group", lists: "Groups"},
 	{key: kmsg.SASLHandshake}, {key: kmsg.ApiVersions}, {key: kmsg.SASLAuthenticate}, {key: kmsg.DescribeCluster},
+	{key: kmsg.GetTelemetrySubscriptions}, {key: kmsg.PushTelemetry},
 	{key: kmsg.CreateTopics, needs: "Create Topic or Create Cluster"},
 	{key: kmsg.DeleteTopics, needs: "Delete Topic or Delete Cluster", edit: func(r kmsg.Request) {
 		req := r.(*kmsg.DeleteTopicsRequest)
@@ -118,6 +119,7 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.AlterPartitionAssignments, needs: "Alter Cluster"},
 	{key: kmsg.ListPartitionReassignments, needs: "Describe Cluster"},
 	{key: kmsg.DescribeClientQuotas, needs: "DescribeConfigs Cluster"},
+	{key: kmsg.AlterClientQuotas, needs: "AlterConfigs Cluster"},
 	{key: kmsg.DescribeUserSCRAMCredentials, needs: "Describe Cluster"},
 	{key: kmsg.AlterUserSCRAMCredentials, needs: "Alter Cluster"},
 	{key: kmsg.DescribeQuorum, needs: "Describe Cluster"},
