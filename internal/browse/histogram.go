@@ -10,12 +10,14 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 )
 
-// maxLookups limits the number of offsets that a histogram looks up by time, because each lookup reads a batch.
-const maxLookups = 3000
+const (
+	// A histogram starts with few intervals, and halves them for as long as it expects to finish within histogramTime.
+	// Each lookup of an offset by time makes a broker read a batch, which can be large.
+	fewIntervals, histogramTime = 8, time.Second
+)
 
 // Histogram counts the offsets in ranges by the time of their records, in intervals of equal length between the oldest
-// record and now. It uses fewer intervals than asked for if there are many ranges. It returns no counts if the ranges
-// are empty.
+// record and now. It may use fewer intervals than asked for. It returns no counts if the ranges are empty.
 func (s *Source) Histogram(ctx context.Context, ranges []admin.Range, now time.Time, intervals int) (
 	from time.Time, counts []int64, err error) {
 	ranges = slices.DeleteFunc(slices.Clone(ranges), func(r admin.Range) bool { return r.From >= r.To })
@@ -26,29 +28,39 @@ func (s *Source) Histogram(ctx context.Context, ranges []admin.Range, now time.T
 	if err != nil {
 		return now, nil, err
 	}
-	intervals = min(intervals, max(maxLookups/len(ranges), 4))
 	if oldest < 0 || oldest > now.UnixMilli()-int64(intervals) {
 		oldest = now.UnixMilli() - int64(intervals)
 	}
-	counts = make([]int64, intervals)
-	// Halving finds the empty stretches of a topic with few lookups.
-	var divide func(i, j int, low, high int64) error
-	divide = func(i, j int, low, high int64) error {
-		if low == high || j-i == 1 {
-			counts[i] = high - low
-			return nil
-		}
-		middle := (i + j) / 2
-		n, _, err := s.before(ctx, ranges, oldest+(now.UnixMilli()-oldest)*int64(middle)/int64(intervals))
-		if n = min(max(n, low), high); err == nil {
-			err = divide(i, middle, low, n)
-		}
-		if err == nil {
-			err = divide(middle, j, n, high)
-		}
-		return err
+	halvings := 0
+	for intervals>>(halvings+1) >= fewIntervals {
+		halvings++
 	}
-	return time.UnixMilli(oldest).UTC(), counts, divide(0, intervals, 0, Length(ranges))
+	counts, parts := []int64{Length(ranges)}, intervals>>halvings
+	for began := time.Now(); halvings >= 0 && err == nil && 2*time.Since(began) < histogramTime; halvings, parts = halvings-1, 2 {
+		counts, err = s.divide(ctx, ranges, counts, parts, oldest, now.UnixMilli()-oldest)
+	}
+	return Time(oldest), counts, err
+}
+
+// divide splits each interval of a histogram into parts. The histogram covers span milliseconds from the time first.
+func (s *Source) divide(ctx context.Context, ranges []admin.Range, counts []int64, parts int, first, span int64) (
+	finer []int64, err error) {
+	done := int64(0)
+	for _, n := range counts {
+		end := done + n
+		for part := 1; part <= parts; part++ {
+			upTo := end
+			if part < parts && done < end { // empty stretches need no lookups
+				at := first + span*int64(len(finer)+1)/int64(len(counts)*parts)
+				if upTo, _, err = s.before(ctx, ranges, at); err != nil {
+					return nil, err
+				}
+			}
+			upTo = min(max(upTo, done), end)
+			finer, done = append(finer, upTo-done), upTo
+		}
+	}
+	return finer, nil
 }
 
 // Length returns the number of offsets in ranges.

@@ -23,7 +23,7 @@ const (
 	// maxPending limits the number of matches that have been found but not returned, in all partitions together.
 	maxPending = 2048
 	// Chunks double in size until they have maxChunk offsets or maxChunkBytes bytes.
-	maxChunk, maxChunkBytes = 1 << 16, 16 << 20
+	maxChunk, maxChunkBytes = 1 << 18, 64 << 20
 )
 
 // Search finds records in order of time. T is what the caller keeps of each match.

@@ -233,7 +233,7 @@ const hangingAfter = 15 * time.Minute
 func (d *doctor) checkCluster(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, d.timeout)
 	defer cancel()
-	problems := append(d.view.Problems(), d.view.Advice()...)
+	problems := slices.Concat(d.view.Found, d.view.Advice())
 	for _, p := range d.askConsole(ctx) {
 		if i := slices.IndexFunc(problems, func(other diagnose.Problem) bool { return other.ID == p.ID }); i >= 0 {
 			problems[i] = p // the node has watched the cluster for longer

@@ -101,7 +101,7 @@ func degrades(p diagnose.Problem) bool {
 
 func statusOf(v *monitor.View) clusterStatus {
 	s := clusterStatus{Cluster: v.ID, Controller: v.Controller, Groups: len(v.Groups), Problems: []string{},
-		Warnings: []string{}, Details: v.Problems()}
+		Warnings: []string{}, Details: v.Found}
 	for _, p := range s.Details {
 		if degrades(p) {
 			s.Problems = append(s.Problems, p.Sentence)

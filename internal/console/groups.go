@@ -26,7 +26,7 @@ const (
 
 // groupOf returns a group without its trend.
 func groupOf(g *diagnose.Group, behind bool) Group {
-	p := g.Progress("")
+	p := g.Progress()
 	return Group{Name: g.Name, Type: g.Type, State: g.State, Members: len(g.Members), Lag: p.Lag,
 		Topics:     slices.Compact(convert(g.Positions, func(p *diagnose.Position) string { return p.Topic })),
 		LagSeconds: seconds(p.Waiting), Written: known(p.Written), Read: known(p.Read), Behind: behind}
@@ -80,7 +80,7 @@ func (c *call) group() (GroupDetail, error) {
 		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Lag, a.Lag))
 	})
 	d := GroupDetail{Group: groupOf(g, c.behind(v)[g.Name]), Coordinator: g.Coordinator, Assignor: g.Assignor,
-		CaughtUpSeconds: seconds(g.Progress("").CatchUp()), Diagnosis: v.Lag(g), Partitions: len(positions),
+		CaughtUpSeconds: seconds(g.Progress().CatchUp()), Diagnosis: v.Lag(g), Partitions: len(positions),
 		MemberList: convert(g.Members[:min(len(g.Members), maxGroupRows)], func(m *diagnose.Member) Member { return Member(*m) }),
 		Offsets:    convert(positions[:min(len(positions), maxGroupRows)], offsetOf),
 		Events:     keep(v.Events, func(e *diagnose.Event) bool { return e.Subject.Kind == "group" && e.Subject.Name == g.Name }),

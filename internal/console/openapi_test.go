@@ -68,7 +68,7 @@ var parameterDocs = map[string]string{
 	"columns":   "Fields to extract, such as value.amount,headers.source.",
 	"order":     "newest (the default), oldest, or live for a sample of at most 50 new records per second.",
 	"format":    "ndjson (the default), which \"gregor produce --json\" reads, or csv.",
-	"buckets":   "The number of intervals. Topics with many partitions get fewer.",
+	"buckets":   "The number of intervals. A topic that takes long to examine gets fewer.",
 	"user":      "The name of a user.",
 	"right":     "OPERATION=RESOURCE, such as read=orders, read=group:billing or alter=cluster.",
 	"by":        "Only entries of this user.",

@@ -51,7 +51,7 @@ func (c *call) cluster() (Cluster, error) {
 	}
 	s := Cluster{ID: v.ID, AsOf: v.Time, Nodes: len(v.Nodes), Groups: len(v.Groups), Schemas: len(v.Subjects),
 		Connectors: len(v.Connectors), Transactions: len(v.Transactions)}
-	problems, _ := c.split(v.Problems())
+	problems, _ := c.split(v.Found)
 	for _, p := range problems {
 		s.Critical += count(p.Severity == diagnose.Critical)
 		s.Warnings += count(p.Severity == diagnose.Warning)
@@ -113,10 +113,14 @@ func (s *Cluster) summary(hasProblems bool) string {
 	}
 	switch fine := nodes + " and every partition has a leader and all its replicas."; {
 	case s.NodesUp < s.Nodes || s.Offline > 0 || s.UnderReplicated > 0:
-		return fmt.Sprintf("%d of %s %s up. %s %s no leader, and %s %s a replica.", s.NodesUp,
-			diagnose.Count(s.Nodes, "node"), diagnose.Verb(s.NodesUp, "is", "are"),
-			diagnose.Count(s.Offline, "partition"), diagnose.Verb(s.Offline, "has", "have"),
-			diagnose.Number(s.UnderReplicated), diagnose.Verb(s.UnderReplicated, "lacks", "lack"))
+		text := fmt.Sprintf("%d of %s %s up.", s.NodesUp, diagnose.Count(s.Nodes, "node"), diagnose.Verb(s.NodesUp, "is", "are"))
+		if n := s.Offline; n > 0 {
+			text += " " + diagnose.Count(n, "partition") + diagnose.Verb(n, " has", " have") + " no leader."
+		}
+		if n := s.UnderReplicated; n > 0 {
+			text += " " + diagnose.Count(n, "partition") + diagnose.Verb(n, " lacks", " lack") + " a replica."
+		}
+		return text
 	case hasProblems:
 		return "Everything else is fine: " + fine
 	default:
@@ -161,7 +165,7 @@ func (c *call) problems() (Problems, error) {
 	if err != nil {
 		return Problems{}, err
 	}
-	shown, hidden := c.split(v.Problems())
+	shown, hidden := c.split(v.Found)
 	return Problems{shown[:min(len(shown), limit)], len(shown), hidden}, nil
 }
 
@@ -285,7 +289,7 @@ func eachName(v *monitor.View, visit func(kind, path, name string, internal bool
 	for i := range v.Groups {
 		visit("group", "/consumers/", v.Groups[i].Name, false, func() string {
 			g := &v.Groups[i]
-			return diagnose.Count(len(g.Members), "member") + ", " + diagnose.Count(g.Progress("").Lag, "record") + " to read"
+			return diagnose.Count(len(g.Members), "member") + ", " + diagnose.Count(g.Progress().Lag, "record") + " to read"
 		})
 	}
 	for _, subject := range v.Subjects {

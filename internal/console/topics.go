@@ -40,16 +40,9 @@ func summarize(t *diagnose.Topic) Topic {
 func (c *call) readersByTopic(v *monitor.View) map[string][]Reader {
 	readers, behind := map[string][]Reader{}, c.behind(v)
 	for _, g := range v.Groups {
-		for rest := g.Positions; len(rest) > 0; {
-			topic := rest[0].Topic
-			n := slices.IndexFunc(rest, func(p diagnose.Position) bool { return p.Topic != topic })
-			if n < 0 {
-				n = len(rest)
-			}
-			p := (&diagnose.Group{Positions: rest[:n]}).Progress("")
+		for topic, p := range g.Topics() {
 			readers[topic] = append(readers[topic], Reader{g.Name, g.State, len(g.Members), p.Lag, seconds(p.Waiting),
 				behind[g.Name] && p.Waiting >= v.LagLimit})
-			rest = rest[n:]
 		}
 	}
 	return readers
@@ -58,7 +51,7 @@ func (c *call) readersByTopic(v *monitor.View) map[string][]Reader {
 // behind returns the groups whose lag is a problem.
 func (c *call) behind(v *monitor.View) map[string]bool {
 	groups := map[string]bool{}
-	problems, _ := c.split(v.Problems())
+	problems, _ := c.split(v.Found)
 	for _, p := range problems {
 		if p.Subject.Kind == "group" {
 			groups[p.Subject.Name] = true

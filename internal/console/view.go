@@ -111,6 +111,7 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 			slices.Sort(v.Subjects)
 		}
 	}
+	v.Found = v.Problems()
 	return &v
 }
 

@@ -73,6 +73,7 @@ type Daemon struct {
 	requests     requestCounts
 	memory       *memory.Budget
 	ready        chan struct{}
+	caughtUp     atomic.Bool // see notReady
 	failed       chan error
 	closing      chan struct{} // closed by Close
 	closeOnce    sync.Once

@@ -13,7 +13,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/kafka"
@@ -34,8 +33,8 @@ type httpHost struct {
 // browser can reach this machine's ports and may have the user's password.
 var otherSites = http.NewCrossOriginProtection()
 
-// ServeHTTP serves the pages. Until h.open is set, /healthz reports that the process is alive, and all other pages
-// report that the node is starting.
+// ServeHTTP serves the pages. Until h.open is set, /healthz and /livez report that the process is alive, and all
+// other pages report that the node is starting.
 func (h *httpHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.access != nil {
 		w.Header().Set("Connection", "close") // unless the client logs in: httpAccess.login removes this header
@@ -45,8 +44,8 @@ func (h *httpHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusForbidden)
 	case h.open.Load():
 		h.mux.ServeHTTP(w, r)
-	case r.URL.Path == "/healthz":
-		_, _ = fmt.Fprintln(w, "ok")
+	case r.URL.Path == "/healthz", r.URL.Path == "/livez":
+		alive(w, r)
 	default:
 		http.Error(w, "starting", http.StatusServiceUnavailable)
 	}
@@ -130,7 +129,10 @@ func (d *Daemon) serveHTTP(address string, listens []listener) error {
 	}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), newCollector(d))
-	d.http.handle("GET /metrics", auth.Describe, promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP)
+	d.http.handle("GET /metrics", auth.Describe, func(w http.ResponseWriter, r *http.Request) {
+		d.serveMetrics(w, r, registry)
+	})
+	d.http.handle("GET /livez", 0, alive)
 	d.http.handle("GET /healthz", 0, d.healthz)
 	d.http.handle("GET /readyz", 0, d.readyz)
 	if address == "off" {
@@ -184,11 +186,28 @@ func (d *Daemon) healthz(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
 
+// alive reports that the process answers. It depends neither on the disk nor on other nodes.
+func alive(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprintln(w, "ok") }
+
 func (d *Daemon) readyz(w http.ResponseWriter, _ *http.Request) {
+	if reason := d.notReady(); reason != "" {
+		http.Error(w, reason, http.StatusServiceUnavailable)
+		return
+	}
+	_, _ = fmt.Fprintln(w, "ready")
+}
+
+// notReady returns "" if the node serves clients and has had all its replicas in sync once since it started. An
+// orchestrator that waits for this before it restarts the next node never takes two replicas of a partition away.
+func (d *Daemon) notReady() string {
 	select {
 	case <-d.ready:
-		_, _ = fmt.Fprintln(w, "ready")
 	default:
-		http.Error(w, "starting", http.StatusServiceUnavailable)
+		return "starting"
 	}
+	if !d.caughtUp.Load() && d.countPartitions().behind > 0 {
+		return "catching up"
+	}
+	d.caughtUp.Store(true)
+	return ""
 }

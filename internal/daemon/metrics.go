@@ -115,6 +115,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	for listener, identity := range c.d.tls { // any order
 		gauge(descCertificate, expiry(identity.current.Load()).Unix(), listener)
 	}
+	c.health(out)
 	c.disk(gauge)
 	c.partitions(gauge)
 	c.lag(gauge)

@@ -17,8 +17,8 @@ import (
 const (
 	// reportedKey is the cluster-wide config in which the nodes share what they have reported.
 	reportedKey = "notify.reported"
-	// notifyInterval is how often a node looks for something to report, and notifyRetry how often after an error.
-	notifyInterval, notifyRetry = 500 * time.Millisecond, 10 * time.Second
+	// notifyInterval is how often a node looks for something to report. Errors double it, up to maxNotifyInterval.
+	notifyInterval, maxNotifyInterval = 500 * time.Millisecond, 30 * time.Second
 )
 
 // checkWebhook returns an error if the webhook's URL is set but invalid. The error omits the URL, which is a secret.
@@ -44,10 +44,10 @@ func (c *webConsole) notify(ctx context.Context, l config.Layers) {
 			return
 		case <-time.After(wait):
 		}
-		wait = notifyInterval
-		if err := c.notifyOnce(ctx, n); err != nil && ctx.Err() == nil {
+		if err := c.notifyOnce(ctx, n); err == nil {
+			wait = notifyInterval
+		} else if wait = min(2*wait, maxNotifyInterval); ctx.Err() == nil {
 			c.logger.Warn("notifications are delayed; retrying", "error", err)
-			wait = notifyRetry
 		}
 	}
 }
@@ -68,6 +68,6 @@ func (c *webConsole) notifyOnce(ctx context.Context, n *monitor.Notifier) error 
 	}) {
 		return n.Pause(ctx)
 	}
-	problems, _ := console.SplitDismissed(v.Problems(), c.Config(console.DismissedKey))
+	problems, _ := console.SplitDismissed(v.Found, c.Config(console.DismissedKey))
 	return n.Observe(ctx, &v.Snapshot, problems)
 }

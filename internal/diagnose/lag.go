@@ -29,7 +29,7 @@ type lag struct {
 // Lag explains why a group is behind, or returns nil if it keeps up. The severity is Info if the lag is small or
 // shrinking, or if the group is not in use.
 func (s *Snapshot) Lag(g *Group) *Problem {
-	total := g.Progress("")
+	total := g.Progress()
 	if total.Lag == 0 || total.Waiting < min(minLag, s.LagLimit) {
 		return nil
 	}

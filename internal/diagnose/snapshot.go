@@ -6,7 +6,8 @@ package diagnose
 
 import (
 	"cmp"
-	"slices"
+	"iter"
+	"sort"
 	"time"
 )
 
@@ -129,14 +130,27 @@ type Progress struct {
 	Written, Read float64
 }
 
-// Progress returns the group's progress in a topic, or in all topics if topic is empty.
-func (g *Group) Progress(topic string) Progress {
-	sum, estimated := Progress{Written: Unknown, Read: Unknown}, false
-	for i := range g.Positions {
-		p := &g.Positions[i]
-		if topic != "" && p.Topic != topic {
-			continue
+// Progress returns the group's progress in all its topics.
+func (g *Group) Progress() Progress { return progressOf(g.Positions) }
+
+// Topics yields each topic that the group reads, with the group's progress in it.
+func (g *Group) Topics() iter.Seq2[string, Progress] {
+	return func(yield func(string, Progress) bool) {
+		for first, i := 0, 1; i <= len(g.Positions); i++ {
+			if topic := g.Positions[first].Topic; i == len(g.Positions) || g.Positions[i].Topic != topic {
+				if !yield(topic, progressOf(g.Positions[first:i])) {
+					return
+				}
+				first = i
+			}
 		}
+	}
+}
+
+func progressOf(positions []Position) Progress {
+	sum, estimated := Progress{Written: Unknown, Read: Unknown}, false
+	for i := range positions {
+		p := &positions[i]
 		sum.Lag += p.Lag
 		sum.Waiting = max(sum.Waiting, p.Waiting)
 		estimated = estimated || p.Lag > 0 && p.Waiting >= 0
@@ -217,7 +231,7 @@ func (s *Snapshot) Partition(topic string, number int32) *Partition {
 }
 
 func find[T any, K cmp.Ordered](sorted []T, want K, key func(*T) K) *T {
-	i, ok := slices.BinarySearchFunc(sorted, want, func(t T, k K) int { return cmp.Compare(key(&t), k) })
+	i, ok := sort.Find(len(sorted), func(i int) int { return cmp.Compare(want, key(&sorted[i])) })
 	if !ok {
 		return nil
 	}

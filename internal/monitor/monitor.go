@@ -54,6 +54,8 @@ type View struct {
 	Quorum   *admin.Quorum  // nil if unknown
 	Usage    map[int32]*Usage
 	Subjects []string
+	// Found is the result of Snapshot.Problems.
+	Found []diagnose.Problem
 }
 
 // Usage is a node's statistics, with the rates since the previous ones.

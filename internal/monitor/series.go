@@ -121,7 +121,7 @@ func (h *history) add(v *View) {
 	}
 	h.groups.forget(func(name string) bool { return v.Group(name) == nil && len(h.groups.subjects) >= maxCharted })
 	for i := range v.Groups {
-		p := v.Groups[i].Progress("")
+		p := v.Groups[i].Progress()
 		h.groups.add(v.Groups[i].Name, v.Time, p.Waiting.Seconds(), p.Written, p.Read, float64(p.Lag), p.Waiting.Seconds())
 	}
 }

@@ -68,7 +68,8 @@ func (t *tracker) snapshot(ctx context.Context) *View {
 		t.lag(ctx, v)
 	}
 	seen := map[string]time.Time{}
-	for _, p := range v.Problems() {
+	v.Found = v.Problems()
+	for _, p := range v.Found {
 		seen[p.ID] = p.Since
 	}
 	v.FirstSeen, t.previous = seen, v

@@ -1,0 +1,77 @@
+# Alert rules for Prometheus. They expect one job for each cluster, scraped with the parameter names=cluster.
+# See docs/operations/monitoring.md. The console says why an alert fires, and what helps.
+groups:
+  - name: gregor
+    rules:
+      - alert: GregorNoController
+        expr: >-
+          sum by (job) (gregor_active_controller) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster has no controller. Start the nodes that are down."
+      - alert: GregorPartitionOffline
+        expr: >-
+          max by (job) (gregor_cluster_offline_partitions) > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions have no leader, and can be neither read nor written."
+      - alert: GregorWritesRefused
+        expr: >-
+          max by (job) (gregor_cluster_under_min_isr_partitions) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions have too few replicas in sync for writes with acks=all."
+      - alert: GregorNodeDown
+        expr: >-
+          count by (job) (gregor_build_info) < max by (job) (gregor_cluster_nodes)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Only {{ $value }} nodes answer."
+      - alert: GregorUnderReplicated
+        expr: >-
+          sum by (job) (gregor_under_replicated_partitions) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions have a replica that is out of sync."
+      - alert: GregorDiskFull
+        expr: >-
+          predict_linear(gregor_disk_free_bytes[6h], 2 * 86400) < 0
+          and gregor_disk_free_bytes / gregor_disk_size_bytes < 0.3
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within two days."
+      - alert: GregorConsumerBehind
+        expr: >-
+          max by (job, group) (gregor_consumer_group_lag_seconds) > 300
+          and max by (job, group) (deriv(gregor_consumer_group_lag_seconds[10m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.group }} is {{ $value | humanizeDuration }} behind and falling further."
+      - alert: GregorConnectorFailed
+        expr: >-
+          sum by (job, connector) (gregor_connector_tasks{state="failed"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.connector }} has a failed task."
+      - alert: GregorSlowWrites
+        expr: >-
+          histogram_quantile(0.99, sum by (job, instance, le) (rate(gregor_acknowledge_seconds_bucket[5m]))) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes to {{ $labels.instance }} wait long for its disk or for their replicas."
+      - alert: GregorCertificateExpires
+        expr: >-
+          min by (job, instance) (gregor_tls_certificate_expiry_seconds) - time() < 7 * 86400
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within a week."
