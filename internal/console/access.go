@@ -146,7 +146,7 @@ func (c *call) rules() (*admin.Client, *rules, error) {
 // where returns the ACLs that f selects, sorted.
 func (r *rules) where(f func(*auth.ACL) bool) []Rule {
 	all := convert(keep(r.acls, f), ruleOf)
-	slices.SortFunc(all, func(a, b Rule) int { return cmp.Compare(a.name(), b.name()) })
+	diagnose.Sort(all, func(a, b Rule) int { return cmp.Compare(a.name(), b.name()) })
 	return all
 }
 
@@ -170,6 +170,11 @@ func (c *call) allUsers() (map[string]*User, error) {
 	withPassword, err := brokers.Users(c.ctx)
 	for _, u := range withPassword {
 		user(u.User).Password = true
+	}
+	if c.offers("acls") {
+		for _, name := range c.Host.SuperUsers() {
+			user(name).Super = true
+		}
 	}
 	for _, role := range rules.roles {
 		for _, name := range role.Members {

@@ -63,6 +63,8 @@ type Host interface {
 	Features() []string
 	// Roles returns the roles of a user.
 	Roles(auth.Principal) []string
+	// SuperUsers returns the names of the users that need no ACLs.
+	SuperUsers() []string
 	// Config returns the value of a cluster-wide config, or "" if it is not set.
 	Config(key string) string
 	// Registry sends a GET request to the schema registry, and returns the status and the body of the response.
@@ -107,7 +109,7 @@ type Console struct {
 // New returns a console.
 func New(o Options) *Console {
 	c := &Console{Options: o, mux: http.NewServeMux(), pages: sync.OnceValue(assets), bodies: server.NewBodies(maxBody),
-		views: newLimit(8, 4), calls: newLimit(8, 4), searches: newLimit(4, 2), waits: newLimit(16, 8)}
+		views: newLimit(16, 8), calls: newLimit(8, 4), searches: newLimit(4, 2), waits: newLimit(16, 8)}
 	c.closing, c.stop = context.WithCancel(context.Background())
 	methods := map[string][]string{}
 	for _, r := range routes() {

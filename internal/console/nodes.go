@@ -83,7 +83,7 @@ func leadersOf(v *monitor.View) []TopicLeaders {
 	all := convert(v.Topics, func(t *diagnose.Topic) TopicLeaders {
 		return TopicLeaders{Topic: t.Name, Size: summarize(t).Size, Partitions: len(t.Partitions)}
 	})
-	slices.SortStableFunc(all, func(a, b TopicLeaders) int { return cmp.Compare(b.Size, a.Size) })
+	diagnose.Sort(all, func(a, b TopicLeaders) int { return cmp.Compare(b.Size, a.Size) })
 	all = all[:min(len(all), 20)]
 	for i := range all {
 		partitions := v.Topic(all[i].Topic).Partitions
@@ -204,7 +204,7 @@ func (c *call) clients() (Clients, error) {
 	all.Hosts, all.Items = len(hosts), convert(slices.Collect(maps.Values(bySoftware)), func(s *ClientSoftware) ClientSoftware {
 		return ClientSoftware{s.Software, distinct(s.Versions), distinct(s.Programs), s.Connections}
 	})
-	slices.SortFunc(all.Items, func(a, b ClientSoftware) int {
+	diagnose.Sort(all.Items, func(a, b ClientSoftware) int {
 		return cmp.Or(cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Software, b.Software))
 	})
 	return all, nil

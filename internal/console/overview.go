@@ -272,7 +272,7 @@ func (c *call) find() (List[Found], error) {
 			matches = append(matches, match{kind, path, name, 2*rank + count(internal), detail})
 		}
 	})
-	slices.SortStableFunc(matches, func(a, b match) int { return cmp.Compare(a.rank, b.rank) })
+	diagnose.Sort(matches, func(a, b match) int { return cmp.Compare(a.rank, b.rank) })
 	return List[Found]{Total: len(matches), Items: convert(matches[:min(len(matches), maxFound)], func(m *match) Found {
 		return Found{m.kind, m.name, m.detail(), m.path + url.PathEscape(strings.TrimPrefix(m.name, m.kind+" "))}
 	})}, nil

@@ -39,6 +39,7 @@ type webConsole struct {
 	name    string            // of the cluster
 	names   []string          // by which a browser may reach a port that needs no login
 	clients metadata.Endpoint // the listener that the console recommends to Kafka clients
+	super []auth.Principal // super.users
 	connect admin.Connect     // as this node
 	monitor *monitor.Monitor
 
@@ -52,6 +53,7 @@ func (d *Daemon) newConsole(l config.Layers, endpoints []metadata.Endpoint) *web
 	own := endpoints[0]
 	c := &webConsole{Daemon: d, name: cmp.Or(l.String("console.name"), "gregor"), connect: d.clientsAsNode(own),
 		names: slices.Concat(l.List("console.hosts"), d.hosts), clients: endpoints[min(1, len(endpoints)-1)]}
+	c.super, _ = auth.ParseSuperUsers(l.String("super.users")) // the node reports a mistake
 	for _, e := range endpoints {
 		c.names = append(c.names, e.Host)
 	}
@@ -178,6 +180,16 @@ func (c *webConsole) Roles(user auth.Principal) (roles []string) {
 		}
 	})
 	return roles
+}
+
+// SuperUsers implements console.Host.
+func (c *webConsole) SuperUsers() (names []string) {
+	for _, p := range c.super {
+		if p.Type == auth.Anonymous.Type {
+			names = append(names, p.Name)
+		}
+	}
+	return names
 }
 
 // Config implements console.Host.

@@ -143,5 +143,7 @@ func TestConsoleFollowsACLs(t *testing.T) {
 	ann.want("GET /v1/topics/orders/records", "", "200")
 	admin.want("GET /v1/audit?by=admin&on=salaries", "", "admin created salaries")
 	fetch[console.List[console.Role]](admin, "GET /v1/roles", "")
-	fetch[console.UserDetail](admin, "GET /v1/users/admin", "")
+	if !fetch[console.UserDetail](admin, "GET /v1/users/admin", "").Super {
+		t.Error("the admin is not shown as a super user")
+	}
 }

@@ -154,7 +154,7 @@ func heaviest[T any](all []T, weight func(*T) float64) []*T {
 	for i := range all {
 		kept[i], weights[&all[i]] = &all[i], weight(&all[i])
 	}
-	slices.SortStableFunc(kept, func(a, b *T) int { return cmp.Compare(weights[b], weights[a]) })
+	diagnose.Sort(kept, func(a, b *T) int { return cmp.Compare(weights[b], weights[a]) })
 	return kept[:min(len(kept), maxLabelled)]
 }
 

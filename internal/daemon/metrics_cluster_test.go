@@ -14,16 +14,16 @@ import (
 )
 
 func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
+	files := t.TempDir()
 	b := &browser{t: t, web: new(http.Client), d: startHTTP(t, withConnectors(Config{FS: vfs.NewMemory(), Dir: "/data",
-		Static: config.Static{"listeners": "127.0.0.1:0", "offsets.topic.num.partitions": "1",
-			"group.initial.rebalance.delay.ms": "0"}}, t.TempDir()))}
+		Static: config.Static{"listeners": "127.0.0.1:0", "offsets.topic.num.partitions": "1"}}, files))}
 	b.fill("orders", 30)
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("orders", 0, 4, -1)
 	if err := kadm.NewClient(b.kafka()).CommitAllOffsets(t.Context(), "billing", offsets); err != nil {
 		t.Fatal(err)
 	}
-	until(t, b.web, b.d, "", "PUT /connectors/out/config", fileConnector("Sink", "out", "orders"), `"name":"out"`)
+	until(t, b.web, b.d, "", "PUT /connectors/out/config", fileConnector("Sink", files+"/out", "orders"), `"name":"out"`)
 	b.until("GET /v1/cluster", `"connectors":1`)
 	b.until("GET /metrics?names=cluster", `gregor_connector_tasks{connector="out"`)
 	page := b.want("GET /metrics?names=cluster,kafka_exporter", "", `gregor_topic_records_in_total{topic="orders"} 30`,

@@ -51,8 +51,8 @@ func (s *Snapshot) Problems() []Problem {
 	for i := range s.Groups {
 		add(s.Lag(&s.Groups[i]))
 	}
-	slices.SortStableFunc(all[groups:], func(a, b Problem) int { return a.Since.Compare(b.Since) })
-	slices.SortStableFunc(all, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) }) // critical first
+	Sort(all[groups:], func(a, b Problem) int { return a.Since.Compare(b.Since) })
+	Sort(all, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) }) // critical first
 	return all
 }
 

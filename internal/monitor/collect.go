@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,6 +23,7 @@ type collection struct {
 	*tracker
 	*View
 	names map[[16]byte]string // of topics, by id
+	assigned atomic.Int64 // see maxAssigned
 
 	mu sync.Mutex // guards what the brokers' answers change in View
 }
@@ -48,7 +50,7 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 	all.Wait()
 	slices.SortFunc(c.Groups, func(a, b diagnose.Group) int { return cmp.Compare(a.Name, b.Name) })
 	c.Groups = slices.CompactFunc(c.Groups, func(a, b diagnose.Group) bool { return a.Name == b.Name })
-	slices.SortFunc(c.Transactions, func(a, b diagnose.Transaction) int {
+	diagnose.Sort(c.Transactions, func(a, b diagnose.Transaction) int {
 		return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.ID, b.ID))
 	})
 	return c.View, nil
@@ -149,7 +151,7 @@ func (c *collection) addMissingNodes() {
 func (c *collection) topicOf(t kmsg.MetadataResponseTopic) diagnose.Topic {
 	topic := diagnose.Topic{Name: *t.Topic, ID: kafka.TopicID(t.TopicID).String(),
 		Internal: t.IsInternal || ownTopic(*t.Topic)}
-	slices.SortFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
+	diagnose.Sort(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
 		return cmp.Compare(a.Partition, b.Partition)
 	})
 	down := func(id int32) bool { return !c.Node(id).Up() }

@@ -74,14 +74,22 @@ func typeOf(l kmsg.ListGroupsResponseGroup) string {
 func (g *groupParts) addMember(id string, instance *string, client, host string) {
 	m := diagnose.Member{ID: id, Name: cmp.Or(client, id), Client: client, Host: strings.TrimPrefix(host, "/")}
 	if instance != nil {
-		m.Name = *instance
+		if m.Name = *instance; strings.Trim(m.Name, "0123456789") == "" { // a bare number would not read as a name
+			m.Name = client + "-" + m.Name
+		}
 	}
 	g.Members = append(g.Members, m)
 }
 
-func (g *groupParts) assign(member, topic string, partitions []int32) {
+// maxAssigned limits the assigned partitions in a snapshot. Clients write the assignments of classic groups, and each
+// partition in them takes a hundred times more memory here than in the coordinator.
+const maxAssigned = 200_000
+
+func (c *collection) assign(g *groupParts, member, topic string, partitions []int32) {
 	for _, number := range partitions {
-		g.owners[diagnose.PartitionID{Topic: topic, Partition: number}] = member
+		if c.Partition(topic, number) != nil && c.assigned.Add(1) <= maxAssigned {
+			g.owners[diagnose.PartitionID{Topic: topic, Partition: number}] = member
+		}
 	}
 }
 
@@ -101,7 +109,7 @@ func (c *collection) classicMembers(ctx context.Context, node int32, names []str
 				var assigned kmsg.ConsumerMemberAssignment
 				if d.ProtocolType == "consumer" && assigned.ReadFrom(m.MemberAssignment) == nil {
 					for _, t := range assigned.Topics {
-						g.assign(m.MemberID, t.Topic, t.Partitions)
+						c.assign(g, m.MemberID, t.Topic, t.Partitions)
 					}
 				}
 			}
@@ -125,7 +133,7 @@ func (c *collection) consumerMembers(ctx context.Context, node int32, names []st
 			for _, m := range d.Members {
 				g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
 				for _, t := range m.Assignment.TopicPartitions {
-					g.assign(m.MemberID, t.Topic, t.Partitions)
+					c.assign(g, m.MemberID, t.Topic, t.Partitions)
 				}
 			}
 		}
@@ -163,7 +171,7 @@ func (c *collection) commits(ctx context.Context, node int32, parts map[string]*
 
 // assemble returns the group with its positions. Their lag is not known yet.
 func (g *groupParts) assemble(s *diagnose.Snapshot) diagnose.Group {
-	slices.SortFunc(g.Members, func(a, b diagnose.Member) int {
+	diagnose.Sort(g.Members, func(a, b diagnose.Member) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	members, uses := map[string]*diagnose.Member{}, map[string]int{}

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -132,6 +133,8 @@ func ConfigText(key, value string) string {
 	n, err := strconv.ParseInt(value, 10, 64)
 	const century = 100 * 365 * 24 * time.Hour
 	switch isTime, isSize := strings.HasSuffix(key, ".ms"), strings.HasSuffix(key, ".bytes"); {
+	case err == nil && n == math.MaxInt64:
+		return "no limit"
 	case err != nil || !isTime && !isSize || n < -1:
 		return value
 	case n == -1 && key == "retention.ms":

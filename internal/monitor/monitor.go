@@ -131,7 +131,7 @@ func (m *Monitor) Refresh(ctx context.Context) (*View, error) {
 	next := m.next
 	m.used = time.Now()
 	if !m.watching && m.ctx.Err() == nil {
-		client, err := m.options.Connect(kgo.ClientID(ClientID))
+		client, err := m.options.Connect(kgo.ClientID(ClientID), kgo.RequestRetries(1)) // the next snapshot tries again
 		if err != nil {
 			m.mu.Unlock()
 			return nil, err
