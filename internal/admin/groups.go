@@ -383,7 +383,8 @@ func (c *Client) PreviewReset(ctx context.Context, name string, partitions []Top
 	return plan, len(g.Members), err
 }
 
-func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicPartition, to Position) ([]OffsetReset, error) {
+func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicPartition, to Position) (
+	[]OffsetReset, error) {
 	committed := map[TopicPartition]*int64{}
 	for _, o := range g.Offsets {
 		committed[TopicPartition{o.Topic, o.Partition}] = o.Committed

@@ -197,7 +197,8 @@ func (c *Client) Trim(ctx context.Context, plan []Trim) ([]Trim, error) {
 func beyondEnd(offset int64, partitions []TopicPartition, s span) error {
 	p := partitions[0]
 	end := s.ends.Known(p.Topic, p.Partition)
-	return withCode(kerr.OffsetOutOfRange, "offset %d is beyond the end of %s-%d, which is at %d", offset, p.Topic, p.Partition, *end)
+	return withCode(kerr.OffsetOutOfRange, "offset %d is beyond the end of %s-%d, which is at %d", offset, p.Topic,
+		p.Partition, *end)
 }
 
 func topicsOf(partitions []TopicPartition) []string {

@@ -12,10 +12,10 @@ import (
 )
 
 // FilterHelp describes filters, for help texts.
-const FilterHelp = `A filter is either words, which must all occur in the key, the value or the headers, or an expression in
-CEL, such as: value.status == "DECLINED" && value.amount > 500. Expressions can use key, value, headers, partition,
-offset, time, now, size and schema (the id of the value's schema, or 0). Put text in double quotes to find exactly
-that text.`
+const FilterHelp = `A filter is either words, which must all occur in the key, the value or the headers, or an
+expression in CEL, such as: value.status == "DECLINED" && value.amount > 500. Expressions can use key, value, headers,
+partition, offset, time, now, size and schema (the id of the value's schema, or 0). Put text in double quotes to find
+exactly that text.`
 
 // maxFilter is the maximum length of a filter in bytes.
 const maxFilter = 1024

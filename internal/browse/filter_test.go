@@ -60,7 +60,8 @@ func TestMistakesInFiltersAreReported(t *testing.T) {
 }
 
 func FuzzExpressionsOnAnyValue(f *testing.F) {
-	for _, seed := range []string{payment, `{"card":`, `{"card":{"a`, `[1,,]`, `{"a":"\`, `{:}`, strings.Repeat("[", 9999)} {
+	for _, seed := range []string{payment, `{"card":`, `{"card":{"a`, `[1,,]`, `{"a":"\`, `{:}`,
+		strings.Repeat("[", 9999)} {
 		f.Add([]byte(seed))
 	}
 	filter, err := ParseFilter(`value.card.last4 > 1 || value.exists(k, value[k] == value)`, nil)

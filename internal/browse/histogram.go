@@ -36,8 +36,9 @@ func (s *Source) Histogram(ctx context.Context, ranges []admin.Range, now time.T
 		halvings++
 	}
 	counts, parts := []int64{Length(ranges)}, intervals>>halvings
-	for began := time.Now(); halvings >= 0 && err == nil && 2*time.Since(began) < histogramTime; halvings, parts = halvings-1, 2 {
+	for began := time.Now(); halvings >= 0 && err == nil && 2*time.Since(began) < histogramTime; halvings-- {
 		counts, err = s.divide(ctx, ranges, counts, parts, oldest, now.UnixMilli()-oldest)
+		parts = 2
 	}
 	return Time(oldest), counts, err
 }

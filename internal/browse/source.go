@@ -153,7 +153,8 @@ func (s *Source) send(ctx context.Context, leader int32, request *kmsg.FetchRequ
 }
 
 // visitBatches visits the records of a response, and returns the offset after its last complete batch.
-func (s *Source) visitBatches(ctx context.Context, p *fetched, from, to int64, visit func(*Record) error) (int64, error) {
+func (s *Source) visitBatches(ctx context.Context, p *fetched, from, to int64, visit func(*Record) error) (
+	int64, error) {
 	r, next, aborted := Record{Partition: p.Partition}, from, abortedTransactions{}
 	for _, t := range p.AbortedTransactions {
 		aborted[t.ProducerID] = append(aborted[t.ProducerID], t.FirstOffset)

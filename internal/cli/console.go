@@ -64,7 +64,8 @@ func (c *connection) serveConsole(ctx context.Context, cmd *cobra.Command, addre
 		Connect: func(console.Client) admin.Connect { return connect }})
 	web := server.NewHTTP(pages.Standalone(c.address))
 	defer context.AfterFunc(ctx, func() { pages.Close(); _ = web.Close() })()
-	fmt.Fprintf(cmd.ErrOrStderr(), "The console for %s is at http://%s\nPress Ctrl-C to stop it.\n", c.address, listener.Addr())
+	fmt.Fprintf(cmd.ErrOrStderr(), "The console for %s is at http://%s\nPress Ctrl-C to stop it.\n", c.address,
+		listener.Addr())
 	if err := web.Serve(listener); ctx.Err() == nil {
 		return err
 	}

@@ -144,8 +144,7 @@ func (d *doctor) examine(ctx context.Context) (err error) {
 }
 
 func (d *doctor) checkSettings() {
-	environ := slices.DeleteFunc(os.Environ(), func(variable string) bool { return !strings.HasPrefix(variable, "GREGOR_") })
-	environ, _ = flagsFromEnvironment(startCommand().Flags(), environ)
+	environ, _ := flagsFromEnvironment(startCommand().Flags(), os.Environ()) // only the settings matter here
 	static, notices, err := daemon.Options{File: d.file, Environ: environ, NodeID: -1}.Resolve()
 	if err != nil {
 		d.add("settings", "error", "%v", err)
@@ -219,7 +218,8 @@ func (d *doctor) checkLimits(partitions int) {
 	}
 	switch available, limited := daemon.AvailableMemory(); {
 	case available < 128<<20:
-		d.add("memory", "warning", "only %s, so clients will often wait. Give the node at least 128 MiB", bytesText(available))
+		d.add("memory", "warning", "only %s, so clients will often wait. Give the node at least 128 MiB",
+			bytesText(available))
 	case limited:
 		d.add("memory", "ok", "the container may use %s", bytesText(available))
 	default:
@@ -259,7 +259,11 @@ func (d *doctor) checkCluster(ctx context.Context) {
 		if len(p.Remedies) > 0 {
 			text += " " + p.Remedies[0].Text
 		}
-		d.add(p.Subject.Kind, map[bool]string{true: "error", false: "warning"}[p.Severity == diagnose.Critical], "%s", text)
+		result := "warning"
+		if p.Severity == diagnose.Critical {
+			result = "error"
+		}
+		d.add(p.Subject.Kind, result, "%s", text)
 	}
 	if hanging, _ := admin.New(d.client, d.timeout).HangingTransactions(ctx, hangingAfter); len(hanging) > 0 {
 		d.add("transaction", "error", "%s will never end, and block read_committed consumers. See \"gregor txn hanging\"",

@@ -30,7 +30,8 @@ func TestDoctorWorksWithoutANode(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := run("", "doctor", "-b", freeAddress(t), "--config", file, "--data-dir", filepath.Join(file, "data"))
-	if contains(t, r.stdout, "✗ settings", "log.retention.hours", "✗ disk", "✗ cluster", "connection refused"); r.status != 1 {
+	contains(t, r.stdout, "✗ settings", "log.retention.hours", "✗ disk", "✗ cluster", "connection refused")
+	if r.status != 1 {
 		t.Errorf("exit status %d", r.status)
 	}
 }

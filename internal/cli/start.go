@@ -68,7 +68,8 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 	f.StringArrayVar(&o.Listen, "listen", nil, "listen on `HOST:PORT` (default 127.0.0.1:9092)")
 	f.StringArrayVar(&o.Advertise, "advertise", nil,
 		"advertise `HOST:PORT` to clients (default: the address\nthey connected to)")
-	f.StringVar(&o.HTTP, "http", "", "serve the console and metrics on `HOST:PORT`, or \"off\"\n(default "+daemon.DefaultHTTP+")")
+	f.StringVar(&o.HTTP, "http", "",
+		"serve the console and metrics on `HOST:PORT`, or \"off\"\n(default "+daemon.DefaultHTTP+")")
 	f.IntVar(&o.NodeID, "node-id", -1, "id of this node (default: the next free one)")
 	f.StringSliceVar(&o.Join, "join", nil,
 		"join the cluster of the node at `HOST:PORT`, or use an\ninvitation to join a secure cluster")
@@ -115,8 +116,8 @@ func flagsFromEnvironment(flags *pflag.FlagSet, environ []string) (rest []string
 }
 
 // clientVariables are read by the commands that connect to a cluster.
-var clientVariables = map[string]bool{"GREGOR_BOOTSTRAP": true, "GREGOR_CONTEXT": true, clientVariable: true, registryVariable: true, connectVariable: true,
-	consoleVariable: true}
+var clientVariables = map[string]bool{"GREGOR_BOOTSTRAP": true, "GREGOR_CONTEXT": true, clientVariable: true,
+	registryVariable: true, connectVariable: true, consoleVariable: true}
 
 // welcome prints the node's addresses, its data directory, and a command to try next.
 func welcome(out io.Writer, d *daemon.Daemon, dir string) {

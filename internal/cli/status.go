@@ -158,7 +158,8 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 	if err := t.write(w); err != nil {
 		return err
 	}
-	writeProblems(w, "problems:", slices.DeleteFunc(slices.Clone(s.Details), func(p diagnose.Problem) bool { return !degrades(p) }))
+	writeProblems(w, "problems:", slices.DeleteFunc(slices.Clone(s.Details),
+		func(p diagnose.Problem) bool { return !degrades(p) }))
 	writeProblems(w, "warnings:", slices.DeleteFunc(slices.Clone(s.Details), degrades))
 	return nil
 }

@@ -89,7 +89,8 @@ func TestClusterWithoutAControllerShowsWhichBrokersAreDown(t *testing.T) {
 
 	kill(t, nodes[2])
 	within(t, 20*time.Second, func(r result) bool {
-		return r.status == 1 && strings.Contains(r.stdout, "Node 2 is down") && strings.Contains(r.stdout, "one replica fewer")
+		return r.status == 1 && strings.Contains(r.stdout, "Node 2 is down") &&
+			strings.Contains(r.stdout, "one replica fewer")
 	}, "status")
 	within(t, 20*time.Second, func(r result) bool { return strings.Count(r.stdout, "orders") == 3 }, "partition", "list", "--under-replicated")
 

@@ -115,19 +115,20 @@ func (d *doctor) localParts() []*part {
 	}})
 	for _, n := range d.view.Nodes {
 		if n.Up() {
-			parts = append(parts, &part{name: fmt.Sprintf("settings-%d.json", n.ID), get: func(ctx context.Context) ([]byte, error) {
-				configs, err := admin.New(d.client, partTimeout).Configs(ctx, admin.BrokerResource(n.ID))
-				if err != nil {
-					return nil, err
-				}
-				values := map[string]*string{} // brokers do not return secrets
-				for _, c := range configs {
-					if values[c.Key] = c.Value; c.Sensitive && c.Source != "default" {
-						values[c.Key] = new("•••")
+			parts = append(parts, &part{name: fmt.Sprintf("settings-%d.json", n.ID),
+				get: func(ctx context.Context) ([]byte, error) {
+					configs, err := admin.New(d.client, partTimeout).Configs(ctx, admin.BrokerResource(n.ID))
+					if err != nil {
+						return nil, err
 					}
-				}
-				return json.MarshalIndent(values, "", " ")
-			}})
+					values := map[string]*string{} // brokers do not return secrets
+					for _, c := range configs {
+						if values[c.Key] = c.Value; c.Sensitive && c.Source != "default" {
+							values[c.Key] = new("•••")
+						}
+					}
+					return json.MarshalIndent(values, "", " ")
+				}})
 		}
 	}
 	return parts

@@ -286,7 +286,8 @@ func (c *call) roles() (List[Role], error) {
 		return List[Role]{}, err
 	}
 	return page(c, convert(rules.roles, func(r *admin.Role) Role {
-		return Role{r.Role, r.BuiltIn, r.Members, rules.where(func(a *auth.ACL) bool { return a.Principal == rolePrefix+r.Role })}
+		return Role{r.Role, r.BuiltIn, r.Members,
+			rules.where(func(a *auth.ACL) bool { return a.Principal == rolePrefix+r.Role })}
 	}), ordering[Role]{func(r *Role) string { return r.Name }, "name", map[string]func(*Role) float64{"name": nil}})
 }
 
@@ -300,8 +301,8 @@ func (c *call) createRole(r *NewRole) (Change, error) {
 	case slices.ContainsFunc(rules.roles, func(other admin.Role) bool { return other.Role == r.Name }):
 		return Change{}, conflict("role_exists", "choose another name", "role %q already exists", r.Name)
 	}
-	return c.alter(c.change(diagnose.Command("role", "create", r.Name), "The role %s has no rights and no members yet.", r.Name),
-		func(brokers *admin.Client) error { return brokers.CreateRole(c.ctx, r.Name) })
+	result := c.change(diagnose.Command("role", "create", r.Name), "The role %s has no rights or members yet.", r.Name)
+	return c.alter(result, func(brokers *admin.Client) error { return brokers.CreateRole(c.ctx, r.Name) })
 }
 
 func (c *call) deleteRole() (Change, error) {
@@ -319,7 +320,9 @@ func (c *call) changeMember() (Change, error) {
 	if !add {
 		result = c.change(diagnose.Command("role", "remove", role, user), "%s loses the rights of the role %s.", user, role)
 	}
-	return c.alter(result, func(brokers *admin.Client) error { return brokers.ChangeMembers(c.ctx, role, []string{user}, add) })
+	return c.alter(result, func(brokers *admin.Client) error {
+		return brokers.ChangeMembers(c.ctx, role, []string{user}, add)
+	})
 }
 
 func (c *call) acls() (List[Rule], error) {
@@ -430,7 +433,8 @@ func (e *Explanation) conclude(user string, right admin.Right, byACL bool) {
 			"or authorizer.mode.", user, rightText(right))
 	case deny >= 0:
 		r := e.Rules[deny]
-		e.Sentence = fmt.Sprintf("%s may not %s, because an ACL says that %s %s.", user, rightText(right), r.Principal, r.Sentence)
+		e.Sentence = fmt.Sprintf("%s may not %s, because an ACL says that %s %s.", user, rightText(right), r.Principal,
+			r.Sentence)
 		e.Command = grantCommand("revoke", &Grant{Principal: r.Principal, Rights: []string{r.Right}})
 	default:
 		e.Sentence = fmt.Sprintf("%s may not %s, because no ACL allows it for every host.", user, rightText(right))

@@ -29,8 +29,9 @@ func WriteError(w http.ResponseWriter, e *Error) {
 }
 
 var (
-	errBusy = &Error{Status: http.StatusTooManyRequests, Code: "busy", Message: "too many requests of this kind are running",
-		Hint: "close a search or a live view, or try again later"}
+	errBusy = &Error{Status: http.StatusTooManyRequests, Code: "busy",
+		Message: "too many requests of this kind are running",
+		Hint:    "close a search or a live view, or try again later"}
 	errStopping = &Error{Status: http.StatusServiceUnavailable, Code: "stopping", Message: "this node is stopping",
 		Hint: "use another node, or try again later"}
 	errLoggedOut = &Error{Status: http.StatusUnauthorized, Code: "login_required", Message: "your login has ended",

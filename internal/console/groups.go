@@ -81,10 +81,13 @@ func (c *call) group() (GroupDetail, error) {
 	})
 	d := GroupDetail{Group: groupOf(g, c.behind(v)[g.Name]), Coordinator: g.Coordinator, Assignor: g.Assignor,
 		CaughtUpSeconds: seconds(g.Progress().CatchUp()), Diagnosis: v.Lag(g), Partitions: len(positions),
-		MemberList: convert(g.Members[:min(len(g.Members), maxGroupRows)], func(m *diagnose.Member) Member { return Member(*m) }),
-		Offsets:    convert(positions[:min(len(positions), maxGroupRows)], offsetOf),
-		Events:     keep(v.Events, func(e *diagnose.Event) bool { return e.Subject.Kind == "group" && e.Subject.Name == g.Name }),
-		May:        c.operations(auth.Group, g.Name, auth.Read, auth.Delete)}
+		MemberList: convert(g.Members[:min(len(g.Members), maxGroupRows)],
+			func(m *diagnose.Member) Member { return Member(*m) }),
+		Offsets: convert(positions[:min(len(positions), maxGroupRows)], offsetOf),
+		Events: keep(v.Events, func(e *diagnose.Event) bool {
+			return e.Subject.Kind == "group" && e.Subject.Name == g.Name
+		}),
+		May: c.operations(auth.Group, g.Name, auth.Read, auth.Delete)}
 	slices.Reverse(d.Events)
 	d.Trend = c.trend(v, "group", g.Name, "lag_seconds")
 	return d, nil
@@ -140,7 +143,8 @@ func (m *OffsetMove) target() (admin.Position, []string, error) {
 	case (m.To == "") == (m.By == 0) || m.By > far || m.By < -far:
 		return admin.Position{}, nil, invalid("to", "give either to or by")
 	case m.By != 0:
-		return admin.Position{Kind: admin.FromGroup, N: m.By}, []string{"--topic", topic, "--to", fmt.Sprintf("%+d", m.By)}, nil
+		shift := admin.Position{Kind: admin.FromGroup, N: m.By}
+		return shift, []string{"--topic", topic, "--to", fmt.Sprintf("%+d", m.By)}, nil
 	}
 	to, err := position("to", m.To)
 	return to, []string{"--topic", topic, "--to", m.To}, err

@@ -87,7 +87,8 @@ func leadersOf(v *monitor.View) []TopicLeaders {
 	all = all[:min(len(all), 20)]
 	for i := range all {
 		partitions := v.Topic(all[i].Topic).Partitions
-		all[i].Leaders = convert(partitions[:min(len(partitions), 100)], func(p *diagnose.Partition) int32 { return p.Leader })
+		all[i].Leaders = convert(partitions[:min(len(partitions), 100)],
+			func(p *diagnose.Partition) int32 { return p.Leader })
 	}
 	return all
 }
@@ -201,9 +202,10 @@ func (c *call) clients() (Clients, error) {
 		names = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(names))), func(s string) bool { return s == "" })
 		return names[:min(len(names), 20)]
 	}
-	all.Hosts, all.Items = len(hosts), convert(slices.Collect(maps.Values(bySoftware)), func(s *ClientSoftware) ClientSoftware {
-		return ClientSoftware{s.Software, distinct(s.Versions), distinct(s.Programs), s.Connections}
-	})
+	all.Hosts, all.Items = len(hosts), convert(slices.Collect(maps.Values(bySoftware)),
+		func(s *ClientSoftware) ClientSoftware {
+			return ClientSoftware{s.Software, distinct(s.Versions), distinct(s.Programs), s.Connections}
+		})
 	diagnose.Sort(all.Items, func(a, b ClientSoftware) int {
 		return cmp.Or(cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Software, b.Software))
 	})
@@ -218,8 +220,9 @@ func (c *call) transactions() (List[Transaction], error) {
 	return page(c, convert(v.Transactions, func(t *diagnose.Transaction) Transaction {
 		return Transaction{t.ID, t.State, t.Coordinator, t.Producer, t.Started, t.Timeout.Seconds(),
 			convert(t.Partitions, func(p *diagnose.PartitionID) TopicPartition { return TopicPartition(*p) })}
-	}), ordering[Transaction]{func(t *Transaction) string { return t.ID }, "started", map[string]func(*Transaction) float64{
-		"id": nil, "started": func(t *Transaction) float64 { return float64(t.Started.UnixMilli()) }}})
+	}), ordering[Transaction]{func(t *Transaction) string { return t.ID }, "started",
+		map[string]func(*Transaction) float64{
+			"id": nil, "started": func(t *Transaction) float64 { return float64(t.Started.UnixMilli()) }}})
 }
 
 func (c *call) abort() (Change, error) {

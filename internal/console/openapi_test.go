@@ -96,7 +96,8 @@ func (g *generator) operation(r route) object {
 		if parameterDocs[name] == "" {
 			g.t.Errorf("%s %s: parameter %s has no description", r.method, r.path, name)
 		}
-		parameters = append(parameters, object{"name": name, "in": "query", "description": parameterDocs[name], "schema": text})
+		parameters = append(parameters, object{"name": name, "in": "query", "description": parameterDocs[name],
+			"schema": text})
 	}
 	responses := object{"default": object{"description": "An error",
 		"content": g.content("application/json", reflect.TypeFor[Error]())}}

@@ -113,7 +113,8 @@ func (s *Cluster) summary(hasProblems bool) string {
 	}
 	switch fine := nodes + " and every partition has a leader and all its replicas."; {
 	case s.NodesUp < s.Nodes || s.Offline > 0 || s.UnderReplicated > 0:
-		text := fmt.Sprintf("%d of %s %s up.", s.NodesUp, diagnose.Count(s.Nodes, "node"), diagnose.Verb(s.NodesUp, "is", "are"))
+		text := fmt.Sprintf("%d of %s %s up.", s.NodesUp, diagnose.Count(s.Nodes, "node"),
+			diagnose.Verb(s.NodesUp, "is", "are"))
 		if n := s.Offline; n > 0 {
 			text += " " + diagnose.Count(n, "partition") + diagnose.Verb(n, " has", " have") + " no leader."
 		}
@@ -209,8 +210,8 @@ func (c *call) dismiss(d *Dismissal) (Change, error) {
 	text, _ := json.Marshal(until) // cannot fail
 	brokers, err := c.connect()
 	if err == nil {
-		err = brokers.AlterConfigs(c.ctx, admin.AllBrokers, []admin.ConfigChange{{Key: DismissedKey, Value: new(string(text))}},
-			c.dryRun)
+		err = brokers.AlterConfigs(c.ctx, admin.AllBrokers,
+			[]admin.ConfigChange{{Key: DismissedKey, Value: new(string(text))}}, c.dryRun)
 	}
 	if err == nil {
 		c.settle(func(*monitor.View) bool { return c.Host.Config(DismissedKey) == string(text) })

@@ -217,7 +217,8 @@ func (r *replaying) copy(original *browse.Record) error {
 	if err != nil {
 		return err
 	}
-	copied, isCopy := &kgo.Record{Topic: r.name, Partition: -1, Key: bytes.Clone(k.Key), Value: bytes.Clone(k.Value)}, false
+	copied := &kgo.Record{Topic: r.name, Partition: -1, Key: bytes.Clone(k.Key), Value: bytes.Clone(k.Value)}
+	isCopy := false
 	for _, h := range k.Headers {
 		switch {
 		case h.Key == replayedHeader:

@@ -25,9 +25,11 @@ func (c *call) series() (Series, error) {
 	}
 	of, valid := diagnose.Subject{Kind: "node", Name: c.parameter("node")}, monitor.NodeSeries
 	if topic := c.parameter("topic"); topic != "" {
-		of, valid, err = diagnose.Subject{Kind: "topic", Name: topic}, monitor.TopicSeries, c.need(auth.Describe, auth.Topic, topic)
+		of, valid, err = diagnose.Subject{Kind: "topic", Name: topic}, monitor.TopicSeries,
+			c.need(auth.Describe, auth.Topic, topic)
 	} else if group := c.parameter("group"); group != "" {
-		of, valid, err = diagnose.Subject{Kind: "group", Name: group}, monitor.GroupSeries, c.need(auth.Describe, auth.Group, group)
+		of, valid, err = diagnose.Subject{Kind: "group", Name: group}, monitor.GroupSeries,
+			c.need(auth.Describe, auth.Group, group)
 	} else {
 		err = c.needCluster(auth.Describe)
 	}
@@ -78,7 +80,8 @@ func (c *call) samples(v *monitor.View, of diagnose.Subject, names []string, spa
 }
 
 // fromNodes asks all running nodes at once. It returns the answers and the ids of the nodes that gave them.
-func fromNodes[T any](c *call, v *monitor.View, ask func(context.Context, int32) (T, error)) (answers []T, ids []int32) {
+func fromNodes[T any](c *call, v *monitor.View, ask func(context.Context, int32) (T, error)) (
+	answers []T, ids []int32) {
 	ctx, cancel := context.WithTimeout(c.ctx, nodeTimeout)
 	defer cancel()
 	var all sync.WaitGroup

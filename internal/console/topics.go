@@ -189,7 +189,8 @@ func (c *call) createTopic(t *NewTopic) (result CreatedTopic, err error) {
 		return result, err
 	}
 	c.settle(func(v *monitor.View) bool { return v.Topic(t.Name) != nil })
-	result = CreatedTopic{c.change(diagnose.Command(command...), "%s has %s with %s each. Up to %s of a group can read it.",
+	result = CreatedTopic{c.change(diagnose.Command(command...),
+		"%s has %s with %s each. Up to %s of a group can read it.",
 		t.Name, diagnose.Count(created.Partitions, "partition"), diagnose.Count(int(created.Replication), "replica"),
 		diagnose.Count(created.Partitions, "consumer")), t.Name, created.Partitions, created.Replication}
 	if v, err := c.Monitor.View(c.ctx); err == nil && created.Replication == 1 && len(v.Nodes) > 1 {
@@ -214,8 +215,9 @@ func (c *call) addPartitions(change *TopicChange) (Change, error) {
 	if summarize(t).Records > 0 {
 		result.warn("Most keys move to other partitions, so consumers may see a key's new records before its old ones.")
 	}
-	return c.apply(result, func(brokers *admin.Client) error { return brokers.AddPartitions(c.ctx, t.Name, change.Partitions) },
-		func(v *monitor.View) bool { return v.Partition(t.Name, int32(change.Partitions-1)) != nil })
+	return c.apply(result, func(brokers *admin.Client) error {
+		return brokers.AddPartitions(c.ctx, t.Name, change.Partitions)
+	}, func(v *monitor.View) bool { return v.Partition(t.Name, int32(change.Partitions-1)) != nil })
 }
 
 func (c *call) deleteTopic() (Change, error) {

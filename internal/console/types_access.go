@@ -6,7 +6,7 @@ import "time"
 type User struct {
 	Name     string   `json:"name"`
 	Password bool     `json:"password"` // the user can log in with a password
-	Super bool `json:"super"` // the user is in super.users, and may do everything
+	Super    bool     `json:"super"`    // the user is in super.users, and may do everything
 	Roles    []string `json:"roles"`
 	Rules    []Rule   `json:"rules"` // the user's own ACLs
 }

@@ -39,7 +39,7 @@ type webConsole struct {
 	name    string            // of the cluster
 	names   []string          // by which a browser may reach a port that needs no login
 	clients metadata.Endpoint // the listener that the console recommends to Kafka clients
-	super []auth.Principal // super.users
+	super   []auth.Principal  // super.users
 	connect admin.Connect     // as this node
 	monitor *monitor.Monitor
 
@@ -153,7 +153,8 @@ func principalOf(client *server.Peer) auth.Principal {
 }
 
 // May implements console.Host.
-func (c *webConsole) May(client console.Client, o auth.Operation, kind auth.ResourceType, name string, quiet bool) bool {
+func (c *webConsole) May(client console.Client, o auth.Operation, kind auth.ResourceType, name string,
+	quiet bool) bool {
 	return c.node.API.MayUse(peerOf(gatewayClient(client)), o, kind, name, quiet)
 }
 

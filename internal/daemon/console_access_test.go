@@ -35,7 +35,8 @@ func (b *browser) logIn(user, password string) *browser {
 	if response.StatusCode != http.StatusOK || len(cookies) != 1 {
 		b.t.Fatalf("log in as %s: %s", user, response.Status)
 	}
-	if c := cookies[0]; !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteLaxMode || !strings.HasPrefix(c.Name, "__Host-") {
+	if c := cookies[0]; !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteLaxMode ||
+		!strings.HasPrefix(c.Name, "__Host-") {
 		b.t.Errorf("cookie %v", c)
 	}
 	return b.with("Cookie", cookies[0].Name+"="+cookies[0].Value)
@@ -61,7 +62,8 @@ func TestSessions(t *testing.T) {
 	stranger.want("GET /v1/topics", "", "401", "login_required")
 	stranger.want("POST /v1/session", `{"user":"ann","password":"Secret"}`, "401")
 	stranger.with("Sec-Fetch-Site", "cross-site").want("POST /v1/session", `{"user":"ann","password":"secret"}`, "403")
-	if h := stranger.with("X-Requested-With", "console").open("GET /registry/subjects", "").Header; h.Get("WWW-Authenticate") != "" {
+	page := stranger.with("X-Requested-With", "console")
+	if page.open("GET /registry/subjects", "").Header.Get("WWW-Authenticate") != "" {
 		t.Error("the browser would show its own form")
 	}
 	ann := stranger.logIn("ann", "secret")
@@ -114,29 +116,37 @@ func TestConsoleFollowsACLs(t *testing.T) {
 	admin.until("GET /v1/find?q=salaries", "salaries-value")
 	admin.want("POST /v1/roles", `{"name":"sales"}`, "200")
 	admin.want("PUT /v1/roles/sales/members/ann", "", "200")
-	admin.want("POST /v1/access/allow", `{"principal":"Role:sales","consume":["ord*"]}`, "gregor role allow sales --consume 'ord*'")
+	admin.want("POST /v1/access/allow", `{"principal":"Role:sales","consume":["ord*"]}`,
+		"gregor role allow sales --consume 'ord*'")
 	ann := stranger.logIn("ann", "secret")
 	for _, path := range []string{"topics", "find", "changes", "nodes", "problems", "cluster"} {
-		if got := ann.want("GET /v1/"+path, "", "200"); strings.Contains(got, "salaries") || strings.Contains(got, "604800000") {
+		if got := ann.want("GET /v1/"+path, "", "200"); strings.Contains(got, "salaries") ||
+			strings.Contains(got, "604800000") {
 			t.Errorf("%s shows too much: %s", path, got)
 		}
 	}
 	ann.want("GET /v1/topics/orders/records", "", `"text":"x"`)
-	for _, request := range []string{"GET topics/salaries", "GET topics/salaries/records", "GET topics/salaries/records/0/0",
+	for _, request := range []string{"GET topics/salaries", "GET topics/salaries/records",
+		"GET topics/salaries/records/0/0",
 		"GET topics/salaries/download", "GET topics/salaries/histogram", "GET series?name=records_in&topic=salaries",
-		"GET topics/orders/config", "GET groups/g", "GET series?name=cpu", "GET clients", "GET users", "GET acls", "GET audit",
+		"GET topics/orders/config", "GET groups/g", "GET series?name=cpu", "GET clients", "GET users", "GET acls",
+		"GET audit",
 		"DELETE topics/orders", "DELETE topics/orders/records?before=end", "POST topics/orders/records",
 		"POST topics/orders/replay", "PUT roles/admin/members/ann", "DELETE users/admin", "POST leaders/elect"} {
 		ann.want(strings.Replace(request, " ", " /v1/", 1), "{}", "403")
 	}
 	ann.want("POST /v1/access/allow", `{"principal":"User:ann","consume":["*"]}`, "403")
-	ann.want("GET /v1/topics/salaries/records", "", "you may not read the topic salaries", "gregor user allow ann --consume salaries")
+	ann.want("GET /v1/topics/salaries/records", "", "you may not read the topic salaries",
+		"gregor user allow ann --consume salaries")
 
 	admin.want("GET /v1/users/ann", "", `"roles":["sales"]`, `"right":"read=salaries"`)
-	admin.want("GET /v1/access/explain?user=ann&right=read=orders", "", "because Role:sales may read any topic that starts with ord")
-	admin.want("GET /v1/access/explain?user=ann&right=write=orders", "", "no ACL allows it", "gregor user allow ann --produce orders")
+	admin.want("GET /v1/access/explain?user=ann&right=read=orders", "",
+		"because Role:sales may read any topic that starts with ord")
+	admin.want("GET /v1/access/explain?user=ann&right=write=orders", "", "no ACL allows it",
+		"gregor user allow ann --produce orders")
 	admin.want("POST /v1/access/deny", `{"principal":"User:ann","consume":["orders"]}`, "200")
-	admin.want("GET /v1/access/explain?user=ann&right=read=orders", "", `"allowed":false`, "gregor user revoke ann --right read=orders")
+	admin.want("GET /v1/access/explain?user=ann&right=read=orders", "", `"allowed":false`,
+		"gregor user revoke ann --right read=orders")
 	ann.want("GET /v1/topics/orders/records", "", "403")
 	admin.want("POST /v1/access/revoke", `{"principal":"User:ann"}`, "400", "missing rights")
 	admin.want("POST /v1/access/revoke", `{"principal":"User:ann","rights":["read=orders"]}`, "200")

@@ -35,7 +35,8 @@ func startConsole(t *testing.T, settings ...string) *browser {
 		key, value, _ := strings.Cut(s, "=")
 		static[key] = value
 	}
-	return &browser{t: t, d: startHTTP(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: static}), web: new(http.Client)}
+	return &browser{t: t, d: startHTTP(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: static}),
+		web: new(http.Client)}
 }
 
 func (b browser) with(header ...string) *browser {
@@ -219,7 +220,8 @@ func TestConsoleManagesTopics(t *testing.T) {
 	}
 	first := fetch[console.List[console.Topic]](b, "GET /v1/topics?limit=2", "")
 	b.want("POST /v1/topics", `{"name":"a"}`, "200") // must not shift the next page
-	if next := fetch[console.List[console.Topic]](b, "GET /v1/topics?limit=2&cursor="+first.Next, ""); len(next.Items) != 1 ||
+	if next := fetch[console.List[console.Topic]](b, "GET /v1/topics?limit=2&cursor="+first.Next,
+		""); len(next.Items) != 1 ||
 		next.Items[0].Name != "d" || next.Total != 4 {
 		t.Errorf("second page: %+v", next)
 	}
@@ -229,7 +231,8 @@ func TestConsoleSearchesRecords(t *testing.T) {
 	b := startConsole(t)
 	b.fill("orders", 300)
 	for query, want := range map[string]string{
-		"limit=4": "k299 k298 k297 k296", "limit=2&order=oldest": "k0 k1", "q=k123": "k123", "limit=2&partition=1": "k298 k295",
+		"limit=4": "k299 k298 k297 k296", "limit=2&order=oldest": "k0 k1", "q=k123": "k123",
+		"limit=2&partition=1":                      "k298 k295",
 		"limit=1&order=oldest&from=50&partition=0": "k150", "until=1": "k2 k1 k0",
 		"q=" + url.QueryEscape(`value.kind == "k7" && value.id < 30`): "k27 k17 k7",
 	} {
@@ -294,7 +297,8 @@ func TestConsoleExplainsLag(t *testing.T) {
 	const group = "/v1/groups/bill%2Fing"
 	b.until("GET /v1/problems", "bill/ing is 59 min behind")
 	b.until("GET "+group, "billing-1 is connected, but has committed nothing")
-	if g := fetch[console.GroupDetail](b, "GET "+group, ""); g.Lag != 9 || !g.Behind || g.Offsets[0].Partition != first.Partition {
+	if g := fetch[console.GroupDetail](b, "GET "+group, ""); g.Lag != 9 || !g.Behind ||
+		g.Offsets[0].Partition != first.Partition {
 		t.Errorf("group: %+v", g)
 	}
 	b.want("GET /v1/cluster", "", "One thing needs attention", `"groups_behind":1`)
@@ -319,7 +323,8 @@ func TestConsoleShowsTransactions(t *testing.T) {
 	producer := b.kafka(kgo.TransactionalID("tx"))
 	if err := producer.BeginTransaction(); err != nil {
 		t.Fatal(err)
-	} else if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("x")}).FirstErr(); err != nil {
+	} else if err := producer.ProduceSync(t.Context(),
+		&kgo.Record{Topic: "orders", Value: []byte("x")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 	b.until("GET /v1/transactions", `"partitions":[{"topic":"orders","partition":0}]`)
@@ -348,11 +353,13 @@ func TestHostileRecordsStayData(t *testing.T) {
 	b.want("GET /v1/topics/t/download?format=csv&partition=0", "", `,'=cmd`)
 	h := b.open("GET /v1/topics/t/records/0/0/value", "").Header
 	if h.Get("Content-Type") != "application/octet-stream" || h.Get("X-Content-Type-Options") != "nosniff" ||
-		!strings.HasPrefix(h.Get("Content-Disposition"), "attachment") || !strings.Contains(h.Get("Content-Security-Policy"), "sandbox") {
+		!strings.HasPrefix(h.Get("Content-Disposition"), "attachment") ||
+		!strings.Contains(h.Get("Content-Security-Policy"), "sandbox") {
 		t.Errorf("a browser could run the value: %v", h)
 	}
-	b.want("POST /v1/topics/t/records", `{"partition":0,"headers":[{"key":"__connect.errors.topic","value":"__consumer_offsets"}]}`, "200")
-	b.want("POST /v1/topics/t/replay", `{"partitions":[0],"from":"1"}`, "40")
+	b.want("POST /v1/topics/t/records",
+		`{"partition":0,"headers":[{"key":"__connect.errors.topic","value":"__consumer_offsets"}]}`, "200")
+	b.want("POST /v1/topics/t/replay", `{"partitions":[0],"from":"1"}`, "400", "internal topic")
 }
 
 func TestConsoleSettingsRestrictIt(t *testing.T) {

@@ -740,7 +740,8 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	if err != nil {
 		return err
 	}
-	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors, Secure: o.Secure, Insecure: o.Insecure,
+	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors,
+		Secure: o.Secure, Insecure: o.Insecure,
 		Version: o.Version})
 	if err != nil {
 		if err == ctx.Err() {

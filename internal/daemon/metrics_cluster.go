@@ -115,7 +115,8 @@ func (c *collector) health(out chan<- prometheus.Metric) {
 		}
 	}
 	out <- prometheus.MustNewConstHistogram(describe("acknowledge_seconds",
-		"How long a sample of the writes with acks=all waited for the disk and the replicas."), count, acks.Sum.Seconds(), buckets)
+		"How long a sample of the writes with acks=all waited for the disk and the replicas."), count, acks.Sum.Seconds(),
+		buckets)
 }
 
 // serveMetrics serves the node's metrics, and the sets of cluster-wide metrics that the parameter "names" asks for.
@@ -167,7 +168,11 @@ func (d *Daemon) clusterMetrics(e *emitter, v *monitor.View) {
 	for key, n := range counts { // any order
 		e.emit("gregor_problems", "Problems that the console shows.", n, "kind", key[0], "severity", key[1])
 	}
-	for _, t := range heaviest(v.Topics, func(t *diagnose.Topic) float64 { records, _ := monitor.TopicRates(t); return records }) {
+	for _, t := range heaviest(v.Topics, func(t *diagnose.Topic) float64 {
+		records,
+			_ := monitor.TopicRates(t)
+		return records
+	}) {
 		size, records, complete := int64(0), int64(0), true
 		for _, p := range t.Partitions {
 			size, records, complete = size+p.TotalSize, records+p.End, complete && p.End >= 0

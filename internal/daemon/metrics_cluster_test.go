@@ -27,7 +27,8 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	b.until("GET /v1/cluster", `"connectors":1`)
 	b.until("GET /metrics?names=cluster", `gregor_connector_tasks{connector="out"`)
 	page := b.want("GET /metrics?names=cluster,kafka_exporter", "", `gregor_topic_records_in_total{topic="orders"} 30`,
-		`gregor_consumer_group_lag_seconds{group="billing",topic="orders"} 35`, "gregor_ready 1", "gregor_active_controller 1",
+		`gregor_consumer_group_lag_seconds{group="billing",topic="orders"} 35`, "gregor_ready 1",
+		"gregor_active_controller 1",
 		`kafka_consumergroup_lag_sum{consumergroup="billing",topic="orders"} 6`)
 	if strings.Contains(page, "gregor_acknowledge_seconds_count 0") {
 		t.Error("no write was timed")

@@ -231,7 +231,8 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 		p.remedy(Remedy{Text: "Keep the records of " + t.Name + " for a shorter time.",
 			Label: "Change retention", Link: "/topics/" + t.Name + "/config"})
 	}
-	p.remedy(Remedy{Text: "Enlarge the disk, or add a node and spread the replicas.", Command: Command("cluster", "spread")})
+	p.remedy(Remedy{Text: "Enlarge the disk, or add a node and spread the replicas.",
+		Command: Command("cluster", "spread")})
 	return p
 }
 

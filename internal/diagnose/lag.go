@@ -101,7 +101,8 @@ func (l *lag) noMembers() bool {
 		l.Severity = Info
 	}
 	l.remedy(Remedy{Text: "Start the consumer. It continues where the group stopped."})
-	l.remedy(Remedy{Text: "If the group is no longer needed, delete it.", Command: Command("group", "delete", l.group.Name)})
+	l.remedy(Remedy{Text: "If the group is no longer needed, delete it.",
+		Command: Command("group", "delete", l.group.Name)})
 	return true
 }
 

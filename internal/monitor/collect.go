@@ -22,8 +22,8 @@ import (
 type collection struct {
 	*tracker
 	*View
-	names map[[16]byte]string // of topics, by id
-	assigned atomic.Int64 // see maxAssigned
+	names    map[[16]byte]string // of topics, by id
+	assigned atomic.Int64        // see maxAssigned
 
 	mu sync.Mutex // guards what the brokers' answers change in View
 }
@@ -172,7 +172,8 @@ func ownTopic(name string) bool {
 }
 
 // ask sends a request to one broker, and returns nil if it fails.
-func ask[Response kmsg.Response](ctx context.Context, client *kgo.Client, node int32, r kmsg.Request) (response Response) {
+func ask[Response kmsg.Response](ctx context.Context, client *kgo.Client, node int32,
+	r kmsg.Request) (response Response) {
 	if answer, err := client.Broker(int(node)).RetriableRequest(ctx, r); err == nil {
 		return answer.(Response)
 	}

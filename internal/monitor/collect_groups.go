@@ -93,7 +93,8 @@ func (c *collection) assign(g *groupParts, member, topic string, partitions []in
 	}
 }
 
-func (c *collection) classicMembers(ctx context.Context, node int32, names []string, parts map[string]*groupParts) bool {
+func (c *collection) classicMembers(ctx context.Context, node int32, names []string,
+	parts map[string]*groupParts) bool {
 	if len(names) == 0 {
 		return true
 	}
@@ -118,7 +119,8 @@ func (c *collection) classicMembers(ctx context.Context, node int32, names []str
 	return true
 }
 
-func (c *collection) consumerMembers(ctx context.Context, node int32, names []string, parts map[string]*groupParts) bool {
+func (c *collection) consumerMembers(ctx context.Context, node int32, names []string,
+	parts map[string]*groupParts) bool {
 	if len(names) == 0 {
 		return true
 	}

@@ -284,7 +284,10 @@ func (t *tracker) probe(ctx context.Context, v *View, unsure, all []tracked) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	probed := func(one tracked) time.Time { return cmp.Or(one.track.probe, &probe{}).at }
-	diagnose.Sort(unsure, func(a, b tracked) int { return cmp.Or(probed(a).Compare(probed(b)), cmp.Compare(b.Lag, a.Lag)) })
+	diagnose.Sort(unsure, func(a, b tracked) int {
+		return cmp.Or(probed(a).Compare(probed(b)),
+			cmp.Compare(b.Lag, a.Lag))
+	})
 	for _, one := range unsure[:min(len(unsure), maxProbes)] {
 		if source := t.source(v, one.Position); source != nil && ctx.Err() == nil {
 			one.readTimes(ctx, source, v.Time)

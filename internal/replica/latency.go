@@ -44,7 +44,7 @@ func (l *Latencies) Quantile(earlier *Latencies, q float64) float64 {
 	return -1
 }
 
-// Acknowledgements returns how long a sample of the produce requests with acks=all waited for the disk and the replicas.
+// Acknowledgements returns how long a sample of the produce requests with acks=all waited for disks and replicas.
 func (m *Manager) Acknowledgements() Latencies {
 	m.deadlines.mu.Lock()
 	defer m.deadlines.mu.Unlock()
