@@ -11,7 +11,7 @@ export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect cross clean
+.PHONY: help build bento console console-check console-dev console-test run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -22,6 +22,26 @@ build: ## build bin/gregor, a static binary
 # -mod=mod updates the plugin's go.mod when Gregor needs newer versions of libraries that both use.
 bento: ## build bin/gregor-connector-bento, the Bento plugin; the first build can take half an hour
 	cd connect/bento && $(GO) build -mod=mod $(FLAGS) -o ../../bin/gregor-connector-bento ./cmd/gregor-connector-bento
+
+# The built front end is committed, so only these targets need Node.js.
+WEB := internal/console/web
+$(WEB)/node_modules: $(WEB)/package-lock.json
+	cd $(WEB) && npm ci --no-audit --no-fund --loglevel=error && touch node_modules
+
+console: $(WEB)/node_modules ## build the console's front end into internal/console/assets (needs Node.js 20.19)
+	cd $(WEB) && npm run --silent build
+
+console-check: console ## lint the front end, and fail if its build differs from what is committed
+	cd $(WEB) && npm run --silent lint
+	@test -z "$$(git status --porcelain internal/console/assets | tee /dev/stderr)" || \
+		{ echo "the built console is out of date: commit these files" >&2; exit 1; }
+
+console-dev: $(WEB)/node_modules ## serve the front end from its sources, for the node at GREGOR_HTTP (http://127.0.0.1:9464)
+	cd $(WEB) && npm run dev
+
+console-test: console ## drive the console with Chromium against a real cluster; TESTS=jobs selects tests
+	$(MAKE) build
+	cd $(WEB) && npx playwright test $(TESTS)
 
 run: build ## start a node that keeps its data in ./data
 	./bin/gregor start --data-dir data

@@ -1,0 +1,104 @@
+// The types of Kafka Connect's REST API, and what the console derives from them.
+
+import { some } from '../lib/format'
+import type { Tone } from '../parts/state'
+
+export interface Part {
+  /** The number of a task; absent for the connector itself. */
+  id?: number
+  state: string
+  worker_id: string
+  trace?: string
+}
+
+export interface Status {
+  name: string
+  type: string
+  connector: Part
+  tasks: Part[]
+}
+
+export type Config = Record<string, string>
+
+export interface Connector {
+  status: Status
+  /** Absent if the user may not see the configuration. */
+  info?: { config: Config }
+}
+
+export interface Plugin {
+  class: string
+  type: string
+}
+
+export interface Definition {
+  name: string
+  type: string
+  required: boolean
+  default_value: string | null
+  importance: string
+  documentation: string
+}
+
+export interface Validation {
+  error_count: number
+  configs: { definition: Definition; value: { recommended_values: string[]; errors: string[] } }[]
+}
+
+export const failures = (s: Status) => [s.connector, ...s.tasks].filter((part) => part.state === 'FAILED')
+
+export function stateOf(s: Status): [word: string, tone: Tone] {
+  const failed = failures(s).length
+  if (s.connector.state === 'FAILED') return ['Failed', 'bad']
+  if (failed) return [`${failed} ${failed === 1 ? 'task' : 'tasks'} failed`, 'bad']
+  const words: Record<string, string> = { RUNNING: 'Running', PAUSED: 'Paused', STOPPED: 'Stopped' }
+  return [words[s.connector.state] ?? 'Starting', s.connector.state === 'RUNNING' ? '' : 'off']
+}
+
+const systems: [pattern: RegExp, name: string, source: string, sink?: string][] = [
+  [/Postgres/i, 'PostgreSQL', 'Copies all rows, and then every change.'],
+  [/MariaDb/i, 'MariaDB', 'Copies all rows, and then every change.'],
+  [/MySql/i, 'MySQL', 'Copies all rows, and then every change.'],
+  [/Mongo/i, 'MongoDB', 'Follows the changes of documents.', 'Writes records as documents.'],
+  [/Jdbc/i, 'SQL database', 'Looks for new rows in tables.', 'Writes records as rows.'],
+  [/S3/, 'S3', 'Restores topics from files.', 'Writes Parquet, Avro or JSON files.'],
+  [/FileStream/i, 'File', 'Reads the lines of a file.', 'Appends values to a file.'],
+  [/Mqtt/i, 'MQTT', 'Subscribes to messages.', 'Publishes records as messages.'],
+  [/MirrorCheckpoint/i, 'MirrorMaker checkpoints', 'Translates the offsets of groups.'],
+  [/MirrorHeartbeat/i, 'MirrorMaker heartbeats', 'Writes heartbeats to watch a mirror.'],
+  [/MirrorSource/i, 'MirrorMaker', 'Copies topics as MirrorMaker 2 does.'],
+  [/Mirror/i, 'Another Kafka', 'Copies topics and consumer groups.'],
+  [/Opensearch/i, 'OpenSearch', '', 'Indexes records as documents.'],
+  [/Elasticsearch/i, 'Elasticsearch', '', 'Indexes records as documents.'],
+  [/aiven.*HttpSink/i, 'HTTP (Aiven’s settings)', '', 'Sends records to a server.'],
+  [/HttpSink/i, 'HTTP', '', 'Sends records to a server.'],
+  [/Redis/i, 'Redis', '', 'Writes to Redis or Valkey.'],
+  [/Datagen/i, 'Generated data', 'Makes up records, to try things out.'],
+]
+
+/** systemOf names the system that a connector class talks to. */
+export function systemOf(connectorClass: string, type: string) {
+  const rank = systems.findIndex(([pattern]) => pattern.test(connectorClass))
+  const [, name, source, sink] = systems[rank] ?? []
+  const short = connectorClass
+    .split('.')
+    .at(-1)!
+    .replace(/(Source|Sink)?(Connector)?$/, '')
+  return { name: name ?? short, does: (type === 'sink' ? sink : source) ?? '', rank: rank < 0 ? systems.length : rank }
+}
+
+/** endsOf says where a connector's records come from, and where they go. */
+export function endsOf(type: string, config: Config): [from: string, to: string] {
+  const place = config['database.hostname'] ?? config['s3.bucket.name'] ?? config.file?.split('/').at(-1) ?? ''
+  const system = `${systemOf(config['connector.class'] ?? '', type).name} ${place}`.trim()
+  const prefix = config['topic.prefix'] && `${config['topic.prefix']}*`
+  const topics = config.topics ?? config['topics.regex'] ?? config['kafka.topic'] ?? config.topic ?? prefix ?? 'topics'
+  const list = some(topics.split(',').map((t) => t.trim()))
+  return type === 'sink' ? [list, system] : [system, list]
+}
+
+export const isSecret = (key: string) => /password|secret|token|credential|jaas|private|authorization|\.key$/i.test(key)
+
+/** withoutSecret hides a password, also inside a URL. */
+export const withoutSecret = (key: string, value: string) =>
+  isSecret(key) ? '•••' : value.replace(/(:\/\/[^/:@]*:)[^@]*@/, '$1•••@').replace(/(password=)[^&;]*/i, '$1•••')

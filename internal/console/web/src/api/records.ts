@@ -1,0 +1,111 @@
+// Streams of records: a search, a page of a topic, or a live view.
+
+import { useEffect, useRef, useState } from 'react'
+import { withParams } from '../lib/router'
+import { ApiError, lines, request } from './client'
+import type { Failed, Message, Progress, RecordsLine } from './types'
+
+export interface Stream {
+  records: Message[]
+  /** The number of records that have arrived, including those that a live view has dropped again. */
+  received: number
+  running: boolean
+  filter?: string
+  progress?: Progress
+  done?: string
+  next?: string
+  error?: Error
+}
+
+/** A live view keeps this many records. */
+const liveRecords = 5000
+/** A stream ends when its tab has been hidden for this many milliseconds. */
+const hiddenFor = 60_000
+
+export const idOf = (m: Message) => `${m.partition}/${m.offset}`
+
+/** readLines calls each() for every line of a response. It throws if the stream ends before a line with "done". */
+export async function readLines<T extends { done?: unknown; error?: Failed | null }>(
+  response: Response,
+  each: (line: T) => void,
+) {
+  try {
+    for await (const line of lines<T>(response)) {
+      each(line)
+      if (line.error) throw new ApiError(500, line.error.message, line.error)
+      if (line.done) return
+    }
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error // fetch reports a broken connection as a TypeError
+  }
+  throw new ApiError(0, 'the connection to the node broke')
+}
+
+/** merge adds a line to the stream. A request that continues a search counts from zero, so "before" is added. */
+function merge(s: Stream, line: RecordsLine, live: boolean, before?: Progress): Stream {
+  const added = line.records ?? []
+  const p = line.progress
+  return {
+    ...s,
+    records: !added.length
+      ? s.records
+      : live
+        ? [...added.toReversed(), ...s.records].slice(0, liveRecords)
+        : [...s.records, ...added],
+    received: s.received + added.length,
+    filter: line.filter ?? s.filter,
+    progress: !p ? s.progress : before ? { ...p, read: before.read + p.read, of: before.of } : p,
+    done: line.done,
+    next: line.next,
+  }
+}
+
+const fresh: Stream = { records: [], received: 0, running: true }
+
+/** useRecords reads the records at a path, and starts again whenever the path changes. */
+export function useRecords(path: string, live: boolean) {
+  const [state, setState] = useState({ path, stream: fresh })
+  const reading = useRef<AbortController>(null)
+  const stream = state.path === path ? state.stream : fresh
+
+  async function read(from: Stream) {
+    reading.current?.abort()
+    reading.current = new AbortController()
+    const { signal } = reading.current
+    let s: Stream = { ...from, running: true, done: undefined, error: undefined }
+    const show = (next: Stream) => {
+      s = next
+      if (reading.current?.signal === signal) setState({ path, stream: s })
+    }
+    show(s)
+    try {
+      const to = from.next ? `${path}&${withParams('', { cursor: from.next }).slice(1)}` : path
+      await readLines<RecordsLine>(await request('GET', to, undefined, signal), (line) =>
+        show(merge(s, line, live, from.progress)),
+      )
+      show({ ...s, running: false })
+    } catch (error) {
+      show({ ...s, running: false, next: undefined, error: signal.aborted ? undefined : (error as Error) })
+    }
+  }
+
+  const stop = () => reading.current?.abort()
+  useEffect(() => {
+    void read(fresh)
+    let timer: ReturnType<typeof setTimeout>
+    const visibility = () => {
+      clearTimeout(timer)
+      if (document.hidden) timer = setTimeout(stop, hiddenFor)
+    }
+    document.addEventListener('visibilitychange', visibility)
+    return () => {
+      stop()
+      clearTimeout(timer)
+      document.removeEventListener('visibilitychange', visibility)
+    }
+  }, [path])
+
+  return { ...stream, stop, restart: () => void read(fresh), more: () => void read(stream) }
+}
+
+export type Records = ReturnType<typeof useRecords>

@@ -1,0 +1,93 @@
+// The address is the state: it holds the page, the tab, the filter, the chosen message and the open dialog. Its
+// parameters are always strings, so an offset or a search is never rounded.
+
+import type { ComponentProps } from 'react'
+import { store, useStore } from './store'
+
+export type Params = Record<string, string | number | undefined>
+
+export interface Address {
+  /** The encoded path, without the prefix of a proxy. */
+  path: string
+  search: URLSearchParams
+}
+
+/** base is the path under which the browser sees the console. It ends with a slash. */
+export const base = new URL(document.baseURI).pathname
+
+function parse(href: string): Address {
+  const url = new URL(href, location.origin)
+  return { path: url.pathname.slice(base.length - 1).replace(/(.)\/$/, '$1') || '/', search: url.searchParams }
+}
+
+export const address = store(parse(location.href))
+addEventListener('popstate', () => address.set(parse(location.href)))
+
+/** path is a template tag that encodes its values: path`/topics/${name}`. */
+export const path = (parts: TemplateStringsArray, ...values: (string | number)[]) =>
+  String.raw(parts, ...values.map(encodeURIComponent))
+
+/** withParams appends the parameters that are not empty. */
+export function withParams(to: string, params: Params) {
+  const given = Object.entries(params).filter(([, value]) => value !== undefined && value !== '')
+  return given.length ? `${to}?${new URLSearchParams(given.map(([name, value]) => [name, String(value)]))}` : to
+}
+
+export const href = (to: string) => base + to.slice(1)
+
+let preload: (to: Address) => Promise<unknown> = async () => {}
+
+/** onPreload sets the function that fetches the data of a page before the page is shown. */
+export function onPreload(f: typeof preload) {
+  preload = f
+}
+
+let latest = 0
+
+/** go opens a page. The old page stays until the new one has its data, but for at most 300 ms. */
+export async function go(to: string, replace = false) {
+  const mine = ++latest
+  const target = parse(href(to))
+  const moves = target.path !== address.get().path
+  if (moves) await Promise.race([preload(target), new Promise((done) => setTimeout(done, 300))])
+  if (mine !== latest) return
+  history[replace ? 'replaceState' : 'pushState'](null, '', href(to))
+  address.set(target)
+  if (moves) scrollTo(0, 0)
+}
+
+/** here returns the current address with some parameters changed. */
+export const here = (changes: Params) =>
+  withParams(address.get().path, { ...Object.fromEntries(address.get().search), ...changes })
+
+/** setParams changes parameters of the current address, without a new entry in the history. */
+export const setParams = (changes: Params) => void go(here(changes), true)
+
+export const useParam = (name: string) => useStore(address).search.get(name) ?? ''
+
+/** match returns the values of the pattern's :parts, or undefined if the path does not match. */
+export function match(pattern: string, to: string): string[] | undefined {
+  const [wanted, given] = [pattern.split('/'), to.split('/')]
+  if (wanted.length !== given.length || wanted.some((w, i) => w[0] !== ':' && w !== given[i])) return undefined
+  try {
+    return given.filter((_, i) => wanted[i][0] === ':').map(decodeURIComponent)
+  } catch {
+    return undefined
+  }
+}
+
+export function Link({ to, ...rest }: { to: string } & ComponentProps<'a'>) {
+  const warm = () => void preload(parse(href(to)))
+  return (
+    <a
+      {...rest}
+      href={href(to)}
+      onPointerEnter={warm}
+      onClick={(e) => {
+        if (e.metaKey || e.ctrlKey || e.shiftKey || e.altKey) return
+        e.preventDefault()
+        void go(to)
+      }}
+    />
+  )
+}

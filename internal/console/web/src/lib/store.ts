@@ -1,0 +1,46 @@
+import { useSyncExternalStore } from 'react'
+
+/** A Store holds one value outside React, for the few things that many components share. */
+export interface Store<T> {
+  get(): T
+  set(value: T): void
+  subscribe(listener: () => void): () => void
+}
+
+export function store<T>(value: T): Store<T> {
+  const listeners = new Set<() => void>()
+  return {
+    get: () => value,
+    set(next) {
+      value = next
+      for (const listener of [...listeners]) listener()
+    },
+    subscribe(listener) {
+      listeners.add(listener)
+      return () => listeners.delete(listener)
+    },
+  }
+}
+
+export const useStore = <T>(s: Store<T>): T => useSyncExternalStore(s.subscribe, s.get)
+
+/** saved returns a store that this browser remembers. If storage is blocked, the value lasts until the next reload. */
+function saved<T>(name: string, initial: T): Store<T> {
+  const s = store(initial)
+  try {
+    const text = localStorage.getItem(`gregor.${name}`)
+    if (text !== null) s.set(JSON.parse(text))
+    s.subscribe(() => localStorage.setItem(`gregor.${name}`, JSON.stringify(s.get())))
+  } catch {}
+  return s
+}
+
+export const theme = saved<'system' | 'light' | 'dark'>('theme', 'system')
+export const localTime = saved('local-time', false)
+export const singleKeys = saved('single-keys', true)
+export const language = saved('language', 'Go')
+export const favourites = saved<string[]>('favourites', [])
+/** The columns that were last chosen for each topic. */
+export const topicColumns = saved<[topic: string, columns: string][]>('columns', [])
+/** The addresses of the pages that were opened last, newest first. */
+export const recent = saved<string[]>('recent', [])

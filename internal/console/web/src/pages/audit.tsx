@@ -1,0 +1,64 @@
+import { useList } from '../api/client'
+import type { AuditEntry } from '../api/types'
+import * as f from '../lib/format'
+import { setParams, useParam } from '../lib/router'
+import { Input } from '../parts/form'
+import { Head } from '../parts/page'
+import { Await, Empty } from '../parts/state'
+import { Table } from '../parts/table'
+
+export function Audit() {
+  const [by, on] = [useParam('by'), useParam('on')]
+  const [entries, more] = useList<AuditEntry>('/v1/audit', { by, on })
+  return (
+    <>
+      <Head title="Audit log" text="Changes, refused requests and failed logins, newest first." />
+      <div className="bar">
+        <Input aria-label="By user" placeholder="By user" value={by} set={(text) => setParams({ by: text })} />
+        <Input
+          aria-label="On a topic or group"
+          placeholder="On a topic or group"
+          value={on}
+          set={(text) => setParams({ on: text })}
+        />
+      </div>
+      <Await query={entries}>
+        {({ items, total }) =>
+          items.length === 0 ? (
+            <Empty title={by || on ? 'No entry matches the filter' : 'The audit log is empty'} />
+          ) : (
+            <Table
+              label="Audit log"
+              rows={items}
+              id={(e) => e.id}
+              total={total}
+              more={more}
+              columns={[
+                {
+                  title: `Time, ${f.zone()}`,
+                  className: 'faint',
+                  width: 100,
+                  cell: (e) => f.when(e.time, f.clockSeconds),
+                },
+                { title: 'User', className: 'name', cell: (e) => e.principal.replace(/^User:/, '') },
+                { title: 'What happened', className: 'prose', cell: (e) => <What entry={e} /> },
+                { title: 'From', className: 'muted', cell: (e) => e.address },
+                { title: 'Node', className: 'num faint', cell: (e) => e.node },
+              ]}
+            />
+          )
+        }
+      </Await>
+    </>
+  )
+}
+
+function What({ entry: e }: { entry: AuditEntry }) {
+  return (
+    <>
+      {!e.granted && <span className="tag warn">refused</span>} {e.sentence}{' '}
+      {e.times > 1 && <span className="faint">{f.exact(e.times)} times</span>}
+      {e.change && <div className="mono faint">{e.change.slice(0, 400)}</div>}
+    </>
+  )
+}

@@ -1,0 +1,201 @@
+import { useQuery } from '@tanstack/react-query'
+import { Pause, Pencil, Play, Rewind, RotateCw, Square, Trash2 } from 'lucide-react'
+import { Fragment } from 'react'
+import { request, send, useLive, useSession } from '../api/client'
+import { type Config, failures, type Status, stateOf, withoutSecret } from '../api/connect'
+import * as f from '../lib/format'
+import { pretty } from '../lib/json'
+import { go, Link, path, useParam } from '../lib/router'
+import { Json } from '../parts/code'
+import { Confirm, closeDialog, Opener, openDialog } from '../parts/dialog'
+import { Menu } from '../parts/menu'
+import { Head, Section } from '../parts/page'
+import { Await } from '../parts/state'
+import { Table } from '../parts/table'
+import { ConnectorForm } from './connector-form'
+import { Flow, Trouble, useControl } from './connectors'
+
+export function ConnectorPage({ name }: { name: string }) {
+  return (
+    <Await query={useLive<Status>(path`/connect/connectors/${name}/status`)}>
+      {(status) => <Loaded status={status} />}
+    </Await>
+  )
+}
+
+function Loaded({ status }: { status: Status }) {
+  const { name } = status
+  const to = path`/connect/connectors/${name}`
+  const session = useSession()
+  const admin = session.can('alter')
+  const dialog = useParam('do')
+  const control = useControl(name)
+  const config = useLive<Config>(session.may.includes('alter') && `${to}/config`, { every: 10_000 }).data
+  const [word, tone] = stateOf(status)
+  const halted = word === 'Paused' || word === 'Stopped'
+  const text = (
+    <span className="bar" style={{ gap: 16 }}>
+      <span className={`state ${tone}`}>{word}</span>
+      <Flow connector={{ status, info: config && { config } }} />
+    </span>
+  )
+  return (
+    <>
+      <Head title={name} text={text}>
+        {admin && (
+          <button
+            type="button"
+            className="button"
+            disabled={control.busy}
+            onClick={halted ? control.resume : control.pause}
+          >
+            {halted ? (
+              <>
+                <Play />
+                Resume
+              </>
+            ) : (
+              <>
+                <Pause />
+                Pause
+              </>
+            )}
+          </button>
+        )}
+        {admin && (
+          <Opener dialog="edit">
+            <Pencil />
+            Edit
+          </Opener>
+        )}
+        <Menu
+          label="More actions"
+          items={[
+            admin && { label: 'Restart', icon: RotateCw, run: control.restart },
+            admin && word !== 'Stopped' && { label: 'Stop', icon: Square, run: control.stop },
+            admin && word === 'Stopped' && { label: 'Reset the offsets…', icon: Rewind, run: openDialog('reset') },
+            admin && { label: 'Delete the connector…', icon: Trash2, run: openDialog('delete') },
+          ]}
+        />
+      </Head>
+      {failures(status).length > 0 && <Trouble status={status} />}
+      <div className="two">
+        <div className="stack">
+          <Tasks status={status} />
+          <Topics status={status} config={config} />
+          <Offsets to={`${to}/offsets`} />
+        </div>
+        {config && (
+          <Section title="Settings">
+            <dl className="facts mono">
+              {Object.entries(config).map(([key, value]) => (
+                <Fragment key={key}>
+                  <dt>{key}</dt>
+                  <dd>{withoutSecret(key, value)}</dd>
+                </Fragment>
+              ))}
+            </dl>
+          </Section>
+        )}
+      </div>
+      {dialog === 'edit' && config && (
+        <ConnectorForm
+          plugin={{ class: config['connector.class'], type: status.type }}
+          initial={config}
+          close={closeDialog}
+        />
+      )}
+      {dialog === 'reset' && (
+        <Confirm
+          title={`Reset the offsets of ${name}`}
+          label="Reset the offsets"
+          command={f.shell('gregor', 'connector', 'offsets', name, '--reset')}
+          change={() => send('DELETE', `${to}/offsets`)}
+          done={closeDialog}
+        >
+          When it resumes, the connector starts from the beginning, and copies everything again.
+        </Confirm>
+      )}
+      {dialog === 'delete' && (
+        <Confirm
+          title={`Delete ${name}`}
+          label="Delete the connector"
+          command={f.shell('gregor', 'connector', 'delete', name)}
+          change={() => send('DELETE', to)}
+          done={() => go('/connectors', true)}
+        >
+          The connector stops, and its settings are deleted. Its topics and offsets stay.
+        </Confirm>
+      )}
+    </>
+  )
+}
+
+function Tasks({ status }: { status: Status }) {
+  const tones: Record<string, string> = { RUNNING: '', FAILED: 'bad' }
+  return (
+    <Section title="Tasks">
+      {status.tasks.length === 0 ? (
+        <p className="faint">No task is running.</p>
+      ) : (
+        <Table
+          label="Tasks"
+          rows={status.tasks}
+          id={(t) => t.id!}
+          columns={[
+            { title: 'Task', className: 'strong', cell: (t) => t.id },
+            {
+              title: 'State',
+              cell: (t) => (
+                <span className={`state ${tones[t.state] ?? 'off'}`}>{f.capital(t.state.toLowerCase())}</span>
+              ),
+            },
+            { title: 'Runs on', className: 'muted num', cell: (t) => t.worker_id },
+          ]}
+        />
+      )}
+    </Section>
+  )
+}
+
+function Topics({ status: { name }, config }: { status: Status; config?: Config }) {
+  const used =
+    useLive<Record<string, { topics: string[] }>>(path`/connect/connectors/${name}/topics`, { every: 5000 }).data?.[
+      name
+    ]?.topics ?? []
+  const dead = config?.['errors.deadletterqueue.topic.name']
+  const topics = [...new Set([...used, ...(dead ? [dead] : [])])]
+  return (
+    topics.length > 0 && (
+      <Section title="Topics">
+        <div className="members">
+          {topics.map((t) => (
+            <Link key={t} className="button small" to={path`/topics/${t}`}>
+              {t}
+              {t === dead && <span className="faint">dead letters</span>}
+            </Link>
+          ))}
+        </div>
+      </Section>
+    )
+  )
+}
+
+function Offsets({ to }: { to: string }) {
+  // Offsets can be 64-bit numbers, so the response stays text.
+  const { data } = useQuery({
+    queryKey: ['text', to],
+    queryFn: async () => (await request('GET', to)).text(),
+    refetchInterval: 10_000,
+  })
+  if (!data || /"offsets":\s*\[\s*\]/.test(data)) return null
+  const lines = pretty(data, 76).split('\n')
+  return (
+    <Section title="Offsets" beside="Where it continues after a restart">
+      <pre className="json mono wrap" style={{ whiteSpace: 'pre-wrap' }}>
+        <Json text={lines.slice(0, 200).join('\n')} />
+        {lines.length > 200 && '\n…'}
+      </pre>
+    </Section>
+  )
+}

@@ -1,0 +1,188 @@
+import { useEffect, useRef, useState } from 'react'
+import { detailsOf, send, useChange } from '../api/client'
+import type { GroupDetail, MovedOffsets, OffsetMove } from '../api/types'
+import * as f from '../lib/format'
+import { path } from '../lib/router'
+import { closeDialog, Dialog, useDryRun } from '../parts/dialog'
+import { Choice, Input, Labelled, Select } from '../parts/form'
+import { Note } from '../parts/state'
+import { toast } from '../parts/toast'
+
+const kinds = [
+  ['beginning', 'Beginning'],
+  ['end', 'End'],
+  ['time', 'Time'],
+  ['offset', 'Offset'],
+  ['back', 'Back by'],
+] as const
+type Kind = (typeof kinds)[number][0]
+
+/** target returns where the offsets go, or undefined if the text is not valid. */
+function target(kind: Kind, text: string, now: number): Pick<OffsetMove, 'to' | 'by'> | undefined {
+  if (kind === 'beginning' || kind === 'end') return { to: kind }
+  if (kind === 'time') {
+    const time = f.parseTime(text, now)
+    return time === undefined ? undefined : { to: `@${new Date(time).toJSON()?.replace('.000', '')}` }
+  }
+  const digits = text.replaceAll(',', '').trim()
+  if (!/^\d+$/.test(digits)) return undefined
+  return kind === 'offset' ? { to: digits } : { by: -Number(digits) }
+}
+
+/** useMove moves the offsets. It waits for the members to leave, until the dialog is closed. */
+function useMove(to: string, body: OffsetMove) {
+  const waiting = useRef<AbortController>(null)
+  useEffect(() => () => waiting.current?.abort(), [])
+  const move = async () => {
+    waiting.current = new AbortController()
+    for (;;) {
+      try {
+        return await send('POST', to, { ...body, when_empty: true }, waiting.current.signal)
+      } catch (error) {
+        if (detailsOf(error).code !== 'group_in_use') throw error
+        await new Promise((done) => setTimeout(done, 500))
+      }
+    }
+  }
+  return useChange(move, () => {
+    toast('The offsets have moved.')
+    closeDialog()
+  })
+}
+
+export function MoveOffsets({ group }: { group: GroupDetail }) {
+  const [now] = useState(() => Math.floor(Date.now() / 1000) * 1000)
+  const [topic, setTopic] = useState(group.topics[0])
+  const [partition, setPartition] = useState('')
+  const [kind, setKind] = useState<Kind>('time')
+  const [texts, setTexts] = useState<Partial<Record<Kind, string>>>({ time: f.editableTime(now - f.hour) })
+  const text = texts[kind] ?? ''
+  const where = target(kind, text, now)
+  const to = path`/v1/groups/${group.name}/offsets`
+  const body = { topic, partitions: partition ? [Number(partition)] : undefined, ...where }
+  const preview = useDryRun<MovedOffsets>('POST', to, body, where !== undefined)
+  const move = useMove(to, body)
+  const numbers = group.offsets
+    .filter((o) => o.topic === topic)
+    .map((o) => o.partition)
+    .sort((a, b) => a - b)
+  const label = { time: `Time, ${f.zone()}`, offset: 'Offset', back: 'Records in each partition' }[kind as string]
+  const invalid =
+    text &&
+    !where &&
+    (kind === 'time' ? 'Use a time such as -1h, yesterday 14:00 or 2026-12-17 06:45.' : 'Use a whole number.')
+  const verb =
+    move.isPending && group.members
+      ? 'Waiting for the members…'
+      : group.members
+        ? 'Move when it is empty'
+        : 'Move offsets'
+  return (
+    <Dialog
+      title={`Move offsets of ${group.name}`}
+      className="large"
+      command={preview.data?.command}
+      error={preview.error ?? move.error}
+      summary={preview.data && summary(preview.data)}
+      action={{ label: verb, run: move.mutate, disabled: !preview.fresh || !preview.data || move.isPending }}
+    >
+      <fieldset className="form" disabled={move.isPending}>
+        <div className="pair">
+          <Labelled label="Topic">
+            <Select
+              value={topic}
+              set={(t) => [setTopic(t), setPartition('')]}
+              options={group.topics.map((t) => [t, t])}
+            />
+          </Labelled>
+          <Labelled label="Partitions">
+            <Select
+              value={partition}
+              set={setPartition}
+              options={[['', 'All partitions'], ...numbers.map((n) => [`${n}`, `Partition ${n}`] as const)]}
+            />
+          </Labelled>
+        </div>
+        <div className="pair lead">
+          <Choice label="Read from" value={kind} set={setKind} options={kinds} />
+          {label && (
+            <Labelled label={label} error={invalid}>
+              <Input
+                first
+                value={text}
+                set={(t) => setTexts({ ...texts, [kind]: t })}
+                onFocus={(e) => e.target.select()}
+              />
+            </Labelled>
+          )}
+        </div>
+      </fieldset>
+      {preview.data && <Moves moved={preview.data} />}
+      {group.members > 0 && (
+        <Note>
+          <b>{f.plural(group.members, 'member is', 'members are')} connected.</b> Offsets can move only while a group
+          has none. Stop them, and this goes on.
+        </Note>
+      )}
+    </Dialog>
+  )
+}
+
+function summary({ read_again, skipped }: MovedOffsets) {
+  const parts = [
+    read_again && `${f.plural(read_again, 'record is', 'records are')} read again`,
+    skipped && `${f.plural(skipped, 'record is', 'records are')} skipped`,
+  ]
+  return parts.filter(Boolean).join(', ') || 'Nothing changes'
+}
+
+function effect(changes: number[]) {
+  const [again, skipped] = [f.sum(changes, (c) => Math.max(0, -c)), f.sum(changes, (c) => Math.max(0, c))]
+  return (
+    [again && `reads ${f.plural(again, 'record')} again`, skipped && `skips ${f.plural(skipped, 'record')}`]
+      .filter(Boolean)
+      .join(', ') || 'none'
+  )
+}
+
+function Moves({ moved }: { moved: MovedOffsets }) {
+  const count = moved.partitions.length > 4 ? 3 : 4
+  const rest = moved.partitions.slice(count)
+  return (
+    <table className="table" aria-label="Effect on each partition">
+      <thead>
+        <tr>
+          <th className="num" style={{ width: 66 }}>
+            Partition
+          </th>
+          <th className="num">From</th>
+          <th className="num">To</th>
+          <th className="num">Change</th>
+          <th className="after">Effect</th>
+        </tr>
+      </thead>
+      <tbody>
+        {moved.partitions.slice(0, count).map((p) => (
+          <tr key={p.partition}>
+            <td className="num">{p.partition}</td>
+            <td className="num">{f.known(p.from, f.exact)}</td>
+            <td className="num">{f.exact(p.to)}</td>
+            <td className="num strong">
+              {p.change > 0 && '+'}
+              {f.exact(p.change)}
+            </td>
+            <td className="after">{effect([p.change])}</td>
+          </tr>
+        ))}
+        {rest.length > 0 && (
+          <tr>
+            <td className="faint" colSpan={4}>
+              and {f.exact(rest.length)} more
+            </td>
+            <td className="after muted">{effect(rest.map((p) => p.change))}</td>
+          </tr>
+        )}
+      </tbody>
+    </table>
+  )
+}

@@ -1,0 +1,239 @@
+import { Trash2 } from 'lucide-react'
+import { useState } from 'react'
+import { useLive, useSession } from '../api/client'
+import type { GroupDetail, GroupOffset, Member } from '../api/types'
+import * as f from '../lib/format'
+import { go, Link, path, useParam } from '../lib/router'
+import { Chart, Legend, Range, useSeries } from '../parts/chart'
+import { ChangeDialog, Opener, openDialog } from '../parts/dialog'
+import { Menu } from '../parts/menu'
+import { Figure, Head, Meter, Section } from '../parts/page'
+import { Events, Why } from '../parts/problem'
+import { Await } from '../parts/state'
+import { Table } from '../parts/table'
+import { MoveOffsets } from './group-offsets'
+
+export function GroupPage({ name }: { name: string }) {
+  return <Await query={useLive<GroupDetail>(path`/v1/groups/${name}`)}>{(group) => <Loaded group={group} />}</Await>
+}
+
+function Description({ group: g }: { group: GroupDetail }) {
+  const topics = g.topics.slice(0, 3).map((t, i) => (
+    <span key={t}>
+      {i > 0 && ', '}
+      <Link to={path`/topics/${t}`}>{t}</Link>
+    </span>
+  ))
+  const readers = g.members
+    ? `${f.plural(g.members, 'member')} ${g.members === 1 ? 'reads' : 'read'}`
+    : 'No members. The group has offsets in'
+  return (
+    <>
+      {readers} {topics.length ? topics : 'no topic'}
+      {g.topics.length > 3 && ` and ${g.topics.length - 3} more`}. Coordinated by node {g.coordinator}
+      {g.assignor && `, ${g.assignor}`}.
+    </>
+  )
+}
+
+function Loaded({ group }: { group: GroupDetail }) {
+  const session = useSession()
+  const dialog = useParam('do')
+  const page = path`/consumers/${group.name}`
+  const movable = session.can('read', group.may) && group.topics.length > 0
+  return (
+    <>
+      <Head title={group.name} text={<Description group={group} />}>
+        {movable && <Opener dialog="offsets">Move offsets…</Opener>}
+        <Menu
+          label="More actions"
+          items={[
+            session.can('delete', group.may) && { label: 'Delete the group…', icon: Trash2, run: openDialog('delete') },
+          ]}
+        />
+      </Head>
+      <Figures group={group} />
+      {group.diagnosis && <Why problem={group.diagnosis} here={page} />}
+      <Charts group={group} />
+      {group.offsets.length > 0 && <Offsets group={group} />}
+      {group.member_list.length > 0 && <Members group={group} />}
+      {group.events.length > 0 && (
+        <Section title="What changed">
+          <Events label="Changes of the group" events={group.events.slice(0, 10)} />
+        </Section>
+      )}
+      {dialog === 'offsets' && movable && <MoveOffsets group={group} />}
+      {dialog === 'delete' && (
+        <ChangeDialog
+          danger
+          title={`Delete ${group.name}`}
+          label="Delete the group and its offsets"
+          method="DELETE"
+          path={path`/v1/groups/${group.name}`}
+          report={`${group.name} is deleted.`}
+          done={() => go('/consumers', true)}
+        />
+      )}
+    </>
+  )
+}
+
+function Figures({ group: g }: { group: GroupDetail }) {
+  const gap = (g.written ?? 0) - (g.read ?? 0)
+  return (
+    <div className="figures">
+      <Figure
+        value={f.known(g.lag_seconds, f.seconds)}
+        label="behind the newest record"
+        tone={g.behind ? 'warn' : ''}
+      />
+      <Figure value={f.count(g.lag)} label={g.lag === 1 ? 'record to read' : 'records to read'} />
+      <Figure value={f.known(g.written, f.rate)} unit="/s" label="written" />
+      <Figure value={f.known(g.read, f.rate)} unit="/s" label="read" />
+      {g.diagnosis && g.caught_up_seconds !== null && (
+        <Figure value={f.roughly(g.caught_up_seconds * f.second)} label="until it has caught up" />
+      )}
+      {g.diagnosis && g.caught_up_seconds === null && gap >= 0.05 && (
+        <Figure value={`+${f.rate(gap)}`} unit="/s" label="falling behind by" />
+      )}
+    </div>
+  )
+}
+
+function Charts({ group }: { group: GroupDetail }) {
+  const series = useSeries('written,read,lag_seconds', { group: group.name })
+  const rates = [
+    { name: 'written', label: 'written', colour: 'ink' },
+    { name: 'read', label: 'read', colour: 'accent' },
+  ]
+  const legend = <Legend items={[...rates, { label: 'falling behind', colour: 'warn-mark', opacity: 0.45 }]} />
+  const behind = [{ name: 'lag_seconds', label: 'behind', colour: group.behind ? 'warn-mark' : 'accent', fill: true }]
+  return (
+    <div className="wide">
+      <Section title="Written and read" beside={legend} more="records/s">
+        <Chart
+          label="Records written and read each second"
+          height={178}
+          series={series}
+          lines={rates}
+          unit="records"
+          events={group.events}
+          band={{ above: 'written', below: 'read', colour: 'warn-mark', opacity: 0.28 }}
+        />
+      </Section>
+      <Section title="Time behind" more={<Range series={series} />}>
+        <Chart label="Time behind" height={178} series={series} lines={behind} unit="seconds" />
+      </Section>
+    </div>
+  )
+}
+
+function Offsets({ group }: { group: GroupDetail }) {
+  const most = f.largest(group.offsets.map((o) => o.lag))
+  // Only partitions that stand out are marked: if all are behind alike, the cause is not in one of them.
+  const far = group.offsets.filter((o) => o.lag > most / 2)
+  const hot = (o: GroupOffset) => group.behind && far.length <= group.offsets.length / 3 && far.includes(o)
+  const next = (o: GroupOffset) => path`/topics/${o.topic}?order=oldest&partition=${o.partition}&from=${o.committed!}`
+  const shown =
+    group.offsets.length < group.partitions
+      ? `the ${f.exact(group.offsets.length)} furthest behind of ${f.exact(group.partitions)}`
+      : `${f.exact(group.partitions)}, furthest behind first`
+  return (
+    <Section title="Partitions" beside={shown}>
+      <Table
+        label="Partitions"
+        className="inset"
+        rows={group.offsets}
+        id={(o) => `${o.topic}/${o.partition}`}
+        rowClass={(o) => (hot(o) ? 'hot' : undefined)}
+        columns={[
+          group.topics.length > 1 && { title: 'Topic', className: 'name', cell: (o) => o.topic },
+          { title: 'Partition', className: 'num', width: 62, cell: (o) => o.partition },
+          {
+            title: 'Member',
+            className: 'short',
+            cell: (o) => (o.member ? <span className="strong">{o.member}</span> : <span className="faint">none</span>),
+          },
+          { title: 'Host', className: 'muted', cell: (o) => o.host },
+          { title: 'Written/s', className: 'num', cell: (o) => f.known(o.written, f.rate) },
+          {
+            title: 'Read/s',
+            className: 'num',
+            cell: (o) => <span className={hot(o) ? 'strong warn' : ''}>{f.known(o.read, f.rate)}</span>,
+          },
+          {
+            title: 'Committed',
+            className: 'num muted',
+            cell: (o) =>
+              o.committed !== null && o.lag > 0 ? (
+                <Link to={next(o)} title="Show the unread records">
+                  {f.exact(o.committed)}
+                </Link>
+              ) : (
+                f.known(o.committed, f.exact)
+              ),
+          },
+          { title: 'End', className: 'num muted', cell: (o) => f.known(o.end, f.exact) },
+          {
+            title: 'Behind',
+            className: 'num',
+            cell: (o) => <span className={hot(o) ? 'strong warn' : ''}>{f.known(o.lag_seconds, f.seconds)}</span>,
+          },
+          {
+            title: 'Records to read',
+            width: 220,
+            cell: (o) => <Meter share={o.lag / most} tone={hot(o) ? 'warn' : 'quiet'} />,
+          },
+          { title: 'Number', untitled: true, className: 'num', cell: (o) => f.exact(o.lag) },
+        ]}
+      />
+    </Section>
+  )
+}
+
+function Members({ group }: { group: GroupDetail }) {
+  const [removing, setRemoving] = useState<Member>()
+  const removable = useSession().can('read', group.may)
+  return (
+    <Section title="Members" beside={f.exact(group.members)}>
+      <Table
+        label="Members"
+        className="inset"
+        rows={group.member_list}
+        id={(m) => m.id}
+        columns={[
+          { title: 'Member', className: 'name', cell: (m) => m.name },
+          { title: 'Host', className: 'muted', cell: (m) => m.host },
+          { title: 'Member id', className: 'muted mono name', cell: (m) => m.id },
+          { title: 'Partitions', className: 'num', cell: (m) => f.exact(m.partitions) },
+          removable && {
+            title: 'Actions',
+            untitled: true,
+            className: 'num',
+            cell: (m) => (
+              <button
+                type="button"
+                className="button plain small"
+                aria-label={`Remove ${m.name}`}
+                onClick={() => setRemoving(m)}
+              >
+                Remove…
+              </button>
+            ),
+          },
+        ]}
+      />
+      {removing && (
+        <ChangeDialog
+          danger
+          title={`Remove ${removing.name}`}
+          label="Remove the member"
+          method="DELETE"
+          path={path`/v1/groups/${group.name}/members/${removing.id}`}
+          close={() => setRemoving(undefined)}
+          report={`${removing.name} is removed.`}
+        />
+      )}
+    </Section>
+  )
+}

@@ -1,0 +1,105 @@
+import { useList, useLive } from '../api/client'
+import type { Cluster, Group } from '../api/types'
+import * as f from '../lib/format'
+import { address, Link, path, setParams } from '../lib/router'
+import { useStore } from '../lib/store'
+import { Spark } from '../parts/chart'
+import { Filter, Select } from '../parts/form'
+import { Head } from '../parts/page'
+import { Await, Empty, NothingFound } from '../parts/state'
+import { type Column, Table } from '../parts/table'
+
+export const groupsQuery = (search: URLSearchParams) => ({
+  q: search.get('q') ?? '',
+  sort: search.get('sort') ?? '-lag_seconds',
+  state: search.get('state') ?? '',
+})
+
+export function GroupState({ state, behind }: { state: string; behind: boolean }) {
+  const idle = state === 'Empty' || state === 'Dead'
+  const word = idle ? 'No members' : state !== 'Stable' ? 'Rebalancing' : behind ? 'Behind' : 'Reading'
+  return (
+    <span className={`state ${behind ? 'warn' : idle ? 'off' : ''}`} title={state}>
+      {word}
+    </span>
+  )
+}
+
+export const groupColumns = {
+  name: {
+    title: 'Consumer group',
+    className: 'name',
+    cell: (g) => (
+      <Link data-row to={path`/consumers/${g.name}`}>
+        {g.name}
+      </Link>
+    ),
+  },
+  trend: { title: 'Last hour', cell: (g) => <Spark values={g.trend} colour={g.behind ? 'warn-mark' : 'ink-3'} /> },
+  behind: {
+    title: 'Behind',
+    className: 'num',
+    cell: (g) => <span className={g.behind ? 'strong warn' : ''}>{f.known(g.lag_seconds, f.seconds)}</span>,
+  },
+  records: { title: 'Records', className: 'num', cell: (g) => f.count(g.lag) },
+} satisfies Record<string, Column<Group>>
+
+const columns: Column<Group>[] = [
+  { ...groupColumns.name, sort: 'name' },
+  { title: 'State', cell: (g) => <GroupState state={g.state} behind={g.behind} /> },
+  { title: 'Reads', className: 'muted short', cell: (g) => f.some(g.topics) },
+  { title: 'Members', className: 'num', sort: '-members', cell: (g) => f.exact(g.members) },
+  { title: 'Read/s', className: 'num', cell: (g) => f.known(g.read, f.rate) },
+  { ...groupColumns.trend, className: 'after', width: 120 },
+  { ...groupColumns.behind, sort: '-lag_seconds' },
+  { ...groupColumns.records, title: 'Records to read', sort: '-lag' },
+]
+
+const states = [
+  ['', 'Any state'],
+  ['Stable', 'With members'],
+  ['Empty', 'Without members'],
+] as const
+
+export function Groups() {
+  const params = groupsQuery(useStore(address).search)
+  const [groups, more] = useList<Group>('/v1/groups', params)
+  const c = useLive<Cluster>('/v1/cluster').data
+  const title = c?.groups
+    ? `${f.plural(c.groups, 'consumer group')}, ${c.groups_behind ? f.exact(c.groups_behind) : 'none'} behind`
+    : 'Consumers'
+  return (
+    <>
+      <Head title={title} text="Time behind is how long the oldest unread record has been waiting." />
+      <div className="bar">
+        <Filter label="Filter by name" />
+        <Select label="State" value={params.state} options={states} set={(state) => setParams({ state })} />
+      </div>
+      <Await query={groups}>
+        {({ items, total, nearest }) => {
+          if (total > 0)
+            return (
+              <Table
+                label="Consumer groups"
+                className="rows inset"
+                rows={items}
+                id={(g) => g.name}
+                columns={columns}
+                sort={params.sort}
+                total={total}
+                more={more}
+              />
+            )
+          if (params.q || params.state) return <NothingFound what="group" filter={params.q} nearest={nearest} />
+          return (
+            <Empty
+              title="No consumer groups yet"
+              text="A group appears when its first consumer connects. This command starts one:"
+              command="gregor consume orders -g readers --from-beginning"
+            />
+          )
+        }}
+      </Await>
+    </>
+  )
+}

@@ -1,0 +1,161 @@
+import { useVirtualizer } from '@tanstack/react-virtual'
+import { memo, useEffect, useRef } from 'react'
+import { idOf, type Records } from '../api/records'
+import type { Content, Message } from '../api/types'
+import * as f from '../lib/format'
+import { unquoted } from '../lib/json'
+import { useKeys } from '../lib/keys'
+import { setParams } from '../lib/router'
+import { Json, marked } from '../parts/code'
+import { More } from '../parts/table'
+import { binarySummary, isJson } from './message'
+
+interface Props {
+  records: Message[]
+  /** The chosen message, as partition/offset. */
+  at: string
+  stream: Records
+  columns: string[]
+  word: string
+  onScrolled: (scrolled: boolean) => void
+}
+
+const rowHeight = 29
+const headHeight = 30
+
+const isNumber = (text?: string) => /^-?\d/.test(text ?? '')
+
+/** MessageList renders only the rows that are in view. */
+export function MessageList({ records, at, stream, columns, word, onScrolled }: Props) {
+  const box = useRef<HTMLDivElement>(null)
+  const rows = useVirtualizer({
+    count: records.length,
+    getScrollElement: () => box.current,
+    estimateSize: () => rowHeight,
+    overscan: 8,
+    paddingStart: headHeight,
+    scrollPaddingStart: headHeight,
+  })
+  const move = (by: number) => () => {
+    const next = Math.max(0, Math.min(records.length - 1, records.findIndex((m) => idOf(m) === at) + by))
+    setParams({ at: idOf(records[next]) })
+    rows.scrollToIndex(next)
+  }
+  useKeys({ j: move(1), k: move(-1), ArrowDown: move(1), ArrowUp: move(-1) })
+  useEffect(() => () => onScrolled(false), [onScrolled])
+  const items = rows.getVirtualItems()
+  const dated = !f.isToday(records[0].time) || !f.isToday(records.at(-1)!.time)
+  const sample = records.slice(0, 100)
+  const numeric = columns.filter((c) => sample.some((m) => isNumber(m.columns?.[c]))).join()
+  const widthOf = (least: number, text: (m: Message) => string | undefined) =>
+    Math.min(220, 16 + 7.1 * Math.max(least, ...sample.map((m) => text(m)?.length ?? 0)))
+  const title = (column: string) => column.replace(/^value\./, '')
+  return (
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard has to be able to scroll the list
+    <div className="list" ref={box} tabIndex={0} onScroll={(e) => onScrolled(e.currentTarget.scrollTop > 0)}>
+      <table className="records" aria-label="Messages" aria-rowcount={stream.next ? -1 : records.length + 1}>
+        <thead>
+          <tr>
+            <th style={{ width: dated ? 168 : 122 }}>Time, {f.zone()}</th>
+            <th className="num" style={{ width: 66 }}>
+              Partition
+            </th>
+            <th className="num" style={{ width: widthOf(6, (m) => f.exact(m.offset)) }}>
+              Offset
+            </th>
+            <th style={{ width: widthOf(5, (m) => m.key?.text) + 10 }}>Key</th>
+            {columns.map((c) => (
+              <th
+                key={c}
+                className={numeric.split(',').includes(c) ? 'num' : ''}
+                style={{ width: widthOf(title(c).length, (m) => m.columns?.[c]) }}
+              >
+                {title(c)}
+              </th>
+            ))}
+            <th>Value</th>
+          </tr>
+        </thead>
+        <tbody>
+          <Gap height={(items[0]?.start ?? headHeight) - headHeight} />
+          {items.map(({ index }) => (
+            <Row
+              key={idOf(records[index])}
+              message={records[index]}
+              index={index}
+              chosen={idOf(records[index]) === at}
+              dated={dated}
+              zone={f.zone()}
+              columns={columns.join()}
+              numeric={numeric}
+              word={word}
+            />
+          ))}
+          <Gap height={rows.getTotalSize() - (items.at(-1)?.end ?? headHeight)} />
+        </tbody>
+      </table>
+      {stream.next && !stream.running && stream.filter === 'none' && (
+        <div className="after">
+          <More key={records.length} label="More messages" load={stream.more} />
+        </div>
+      )}
+    </div>
+  )
+}
+
+const Gap = ({ height }: { height: number }) => height > 0 && <tr style={{ height }} />
+
+function Brief({ content, word }: { content: Content; word: string }) {
+  if (content.format === 'base64') return <span className="faint">{binarySummary(content)}</span>
+  const text = content.text.slice(0, 240)
+  return isJson(content) ? <Json text={text} word={word} /> : marked(text, word)
+}
+
+interface RowProps {
+  message: Message
+  index: number
+  chosen: boolean
+  dated: boolean
+  /** The row does not use it, but has to be rendered again when it changes. */
+  zone: string
+  columns: string
+  numeric: string
+  word: string
+}
+
+const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
+  return (
+    <tr aria-rowindex={p.index + 2} aria-selected={p.chosen} onClick={() => setParams({ at: idOf(m) })}>
+      <td className="muted">
+        {p.dated && `${f.date(m.time)} `}
+        {f.clockMillis(m.time)}
+      </td>
+      <td className="num muted">{m.partition}</td>
+      <td className="num">{f.exact(m.offset)}</td>
+      <td className="key">{m.key && <Brief content={m.key} word={word} />}</td>
+      {p.columns
+        .split(',')
+        .filter(Boolean)
+        .map((c) => {
+          const text = m.columns?.[c] ?? ''
+          return (
+            <td key={c} className={p.numeric.split(',').includes(c) ? 'num' : ''}>
+              {unquoted({ kind: text[0] === '"' ? 's' : '', text })}
+            </td>
+          )
+        })}
+      <td className="json">
+        {m.transaction && (
+          <>
+            <span className="tag">{m.transaction === 'open' ? 'not committed' : m.transaction}</span>{' '}
+          </>
+        )}
+        {m.value ? (
+          <Brief content={m.value} word={word} />
+        ) : (
+          <span className="faint">{m.key ? `deletes ${m.key.text.slice(0, 100)}` : 'no value'}</span>
+        )}
+      </td>
+    </tr>
+  )
+})

@@ -1,0 +1,148 @@
+// The histogram above the list: the whole topic over time. What was read is dark, and matches stand on top.
+
+import { type PointerEvent, useState } from 'react'
+import { useLive } from '../api/client'
+import type { Records } from '../api/records'
+import type { Histogram } from '../api/types'
+import * as f from '../lib/format'
+import { useWidth } from '../lib/hooks'
+import { go, here, path, withParams } from '../lib/router'
+import { TimeAxis } from '../parts/chart'
+import type { Search } from './messages'
+
+interface Props {
+  topic: string
+  search: Search
+  order: string
+  stream: Records
+}
+
+const height = 78
+const base = 58
+
+export function Ribbon(p: Props) {
+  const [ref, width] = useWidth()
+  const to = withParams(path`/v1/topics/${p.topic}/histogram`, { buckets: 240, partition: p.search.partition })
+  const { data } = useLive<Histogram>(to, { every: 30_000, keep: true })
+  return (
+    <div className="plot" ref={ref} style={{ height, flex: 'none' }}>
+      {data?.from && data.to && width > 0 && (
+        <Bars {...p} counts={data.counts} from={f.millis(data.from)} to={f.millis(data.to)} width={width} />
+      )}
+    </div>
+  )
+}
+
+/** covered returns the times between which the stream has read everything. */
+function covered({ search, order, stream }: Props): [number, number] {
+  const bound = (position: string, otherwise: number) =>
+    (position.startsWith('@') && f.parseTime(position)) || otherwise
+  const [from, until] = [bound(search.from, 0), bound(search.until, Number.POSITIVE_INFINITY)]
+  const times = [stream.records[0]?.time, stream.progress?.reached ?? stream.records.at(-1)?.time].map((t) =>
+    t ? f.millis(t) : undefined,
+  )
+  if (stream.done === 'end' && !/^-?\d/.test(search.from) && !/^-?\d/.test(search.until)) return [from, until]
+  if (times[1] === undefined) return [0, -1]
+  const start = stream.filter === 'none' ? times[0] : undefined
+  return order === 'oldest' ? [start ?? from, times[1]] : [times[1], start ?? until]
+}
+
+function Bars({
+  counts,
+  from,
+  to,
+  width,
+  ...p
+}: Props & { counts: number[]; from: number; to: number; width: number }) {
+  const [pointer, setPointer] = useState<{ at: number; start?: number }>()
+  const [step, span] = [width / counts.length, Math.max(1, to - from) / counts.length]
+  const clamp = (i: number) => Math.max(0, Math.min(counts.length - 1, Math.floor(i)))
+  const bucket = (time: number) => clamp((time - from) / span)
+  const [first, last] = covered(p)
+  const most = f.largest(counts)
+  const hits = counts.map(() => 0)
+  if (p.stream.filter !== 'none') for (const m of p.stream.records) hits[bucket(f.millis(m.time))]++
+  const mostHits = Math.max(4, f.largest(hits))
+  const under = (e: PointerEvent) => clamp((e.clientX - e.currentTarget.getBoundingClientRect().left) / step)
+  const [low, high] = pointer ? [pointer.at, pointer.start ?? pointer.at].sort((a, b) => a - b) : []
+  const release = () => {
+    if (pointer?.start === undefined) return
+    const range = {
+      from: `@${new Date(from + low * span).toJSON()}`,
+      until: `@${new Date(Math.ceil(from + (high + 1) * span) + 1).toJSON()}`,
+    }
+    const click = p.order === 'oldest' ? { until: '' } : { from: '' }
+    void go(here({ ...range, ...(low === high ? click : {}), at: '' }))
+    setPointer({ at: pointer.at })
+  }
+  const press = (e: PointerEvent) => {
+    e.currentTarget.setPointerCapture(e.pointerId)
+    setPointer({ at: under(e), start: under(e) })
+  }
+  return (
+    <>
+      <svg
+        className="chart ribbon"
+        height={height}
+        role="img"
+        aria-label="Records by time, the part that was read, and matches"
+        onPointerMove={(e) => setPointer({ ...pointer, at: under(e) })}
+        onPointerDown={press}
+        onPointerUp={release}
+        onPointerLeave={() => setPointer(undefined)}
+      >
+        {pointer && (
+          <rect
+            x={low * step - 0.5}
+            width={(high - low + 1) * step}
+            height={base}
+            fill="var(--accent-line)"
+            opacity={0.5}
+          />
+        )}
+        {counts.map((n, i) => {
+          const size = n && Math.max(1.5, (n / most) * 36)
+          const hit = hits[i] && 3 + (hits[i] / mostHits) * 12
+          const read = first <= last && i >= bucket(first) && i <= bucket(last)
+          const bar = { x: i * step, width: Math.max(1, step - 1) }
+          return (
+            <g key={i}>
+              <rect
+                {...bar}
+                y={base - size}
+                height={size}
+                fill={`var(--${read ? 'accent' : 'ink-faint'})`}
+                opacity={read ? 0.55 : 0.38}
+              />
+              {hit > 0 && <rect {...bar} y={base - size - 2.5 - hit} height={hit} fill="var(--warn-mark)" />}
+            </g>
+          )
+        })}
+        <line className="axis" x2={width} y1={base} y2={base} />
+        <TimeAxis
+          from={from}
+          to={to}
+          width={width}
+          y={73}
+          end={Math.abs(Date.now() - to) < Math.max(span, (to - from) / 20) ? 'now' : undefined}
+        />
+      </svg>
+      {pointer && (
+        <div
+          className="reading"
+          style={
+            low * step > width / 2 ? { left: low * step - 8, translate: '-100%' } : { left: (high + 1) * step + 8 }
+          }
+        >
+          <b>
+            {f.plural(
+              f.sum(counts.slice(low, high + 1), (n) => n),
+              'record',
+            )}
+          </b>{' '}
+          from {f.when(from + low * span, f.clockSeconds)}
+        </div>
+      )}
+    </>
+  )
+}

@@ -1,0 +1,364 @@
+import { Plus, Scale, Trash2 } from 'lucide-react'
+import { Fragment } from 'react'
+import { useLive, useSession } from '../api/client'
+import type { Clients, Node, Nodes, Quorum } from '../api/types'
+import * as f from '../lib/format'
+import { go, Link, path, useParam } from '../lib/router'
+import { Chart, Spark, useSeries } from '../parts/chart'
+import { Command } from '../parts/command'
+import { ChangeDialog, Dialog, Opener, openDialog } from '../parts/dialog'
+import { Menu } from '../parts/menu'
+import { Figure, Head, Meter, Section } from '../parts/page'
+import { Await } from '../parts/state'
+import { Table } from '../parts/table'
+import { Traffic } from './overview'
+
+const toneOf = (n: Node) => (n.state !== 'serving' ? 'bad' : n.out_of_sync ? 'warn' : '')
+
+const describe = (n: Node) =>
+  [
+    n.address,
+    n.rack && `rack ${n.rack}`,
+    n.version && `version ${n.version}`,
+    n.state !== 'serving' ? n.state : n.started && `up ${f.roughly(Date.now() - f.millis(n.started))}`,
+  ]
+    .filter(Boolean)
+    .join(', ')
+
+function partOf(used: number | null, total: number | null) {
+  if (used === null || !total) return f.known(used, f.bytes)
+  const [size, unit] = f.byteUnit(total)
+  return used / size < 0.1
+    ? `${f.bytes(used)} of ${f.bytes(total)}`
+    : `${f.round(used / size)} of ${f.round(total / size)} ${unit}`
+}
+
+const cpuOf = (n: Node) => f.known(n.cpu, (cpu) => `${f.percent(cpu)} of ${f.plural(n.cores ?? 1, 'core')}`)
+
+export function NodesPage() {
+  const session = useSession()
+  const dialog = useParam('do')
+  return (
+    <Await query={useLive<Nodes>('/v1/nodes')}>
+      {(nodes) => (
+        <>
+          <Head title={nodes.headline} text={nodes.summary}>
+            {nodes.join_command && (
+              <Opener dialog="add">
+                <Plus />
+                Add a node
+              </Opener>
+            )}
+            <Menu
+              label="More actions"
+              items={[
+                session.can('alter') &&
+                  nodes.items.length > 1 && {
+                    label: 'Restore the preferred leaders…',
+                    icon: Scale,
+                    run: openDialog('elect'),
+                  },
+              ]}
+            />
+          </Head>
+          {nodes.items.length > 12 ? (
+            <NodeRows nodes={nodes.items} />
+          ) : (
+            <div className="nodes">
+              {nodes.items.map((n) => (
+                <Card key={n.id} node={n} leaders={f.sum(nodes.items, (o) => o.leaders)} />
+              ))}
+            </div>
+          )}
+          <div className="wide">
+            <Leaders nodes={nodes} />
+            <div className="stack">
+              {session.has('stats') && <Disk nodes={nodes.items} />}
+              {nodes.quorum && <Metadata quorum={nodes.quorum} />}
+            </div>
+          </div>
+          {session.has('stats') && <ClientList />}
+          {dialog === 'add' && (
+            <Dialog title="Add a node">
+              <p>Run this command. The new node joins the cluster, and gets replicas of new topics.</p>
+              <Command text={nodes.join_command} />
+              <p>To give it a share of the partitions that exist already:</p>
+              <Command text="gregor cluster spread" />
+            </Dialog>
+          )}
+          {dialog === 'elect' && (
+            <ChangeDialog
+              title="Restore the preferred leaders"
+              label="Elect leaders"
+              method="POST"
+              path="/v1/leaders/elect"
+            />
+          )}
+        </>
+      )}
+    </Await>
+  )
+}
+
+function Card({ node: n, leaders }: { node: Node; leaders: number }) {
+  const cpu = useSeries('cpu', { node: n.id }, n.cpu !== null)
+  const disk = (n.disk_used ?? 0) / (n.disk_total ?? 1)
+  return (
+    <article className="node">
+      <header>
+        <span className={`state ${toneOf(n)}`} />
+        <h2>
+          <Link data-row to={`/nodes/${n.id}`}>
+            {n.name}
+          </Link>
+        </h2>
+        <span className="push" />
+        {n.state !== 'serving' ? (
+          <span className="tag bad">down</span>
+        ) : (
+          n.out_of_sync > 0 && <span className="tag warn">{f.exact(n.out_of_sync)} out of sync</span>
+        )}
+        {n.controller && <span className="tag accent">active controller</span>}
+      </header>
+      <p className="cut" title={describe(n)}>
+        {describe(n)}
+      </p>
+      <dl>
+        <dt>Disk</dt>
+        <dd>
+          <Meter share={disk} tone={disk > 0.95 ? 'bad' : disk > 0.85 ? 'warn' : ''} />
+        </dd>
+        <dd>{partOf(n.disk_used ?? n.size, n.disk_total)}</dd>
+        {n.cpu !== null && (
+          <>
+            <dt>CPU</dt>
+            <dd>
+              <Spark values={cpu?.values.cpu?.slice(-60) ?? []} width="100%" />
+            </dd>
+            <dd>{cpuOf(n)}</dd>
+          </>
+        )}
+        {n.memory_used !== null && (
+          <>
+            <dt>Memory</dt>
+            <dd>
+              <Meter share={n.memory_total ? n.memory_used / n.memory_total : 0} />
+            </dd>
+            <dd>{partOf(n.memory_used, n.memory_total)}</dd>
+          </>
+        )}
+        <dt>Leads</dt>
+        <dd>
+          <Meter share={n.leaders / leaders} tone="quiet" />
+        </dd>
+        <dd>{f.plural(n.leaders, 'partition')}</dd>
+      </dl>
+    </article>
+  )
+}
+
+function NodeRows({ nodes }: { nodes: Node[] }) {
+  return (
+    <Table
+      label="Nodes"
+      className="rows inset"
+      rows={nodes}
+      id={(n) => n.id}
+      columns={[
+        {
+          title: 'Node',
+          className: 'name',
+          cell: (n) => (
+            <Link data-row to={`/nodes/${n.id}`}>
+              {n.name}
+            </Link>
+          ),
+        },
+        {
+          title: 'State',
+          cell: (n) => (
+            <span className={`state ${toneOf(n)}`}>
+              {toneOf(n) === 'warn' ? `${n.out_of_sync} out of sync` : n.state}
+              {n.controller && ', active controller'}
+            </span>
+          ),
+        },
+        { title: 'Address', className: 'muted', cell: describe },
+        { title: 'Disk', className: 'num', cell: (n) => partOf(n.disk_used ?? n.size, n.disk_total) },
+        { title: 'CPU', className: 'num', cell: cpuOf },
+        { title: 'Memory', className: 'num', cell: (n) => partOf(n.memory_used, n.memory_total) },
+        { title: 'Leads', className: 'num', cell: (n) => f.exact(n.leaders) },
+      ]}
+    />
+  )
+}
+
+const squares = 32
+const colours = 6
+
+function Leaders({ nodes }: { nodes: Nodes }) {
+  const colour = (id: number) =>
+    id < 0
+      ? 'leaderless'
+      : `n${
+          Math.max(
+            0,
+            nodes.items.findIndex((n) => n.id === id),
+          ) % colours
+        }`
+  const legend = nodes.items.length <= colours && (
+    <div className="legend">
+      {nodes.items.map((n) => (
+        <span key={n.id}>
+          <i className={colour(n.id)} />
+          {n.name}
+        </span>
+      ))}
+    </div>
+  )
+  return (
+    <Section title="Partition leaders" beside={legend} more="a square is a partition">
+      {nodes.leaders.length === 0 && <p className="faint">There are no topics yet.</p>}
+      <div className="map">
+        {nodes.leaders.map((t) => (
+          <Fragment key={t.topic}>
+            <Link className="cut strong" to={path`/topics/${t.topic}/partitions`}>
+              {t.topic}
+            </Link>
+            <div className="cells">
+              {t.leaders.slice(0, squares).map((id, p) => (
+                <i key={p} className={colour(id)} title={`Partition ${p}: ${id < 0 ? 'no leader' : `node ${id}`}`} />
+              ))}
+              {t.partitions > squares && <span className="faint">+{f.exact(t.partitions - squares)}</span>}
+            </div>
+            <span className="muted num">{f.bytes(t.size)}</span>
+          </Fragment>
+        ))}
+      </div>
+    </Section>
+  )
+}
+
+function Disk({ nodes, node }: { nodes: Node[]; node?: number }) {
+  const series = useSeries('disk_used', { node })
+  const full = Math.min(...nodes.map((n) => (n.disk_full_at ? f.millis(n.disk_full_at) : Number.POSITIVE_INFINITY)))
+  return (
+    <Section title="Disk" more={Number.isFinite(full) && `full in about ${f.roughly(full - Date.now())}`}>
+      <Chart
+        label="Share of the disk that is used"
+        height={132}
+        series={series}
+        unit="share"
+        lines={[{ name: 'disk_used', label: 'used', colour: 'accent', fill: true }]}
+      />
+    </Section>
+  )
+}
+
+function Metadata({ quorum }: { quorum: Quorum }) {
+  const voters = quorum.members.filter((m) => m.role !== 'observer').length
+  return (
+    <Section title="Metadata" more={`${voters} of ${quorum.members.length} vote`}>
+      <Table
+        label="Metadata quorum"
+        rows={quorum.members}
+        id={(m) => m.node}
+        columns={[
+          { title: 'Node', className: 'name', cell: (m) => `node ${m.node}` },
+          {
+            title: 'Role',
+            className: 'muted',
+            cell: (m) => (m.role === 'leader' ? `leader, epoch ${quorum.epoch}` : m.role),
+          },
+          { title: 'Offset', className: 'num', cell: (m) => (m.behind < 0 ? '–' : f.exact(m.offset)) },
+          { title: 'Behind', className: 'num', cell: (m) => (m.behind < 0 ? '–' : f.exact(m.behind)) },
+        ]}
+      />
+    </Section>
+  )
+}
+
+function ClientList() {
+  const { data } = useLive<Clients>('/v1/clients', { every: 5000 })
+  if (!data?.items.length) return null
+  return (
+    <Section
+      title="Clients"
+      beside={`${f.plural(data.connections, 'connection')} from ${f.plural(data.hosts, 'host')}`}
+    >
+      <Table
+        label="Clients"
+        rows={data.items}
+        id={(c) => c.software}
+        columns={[
+          { title: 'Client', className: 'name', cell: (c) => c.software },
+          { title: 'Version', className: 'muted short', cell: (c) => f.some(c.versions) },
+          { title: 'Programs', className: 'muted prose', cell: (c) => f.some(c.programs, 4) },
+          { title: 'Connections', className: 'num', cell: (c) => f.exact(c.connections) },
+        ]}
+      />
+    </Section>
+  )
+}
+
+export function NodePage({ id }: { id: string }) {
+  const session = useSession()
+  const dialog = useParam('do')
+  return (
+    <Await query={useLive<Node>(path`/v1/nodes/${id}`)}>
+      {(n) => (
+        <>
+          <Head
+            title={`${f.capital(n.name)} is ${n.state}`}
+            text={`${describe(n)}.${n.controller ? ' It is the active controller.' : ''}${n.certificate_expires ? ` Its certificate expires ${f.ago(n.certificate_expires)}.` : ''}`}
+          >
+            <Menu
+              label="More actions"
+              items={[session.can('alter') && { label: 'Remove the node…', icon: Trash2, run: openDialog('remove') }]}
+            />
+          </Head>
+          <div className="figures">
+            <Figure value={f.exact(n.leaders)} label="partitions that it leads" />
+            <Figure value={f.exact(n.replicas)} label="replicas" />
+            <Figure value={f.exact(n.out_of_sync)} label="out of sync" tone={n.out_of_sync ? 'warn' : ''} />
+            <Figure value={f.bytes(n.size)} label="in its logs" />
+            {n.memory_used !== null && <Figure value={f.bytes(n.memory_used)} label="of memory" />}
+            {n.connections !== null && <Figure value={f.exact(n.connections)} label="connections" />}
+          </div>
+          <Traffic now={n} node={n.id} />
+          {session.has('stats') && (
+            <div className="wide">
+              <Cpu node={n} />
+              <Disk nodes={[n]} node={n.id} />
+            </div>
+          )}
+          {dialog === 'remove' && (
+            <ChangeDialog
+              danger
+              title={`Remove ${n.name}`}
+              label={`Remove ${n.name}`}
+              method="DELETE"
+              path={`/v1/nodes/${n.id}`}
+              done={() => go('/nodes', true)}
+            />
+          )}
+        </>
+      )}
+    </Await>
+  )
+}
+
+function Cpu({ node }: { node: Node }) {
+  const series = useSeries('cpu', { node: node.id })
+  return (
+    <Section title="CPU" beside={cpuOf(node)}>
+      <Chart
+        label="Share of the CPU that is used"
+        height={132}
+        series={series}
+        unit="share"
+        lines={[{ name: 'cpu', label: 'used', colour: 'accent', fill: true }]}
+      />
+    </Section>
+  )
+}

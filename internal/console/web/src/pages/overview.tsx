@@ -1,0 +1,244 @@
+import { EyeOff } from 'lucide-react'
+import { useState } from 'react'
+import { send, useChange, useLive, useSession } from '../api/client'
+import type { Cluster, ClusterEvent, Group, List, Problem, Problems, Topic } from '../api/types'
+import * as f from '../lib/format'
+import { Link } from '../lib/router'
+import { Chart, Legend, Range, useSeries } from '../parts/chart'
+import { Menu } from '../parts/menu'
+import { Head, Section } from '../parts/page'
+import { Events, RemedyButton, Sentence, toneOf } from '../parts/problem'
+import { Await } from '../parts/state'
+import { Table } from '../parts/table'
+import { toastError } from '../parts/toast'
+import { pageOf } from '../sections'
+import { groupColumns as g } from './groups'
+import { topicColumns as t } from './topics'
+import { SampleNote, Welcome } from './welcome'
+
+export const overviewPaths = {
+  problems: '/v1/problems?limit=100',
+  topics: '/v1/topics?sort=-records_in&limit=5',
+  groups: '/v1/groups?sort=-lag_seconds&limit=5',
+  changes: '/v1/changes?limit=6',
+}
+
+export function Overview() {
+  const cluster = useLive<Cluster>('/v1/cluster')
+  const isNew = (c: Cluster) => c.topics + c.groups + c.connectors + c.critical + c.warnings === 0
+  return (
+    <Await query={cluster}>
+      {(c) =>
+        isNew(c) ? (
+          <Welcome cluster={c} />
+        ) : (
+          <>
+            <Head title={c.headline} text={c.summary} />
+            <Attention />
+            <SampleNote cluster={c} />
+            <Stats cluster={c} />
+            <Traffic now={c} />
+            <div className="wide">
+              <Busiest total={c.topics} />
+              <Furthest total={c.groups} />
+            </div>
+            <Changes />
+          </>
+        )
+      }
+    </Await>
+  )
+}
+
+function Attention() {
+  const { data } = useLive<Problems>(overviewPaths.problems)
+  const [all, setAll] = useState(false)
+  if (!data || data.total + data.dismissed.length === 0) return null
+  const shown = all ? [...data.items, ...data.dismissed] : data.items.slice(0, 5)
+  const rest = [
+    data.total > 5 && `${f.exact(data.total - 5)} more`,
+    data.dismissed.length && `${data.dismissed.length} hidden`,
+  ].filter(Boolean)
+  return (
+    <section aria-label="Needs attention">
+      <div className="notes">
+        {shown.map((p) => (
+          <ProblemRow key={p.id} problem={p} hidden={data.dismissed.includes(p)} />
+        ))}
+      </div>
+      {rest.length > 0 && (
+        <button type="button" className="button plain small" aria-expanded={all} onClick={() => setAll(!all)}>
+          {all ? 'Show fewer' : `Show ${rest.join(' and ')}`}
+        </button>
+      )}
+    </section>
+  )
+}
+
+function ProblemRow({ problem, hidden }: { problem: Problem; hidden: boolean }) {
+  const session = useSession()
+  const tone = hidden ? 'off' : toneOf(problem)
+  const dismiss = useChange((time: string) => send('POST', '/v1/problems/dismiss', { id: problem.id, for: time }))
+  const item = (label: string, time: string) => ({ label, run: () => dismiss.mutate(time, { onError: toastError }) })
+  const remedy = problem.remedies.find((r) => r.request && session.can('alter'))
+  const choices = hidden
+    ? [item('Show it again', '0')]
+    : [item('Hide for an hour', '1h'), item('Hide for a week', '7d'), item('Not a problem', 'ever')]
+  return (
+    <div className="note">
+      <span className={`state ${tone}`} role="img" aria-label={hidden ? 'hidden' : problem.severity} />
+      <div className="wrap">
+        <Sentence text={problem.sentence} subject={problem.subject} highlight={problem.highlight} tone={tone} />
+        <p>{problem.cause}</p>
+      </div>
+      <span className="when">since {f.when(problem.since)}</span>
+      <div className="bar">
+        {remedy ? (
+          <RemedyButton remedy={remedy} className="button small" />
+        ) : (
+          <Link className="button small" to={pageOf(problem.subject)}>
+            Look into it
+          </Link>
+        )}
+        {session.has('dismiss') && session.can('alter') && (
+          <Menu label="Hide for all users" className="button plain small" items={choices}>
+            <EyeOff />
+            <span className="unseen">Hide for all users</span>
+          </Menu>
+        )}
+      </div>
+    </div>
+  )
+}
+
+function Stats({ cluster: c }: { cluster: Cluster }) {
+  const stat = (n: number, one: string) => (
+    <div>
+      <b>{f.exact(n)}</b> {n === 1 ? one : `${one}s`}
+    </div>
+  )
+  return (
+    <div className="stats">
+      {c.nodes_up < c.nodes ? (
+        <div className="warn">
+          <b>
+            {c.nodes_up} of {c.nodes}
+          </b>{' '}
+          nodes up
+        </div>
+      ) : (
+        stat(c.nodes, 'node')
+      )}
+      {stat(c.topics, 'topic')}
+      {stat(c.partitions, 'partition')}
+      <div className={c.under_replicated ? 'warn' : ''}>
+        <b>{f.exact(c.under_replicated)}</b> under-replicated
+      </div>
+      {c.connections !== null && stat(c.connections, 'connection')}
+      <div>
+        <b>{f.bytes(c.size)}</b> on disk{c.disk_used !== null && `, ${f.percent(c.disk_used)} full`}
+      </div>
+    </div>
+  )
+}
+
+type Now = Partial<Pick<Cluster, 'bytes_in' | 'bytes_out' | 'ack_p50_seconds' | 'ack_p99_seconds'>>
+
+/** Traffic charts the bytes and the latency of the cluster, or of one node. */
+export function Traffic({ now, node }: { now: Now; node?: number }) {
+  const stats = useSession().has('stats')
+  const series = useSeries('bytes_in,bytes_out,ack_p50_seconds,ack_p99_seconds', { node }, stats)
+  if (!stats) return null
+  const latest = (name: keyof Now, format: (n: number) => string) =>
+    f.known(now[name] === undefined ? series?.values[name]?.at(-1) : now[name], format)
+  const traffic = [
+    { name: 'bytes_in', label: 'written', colour: 'accent', fill: true, value: latest('bytes_in', f.byteRate) },
+    {
+      name: 'bytes_out',
+      label: 'read',
+      colour: 'ink-faint',
+      fill: true,
+      mirror: true,
+      value: latest('bytes_out', f.byteRate),
+    },
+  ]
+  const latency = [
+    { name: 'ack_p50_seconds', label: 'median', colour: 'accent', value: latest('ack_p50_seconds', f.seconds) },
+    {
+      name: 'ack_p99_seconds',
+      label: '99%',
+      colour: 'accent',
+      opacity: 0.45,
+      value: latest('ack_p99_seconds', f.seconds),
+    },
+  ]
+  return (
+    <div className="wide">
+      <Section title="Traffic" beside={<Legend items={traffic} />} more={<Range series={series} />}>
+        <Chart label="Bytes written and read each second" series={series} lines={traffic} unit="bytes" />
+      </Section>
+      <Section
+        title="Time to acknowledge"
+        beside={<Legend items={latency.map(({ label, value }) => ({ label, value }))} />}
+      >
+        <Chart
+          label="Time to acknowledge a write"
+          series={series}
+          lines={latency}
+          unit="seconds"
+          band={{ above: 'ack_p99_seconds', below: 'ack_p50_seconds', colour: 'accent', opacity: 0.13 }}
+        />
+      </Section>
+    </div>
+  )
+}
+
+function Busiest({ total }: { total: number }) {
+  return (
+    <Section title="Busiest topics" more={<Link to="/topics">All {f.exact(total)}</Link>}>
+      <Await query={useLive<List<Topic>>(overviewPaths.topics)}>
+        {({ items }) => (
+          <Table
+            label="Busiest topics"
+            rows={items}
+            id={(row) => row.name}
+            columns={[t.name, t.trend, t.rate, t.written, t.size, t.kept]}
+          />
+        )}
+      </Await>
+    </Section>
+  )
+}
+
+function Furthest({ total }: { total: number }) {
+  return (
+    <Section title="Furthest behind" more={total > 0 && <Link to="/consumers">All {f.plural(total, 'group')}</Link>}>
+      <Await query={useLive<List<Group>>(overviewPaths.groups)}>
+        {({ items }) =>
+          items.length === 0 ? (
+            <p className="faint">No consumer group reads from this cluster yet.</p>
+          ) : (
+            <Table
+              label="Groups furthest behind"
+              className="compact"
+              rows={items}
+              id={(row) => row.name}
+              columns={[g.name, g.trend, g.behind, g.records]}
+            />
+          )
+        }
+      </Await>
+    </Section>
+  )
+}
+
+function Changes() {
+  const events = useLive<List<ClusterEvent>>(overviewPaths.changes).data?.items
+  const audit = useSession().has('audit')
+  if (!events?.length) return null
+  return (
+    <Section title="What changed" more={audit && <Link to="/audit">Audit log</Link>}>
+      <Events label="Recent changes" events={events} />
+    </Section>
+  )
+}

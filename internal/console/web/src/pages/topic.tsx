@@ -1,0 +1,315 @@
+import { Copy, Plus, Scissors, Send, Trash2 } from 'lucide-react'
+import { useState } from 'react'
+import { useList, useLive, useSession } from '../api/client'
+import type { List, Partition, Reader, Rule, Setting, TopicDetail } from '../api/types'
+import * as f from '../lib/format'
+import { useKeys } from '../lib/keys'
+import { go, Link, path, useParam, withParams } from '../lib/router'
+import { ChangeDialog, Opener, openDialog } from '../parts/dialog'
+import { Input, Labelled } from '../parts/form'
+import { Menu } from '../parts/menu'
+import { Head, Meter, Tabs } from '../parts/page'
+import { Await, Empty } from '../parts/state'
+import { Table } from '../parts/table'
+import { Rules } from './access-rules'
+import { GroupState } from './groups'
+import { Messages } from './messages'
+import { Produce } from './produce'
+import { Configuration } from './topic-config'
+
+function describe(t: TopicDetail) {
+  const retention =
+    t.retention_ms === null ? '' : t.retention_ms < 0 ? ', kept for ever' : `, kept for ${f.kept(t.retention_ms)}`
+  const records = `${t.compacted && t.records ? 'Up to ' : ''}${f.plural(t.records, 'record')} in ${f.plural(t.partitions, 'partition')}`
+  const arriving = t.records_in ? ` ${f.rate(t.records_in)} arrive each second.` : ''
+  return `${records}, ${f.bytes(t.size)} on ${f.plural(t.nodes, 'node')}${t.compacted ? ', compacted' : retention}.${arriving}`
+}
+
+export function TopicPage({ name, tab }: { name: string; tab: string }) {
+  return (
+    <Await query={useLive<TopicDetail>(path`/v1/topics/${name}`)}>
+      {(topic) => <Loaded topic={topic} tab={tab} />}
+    </Await>
+  )
+}
+
+function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
+  const session = useSession()
+  const dialog = useParam('do')
+  const page = path`/topics/${topic.name}`
+  const can = (operation: string) => session.can(operation, topic.may)
+  const produce = can('write') && session.has('messages') && !topic.internal
+  const configurable = topic.may.includes('describe_configs')
+  const set = useLive<List<Setting>>(configurable && `/v1${page}/config`, { every: false }).data?.items.filter(
+    (s) => s.set,
+  ).length
+  useKeys({ e: produce && openDialog('produce') })
+  const tabs = [
+    { to: page, label: 'Messages' },
+    { to: `${page}/partitions`, label: 'Partitions', count: f.exact(topic.partitions) },
+    { to: `${page}/consumers`, label: 'Consumers', count: topic.groups },
+    configurable && { to: `${page}/config`, label: 'Configuration', count: set && `${set} set` },
+    session.has('acls') && session.may.includes('describe') && { to: `${page}/access`, label: 'Access' },
+  ]
+  const panels: Record<string, typeof Readers> = {
+    '': Messages,
+    partitions: Partitions,
+    consumers: Readers,
+    config: Configuration,
+    access: TopicAccess,
+  }
+  const Panel = Object.hasOwn(panels, tab) ? panels[tab] : () => <Empty title="There is no such tab" />
+  const text = (
+    <>
+      {describe(topic)}{' '}
+      {topic.schema && (
+        <>
+          Schema: <Link to={path`/schemas/${topic.schema}`}>{topic.schema}</Link>.
+        </>
+      )}
+    </>
+  )
+  return (
+    <>
+      <Head title={topic.name} text={text}>
+        {produce && (
+          <Opener dialog="produce" className="primary">
+            <Send />
+            Produce
+          </Opener>
+        )}
+        <Menu
+          label="More actions"
+          items={[
+            can('alter') && { label: 'Add partitions…', icon: Plus, run: openDialog('partitions') },
+            !session.read_only && {
+              label: 'New topic like this one…',
+              icon: Copy,
+              run: () => go(withParams('/create/topic', { like: topic.name })),
+            },
+            can('delete') && { label: 'Delete old records…', icon: Scissors, run: openDialog('trim') },
+            can('delete') && { label: 'Delete the topic…', icon: Trash2, run: openDialog('delete') },
+          ]}
+        />
+      </Head>
+      <Tabs tabs={tabs.filter((t) => t !== false)} />
+      <Panel topic={topic} />
+      {dialog === 'produce' && tab !== '' && <Produce topic={topic} />}
+      {dialog === 'partitions' && <AddPartitions topic={topic} />}
+      {dialog === 'trim' && <Trim topic={topic} />}
+      {dialog === 'elect' && (
+        <ChangeDialog
+          title="Restore the preferred leaders"
+          label="Elect leaders"
+          method="POST"
+          path={withParams('/v1/leaders/elect', { topic: topic.name })}
+        />
+      )}
+      {dialog === 'delete' && (
+        <ChangeDialog
+          danger
+          title={`Delete ${topic.name}`}
+          label={topic.records ? `Delete the topic and ${f.plural(topic.records, 'record')}` : 'Delete the topic'}
+          method="DELETE"
+          path={`/v1${page}`}
+          name={topic.records && topic.groups ? topic.name : undefined}
+          report={`${topic.name} is deleted.`}
+          done={() => go('/topics', true)}
+        />
+      )}
+    </>
+  )
+}
+
+function AddPartitions({ topic }: { topic: TopicDetail }) {
+  const [total, setTotal] = useState(String(topic.partitions + 1))
+  return (
+    <ChangeDialog
+      title={`Add partitions to ${topic.name}`}
+      label="Add partitions"
+      method="PATCH"
+      path={path`/v1/topics/${topic.name}`}
+      body={{ partitions: Number(total) }}
+      ready={/^\d+$/.test(total)}
+      report={`${topic.name} has ${total} partitions.`}
+    >
+      <Labelled label="Partitions in total">
+        <Input first type="number" min={topic.partitions + 1} value={total} set={setTotal} />
+      </Labelled>
+    </ChangeDialog>
+  )
+}
+
+function Trim({ topic }: { topic: TopicDetail }) {
+  const [now] = useState(Date.now)
+  const [before, setBefore] = useState('-7d')
+  const time = f.parseTime(before, now)
+  const to = withParams(path`/v1/topics/${topic.name}/records`, { before: `@${time}` })
+  return (
+    <ChangeDialog
+      danger
+      title={`Delete old records of ${topic.name}`}
+      label="Delete the records"
+      method="DELETE"
+      path={to}
+      ready={time !== undefined}
+      report="The records are deleted."
+    >
+      <Labelled
+        label={`Delete the records before, ${f.zone()}`}
+        help={time && f.fullTime(time)}
+        error={time === undefined && 'Use a time such as -7d, yesterday 14:00 or 2026-12-17 06:45.'}
+      >
+        <Input first value={before} set={setBefore} />
+      </Labelled>
+    </ChangeDialog>
+  )
+}
+
+function Replicas({ partition: p }: { partition: Partition }) {
+  const late = p.replicas.filter((r) => !p.in_sync.includes(r))
+  return (
+    <>
+      {p.replicas.join(', ')} {late.length > 0 && <span className="tag warn">{late.join(', ')} out of sync</span>}
+    </>
+  )
+}
+
+function Partitions({ topic }: { topic: TopicDetail }) {
+  const sort = useParam('sort') || 'partition'
+  const [partitions, more] = useList<Partition>(path`/v1/topics/${topic.name}/partitions`, { sort })
+  const mayElect = useSession().can('alter')
+  const items = partitions.data?.items ?? []
+  const most = f.largest(items.map((p) => p.size))
+  const displaced = items.filter((p) => p.leader !== p.replicas[0] && p.in_sync.includes(p.replicas[0])).length
+  return (
+    <Await query={partitions}>
+      {({ total }) => (
+        <>
+          {displaced > 0 && (
+            <div className="bar muted">
+              The preferred replica does not lead {f.plural(displaced, 'partition')}.
+              {mayElect && (
+                <Opener dialog="elect" className="small">
+                  Restore the preferred leaders…
+                </Opener>
+              )}
+            </div>
+          )}
+          <Table
+            label="Partitions"
+            className="rows inset"
+            rows={items}
+            id={(p) => p.partition}
+            sort={sort}
+            total={total}
+            more={more}
+            columns={[
+              {
+                title: 'Partition',
+                className: 'num strong',
+                width: 80,
+                sort: 'partition',
+                cell: (p) => (
+                  <Link
+                    data-row
+                    aria-label={`Messages of partition ${p.partition}`}
+                    to={path`/topics/${topic.name}?partition=${p.partition}`}
+                  >
+                    {p.partition}
+                  </Link>
+                ),
+              },
+              {
+                title: 'Leader',
+                className: 'after',
+                cell: (p) =>
+                  p.leader < 0 ? (
+                    <span className="state bad">none</span>
+                  ) : (
+                    <Link to={`/nodes/${p.leader}`}>node {p.leader}</Link>
+                  ),
+              },
+              { title: 'Replicas', className: 'muted', cell: (p) => <Replicas partition={p} /> },
+              { title: 'First offset', className: 'num muted', cell: (p) => f.known(p.start, f.exact) },
+              { title: 'Next offset', className: 'num muted', cell: (p) => f.known(p.end, f.exact) },
+              { title: 'Records', className: 'num', sort: '-records', cell: (p) => f.exact(p.records) },
+              { title: 'Records/s', className: 'num', sort: '-records_in', cell: (p) => f.known(p.records_in, f.rate) },
+              { title: 'Size', className: 'num', sort: '-size', cell: (p) => f.bytes(p.size) },
+              {
+                title: 'Share of the largest',
+                untitled: true,
+                width: 220,
+                cell: (p) => <Meter share={p.size / most} tone="quiet" />,
+              },
+            ]}
+          />
+        </>
+      )}
+    </Await>
+  )
+}
+
+function Readers({ topic }: { topic: TopicDetail }) {
+  const [readers, more] = useList<Reader>(path`/v1/topics/${topic.name}/consumers`)
+  return (
+    <Await query={readers}>
+      {({ items, total }) =>
+        total === 0 ? (
+          <Empty
+            title="No consumer group reads this topic"
+            text="A group remembers how far it has read. This command starts one:"
+            command={f.shell('gregor', 'consume', topic.name, '-g', 'readers', '--from-beginning')}
+          />
+        ) : (
+          <Table
+            label="Consumer groups"
+            className="rows inset"
+            rows={items}
+            id={(r) => r.group}
+            total={total}
+            more={more}
+            columns={[
+              {
+                title: 'Consumer group',
+                className: 'name',
+                cell: (r) => (
+                  <Link data-row to={path`/consumers/${r.group}`}>
+                    {r.group}
+                  </Link>
+                ),
+              },
+              { title: 'State', cell: (r) => <GroupState state={r.state} behind={r.behind} /> },
+              { title: 'Members', className: 'num', cell: (r) => f.exact(r.members) },
+              {
+                title: 'Behind',
+                className: 'num',
+                cell: (r) => <span className={r.behind ? 'strong warn' : ''}>{f.known(r.lag_seconds, f.seconds)}</span>,
+              },
+              { title: 'Records to read', className: 'num', cell: (r) => f.exact(r.lag) },
+            ]}
+          />
+        )
+      }
+    </Await>
+  )
+}
+
+function TopicAccess({ topic }: { topic: TopicDetail }) {
+  const [rules] = useList<Rule>('/v1/acls', { topic: topic.name, limit: 1000 })
+  return (
+    <Await query={rules}>
+      {({ items }) =>
+        items.length > 0 ? (
+          <Rules rules={items} principals />
+        ) : (
+          <Empty
+            title="No rule names this topic"
+            text="Only super users and members of the built-in roles may use it."
+            command={f.shell('gregor', 'user', 'allow', 'ann', '--consume', topic.name)}
+          />
+        )
+      }
+    </Await>
+  )
+}

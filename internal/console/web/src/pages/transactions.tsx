@@ -1,0 +1,90 @@
+import { useState } from 'react'
+import { useList, useSession } from '../api/client'
+import type { Transaction } from '../api/types'
+import * as f from '../lib/format'
+import { path } from '../lib/router'
+import { ChangeDialog } from '../parts/dialog'
+import { Head } from '../parts/page'
+import { Await, Empty } from '../parts/state'
+import { Table } from '../parts/table'
+
+const age = (t: Transaction) => Math.max(0, Date.now() - f.millis(t.started))
+
+export function Transactions() {
+  const [transactions, more] = useList<Transaction>('/v1/transactions')
+  const [aborting, setAborting] = useState<string>()
+  const writable = !useSession().read_only
+  const total = transactions.data?.total
+  return (
+    <>
+      <Head
+        title={total ? f.plural(total, 'open transaction') : 'Transactions'}
+        text="Consumers with read_committed cannot read past the oldest open transaction of a partition."
+      />
+      <Await query={transactions}>
+        {({ items }) =>
+          items.length === 0 ? (
+            <Empty
+              title="No transaction is open"
+              text="A transaction appears here from its first record until it commits or aborts. To look for those that a coordinator has lost track of:"
+              command="gregor txn hanging"
+            />
+          ) : (
+            <Table
+              label="Open transactions"
+              rows={items}
+              id={(t) => t.id}
+              total={total}
+              more={more}
+              columns={[
+                { title: 'Transactional id', className: 'name', cell: (t) => t.id },
+                {
+                  title: 'State',
+                  cell: (t) => <span className={`state ${age(t) > f.minute ? 'warn' : ''}`}>{t.state}</span>,
+                },
+                {
+                  title: 'Holds up',
+                  className: 'muted prose',
+                  cell: (t) =>
+                    f.some(
+                      t.partitions.map((p) => `${p.topic}/${p.partition}`),
+                      3,
+                    ),
+                },
+                { title: 'Producer', className: 'num muted', cell: (t) => t.producer },
+                { title: 'Open for', className: 'num', cell: (t) => f.roughly(age(t)) },
+                { title: 'Timeout', className: 'num muted', cell: (t) => f.seconds(t.timeout_seconds) },
+                writable && {
+                  title: 'Actions',
+                  untitled: true,
+                  className: 'num',
+                  cell: (t) => (
+                    <button
+                      type="button"
+                      className="button small"
+                      aria-label={`Abort ${t.id}`}
+                      onClick={() => setAborting(t.id)}
+                    >
+                      Abort…
+                    </button>
+                  ),
+                },
+              ]}
+            />
+          )
+        }
+      </Await>
+      {aborting !== undefined && (
+        <ChangeDialog
+          danger
+          title={`Abort ${aborting}`}
+          label="Abort the transaction"
+          method="DELETE"
+          path={path`/v1/transactions/${aborting}`}
+          close={() => setAborting(undefined)}
+          report="The transaction is aborted."
+        />
+      )}
+    </>
+  )
+}

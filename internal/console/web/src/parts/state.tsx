@@ -1,0 +1,130 @@
+// What a page shows when it has no data: loading, empty, failed, not allowed and gone.
+
+import type { UseQueryResult } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
+import { detailsOf, statusOf } from '../api/client'
+import type { Change } from '../api/types'
+import { clockSeconds, sentence } from '../lib/format'
+import { address, here, Link, setParams } from '../lib/router'
+import { Command } from './command'
+
+export type Tone = '' | 'off' | 'warn' | 'bad'
+
+export function Skeleton({ rows = 8 }: { rows?: number }) {
+  return (
+    <div className="skeleton" role="status" aria-label="Loading">
+      {Array.from({ length: rows }, (_, i) => (
+        <i key={i} />
+      ))}
+    </div>
+  )
+}
+
+export function Empty(p: { title: string; text?: ReactNode; command?: string; children?: ReactNode }) {
+  return (
+    <div className="empty">
+      <h2>{p.title}</h2>
+      {p.text && <p>{p.text}</p>}
+      {p.children}
+      {p.command && <Command text={p.command} />}
+    </div>
+  )
+}
+
+export function NothingFound({ what, filter, nearest }: { what: string; filter: string; nearest?: string }) {
+  return (
+    <Empty title={filter ? `No ${what} matches “${filter}”` : `No ${what} matches the filter`}>
+      {nearest && (
+        <p>
+          Did you mean <Link to={here({ q: nearest })}>{nearest}</Link>?
+        </p>
+      )}
+      <button type="button" className="button" onClick={() => setParams({ q: '', state: '' })}>
+        Clear the filter
+      </button>
+    </Empty>
+  )
+}
+
+export function Note(p: { tone?: '' | 'warn' | 'bad'; action?: ReactNode; children: ReactNode }) {
+  const { tone = 'warn' } = p
+  return (
+    <div
+      className={`note single ${tone === 'bad' ? 'failed' : tone ? '' : 'calm'}`}
+      role={tone === 'bad' ? 'alert' : undefined}
+    >
+      <span className={`state ${tone}`} />
+      <div>{p.children}</div>
+      {p.action}
+    </div>
+  )
+}
+
+const hintOf = (error: Error) => sentence(detailsOf(error).hint ?? '')
+
+export function ErrorNote({ error }: { error?: Error | null }) {
+  if (!error) return null
+  return (
+    <Note tone="bad">
+      <b>{sentence(error.message)}</b> {hintOf(error)} <code>{detailsOf(error).command}</code>
+    </Note>
+  )
+}
+
+export function Failure({ error, retry }: { error: Error; retry: () => void }) {
+  const titles: Record<number, string> = { 403: 'You are not allowed to see this', 404: 'Not found' }
+  const { command, nearest } = detailsOf(error)
+  const similar = nearest && `/${address.get().path.split('/')[1]}/${encodeURIComponent(nearest)}`
+  return (
+    <Empty
+      title={titles[statusOf(error) ?? 0] ?? 'This did not load'}
+      text={`${sentence(error.message)} ${hintOf(error)}`}
+      command={command}
+    >
+      {similar ? (
+        <Link className="button" to={similar}>
+          Open {nearest}
+        </Link>
+      ) : (
+        <button type="button" className="button" onClick={retry}>
+          Try again
+        </button>
+      )}
+    </Empty>
+  )
+}
+
+type Loading<T> = Pick<UseQueryResult<T>, 'data' | 'error' | 'dataUpdatedAt'> & { refetch(): unknown }
+
+/** Await shows a query's data. If a later request fails, the last data stays, with its age. */
+export function Await<T>({ query, children }: { query: Loading<T>; children: (data: T) => ReactNode }) {
+  const { data, error } = query
+  const status = statusOf(error)
+  if (error && (data === undefined || status === 403 || status === 404)) {
+    return <Failure error={error} retry={() => query.refetch()} />
+  }
+  if (data === undefined) return <Skeleton />
+  return (
+    <>
+      {error && status !== 0 && (
+        <Note>
+          <b>As of {clockSeconds(query.dataUpdatedAt)}.</b> {sentence(error.message)} {hintOf(error)}
+        </Note>
+      )}
+      {children(data)}
+    </>
+  )
+}
+
+/** Effect shows what the dry run of a change has found. */
+export function Effect({ change }: { change?: Change }) {
+  if (!change) return null
+  return (
+    <>
+      {change.effect && <p className="wrap">{change.effect}</p>}
+      {change.warnings.map((warning) => (
+        <Note key={warning}>{warning}</Note>
+      ))}
+    </>
+  )
+}

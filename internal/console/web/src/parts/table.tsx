@@ -1,0 +1,135 @@
+import { ArrowDown, ArrowUp } from 'lucide-react'
+import { type MouseEvent, type ReactNode, useEffect, useRef, useState } from 'react'
+import { exact } from '../lib/format'
+import { setParams } from '../lib/router'
+
+export interface Column<T> {
+  title: string
+  cell: (row: T) => ReactNode
+  /** The classes of the cells. With "num" or "after", the heading is aligned in the same way. */
+  className?: string
+  width?: number | string
+  /** The value of the parameter "sort" that a click on the heading sets first, such as -size. */
+  sort?: string
+  /** Whether only screen readers get the title. */
+  untitled?: boolean
+}
+
+interface Props<T> {
+  label: string
+  rows: T[]
+  /** A column that is false is left out. */
+  columns: (Column<T> | false)[]
+  id: (row: T) => string | number
+  className?: string
+  rowClass?: (row: T) => string | undefined
+  sort?: string
+  /** For a list that the server sends in parts: the number of all rows, and the function that loads more. */
+  total?: number
+  more?: () => void
+}
+
+const pageSize = 100
+
+/** Table shows 100 rows at first, and more as the user scrolls. In the class "rows", a click opens the row's link. */
+export function Table<T>(p: Props<T>) {
+  const [limit, setLimit] = useState(pageSize)
+  const [rows, hold] = useSteadyOrder(p.rows, p.id)
+  const columns = p.columns.filter((c) => c !== false)
+  // A row that moves between two requests can be in two parts of a list.
+  const shown = [...new Map(rows.slice(0, limit).map((row) => [p.id(row), row])).values()]
+  const total = p.total ?? rows.length
+  const more = () => {
+    if (limit >= rows.length) p.more?.()
+    setLimit(shown.length + pageSize)
+  }
+  return (
+    <Scroll>
+      <table className={`table ${p.className ?? ''}`} aria-label={p.label} aria-rowcount={total + 1}>
+        <thead>
+          <tr>
+            {columns.map((column) => (
+              <Heading key={column.title} column={column} sort={p.sort} />
+            ))}
+          </tr>
+        </thead>
+        <tbody onPointerEnter={() => hold(true)} onPointerLeave={() => hold(false)}>
+          {shown.map((row) => (
+            <tr key={p.id(row)} className={p.rowClass?.(row)} onClick={openRow}>
+              {columns.map((column) => (
+                <td key={column.title} className={column.className}>
+                  {column.cell(row)}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {shown.length < total && <More key={shown.length} label={`${exact(total - shown.length)} more`} load={more} />}
+    </Scroll>
+  )
+}
+
+/** Scroll lets a wide table scroll sideways on a narrow screen. */
+export function Scroll({ children }: { children: ReactNode }) {
+  const ref = useRef<HTMLDivElement>(null)
+  useEffect(() => {
+    const box = ref.current!
+    if (box.scrollWidth > box.clientWidth) box.tabIndex = 0 // so that the arrow keys can scroll it
+  })
+  return (
+    <div className="scroll" ref={ref}>
+      {children}
+    </div>
+  )
+}
+
+function openRow(e: MouseEvent<HTMLElement>) {
+  if ((e.target as Element).closest('a, button, input') || getSelection()?.toString()) return
+  e.currentTarget.querySelector<HTMLElement>('.rows [data-row]')?.click()
+}
+
+/** useSteadyOrder keeps the rows in their places while the pointer is over them, unless rows come or go. */
+function useSteadyOrder<T>(rows: T[], id: (row: T) => string | number) {
+  const [places, setPlaces] = useState<Map<string | number, number>>()
+  const hold = (on: boolean) => setPlaces(on ? new Map(rows.map((row, i) => [id(row), i])) : undefined)
+  const same = places?.size === rows.length && rows.every((row) => places.has(id(row)))
+  return [same ? rows.toSorted((a, b) => places.get(id(a))! - places.get(id(b))!) : rows, hold] as const
+}
+
+function Heading<T>({ column, sort }: { column: Column<T>; sort?: string }) {
+  const active = column.sort !== undefined && sort?.replace('-', '') === column.sort.replace('-', '')
+  const descending = sort?.startsWith('-')
+  const next = active ? (descending ? sort!.slice(1) : `-${sort}`) : column.sort
+  return (
+    <th
+      className={column.className?.match(/\b(num|after)\b/)?.[0]}
+      style={{ width: column.width }}
+      aria-sort={active ? (descending ? 'descending' : 'ascending') : undefined}
+    >
+      {column.sort ? (
+        <button type="button" onClick={() => setParams({ sort: next })}>
+          {column.title}
+          {active && (descending ? <ArrowDown /> : <ArrowUp />)}
+        </button>
+      ) : (
+        <span className={column.untitled ? 'unseen' : undefined}>{column.title}</span>
+      )}
+    </th>
+  )
+}
+
+/** More is a button that clicks itself when it scrolls into view. */
+export function More({ label, load }: { label: string; load: () => void }) {
+  const ref = useRef<HTMLButtonElement>(null)
+  useEffect(() => {
+    const observer = new IntersectionObserver(([entry]) => entry.isIntersecting && ref.current?.click())
+    observer.observe(ref.current!)
+    return () => observer.disconnect()
+  }, [])
+  return (
+    <button ref={ref} type="button" className="button plain small" onClick={load}>
+      {label}
+    </button>
+  )
+}

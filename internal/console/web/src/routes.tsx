@@ -1,0 +1,88 @@
+// All pages, with the data that each needs first. The server has a list of their first path segments (pageRoots).
+
+import type { ReactNode } from 'react'
+import { list, queries, resource } from './api/client'
+import { type Address, match, onPreload, path } from './lib/router'
+import { Access, UserPage } from './pages/access'
+import { Audit } from './pages/audit'
+import { ConnectorPage } from './pages/connector'
+import { NewConnector } from './pages/connector-form'
+import { Connectors } from './pages/connectors'
+import { GroupPage } from './pages/group'
+import { Groups, groupsQuery } from './pages/groups'
+import { MessagePage } from './pages/message'
+import { NodePage, NodesPage } from './pages/nodes'
+import { Overview, overviewPaths } from './pages/overview'
+import { SchemaPage, versionsPath } from './pages/schema'
+import { Schemas, subjectsPath } from './pages/schemas'
+import { TopicPage } from './pages/topic'
+import { Topics, topicsQuery } from './pages/topics'
+import { Transactions } from './pages/transactions'
+
+interface Route {
+  path: string
+  page: (...values: string[]) => ReactNode
+  /** The breadcrumbs after the section's name. The default is the first value of the path. */
+  crumbs?: (...values: string[]) => string[]
+  load?: (search: URLSearchParams, ...values: string[]) => Promise<unknown>
+}
+
+const fetched = (...paths: string[]) => Promise.all(paths.map((p) => queries.prefetchQuery(resource(p))))
+const listed = (...args: Parameters<typeof list>) => queries.prefetchInfiniteQuery(list(...args))
+const loadTopic = (_: unknown, t: string) => fetched(path`/v1/topics/${t}`)
+const loadSchema = (_: unknown, s: string) => fetched(versionsPath(s))
+
+const routes: Route[] = [
+  { path: '/', page: () => <Overview />, load: () => fetched('/v1/cluster', ...Object.values(overviewPaths)) },
+  { path: '/topics', page: () => <Topics />, load: (search) => listed('/v1/topics', topicsQuery(search)) },
+  { path: '/create/topic', page: () => <Topics creating />, crumbs: () => [] },
+  { path: '/topics/:topic', page: (t) => <TopicPage name={t} tab="" />, load: loadTopic },
+  { path: '/topics/:topic/:tab', page: (t, tab) => <TopicPage name={t} tab={tab} />, load: loadTopic },
+  {
+    path: '/topics/:topic/:partition/:offset',
+    page: (t, p, o) => <MessagePage topic={t} partition={p} offset={o} />,
+    crumbs: (t, p, o) => [t, `${p}/${o}`],
+    load: (_, t, p, o) => fetched(path`/v1/topics/${t}/records/${p}/${o}`),
+  },
+  { path: '/consumers', page: () => <Groups />, load: (search) => listed('/v1/groups', groupsQuery(search)) },
+  { path: '/consumers/:group', page: (g) => <GroupPage name={g} />, load: (_, g) => fetched(path`/v1/groups/${g}`) },
+  { path: '/schemas', page: () => <Schemas />, load: () => fetched(subjectsPath) },
+  { path: '/schemas/:subject', page: (s) => <SchemaPage subject={s} />, load: loadSchema },
+  { path: '/schemas/:subject/changes', page: (s) => <SchemaPage subject={s} changes />, load: loadSchema },
+  { path: '/connectors', page: () => <Connectors /> },
+  {
+    path: '/connectors/:name',
+    page: (c) => <ConnectorPage name={c} />,
+    load: (_, c) => fetched(path`/connect/connectors/${c}/status`),
+  },
+  {
+    path: '/create/connector',
+    page: () => <NewConnector />,
+    crumbs: () => ['New connector'],
+    load: () => fetched('/connect/connector-plugins'),
+  },
+  { path: '/nodes', page: () => <NodesPage />, load: () => fetched('/v1/nodes') },
+  {
+    path: '/nodes/:id',
+    page: (n) => <NodePage id={n} />,
+    crumbs: (n) => [`node ${n}`],
+    load: (_, n) => fetched(path`/v1/nodes/${n}`),
+  },
+  { path: '/transactions', page: () => <Transactions />, load: () => listed('/v1/transactions') },
+  { path: '/access', page: () => <Access /> },
+  { path: '/access/:user', page: (u) => <UserPage name={u} />, load: (_, u) => fetched(path`/v1/users/${u}`) },
+  { path: '/audit', page: () => <Audit />, crumbs: () => ['Audit log'] },
+]
+
+export function findRoute(to: string) {
+  for (const route of routes) {
+    const values = match(route.path, to)
+    if (values) return { route, values }
+  }
+}
+
+export async function preload(to: Address) {
+  const found = findRoute(to.path)
+  await found?.route.load?.(to.search, ...found.values)
+}
+onPreload(preload)

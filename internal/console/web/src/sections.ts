@@ -1,0 +1,90 @@
+import { Activity, ArrowLeftRight, Braces, Cable, Layers, type LucideIcon, Server, Shield, Users } from 'lucide-react'
+import type { Cluster } from './api/types'
+import { exact } from './lib/format'
+
+/** A Section is an entry of the side bar. */
+export interface Section {
+  to: string
+  label: string
+  icon: LucideIcon
+  /** The key that opens the section after G. */
+  key: string
+  /** What /v1/find calls the things in it. */
+  kind?: string
+  /** The feature that the cluster has to offer. */
+  feature?: string
+  /** Other paths that belong to the section. */
+  also?: string
+  startsGroup?: boolean
+  count?: (c: Cluster) => [text: string, tone?: string]
+}
+
+const plain = (n: number): [string] => [n ? exact(n) : '']
+
+export const sections: Section[] = [
+  { to: '/', label: 'Overview', icon: Activity, key: 'o' },
+  {
+    to: '/topics',
+    label: 'Topics',
+    icon: Layers,
+    key: 't',
+    kind: 'topic',
+    also: '/create/topic',
+    startsGroup: true,
+    count: (c) => plain(c.topics),
+  },
+  {
+    to: '/schemas',
+    label: 'Schemas',
+    icon: Braces,
+    key: 's',
+    kind: 'schema',
+    feature: 'schemas',
+    count: (c) => plain(c.schemas),
+  },
+  {
+    to: '/consumers',
+    label: 'Consumers',
+    icon: Users,
+    key: 'c',
+    kind: 'group',
+    startsGroup: true,
+    count: (c) => (c.groups_behind ? [`${exact(c.groups_behind)} behind`, 'warn'] : plain(c.groups)),
+  },
+  {
+    to: '/connectors',
+    label: 'Connectors',
+    icon: Cable,
+    key: 'k',
+    kind: 'connector',
+    feature: 'connectors',
+    also: '/create/connector',
+    count: (c) => (c.connectors_failed ? [`${c.connectors_failed} failed`, 'bad'] : plain(c.connectors)),
+  },
+  {
+    to: '/transactions',
+    label: 'Transactions',
+    icon: ArrowLeftRight,
+    key: 'x',
+    kind: 'transaction',
+    count: (c) => plain(c.transactions),
+  },
+  {
+    to: '/nodes',
+    label: 'Nodes',
+    icon: Server,
+    key: 'n',
+    kind: 'node',
+    startsGroup: true,
+    count: (c) => (c.nodes_up < c.nodes ? [`${c.nodes - c.nodes_up} down`, 'bad'] : plain(c.nodes)),
+  },
+  { to: '/access', label: 'Access', icon: Shield, key: 'a', kind: 'user', also: '/audit' },
+]
+
+export const sectionOf = (path: string) => sections.find((s) => s.also === path || s.to === `/${path.split('/')[1]}`)
+
+/** pageOf returns the page that shows a topic, a group or another subject. */
+export function pageOf({ kind, name }: { kind: string; name: string }) {
+  const to = sections.find((s) => s.kind === kind)?.to ?? '/nodes'
+  return name && kind !== 'cluster' && kind !== 'transaction' ? `${to}/${encodeURIComponent(name)}` : to
+}

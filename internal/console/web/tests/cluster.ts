@@ -1,0 +1,72 @@
+// Starts real nodes from bin/gregor, and runs its commands.
+
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+
+const binary = resolve(process.env.GREGOR ?? '../../../bin/gregor')
+
+/** The tests use 20 ports from this one on. */
+export const firstPort = Number(process.env.CONSOLE_TEST_PORT ?? 19400)
+
+export const address = (port: number) => `127.0.0.1:${port}`
+
+/** gregor runs a command, and returns its output. It connects to the shop, unless the arguments include -b. */
+export function gregor(args: string[], input?: string | Buffer) {
+  const result = spawnSync(binary, args, { input, encoding: 'utf8', maxBuffer: 1 << 28 })
+  if (result.status !== 0) throw new Error(`gregor ${args.join(' ')}: ${result.error ?? result.stderr}`)
+  return result.stdout
+}
+
+export async function until(what: string, done: () => boolean | Promise<boolean>) {
+  for (const deadline = Date.now() + 60_000; !(await done()); ) {
+    if (Date.now() > deadline) throw new Error(`timed out waiting for ${what}`)
+    await new Promise((go) => setTimeout(go, 100))
+  }
+}
+
+/** Processes owns some running commands, and a directory for their files. */
+export class Processes {
+  readonly directory = mkdtempSync(join(tmpdir(), 'gregor-console-'))
+  private readonly children: ChildProcess[] = []
+
+  start(args: string[]) {
+    const child = spawn(binary, args, { stdio: ['pipe', 'ignore', 'pipe'] })
+    child.stdin.on('error', () => {}) // a producer's input breaks when it is stopped
+    child.stderr.resume()
+    this.children.push(child)
+    return child
+  }
+
+  /** node starts a node that serves Kafka on the port, and HTTP on the next one. */
+  async node(port: number, ...options: string[]) {
+    const data = join(this.directory, String(port))
+    const child = this.start([
+      'start',
+      '--data-dir',
+      data,
+      '--listen',
+      address(port),
+      '--http',
+      address(port + 1),
+      ...options,
+    ])
+    let log = ''
+    child.stderr.on('data', (text) => {
+      log = (log + text).slice(-10_000)
+    })
+    await until('a node', () => {
+      if (child.exitCode !== null) throw new Error(`the node has stopped:\n${log}`)
+      return /\bready\b/i.test(log)
+    })
+    return child
+  }
+
+  async stop() {
+    const running = this.children.filter((child) => child.exitCode === null && child.signalCode === null)
+    await Promise.all(running.map((child) => child.kill('SIGKILL') && once(child, 'exit')))
+    rmSync(this.directory, { recursive: true, force: true })
+  }
+}

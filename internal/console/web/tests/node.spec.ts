@@ -1,0 +1,84 @@
+// What needs a node of its own: the first minute, a node that dies, a proxy, and a large cluster.
+
+import { createServer, request } from 'node:http'
+import { address, firstPort, gregor, Processes } from './cluster'
+import { button, expect, expectAccessible, messages, test } from './fixtures'
+
+const port = firstPort + 10
+const url = `http://${address(port + 1)}`
+const client = (...args: string[]) => gregor([...args, '-b', address(port)])
+
+let processes: Processes
+test.beforeEach(() => {
+  processes = new Processes()
+})
+test.afterEach(() => processes.stop())
+
+test('sample data comes and goes with one click', async ({ page }, info) => {
+  await processes.node(port)
+  await page.goto(url)
+  await expect(page.getByText(`It listens on ${address(port)}`)).toBeVisible()
+  await expectAccessible(page)
+  await page.screenshot({ path: info.outputPath('welcome.png') })
+  await button(page, 'Look around with sample data').click()
+  await page.locator('.note').getByRole('link', { name: 'sample-orders' }).click({ timeout: 60_000 })
+  await expect(messages(page).first()).toContainText('orderid')
+  await page.keyboard.press('g')
+  await page.keyboard.press('o')
+  await button(page, 'Remove the sample data').click()
+  await expect(page.getByRole('heading', { name: 'Your cluster is ready' })).toBeVisible({ timeout: 60_000 })
+})
+
+test('the page keeps its data while the node is down, and recovers', async ({ page }) => {
+  const node = await processes.node(port)
+  client('topic', 'create', 'words')
+  await page.goto(`${url}/topics`)
+  await expect(page.getByRole('link', { name: 'words' })).toBeVisible()
+  node.kill('SIGKILL')
+  await expect(page.getByRole('alert')).toContainText('No answer from')
+  await expect(page.getByRole('link', { name: 'words' })).toBeVisible()
+  await processes.node(port)
+  client('topic', 'create', 'more-words')
+  await expect(page.getByRole('link', { name: 'more-words' })).toBeVisible()
+  await expect(page.getByRole('alert')).toBeHidden()
+})
+
+test('the console works under the path of a proxy', async ({ page }) => {
+  await processes.node(port)
+  client('produce', 'words', 'hello', '--create')
+  const proxy = createServer((from, to) => {
+    if (!from.url!.startsWith('/kafka/')) return void to.writeHead(404).end()
+    const options = { method: from.method, headers: { ...from.headers, 'x-forwarded-prefix': '/kafka' } }
+    const onward = request(url + from.url!.slice('/kafka'.length), options, (r) =>
+      r.pipe(to.writeHead(r.statusCode!, r.headers)),
+    )
+    from.pipe(onward.on('error', () => to.destroy()))
+  }).listen(port + 2, '127.0.0.1')
+  try {
+    await page.goto(`http://${address(port + 2)}/kafka/topics`)
+    await page.getByRole('link', { name: 'words' }).click()
+    await expect(page).toHaveURL(/\/kafka\/topics\/words$/)
+    await page.reload()
+    await expect(messages(page)).toContainText('hello')
+  } finally {
+    proxy.close().closeAllConnections()
+  }
+})
+
+test('a long list loads in parts, and favourites come first', async ({ page }) => {
+  await processes.node(port)
+  client('topic', 'create', '-p', '1', ...Array.from({ length: 250 }, (_, i) => `topic-${1000 + i}`))
+  await page.goto(`${url}/topics`)
+  const rows = page.locator('[data-row]')
+  await expect(page.getByRole('heading', { name: '250 topics' })).toBeVisible()
+  await expect(rows).toHaveCount(100)
+  await rows.last().scrollIntoViewIfNeeded()
+  await page.mouse.wheel(0, 500)
+  await expect(rows).toHaveCount(200)
+  await page.keyboard.press('/')
+  await page.keyboard.type('1249')
+  await expect(rows).toHaveText(['topic-1249'])
+  await button(page, 'Favourite topic-1249').click()
+  await page.goto(`${url}/topics`)
+  await expect(rows.first()).toHaveText('topic-1249')
+})

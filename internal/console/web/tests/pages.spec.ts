@@ -1,0 +1,70 @@
+// Every page and dialog: it shows its content, axe-core finds nothing, and a picture is left in test-results.
+
+import { expect, expectAccessible, test } from './fixtures'
+
+const search = new URLSearchParams({
+  q: 'value.status == "DECLINED" && value.amount > 2000',
+  columns: 'value.amount,value.reason',
+})
+
+const pages: [name: string, path: string, text: string | RegExp][] = [
+  ['overview', '/', 'Busiest topics'],
+  ['topics', '/topics', 'customer-profiles'],
+  ['no topic found', '/topics?q=paymnets', 'Did you mean payments?'],
+  ['new topic', '/create/topic?like=orders', 'New topic like orders'],
+  ['search', `/topics/payments?${search}`, /matches in/],
+  ['message', '/topics/payments/0/0', 'Partition 0, offset 0'],
+  ['produce', '/topics/payments?do=produce', 'fits payments-value v2'],
+  ['replay', '/topics/orders-dead-letters?do=replay', 'Produce 3 messages'],
+  ['range', '/topics/orders?do=range', 'Read a part of the topic'],
+  ['partitions', '/topics/payments/partitions', 'Next offset'],
+  ['readers', '/topics/payments/consumers', 'fraud-detector'],
+  ['configuration', '/topics/orders/config', 'Set for this topic'],
+  ['topic access', '/topics/orders/access', 'may read'],
+  ['delete topic', '/topics/payments/partitions?do=delete', 'gregor topic delete payments'],
+  ['missing topic', '/topics/paymnets', 'Open payments'],
+  ['groups', '/consumers', 'analytics-loader'],
+  ['group', '/consumers/payments-settlement', 'furthest behind first'],
+  ['offsets', '/consumers/fraud-detector?do=offsets', 'gregor group reset fraud-detector'],
+  ['schemas', '/schemas', 'payments-value'],
+  ['schema', '/schemas/payments-value/changes', 'Producers first would break v1'],
+  ['new schema', '/schemas/payments-value?do=new', 'Compatible (backward)'],
+  ['connectors', '/connectors', 'no such file or directory'],
+  ['connector', '/connectors/web-clicks', 'max.interval'],
+  ['connector kinds', '/create/connector', 'Send data out'],
+  ['connector form', '/connectors/web-clicks?do=edit', 'The kind of records to generate.'],
+  ['nodes', '/nodes', '3 of 3 vote'],
+  ['node', '/nodes/1', 'partitions that it leads'],
+  ['transactions', '/transactions', 'read_committed'],
+  ['access', '/access', 'May do everything'],
+  ['user', '/access/ann', 'read=orders'],
+  ['audit', '/audit', 'What happened'],
+]
+
+for (const [name, path, text] of pages) {
+  test(name, async ({ page }, info) => {
+    await page.goto(path)
+    await expect(page.getByRole('main')).toContainText(text)
+    await expect(page.getByRole('status', { name: 'Loading' })).toHaveCount(0)
+    await expectAccessible(page)
+    await page.screenshot({ path: info.outputPath('page.png') })
+    await page.setViewportSize({ width: 720, height: 450 }) // 200% zoom
+    await expect
+      .poll(() => page.evaluate(() => document.documentElement.scrollWidth), 'the width of the page')
+      .toBe(720)
+  })
+}
+
+test('menus', async ({ page, user }) => {
+  await user.press('Control+k')
+  await user.type('pay')
+  await expect(page.getByRole('option', { name: 'Produce to payments' })).toBeVisible()
+  await expectAccessible(page)
+  await user.press('Escape')
+  await user.press('?')
+  await expect(page.getByRole('dialog', { name: 'Keyboard shortcuts' })).toBeVisible()
+  await expectAccessible(page)
+  await user.press('Escape')
+  await page.locator('.cluster').click()
+  await expectAccessible(page)
+})

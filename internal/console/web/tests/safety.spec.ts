@@ -1,0 +1,182 @@
+// Hostile content, exact numbers, logins, and changes that have to do what their dialogs say.
+
+import { readFileSync } from 'node:fs'
+import { gregor, Processes, until } from './cluster'
+import { button, detail, expect, expectAccessible, logIn, messages, test } from './fixtures'
+import { password } from './shop'
+
+const markup = '<img src=x onerror="document.title=1"><script>document.title=1</script>'
+
+test('hostile content is shown as text', async ({ page }) => {
+  gregor(['topic', 'create', 'hostile', '-p', '1'])
+  const values = [markup, JSON.stringify({ [markup]: markup }), `${'['.repeat(5000)}${']'.repeat(5000)}`]
+  gregor(['produce', 'hostile', '-k', markup, '-H', `<b>=${markup}`, ...values])
+  gregor(['produce', 'hostile', '--whole'], Buffer.from([0xff, 0xfe, 0, 1, 2]))
+  gregor(['produce', 'hostile', '--whole'], JSON.stringify(Array.from({ length: 100_000 }, (_, i) => i)))
+  const group = `${markup}/../%2F?#`
+  gregor(['consume', 'hostile', '-g', group, '-e'])
+
+  await page.goto('/topics/hostile?order=oldest')
+  for (const text of [markup, '<img src=x', '[[[[', 'ff fe 00 01 02', 'more lines']) {
+    await expect(detail(page).locator('.value')).toContainText(text)
+    await expect(page.locator('main img, main script')).toHaveCount(0)
+    await page.keyboard.press('j')
+  }
+  await page
+    .getByRole('link', { name: /^Consumers/ })
+    .last()
+    .click()
+  await page.getByRole('link', { name: group }).click()
+  await expect(page.getByRole('heading', { level: 1 })).toHaveText(group)
+  await page.reload()
+  await expect(page.getByRole('heading', { level: 1 })).toHaveText(group)
+  const inject = () => page.evaluate((html) => document.body.insertAdjacentHTML('beforeend', html), markup)
+  page.removeAllListeners('console') // the browser reports the violation
+  await expect(inject()).rejects.toThrow(/TrustedHTML/)
+})
+
+test('numbers keep their digits in the list, the columns, the form and the download', async ({ page }) => {
+  const value = '{"id":9007199254740993,"price":1.10}'
+  gregor(['topic', 'create', 'numbers', '-p', '1'])
+  gregor(['produce', 'numbers', value])
+  await page.goto('/topics/numbers')
+  await button(page, 'Columns').click()
+  await page.getByRole('menuitemcheckbox', { name: 'value.id' }).click()
+  await expect(messages(page).locator('td').nth(4)).toHaveText('9007199254740993')
+  await expect(messages(page)).toContainText(value)
+  await expect(detail(page)).toContainText('"price": 1.10')
+  await button(page, 'Edit and produce').click()
+  await page.keyboard.press('Control+Enter')
+  await expect(messages(page)).toHaveCount(2)
+  expect(gregor(['consume', 'numbers', '-e'])).toBe(`${value}\n${value}\n`)
+  await button(page, 'Download').click()
+  const [download] = await Promise.all([
+    page.waitForEvent('download'),
+    page.getByRole('menuitem', { name: 'CSV' }).click(),
+  ])
+  expect(readFileSync(await download.path(), 'utf8')).toContain('9007199254740993')
+})
+
+test('a login is needed, and ends with the logout', async ({ page, context }) => {
+  await context.clearCookies()
+  await page.goto('/topics/orders')
+  await page.getByLabel('User').fill('mara')
+  await page.getByLabel('Password').fill('wrong')
+  await page.keyboard.press('Enter')
+  await expect(page.getByRole('alert')).toBeVisible()
+  await expectAccessible(page)
+  await page.getByLabel('Password').fill(password)
+  await page.keyboard.press('Enter')
+  await expect(messages(page).first()).toBeVisible()
+  await page.locator('.cluster').click()
+  await page.getByRole('menuitem', { name: 'Log out' }).click()
+  await expect(button(page, 'Log in')).toBeVisible()
+  await page.reload()
+  await expect(button(page, 'Log in')).toBeVisible()
+})
+
+test('a user sees only what the ACLs allow', async ({ page }) => {
+  await logIn(page, 'ann')
+  await page.goto('/topics')
+  await expect(page.locator('[data-row]')).toHaveText(['orders'])
+  await page.getByRole('link', { name: 'orders' }).click()
+  await expect(messages(page).first()).toBeVisible()
+  await expect(button(page, /^Produce$|Edit and produce/)).toHaveCount(0)
+  await page.goto('/topics/payments')
+  await expect(page.getByRole('main')).toContainText('gregor user allow ann')
+})
+
+test('a topic can be configured, extended, trimmed and deleted', async ({ page }) => {
+  gregor(['topic', 'create', 'scratch', '-p', '1'])
+  gregor(['produce', 'scratch', 'old'])
+  const choose = async (item: string) => {
+    await button(page, 'More actions').click()
+    await page.getByRole('menuitem', { name: item }).click()
+  }
+  await page.goto('/topics/scratch/config')
+  await button(page, /^Edit retention.ms/).click()
+  await page.keyboard.insertText('3 days')
+  await page.keyboard.press('Enter')
+  await expect(page.getByText('kept for 3 days')).toBeVisible()
+  expect(gregor(['config', 'get', '--topic', 'scratch', 'retention.ms'])).toContain('259200000')
+  await choose('Add partitions')
+  await button(page, 'Add partitions').click()
+  await expect(page.getByText('1 record in 2 partitions')).toBeVisible()
+  await choose('Delete old records')
+  await page.getByLabel('Delete the records before').fill('0s')
+  await button(page, 'Delete the records').click()
+  await expect(page.getByText('0 records in 2 partitions')).toBeVisible()
+  await choose('Delete the topic')
+  await button(page, 'Delete the topic').click()
+  await expect(page).toHaveURL('/topics')
+  expect(gregor(['topic', 'list'])).not.toContain('scratch')
+})
+
+test('offsets move once the members have left', async ({ page }) => {
+  const programs = new Processes()
+  try {
+    const member = programs.start(['consume', 'orders', '-g', 'waiter'])
+    await until('the group', () => /waiter.*stable/i.test(gregor(['group', 'list'])))
+    await page.goto('/consumers/waiter?do=offsets')
+    await page.getByRole('radio', { name: 'Beginning' }).check()
+    await button(page, 'Move when it is empty').click()
+    await expect(button(page, 'Waiting for the members')).toBeVisible()
+    member.kill('SIGINT')
+    await expect(page.getByText('The offsets have moved.')).toBeVisible()
+    expect(gregor(['consume', 'orders', '-g', 'waiter', '-e']).trim().split('\n')).toHaveLength(300)
+  } finally {
+    await programs.stop()
+  }
+})
+
+test('a new user gets a password, a rule and a role', async ({ page, playwright, baseURL }) => {
+  await page.goto('/access?do=user')
+  await page.getByRole('textbox', { name: 'Name' }).fill('ben')
+  await button(page, 'Create user').click()
+  const secret = await page.locator('[data-password]').textContent()
+  const ben = await playwright.request.newContext({ baseURL, ignoreHTTPSErrors: true })
+  await expect(await ben.post('/v1/session', { data: { user: 'ben', password: secret } })).toBeOK()
+  const sees = async (topic: string) => (await ben.get(`/v1/topics/${topic}`)).ok()
+  await button(page, 'Done').click()
+  await button(page, /^Allow$/).click()
+  await page.getByLabel('Produce to topics').fill('clicks')
+  await page.keyboard.press('Enter')
+  await expect.poll(() => sees('clicks')).toBe(true)
+  await button(page, 'Revoke write=clicks').click()
+  await button(page, 'Revoke the rule').click()
+  await expect(button(page, 'Revoke write=clicks')).toBeHidden()
+  expect(await sees('orders')).toBe(false)
+  await page.getByRole('checkbox', { name: 'reader' }).click()
+  await button(page, 'Add the role').click()
+  await expect.poll(() => sees('orders')).toBe(true)
+})
+
+test('a connector can be created, paused and deleted', async ({ page }) => {
+  await page.goto('/create/connector')
+  await page.getByRole('link', { name: 'Generated data' }).click()
+  await page.getByRole('textbox', { name: 'Name', exact: true }).fill('ratings')
+  await button(page, 'Create connector').click()
+  await expect(page.getByRole('alert')).toContainText('kafka.topic')
+  await page.getByLabel('kafka.topic').fill('ratings')
+  await page.getByLabel('quickstart').selectOption('ratings')
+  await button(page, 'Create connector').click()
+  await button(page, 'Pause').click()
+  await expect(button(page, 'Resume')).toBeVisible()
+  await button(page, 'More actions').click()
+  await page.getByRole('menuitem', { name: 'Delete the connector' }).click()
+  await button(page, 'Delete the connector').click()
+  await expect(page).toHaveURL('/connectors')
+  expect(gregor(['connector', 'list'])).not.toContain('ratings')
+})
+
+test('the theme and the time zone are remembered', async ({ page }) => {
+  await page.goto('/topics/orders/0/0')
+  const hour = async () => Number(/, (\d\d):/.exec(await page.locator('dd').first().innerText())![1])
+  const utc = await hour()
+  await page.keyboard.press('u')
+  await page.locator('.cluster').click()
+  await page.getByRole('menuitemcheckbox', { name: 'Dark' }).click()
+  await page.reload()
+  expect([1, 2]).toContain(((await hour()) - utc + 24) % 24) // Berlin
+  await expect(page.locator('html')).toHaveCSS('background-color', 'rgb(15, 15, 14)')
+})

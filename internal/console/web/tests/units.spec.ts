@@ -1,0 +1,60 @@
+import { expect, test } from '@playwright/test'
+import { diff } from '../src/lib/diff'
+import * as f from '../src/lib/format'
+import { compact, fields, join, pretty, tokens } from '../src/lib/json'
+
+test('JSON keeps its text when it is laid out', () => {
+  const text = '{"id":9007199254740993,"a b":[1.10,-1e400,{}],"s":"\\"}{, :","card":{"last4":"4242"},"id":null}'
+  expect(compact(pretty(text, 10))).toBe(text)
+  expect(pretty(text)).toContain('  "card": { "last4": "4242" },\n')
+  expect([...fields(text)].map(([path, token]) => `${path}=${token.text}`)).toEqual([
+    'value.id=null',
+    'value["a b"][0]=1.10',
+    'value["a b"][1]=-1e400',
+    'value.s="\\"}{, :"',
+    'value.card.last4="4242"',
+  ])
+  for (let end = 0; end < text.length; end++) expect(join(tokens(text.slice(0, end)))).toBe(text.slice(0, end))
+})
+
+test('a difference contains both texts, and no more changes than needed', () => {
+  const texts = ['', 'a', 'abc', 'cab', 'abcabba', 'cbabac'].map((letters) => [...letters].join('\n'))
+  for (const a of texts) {
+    for (const b of texts) {
+      const side = (without: string) =>
+        diff(a, b)
+          .filter((l) => l.kind !== without)
+          .map((l) => l.text)
+          .join('\n')
+      expect([side('add'), side('del')]).toEqual([a, b])
+    }
+  }
+  expect(diff(texts[4], texts[5]).filter((l) => l.kind !== 'same')).toHaveLength(5)
+})
+
+test('numbers and durations are written for people', () => {
+  expect(f.exact('-9223372036854775807')).toBe('−9,223,372,036,854,775,807')
+  expect([0, 999, 999_999, 8_400_000, 118e9].map(f.bytes)).toEqual(['0 B', '999 B', '1 MB', '8.4 MB', '118 GB'])
+  expect([40, 1800, 59_900, 638_000, 3_599_900, 7 * f.day].map(f.duration)).toEqual([
+    '40 ms',
+    '1.8 s',
+    '1 min',
+    '10 min 38 s',
+    '1 h',
+    '7 days',
+  ])
+})
+
+test('times are read in several forms', () => {
+  const now = Date.parse('2026-12-17T07:00:00Z')
+  const read = (text: string) => new Date(f.parseTime(text, now) ?? Number.NaN).toJSON()
+  for (const text of ['-1h', '60 min ago', '6:00', '2026-12-17 06:00', '2026-12-17T07:00+01:00', `@${now - f.hour}`]) {
+    expect(read(text), text).toBe('2026-12-17T06:00:00.000Z')
+  }
+  expect(read('yesterday 14:00')).toBe('2026-12-16T14:00:00.000Z')
+  for (const text of ['', 'soon', '25:00', '12', '-99999999999d']) expect(f.parseTime(text, now), text).toBeUndefined()
+})
+
+test('commands are safe to paste into a shell', () => {
+  expect(f.shell('gregor', false, "it's $(bad)", 'a.b')).toBe(`gregor 'it'\\''s $(bad)' a.b`)
+})

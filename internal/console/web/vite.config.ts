@@ -1,0 +1,29 @@
+import { defineConfig } from 'vite'
+
+// "make console-dev" forwards API requests to this node.
+const node = { target: process.env.GREGOR_HTTP ?? 'http://127.0.0.1:9464', secure: false }
+
+export default defineConfig({
+  base: './',
+  server: { proxy: { '/v1/': node, '/registry/': node, '/connect/': node } },
+  build: {
+    outDir: '../assets',
+    emptyOutDir: true,
+    assetsInlineLimit: 0,
+    modulePreload: { polyfill: false },
+    // These browsers support light-dark(), on which the themes depend.
+    target: ['chrome123', 'firefox125', 'safari17.5'],
+    license: { fileName: 'licenses-of-libraries.txt' },
+    rolldownOptions: {
+      // The names have no hashes, so a change to one page changes one committed file. The server adds a hash.
+      output: {
+        entryFileNames: 'app.js',
+        chunkFileNames: '[name].js',
+        assetFileNames: '[name][extname]',
+        codeSplitting: { groups: [{ name: 'core', test: /node_modules/ }] },
+      },
+      // Libraries mark modules for React Server Components, which the console does not use.
+      onLog: (level, log, report) => (log.code === 'MODULE_LEVEL_DIRECTIVE' ? undefined : report(level, log)),
+    },
+  },
+})
