@@ -44,7 +44,9 @@ function payment(orderId = `ord_${(0x100000 + random(0xefffff)).toString(16)}`) 
   }
 }
 
-const line = (record: object) => `${JSON.stringify(record)}\n`
+/** line returns a line for "gregor produce --json". It inserts the value as it is. */
+const line = ({ value, ...rest }: { value: string; [field: string]: unknown }) =>
+  `${JSON.stringify(rest).slice(0, -1)},"value":${value}}\n`
 
 async function startNodes(shop: Processes) {
   const options = ['--set', `connector.files.dir=${process.env.SHOP_FILES}`]
