@@ -29,6 +29,7 @@ $(WEB)/node_modules: $(WEB)/package-lock.json
 	cd $(WEB) && npm ci --no-audit --no-fund --loglevel=error && touch node_modules
 
 console: $(WEB)/node_modules ## build the console's front end into internal/console/assets (needs Node.js 20.19)
+	$(GO) test ./internal/console -run TestFrontEndKnowsTheTypes -write-typescript
 	cd $(WEB) && npm run --silent build
 
 console-check: console ## lint the front end, and fail if its build differs from what is committed

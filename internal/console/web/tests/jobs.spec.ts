@@ -1,7 +1,7 @@
 // The twelve things that people come to the console for. Each starts on the overview, and fails if it takes more
 // steps than it does today.
 
-import { mkdirSync } from 'node:fs'
+import { rmdirSync } from 'node:fs'
 import { gregor } from './cluster'
 import { button, detail, expect, expectAccessible, messages, test } from './fixtures'
 import { breakConnector, paymentSchema, reason } from './shop'
@@ -138,10 +138,10 @@ test('check a schema change', async ({ page, user }) => {
 
 test('restart a connector', async ({ page, user }) => {
   const name = unique('backup')
-  const missing = breakConnector(name)
+  const obstacle = breakConnector(name)
   const note = page.locator('.note', { hasText: name })
-  await expect(note).toContainText('no such file or directory', { timeout: 60_000 })
-  mkdirSync(missing)
+  await expect(note).toContainText('is a directory', { timeout: 60_000 })
+  rmdirSync(obstacle)
   await user.click(button(note, 'Restart'))
   await expect(note).toBeHidden({ timeout: 60_000 })
   expect(user.steps).toBe(1)

@@ -29,7 +29,7 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
   ['schemas', '/schemas', 'payments-value'],
   ['schema', '/schemas/payments-value/changes', 'Producers first would break v1'],
   ['new schema', '/schemas/payments-value?do=new', 'Compatible (backward)'],
-  ['connectors', '/connectors', 'no such file or directory'],
+  ['connectors', '/connectors', 'is a directory'],
   ['connector', '/connectors/web-clicks', 'max.interval'],
   ['connector kinds', '/create/connector', 'Send data out'],
   ['connector form', '/connectors/web-clicks?do=edit', 'The kind of records to generate.'],

@@ -49,7 +49,8 @@ const line = ({ value, ...rest }: { value: string; [field: string]: unknown }) =
   `${JSON.stringify(rest).slice(0, -1)},"value":${value}}\n`
 
 async function startNodes(shop: Processes) {
-  const options = ['--set', `connector.files.dir=${process.env.SHOP_FILES}`]
+  const settings = [`connector.files.dir=${process.env.SHOP_FILES}`, 'console.name=shop-eu']
+  const options = settings.flatMap((setting) => ['--set', setting])
   await shop.node(firstPort, '--secure', ...options)
   process.env.GREGOR_CLIENT = join(shop.directory, String(firstPort), 'secrets', 'admin.properties')
   process.env.GREGOR_REGISTRY = `${url}/registry`
@@ -125,20 +126,21 @@ function startPrograms(shop: Processes) {
   )
 }
 
-/** breakConnector creates a connector that fails until the directory that it returns exists. */
+/** breakConnector creates a connector that fails until the directory that it returns is removed. */
 export function breakConnector(name: string) {
-  const missing = join(process.env.SHOP_FILES!, name)
+  const obstacle = join(process.env.SHOP_FILES!, `${name}.txt`)
+  mkdirSync(obstacle)
   gregor([
     'connector',
     'create',
     `name=${name}`,
     'connector.class=FileStreamSink',
     'topics=orders',
-    `file=${missing}/orders.txt`,
+    `file=${obstacle}`,
     'value.converter=StringConverter',
     'key.converter=StringConverter',
   ])
-  return missing
+  return obstacle
 }
 
 /** openShop is Playwright's global setup. It returns the function that stops everything. */

@@ -1,4 +1,4 @@
 // The types of /v1 are generated from the Go types. Three of them get other names here, because theirs are taken.
 
-export type * from '../../../types'
-export type { Error as Failed, Event as ClusterEvent, Record as Message } from '../../../types'
+export type * from './generated'
+export type { Error as Failed, Event as ClusterEvent, Record as Message } from './generated'

@@ -211,6 +211,7 @@ function Status({ stream, order }: { stream: Records; order: string }) {
   }
   const all = stream.done === 'end'
   const reached = !all && p?.reached && `, ${order === 'oldest' ? 'up' : 'back'} to ${f.when(p.reached)}`
+  const [failure, failed] = Object.entries(p?.failures ?? {})[0] ?? []
   const [field, lacking] = Object.entries(p?.missing ?? {}).find(([, n]) => n > 0) ?? []
   return (
     <>
@@ -230,6 +231,7 @@ function Status({ stream, order }: { stream: Records; order: string }) {
           Search on
         </button>
       )}
+      {failure && records.length === 0 && <span className="cut warn">{failure}, in {f.plural(failed!, 'record')}</span>}
       {field && (
         <span className={`cut ${records.length ? 'faint' : 'warn'}`}>
           no <code>{field}</code> in {f.plural(lacking!, 'record')}

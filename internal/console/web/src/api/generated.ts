@@ -1,0 +1,591 @@
+// Generated from the Go types by "make console". Do not edit.
+
+export interface AuditEntry {
+  id: string
+  time: string
+  node: number
+  type: string
+  principal: string
+  address: string
+  granted: boolean
+  sentence: string
+  change: string
+  times: number
+}
+
+export interface Change {
+  dry_run: boolean
+  effect: string
+  warnings: string[]
+  command: string
+}
+
+export interface ClientSoftware {
+  software: string
+  versions: string[]
+  programs: string[]
+  connections: number
+}
+
+export interface Clients {
+  connections: number
+  hosts: number
+  items: ClientSoftware[]
+}
+
+export interface Cluster {
+  id: string
+  as_of: string
+  headline: string
+  summary: string
+  critical: number
+  warnings: number
+  nodes: number
+  nodes_up: number
+  topics: number
+  partitions: number
+  under_replicated: number
+  offline: number
+  groups: number
+  groups_behind: number
+  schemas: number
+  connectors: number
+  connectors_failed: number
+  transactions: number
+  connections: number | null
+  size: number
+  disk_used: number | null
+  records_in: number | null
+  bytes_in: number | null
+  bytes_out: number | null
+  ack_p50_seconds: number | null
+  ack_p99_seconds: number | null
+}
+
+export interface ConfigChange {
+  config: { [key: string]: string | null }
+}
+
+export interface Content {
+  format: string
+  text: string
+  size?: number
+  truncated?: boolean
+  schema_id?: number
+  schema_type?: string
+}
+
+export interface CreatedTopic {
+  dry_run: boolean
+  effect: string
+  warnings: string[]
+  command: string
+  name: string
+  partitions: number
+  replicas: number
+}
+
+export interface CreatedUser {
+  dry_run: boolean
+  effect: string
+  warnings: string[]
+  command: string
+  password: string
+  files: { [key: string]: string }
+}
+
+export interface Denial {
+  right: string
+  sentence: string
+  times: number
+  last: string
+}
+
+export interface Dismissal {
+  id: string
+  for: string
+}
+
+export interface Error {
+  code: string
+  message: string
+  hint?: string
+  command?: string
+  field?: string
+  kafka?: string
+  nearest?: string
+  position?: number
+}
+
+export interface Event {
+  time: string
+  kind: string
+  subject: Subject
+  text: string
+}
+
+export interface Evidence {
+  time?: string
+  text: string
+}
+
+export interface Explanation {
+  allowed: boolean
+  sentence: string
+  rules: Rule[]
+  command: string
+  grant?: Grant
+}
+
+export interface FilterCheck {
+  filter: string
+}
+
+export interface Found {
+  kind: string
+  name: string
+  detail: string
+  link: string
+}
+
+export interface Grant {
+  principal: string
+  produce?: string[]
+  consume?: string[]
+  groups?: string[]
+  rights?: string[]
+}
+
+export interface Group {
+  name: string
+  type: string
+  state: string
+  members: number
+  topics: string[]
+  lag: number
+  lag_seconds: number | null
+  written: number | null
+  read: number | null
+  behind: boolean
+  trend: number[]
+}
+
+export interface GroupDetail {
+  name: string
+  type: string
+  state: string
+  members: number
+  topics: string[]
+  lag: number
+  lag_seconds: number | null
+  written: number | null
+  read: number | null
+  behind: boolean
+  trend: number[]
+  coordinator: number
+  assignor: string
+  caught_up_seconds: number | null
+  diagnosis: Problem | null
+  member_list: Member[]
+  offsets: GroupOffset[]
+  partitions: number
+  events: Event[]
+  may: string[]
+}
+
+export interface GroupOffset {
+  topic: string
+  partition: number
+  member: string
+  host: string
+  committed: string | null
+  end: string | null
+  lag: number
+  lag_seconds: number | null
+  written: number | null
+  read: number | null
+}
+
+export interface Header {
+  key: string
+  value: string | null
+  base64?: boolean
+}
+
+export interface Histogram {
+  from: string | null
+  to: string | null
+  counts: number[]
+}
+
+export interface List<T> {
+  items: T[]
+  total: number
+  next?: string
+  nearest?: string
+}
+
+export interface Login {
+  user: string
+  password: string
+}
+
+export interface Member {
+  id: string
+  name: string
+  client: string
+  host: string
+  partitions: number
+}
+
+export interface MovedOffset {
+  partition: number
+  from: string | null
+  to: string
+  change: number
+}
+
+export interface MovedOffsets {
+  dry_run: boolean
+  effect: string
+  warnings: string[]
+  command: string
+  members: number
+  read_again: number
+  skipped: number
+  partitions: MovedOffset[]
+}
+
+export interface NewRecord {
+  partition?: number
+  key: Content | null
+  value: Content | null
+  headers?: Header[]
+}
+
+export interface NewRole {
+  name: string
+}
+
+export interface NewTopic {
+  name: string
+  partitions?: number
+  replicas?: number
+  config?: { [key: string]: string }
+}
+
+export interface NewUser {
+  name: string
+  password?: string
+  replace?: boolean
+}
+
+export interface Node {
+  id: number
+  name: string
+  address: string
+  rack: string
+  state: string
+  controller: boolean
+  version: string
+  started: string | null
+  leaders: number
+  replicas: number
+  out_of_sync: number
+  size: number
+  disk_total: number | null
+  disk_used: number | null
+  disk_full_at: string | null
+  cores: number | null
+  cpu: number | null
+  memory_used: number | null
+  memory_total: number | null
+  connections: number | null
+  bytes_in: number | null
+  bytes_out: number | null
+  certificate_expires: string | null
+}
+
+export interface Nodes {
+  headline: string
+  summary: string
+  items: Node[]
+  quorum: Quorum | null
+  leaders: TopicLeaders[]
+  join_command: string
+}
+
+export interface OffsetMove {
+  topic: string
+  partitions?: number[]
+  to?: string
+  by?: number
+  when_empty?: boolean
+}
+
+export interface Partition {
+  partition: number
+  leader: number
+  replicas: number[]
+  in_sync: number[]
+  start: string | null
+  end: string | null
+  records: number
+  size: number
+  records_in: number | null
+}
+
+export interface Problem {
+  id: string
+  kind: string
+  severity: string
+  subject: Subject
+  since: string
+  sentence: string
+  highlight: string
+  cause: string
+  evidence: Evidence[]
+  remedies: Remedy[]
+}
+
+export interface Problems {
+  items: Problem[]
+  total: number
+  dismissed: Problem[]
+}
+
+export interface Produced {
+  dry_run: boolean
+  effect: string
+  warnings: string[]
+  command: string
+  partition: number | null
+  offset: string | null
+  fits?: string
+}
+
+export interface Progress {
+  read: number
+  of: number
+  matches: number
+  reached?: string
+  rate: number
+  missing?: { [key: string]: number }
+  failures?: { [key: string]: number }
+  waiting?: boolean
+}
+
+export interface Quorum {
+  leader: number
+  epoch: number
+  members: QuorumMember[]
+}
+
+export interface QuorumMember {
+  node: number
+  role: string
+  offset: string
+  behind: number
+}
+
+export interface Reader {
+  group: string
+  state: string
+  members: number
+  lag: number
+  lag_seconds: number | null
+  behind: boolean
+}
+
+export interface Record {
+  partition: number
+  offset: string
+  time: string
+  size: number
+  key: Content | null
+  value: Content | null
+  headers: Header[]
+  transaction?: string
+  columns?: { [key: string]: string }
+  truncated?: boolean
+}
+
+export interface RecordsLine {
+  filter?: string
+  records?: Record[]
+  progress?: Progress
+  done?: string
+  next?: string
+  error?: Error
+}
+
+export interface Remedy {
+  text: string
+  label?: string
+  command?: string
+  link?: string
+  request?: Request
+}
+
+export interface Replay {
+  q?: string
+  from?: string
+  until?: string
+  partitions?: number[]
+  topic?: string
+  rate?: number
+}
+
+export interface ReplayLine {
+  read: number
+  of: number
+  matches: number
+  sent: number
+  replayed: number
+  topics: string[]
+  done?: boolean
+  error?: Error
+}
+
+export interface Request {
+  method: string
+  path: string
+}
+
+export interface Role {
+  name: string
+  built_in: boolean
+  members: string[]
+  rules: Rule[]
+}
+
+export interface Rule {
+  principal: string
+  permission: string
+  right: string
+  host: string
+  sentence: string
+}
+
+export interface Series {
+  times: number[]
+  step: number
+  values: { [key: string]: (number | null)[] }
+}
+
+export interface Session {
+  user: string
+  roles: string[]
+  can_log_out: boolean
+  local: boolean
+  read_only: boolean
+  may: string[]
+  features: string[]
+  cluster: string
+  bootstrap: string
+  version: string
+  kafka: string
+}
+
+export interface Setting {
+  key: string
+  value: string | null
+  text: string
+  default: string | null
+  set: boolean
+  source: string
+  type: string
+  subject: string
+  doc: string
+  read_only: boolean
+}
+
+export interface Subject {
+  kind: string
+  name: string
+}
+
+export interface Topic {
+  name: string
+  internal: boolean
+  partitions: number
+  replicas: number
+  under_replicated: number
+  offline: number
+  records: number
+  deleted: number
+  size: number
+  records_in: number | null
+  bytes_in: number | null
+  trend: number[]
+  retention_ms: number | null
+  compacted: boolean
+  groups: number
+  slowest: Reader | null
+  schema: string
+}
+
+export interface TopicChange {
+  partitions: number
+}
+
+export interface TopicDetail {
+  name: string
+  internal: boolean
+  partitions: number
+  replicas: number
+  under_replicated: number
+  offline: number
+  records: number
+  deleted: number
+  size: number
+  records_in: number | null
+  bytes_in: number | null
+  trend: number[]
+  retention_ms: number | null
+  compacted: boolean
+  groups: number
+  slowest: Reader | null
+  schema: string
+  id: string
+  nodes: number
+  key_schema: string
+  may: string[]
+}
+
+export interface TopicLeaders {
+  topic: string
+  size: number
+  partitions: number
+  leaders: number[]
+}
+
+export interface TopicPartition {
+  topic: string
+  partition: number
+}
+
+export interface Transaction {
+  id: string
+  state: string
+  coordinator: number
+  producer: string
+  started: string
+  timeout_seconds: number
+  partitions: TopicPartition[]
+}
+
+export interface User {
+  name: string
+  password: boolean
+  roles: string[]
+  rules: Rule[]
+}
+
+export interface UserDetail {
+  name: string
+  password: boolean
+  roles: string[]
+  rules: Rule[]
+  denials: Denial[]
+}
