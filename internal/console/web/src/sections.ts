@@ -67,7 +67,6 @@ export const sections: Section[] = [
     icon: ArrowLeftRight,
     key: 'x',
     kind: 'transaction',
-    count: (c) => plain(c.transactions),
   },
   {
     to: '/nodes',

@@ -25,7 +25,7 @@ export function App() {
   const refused = statusOf(session.error) === 401
   if (refused !== loggedOut && !session.isFetching) setLoggedOut(refused)
   if (loggedOut) return <Login />
-  if (!session.data) return session.error && <Failure error={session.error} retry={session.refetch} />
+  if (!session.data) return session.error && <Failure page error={session.error} retry={session.refetch} />
   return (
     <SessionContext value={session.data}>
       <Shell />
@@ -48,7 +48,7 @@ function Shell() {
   useShellKeys(crumbs.length > 1 && parent(path, crumbs.length - 2), setOpen)
   useEffect(() => {
     const page = path.split('/').slice(0, 3)
-    if (page.length === 3 && page[1] !== 'create')
+    if (page.length === 3 && page[1] !== 'create' && findRoute(path))
       recent.set([...new Set([page.join('/'), ...recent.get()])].slice(0, 8))
   }, [path])
   return (
@@ -111,7 +111,7 @@ function Offline({ since }: { since: number }) {
 
 function NoPage() {
   return (
-    <Empty title="There is no such page">
+    <Empty page title="There is no such page">
       <Link className="button" to="/">
         Go to the overview
       </Link>
@@ -237,7 +237,7 @@ class Boundary extends Component<{ children: ReactNode }, { error?: Error }> {
   render() {
     if (!this.state.error) return this.props.children
     return (
-      <Empty title="This page has a bug" text={sentence(this.state.error.message)}>
+      <Empty page title="This page has a bug" text={sentence(this.state.error.message)}>
         <button type="button" className="button" onClick={() => location.reload()}>
           Reload
         </button>

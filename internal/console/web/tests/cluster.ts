@@ -15,7 +15,8 @@ export const address = (port: number) => `127.0.0.1:${port}`
 
 /** gregor runs a command, and returns its output. It connects to the shop, unless the arguments include -b. */
 export function gregor(args: string[], input?: string | Buffer) {
-  const result = spawnSync(binary, args, { input, encoding: 'utf8', maxBuffer: 1 << 28 })
+  const env = args.includes('-b') ? { ...process.env, GREGOR_CLIENT: '' } : process.env
+  const result = spawnSync(binary, args, { input, env, encoding: 'utf8', maxBuffer: 1 << 28 })
   if (result.status !== 0) throw new Error(`gregor ${args.join(' ')}: ${result.stderr || result.error}`)
   return result.stdout
 }
@@ -59,7 +60,7 @@ export class Processes {
     })
     await until('a node', () => {
       if (child.exitCode !== null) throw new Error(`the node has stopped:\n${log}`)
-      return log.includes("msg=serving")
+      return log.includes('msg=serving')
     })
     return child
   }

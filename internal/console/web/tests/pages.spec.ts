@@ -44,7 +44,7 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
 for (const [name, path, text] of pages) {
   test(name, async ({ page }, info) => {
     await page.goto(path)
-    await expect(page.getByRole('main')).toContainText(text)
+    await expect(page.locator('body')).toContainText(text)
     await expect(page.getByRole('status', { name: 'Loading' })).toHaveCount(0)
     await expectAccessible(page)
     await page.screenshot({ path: info.outputPath('page.png') })

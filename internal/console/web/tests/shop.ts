@@ -107,7 +107,7 @@ function startPrograms(shop: Processes) {
     'connector.class=DatagenConnector',
     'kafka.topic=clicks',
     'quickstart=pageviews',
-    'max.interval=200',
+    'max.interval=1000',
     'value.converter=AvroConverter',
   ])
   breakConnector('orders-to-archive')
@@ -121,8 +121,8 @@ function startPrograms(shop: Processes) {
     'source=checkout-api',
   ])
   return setInterval(
-    () => producer.stdin.write(Array.from({ length: 1 + random(6) }, () => line(payment())).join('')),
-    250,
+    () => producer.stdin.write(Array.from({ length: 4 + random(12) }, () => line(payment())).join('')),
+    1000,
   )
 }
 

@@ -64,10 +64,11 @@ const systems: [pattern: RegExp, name: string, source: string, sink?: string][] 
   [/S3/, 'S3', 'Restores topics from files.', 'Writes Parquet, Avro or JSON files.'],
   [/FileStream/i, 'File', 'Reads the lines of a file.', 'Appends values to a file.'],
   [/Mqtt/i, 'MQTT', 'Subscribes to messages.', 'Publishes records as messages.'],
+  [/^Mirror(Connector)?$/i, 'Another Kafka', 'Copies topics and consumer groups.'],
   [/MirrorCheckpoint/i, 'MirrorMaker checkpoints', 'Translates the offsets of groups.'],
   [/MirrorHeartbeat/i, 'MirrorMaker heartbeats', 'Writes heartbeats to watch a mirror.'],
   [/MirrorSource/i, 'MirrorMaker', 'Copies topics as MirrorMaker 2 does.'],
-  [/Mirror/i, 'Another Kafka', 'Copies topics and consumer groups.'],
+
   [/Opensearch/i, 'OpenSearch', '', 'Indexes records as documents.'],
   [/Elasticsearch/i, 'Elasticsearch', '', 'Indexes records as documents.'],
   [/aiven.*HttpSink/i, 'HTTP (Aiven’s settings)', '', 'Sends records to a server.'],

@@ -51,8 +51,8 @@ export async function go(to: string, replace = false) {
   const moves = target.path !== address.get().path
   if (moves) await Promise.race([preload(target), new Promise((done) => setTimeout(done, 300))])
   if (mine !== latest) return
+  address.set(target) // first, because Safari refuses frequent changes of the history
   history[replace ? 'replaceState' : 'pushState'](null, '', href(to))
-  address.set(target)
   if (moves) scrollTo(0, 0)
 }
 

@@ -84,7 +84,7 @@ function Secured() {
             {total > 0 && (
               <Table
                 label="Users"
-                className="rows inset"
+                className="rows"
                 rows={items}
                 id={(u) => u.name}
                 total={total}
@@ -147,16 +147,17 @@ function Roles() {
       beside="Their members share their rules"
       more={
         admin && (
-          <Opener dialog="role" className="plain small">
-            <Plus />
-            New role
-          </Opener>
+          <span className="flush">
+            <Opener dialog="role" className="plain small">
+              <Plus />
+              New role
+            </Opener>
+          </span>
         )
       }
     >
       <Table
         label="Roles"
-        className="inset"
         rows={roles.data.items}
         id={(r) => r.name}
         columns={[
@@ -279,7 +280,7 @@ export function UserPage({ name }: { name: string }) {
   const admin = useSession().can('alter')
   const dialog = useParam('do')
   return (
-    <Await query={useLive<UserDetail>(path`/v1/users/${name}`)}>
+    <Await page query={useLive<UserDetail>(path`/v1/users/${name}`)}>
       {(user) => (
         <>
           <Head

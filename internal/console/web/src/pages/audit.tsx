@@ -1,7 +1,9 @@
 import { useList } from '../api/client'
 import type { AuditEntry } from '../api/types'
 import * as f from '../lib/format'
+import { pretty } from '../lib/json'
 import { setParams, useParam } from '../lib/router'
+import { Json } from '../parts/code'
 import { Input } from '../parts/form'
 import { Head } from '../parts/page'
 import { Await, Empty } from '../parts/state'
@@ -54,11 +56,19 @@ export function Audit() {
 }
 
 function What({ entry: e }: { entry: AuditEntry }) {
-  return (
+  const text = (
     <>
       {!e.granted && <span className="tag warn">refused</span>} {e.sentence}{' '}
       {e.times > 1 && <span className="faint">{f.exact(e.times)} times</span>}
-      {e.change && <div className="mono faint">{e.change.slice(0, 400)}</div>}
     </>
+  )
+  if (!e.change) return text
+  return (
+    <details className="entry">
+      <summary>{text}</summary>
+      <pre className="json mono">
+        <Json text={pretty(e.change, 90)} />
+      </pre>
+    </details>
   )
 }

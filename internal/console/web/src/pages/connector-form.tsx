@@ -137,7 +137,7 @@ export function ConnectorForm({ plugin, initial, close }: { plugin: Plugin; init
           <Input first value={values.name ?? ''} set={set('name')} />
         </Labelled>
       )}
-      {fields(all.filter(main))}
+      {fields(all.filter(main).sort((a, b) => Number(b.required) - Number(a.required)))}
       <details open={others.some((o) => o.errors.length > 0) || undefined}>
         <summary>{f.plural(others.length, 'more setting')}</summary>
         <div className="form">{fields(others)}</div>

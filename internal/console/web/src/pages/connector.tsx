@@ -17,7 +17,7 @@ import { Flow, Trouble, useControl } from './connectors'
 
 export function ConnectorPage({ name }: { name: string }) {
   return (
-    <Await query={useLive<Status>(path`/connect/connectors/${name}/status`)}>
+    <Await page query={useLive<Status>(path`/connect/connectors/${name}/status`)}>
       {(status) => <Loaded status={status} />}
     </Await>
   )

@@ -35,7 +35,7 @@ export function Connectors() {
     `/connect/connectors?expand=status${session.may.includes('alter') ? '&expand=info' : ''}`,
   )
   return (
-    <Await query={query}>
+    <Await page query={query}>
       {(byName) => {
         const all = Object.values(byName).sort((a, b) => Number(failed(b)) - Number(failed(a)))
         const shown = all
@@ -89,6 +89,8 @@ export function Flow({ connector: { status, info } }: { connector: Connector }) 
 function Rows({ connectors }: { connectors: Connector[] }) {
   // A sink reads with a consumer group, which knows its rate and its lag.
   const groups = useLive<List<Group>>('/v1/groups?q=connect-&limit=1000').data?.items
+  const groupOf = (c: Connector) => groups?.find((g) => g.name === `connect-${c.status.name}`)
+  const measured = connectors.some(groupOf)
   return (
     <Scroll>
       <table className="table connectors" aria-label="Connectors">
@@ -98,15 +100,19 @@ function Rows({ connectors }: { connectors: Connector[] }) {
             <th>From and to</th>
             <th style={{ width: 134 }}>State</th>
             <th>Tasks</th>
-            <th className="num">Read/s</th>
-            <th className="num">Behind</th>
+            {measured && (
+              <>
+                <th className="num">Read/s</th>
+                <th className="num">Behind</th>
+              </>
+            )}
           </tr>
         </thead>
         <tbody>
           {connectors.map((c) => {
             const { name, tasks } = c.status
             const [word, tone] = stateOf(c.status)
-            const group = groups?.find((g) => g.name === `connect-${name}`)
+
             return (
               <Fragment key={name}>
                 <tr className={failed(c) ? 'open' : ''}>
@@ -129,14 +135,11 @@ function Rows({ connectors }: { connectors: Connector[] }) {
                       {tasks.length > 16 && <span className="faint">+{tasks.length - 16}</span>}
                     </span>
                   </td>
-                  <td className="num">{group && f.known(group.read, f.rate)}</td>
-                  <td className={`num ${group?.behind ? `strong ${tone === 'bad' ? 'bad' : 'warn'}` : ''}`}>
-                    {group && f.known(group.lag_seconds, f.seconds)}
-                  </td>
+                  {measured && <Progress group={groupOf(c)} />}
                 </tr>
                 {failed(c) && (
                   <tr>
-                    <td colSpan={6}>
+                    <td colSpan={measured ? 6 : 4}>
                       <Trouble status={c.status} />
                     </td>
                   </tr>
@@ -147,6 +150,15 @@ function Rows({ connectors }: { connectors: Connector[] }) {
         </tbody>
       </table>
     </Scroll>
+  )
+}
+
+function Progress({ group }: { group?: Group }) {
+  return (
+    <>
+      <td className="num">{group && f.known(group.read, f.rate)}</td>
+      <td className={group?.behind ? 'num strong warn' : 'num'}>{group && f.known(group.lag_seconds, f.seconds)}</td>
+    </>
   )
 }
 

@@ -14,7 +14,11 @@ import { Table } from '../parts/table'
 import { MoveOffsets } from './group-offsets'
 
 export function GroupPage({ name }: { name: string }) {
-  return <Await query={useLive<GroupDetail>(path`/v1/groups/${name}`)}>{(group) => <Loaded group={group} />}</Await>
+  return (
+    <Await page query={useLive<GroupDetail>(path`/v1/groups/${name}`)}>
+      {(group) => <Loaded group={group} />}
+    </Await>
+  )
 }
 
 function Description({ group: g }: { group: GroupDetail }) {

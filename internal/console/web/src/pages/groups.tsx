@@ -81,7 +81,7 @@ export function Groups() {
             return (
               <Table
                 label="Consumer groups"
-                className="rows inset"
+                className="rows"
                 rows={items}
                 id={(g) => g.name}
                 columns={columns}

@@ -66,7 +66,7 @@ export function MessagePage(p: { topic: string; partition: string; offset: strin
   const writable = useSession().can('write', topic?.may ?? [])
   useKeys({ e: writable && openDialog('produce') })
   return (
-    <Await query={query}>
+    <Await page query={query}>
       {(message) =>
         topic && (
           <>

@@ -231,7 +231,11 @@ function Status({ stream, order }: { stream: Records; order: string }) {
           Search on
         </button>
       )}
-      {failure && records.length === 0 && <span className="cut warn">{failure}, in {f.plural(failed!, 'record')}</span>}
+      {failure && records.length === 0 && (
+        <span className="cut warn">
+          {failure}, in {f.plural(failed!, 'record')}
+        </span>
+      )}
       {field && (
         <span className={`cut ${records.length ? 'faint' : 'warn'}`}>
           no <code>{field}</code> in {f.plural(lacking!, 'record')}

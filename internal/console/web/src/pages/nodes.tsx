@@ -39,7 +39,7 @@ export function NodesPage() {
   const session = useSession()
   const dialog = useParam('do')
   return (
-    <Await query={useLive<Nodes>('/v1/nodes')}>
+    <Await page query={useLive<Nodes>('/v1/nodes')}>
       {(nodes) => (
         <>
           <Head title={nodes.headline} text={nodes.summary}>
@@ -161,7 +161,7 @@ function NodeRows({ nodes }: { nodes: Node[] }) {
   return (
     <Table
       label="Nodes"
-      className="rows inset"
+      className="rows"
       rows={nodes}
       id={(n) => n.id}
       columns={[
@@ -193,7 +193,7 @@ function NodeRows({ nodes }: { nodes: Node[] }) {
   )
 }
 
-const squares = 32
+const squares = 29
 const colours = 6
 
 function Leaders({ nodes }: { nodes: Nodes }) {
@@ -305,7 +305,7 @@ export function NodePage({ id }: { id: string }) {
   const session = useSession()
   const dialog = useParam('do')
   return (
-    <Await query={useLive<Node>(path`/v1/nodes/${id}`)}>
+    <Await page query={useLive<Node>(path`/v1/nodes/${id}`)}>
       {(n) => (
         <>
           <Head

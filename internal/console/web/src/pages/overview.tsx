@@ -27,7 +27,7 @@ export function Overview() {
   const cluster = useLive<Cluster>('/v1/cluster')
   const isNew = (c: Cluster) => c.topics + c.groups + c.connectors + c.critical + c.warnings === 0
   return (
-    <Await query={cluster}>
+    <Await page query={cluster}>
       {(c) =>
         isNew(c) ? (
           <Welcome cluster={c} />

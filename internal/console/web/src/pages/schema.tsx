@@ -21,12 +21,12 @@ export const versionsPath = (subject: string) => withParams('/registry/schemas',
 
 export function SchemaPage({ subject, changes }: { subject: string; changes?: boolean }) {
   return (
-    <Await query={useLive<Version[]>(versionsPath(subject), { every: 15_000 })}>
+    <Await page query={useLive<Version[]>(versionsPath(subject), { every: 15_000 })}>
       {(all) => {
         const versions = all.filter((v) => v.subject === subject).sort((a, b) => b.version - a.version)
         if (versions.length > 0) return <Loaded versions={versions} changes={changes} />
         return (
-          <Empty title="Not found" text={`There is no schema ${subject}, or you may not see it.`}>
+          <Empty page title="Not found" text={`There is no schema ${subject}, or you may not see it.`}>
             <Link className="button" to="/schemas">
               All schemas
             </Link>
@@ -152,7 +152,7 @@ function Text({ version, before }: { version: Version; before?: Version }) {
       }
     >
       <div className={`diff json ${before ? '' : 'plain'}`}>
-        {(whole ? lines : folded(lines)).map((line, i) =>
+        {(whole || lines.length < 30 ? lines : folded(lines)).map((line, i) =>
           typeof line === 'number' ? (
             <button key={i} type="button" className="fold" onClick={() => setWhole(true)}>
               {f.plural(line, 'more line')}

@@ -81,7 +81,7 @@ export function Schemas() {
           return (
             <Table
               label="Schemas"
-              className="rows inset"
+              className="rows"
               rows={shown}
               id={(v) => v.subject}
               columns={[

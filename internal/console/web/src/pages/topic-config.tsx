@@ -15,7 +15,7 @@ const sources: Record<string, string> = {
   topic: 'this topic',
   broker: 'the node',
   'broker-defaults': 'the cluster',
-  start: 'the node’s start',
+  start: 'the node, at its start',
 }
 
 interface Edit {
@@ -79,7 +79,7 @@ function Row({ setting, edit }: { setting: Setting; edit: false | ((edit: Edit) 
       </td>
       <td className="prose" style={{ width: '24%' }}>
         <span className={setting.set ? 'strong' : ''}>{setting.text || 'none'}</span>
-        <p>{sources[setting.source] ? `set by ${sources[setting.source]}` : 'default'}</p>
+        <p>{sources[setting.source] ? `set for ${sources[setting.source]}` : 'default'}</p>
       </td>
       <td className="prose num" style={{ width: 120 }}>
         {setting.set && button('Reset', true)}

@@ -27,7 +27,7 @@ function describe(t: TopicDetail) {
 
 export function TopicPage({ name, tab }: { name: string; tab: string }) {
   return (
-    <Await query={useLive<TopicDetail>(path`/v1/topics/${name}`)}>
+    <Await page query={useLive<TopicDetail>(path`/v1/topics/${name}`)}>
       {(topic) => <Loaded topic={topic} tab={tab} />}
     </Await>
   )
@@ -109,7 +109,7 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
         <ChangeDialog
           danger
           title={`Delete ${topic.name}`}
-          label={topic.records ? `Delete the topic and ${f.plural(topic.records, 'record')}` : 'Delete the topic'}
+          label={topic.records ? 'Delete the topic and its records' : 'Delete the topic'}
           method="DELETE"
           path={`/v1${page}`}
           name={topic.records && topic.groups ? topic.name : undefined}
@@ -198,7 +198,7 @@ function Partitions({ topic }: { topic: TopicDetail }) {
           )}
           <Table
             label="Partitions"
-            className="rows inset"
+            className="rows"
             rows={items}
             id={(p) => p.partition}
             sort={sort}
@@ -264,7 +264,7 @@ function Readers({ topic }: { topic: TopicDetail }) {
         ) : (
           <Table
             label="Consumer groups"
-            className="rows inset"
+            className="rows"
             rows={items}
             id={(r) => r.group}
             total={total}

@@ -35,12 +35,15 @@ async function addSamples() {
 
 async function removeSamples() {
   const remove = (to: string) => send('DELETE', to).catch((e) => (statusOf(e) === 404 ? null : Promise.reject(e)))
-  for (const { name } of samples) await remove(`/connect/connectors/${name}`)
+  for (const { name } of samples) await send('PUT', `/connect/connectors/${name}/stop`)
   await new Promise((done) => setTimeout(done, 2000)) // a task that is still running would create its topic again
+  // Without its offsets, a connector starts from the beginning if the sample data is added again.
+  for (const { name } of samples) await remove(`/connect/connectors/${name}/offsets`)
   for (const { name } of samples) {
     await remove(`/v1/topics/${name}`)
     await remove(`/registry/subjects/${name}-value`)
   }
+  for (const { name } of samples) await remove(`/connect/connectors/${name}`)
 }
 
 /** SampleNote offers to remove the sample data, if there is any. */
@@ -50,7 +53,7 @@ export function SampleNote({ cluster }: { cluster: Cluster }) {
     every: 10_000,
   }).data
   const remove = useChange(removeSamples, () => toast('The sample data is gone.'))
-  if (!remove.isPending && !samples.some((s) => names?.includes(s.name))) return null
+  if (!remove.isPending && !samples.every((s) => names?.includes(s.name))) return null
   const button = (
     <button
       type="button"

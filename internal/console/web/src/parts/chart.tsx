@@ -107,7 +107,10 @@ function scale(unit: Unit, up: number, down: number | undefined) {
   const ticks = Array.from({ length: top - bottom + 1 }, (_, i) => {
     const n = bottom + i
     const named = unit === 'share' || n === (down === undefined ? top : 0)
-    return { value: n * step, text: Number(Math.abs((n * step) / size).toPrecision(3)) + (named ? name : '') }
+    return {
+      value: n * step,
+      text: Number(Math.abs((n * step) / size).toPrecision(3)).toLocaleString('en') + (named ? name : ''),
+    }
   })
   return { low: bottom * step, high: top * step, ticks }
 }

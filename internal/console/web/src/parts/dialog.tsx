@@ -1,5 +1,6 @@
 import { X } from 'lucide-react'
-import { type ReactNode, useLayoutEffect, useRef, useState } from 'react'
+import { type ReactNode, type SyntheticEvent, useLayoutEffect, useRef, useState } from 'react'
+import { createPortal } from 'react-dom'
 import { send, useChange, usePreview } from '../api/client'
 import type { Change } from '../api/types'
 import { useSettled } from '../lib/hooks'
@@ -20,22 +21,25 @@ export function Modal(p: { label: string; className?: string; close: () => void;
   useLayoutEffect(() => {
     const dialog = ref.current!
     dialog.showModal()
-    dialog.querySelector<HTMLElement>('[data-first]')?.focus()
+    const first = dialog.querySelector<HTMLElement>('[data-first]') ?? dialog.querySelector('form')
+    first?.focus()
     return () => dialog.close()
   }, [])
-  return (
+  return createPortal(
     <dialog
       ref={ref}
       className={`panel ${p.className ?? ''}`}
       aria-label={p.label}
       onCancel={(e) => {
         e.preventDefault()
+        e.stopPropagation()
         p.close()
       }}
       onMouseDown={(e) => p.className === 'finder' && e.target === ref.current && p.close()}
     >
       {p.children}
-    </dialog>
+    </dialog>,
+    document.body,
   )
 }
 
@@ -62,13 +66,18 @@ interface DialogProps {
 
 /** Dialog shows the effect of a change, then the equivalent command, then a button that names the change. */
 export function Dialog({ close = closeDialog, action, ...p }: DialogProps) {
-  const submit = (e: { preventDefault(): void }) => {
+  const submit = (e: SyntheticEvent) => {
     e.preventDefault()
+    e.stopPropagation() // a dialog can open another one
     if (action && !action.disabled) action.run()
   }
   return (
     <Modal label={p.title} className={p.className} close={close}>
-      <form onSubmit={submit} onKeyDown={(e) => e.key === 'Enter' && (e.metaKey || e.ctrlKey) && submit(e)}>
+      <form
+        tabIndex={-1}
+        onSubmit={submit}
+        onKeyDown={(e) => e.key === 'Enter' && (e.metaKey || e.ctrlKey) && submit(e)}
+      >
         <header>
           <h2>{p.title}</h2>
           <button type="button" className="button plain push" aria-label="Close" onClick={close}>

@@ -165,7 +165,7 @@ export function Finder({ close }: { close: () => void }) {
         />
       </div>
       <Results all={all} text={text} chosen={chosen} choose={setIndex} run={run} />
-      <footer role="status">
+      <div className="hint" role="status">
         {all.length === 0 && current ? (
           (found.error?.message ?? `Nothing is called “${text}”.`)
         ) : (
@@ -173,7 +173,7 @@ export function Finder({ close }: { close: () => void }) {
             A record too: <span className="mono">payments/7/58204771</span>
           </span>
         )}
-      </footer>
+      </div>
     </Modal>
   )
 }

@@ -68,9 +68,7 @@ export function Why({ problem, here }: { problem: Problem; here: string }) {
   return (
     <section className={`why ${ground}`} aria-label="Diagnosis">
       <div>
-        <span className="strong">
-          {problem.cause} {best?.text}
-        </span>
+        <span className="strong">{problem.cause}</span>
         <ul>
           {problem.evidence.map(({ time, text }, i) => (
             <li key={i}>
@@ -78,12 +76,14 @@ export function Why({ problem, here }: { problem: Problem; here: string }) {
               {text}
             </li>
           ))}
-          {problem.remedies
-            .slice(1)
-            .filter((r) => r !== button)
-            .map((r) => (
-              <li key={r.text}>{r.text}</li>
-            ))}
+          {best && (
+            <li className="ink">
+              {problem.remedies
+                .filter((r) => r === best || r !== button)
+                .map((r) => r.text)
+                .join(' ')}
+            </li>
+          )}
         </ul>
         {best?.command && <Command text={best.command} />}
       </div>

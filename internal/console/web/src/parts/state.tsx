@@ -20,10 +20,19 @@ export function Skeleton({ rows = 8 }: { rows?: number }) {
   )
 }
 
-export function Empty(p: { title: string; text?: ReactNode; command?: string; children?: ReactNode }) {
+interface EmptyProps {
+  title: string
+  text?: ReactNode
+  command?: string
+  /** Whether this is all that the page shows. */
+  page?: boolean
+  children?: ReactNode
+}
+
+export function Empty(p: EmptyProps) {
   return (
     <div className="empty">
-      <h2>{p.title}</h2>
+      {p.page ? <h1>{p.title}</h1> : <h2>{p.title}</h2>}
       {p.text && <p>{p.text}</p>}
       {p.children}
       {p.command && <Command text={p.command} />}
@@ -71,7 +80,7 @@ export function ErrorNote({ error }: { error?: Error | null }) {
   )
 }
 
-export function Failure({ error, retry }: { error: Error; retry: () => void }) {
+export function Failure({ error, retry, page }: { error: Error; retry: () => void; page?: boolean }) {
   const titles: Record<number, string> = { 403: 'You are not allowed to see this', 404: 'Not found' }
   const { command, nearest } = detailsOf(error)
   const similar = nearest && `/${address.get().path.split('/')[1]}/${encodeURIComponent(nearest)}`
@@ -80,6 +89,7 @@ export function Failure({ error, retry }: { error: Error; retry: () => void }) {
       title={titles[statusOf(error) ?? 0] ?? 'This did not load'}
       text={`${sentence(error.message)} ${hintOf(error)}`}
       command={command}
+      page={page}
     >
       {similar ? (
         <Link className="button" to={similar}>
@@ -97,11 +107,19 @@ export function Failure({ error, retry }: { error: Error; retry: () => void }) {
 type Loading<T> = Pick<UseQueryResult<T>, 'data' | 'error' | 'dataUpdatedAt'> & { refetch(): unknown }
 
 /** Await shows a query's data. If a later request fails, the last data stays, with its age. */
-export function Await<T>({ query, children }: { query: Loading<T>; children: (data: T) => ReactNode }) {
+export function Await<T>({
+  query,
+  page,
+  children,
+}: {
+  query: Loading<T>
+  page?: boolean
+  children: (data: T) => ReactNode
+}) {
   const { data, error } = query
   const status = statusOf(error)
   if (error && (data === undefined || status === 403 || status === 404)) {
-    return <Failure error={error} retry={() => query.refetch()} />
+    return <Failure page={page} error={error} retry={() => query.refetch()} />
   }
   if (data === undefined) return <Skeleton />
   return (
