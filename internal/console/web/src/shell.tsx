@@ -184,7 +184,7 @@ function Side({ cluster, showShortcuts }: { cluster?: Cluster; showShortcuts: ()
           return (
             <Fragment key={s.to}>
               {s.startsGroup && <div className="gap" />}
-              <Link to={s.to} aria-current={s === current ? 'page' : undefined}>
+              <Link to={s.to} title={s.label} aria-current={s === current ? 'page' : undefined}>
                 <s.icon />
                 <span className="word">{s.label}</span>
                 <span className={`count ${tone ?? ''}`}>{count}</span>

@@ -56,9 +56,9 @@ export const test = base.extend<{ user: User }>({
 })
 
 /** expectAccessible checks the page with all of axe-core's rules for WCAG 2.2 AA, and its best practices. */
-export async function expectAccessible(page: Page) {
+export async function expectAccessible(page: Page, part = 'html') {
   const tags = ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa', 'best-practice']
-  const { violations } = await new AxeBuilder({ page }).setLegacyMode().withTags(tags).analyze()
+  const { violations } = await new AxeBuilder({ page }).setLegacyMode().include(part).withTags(tags).analyze()
   const found = violations.flatMap((v) =>
     v.nodes.slice(0, 3).map((n) => `${v.id}: ${n.html.slice(0, 150)} ${n.failureSummary}`),
   )

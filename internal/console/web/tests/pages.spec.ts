@@ -66,5 +66,5 @@ test('menus', async ({ page, user }) => {
   await expectAccessible(page)
   await user.press('Escape')
   await page.locator('.cluster').click()
-  await expectAccessible(page)
+  await expectAccessible(page, '[role=menu]') // it covers a part of the links behind it
 })

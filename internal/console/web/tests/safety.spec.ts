@@ -77,11 +77,16 @@ test('a login is needed, and ends with the logout', async ({ page, context }) =>
 
 test('a user sees only what the ACLs allow', async ({ page }) => {
   await logIn(page, 'ann')
+  const refused: string[] = [] // each would be an entry in the audit log
+  page.on('response', (r) => r.status() === 403 && refused.push(r.url()))
+  await page.goto('/')
+  await expect(page.getByRole('table', { name: 'Busiest topics' })).toBeVisible()
   await page.goto('/topics')
   await expect(page.locator('[data-row]')).toHaveText(['orders'])
   await page.getByRole('link', { name: 'orders' }).click()
   await expect(messages(page).first()).toBeVisible()
   await expect(button(page, /^Produce$|Edit and produce/)).toHaveCount(0)
+  expect(refused).toEqual([])
   await page.goto('/topics/payments')
   await expect(page.getByRole('main')).toContainText('gregor user allow ann')
 })

@@ -35,7 +35,10 @@ export function useSession() {
   const session = use(SessionContext)
   return {
     ...session,
-    has: (feature: string) => session.features.includes(feature),
+    /** has reports whether the cluster offers a feature, and the user may see it. */
+    has: (feature: string) =>
+      session.features.includes(feature) &&
+      (session.may.includes('describe') || ['messages', 'schemas'].includes(feature)),
     /** can reports whether the user may make a change. The operations are those on the cluster, unless given. */
     can: (operation: string, operations = session.may) => !session.read_only && operations.includes(operation),
   }

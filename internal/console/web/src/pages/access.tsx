@@ -15,7 +15,7 @@ import { GrantDialog, Rules, WhyDialog } from './access-rules'
 
 export function Access() {
   const session = useSession()
-  if (session.has('acls')) return <Secured />
+  if (session.features.includes('acls')) return <Secured />
   const title = session.user
     ? 'Every user may do everything'
     : `Every program ${session.local ? 'on this machine ' : ''}may do everything`
@@ -60,10 +60,12 @@ function Secured() {
             Audit log
           </Link>
         )}
-        <Opener dialog="why">
-          <CircleHelp />
-          Why denied?
-        </Opener>
+        {session.has('acls') && (
+          <Opener dialog="why">
+            <CircleHelp />
+            Why denied?
+          </Opener>
+        )}
         {admin && (
           <Opener dialog="user" className="primary">
             <Plus />
@@ -71,7 +73,7 @@ function Secured() {
           </Opener>
         )}
       </Head>
-      <Filter label="Filter users" />
+      {users.data && <Filter label="Filter users" />}
       <Await query={users}>
         {({ items, total, nearest }) => (
           <>

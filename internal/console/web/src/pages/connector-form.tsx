@@ -192,7 +192,9 @@ function Setting({
         </>
       }
       help={o.documentation}
-      error={errors.map(f.sentence).join(' ')}
+      error={
+        errors.length > 0 && (o.required && !value ? `Required. ${o.documentation}` : errors.map(f.sentence).join(' '))
+      }
     >
       {allowed.length > 0 ? (
         <Select

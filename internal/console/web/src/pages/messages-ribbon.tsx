@@ -33,11 +33,16 @@ export function Ribbon(p: Props) {
   )
 }
 
-/** covered returns the times between which the stream has read everything. */
-function covered({ search, order, stream }: Props): [number, number] {
+/** bounds returns the times between which the user wants to read. */
+function bounds(search: Search): [number, number] {
   const bound = (position: string, otherwise: number) =>
     (position.startsWith('@') && f.parseTime(position)) || otherwise
-  const [from, until] = [bound(search.from, 0), bound(search.until, Number.POSITIVE_INFINITY)]
+  return [bound(search.from, 0), bound(search.until, Number.POSITIVE_INFINITY)]
+}
+
+/** covered returns the times between which the stream has read everything. */
+function covered({ search, order, stream }: Props): [number, number] {
+  const [from, until] = bounds(search)
   const times = [stream.records[0]?.time, stream.progress?.reached ?? stream.records.at(-1)?.time].map((t) =>
     t ? f.millis(t) : undefined,
   )
@@ -59,6 +64,7 @@ function Bars({
   const clamp = (i: number) => Math.max(0, Math.min(counts.length - 1, Math.floor(i)))
   const bucket = (time: number) => clamp((time - from) / span)
   const [first, last] = covered(p)
+  const [left, right] = bounds(p.search).map(bucket)
   const most = f.largest(counts)
   const hits = counts.map(() => 0)
   if (p.stream.filter !== 'none') for (const m of p.stream.records) hits[bucket(f.millis(m.time))]++
@@ -91,6 +97,16 @@ function Bars({
         onPointerUp={release}
         onPointerLeave={() => setPointer(undefined)}
       >
+        {right - left < counts.length - 1 && (
+          <rect
+            x={left * step - 0.5}
+            y={8}
+            width={Math.max(0, right - left + 1) * step}
+            height={base - 8}
+            rx={3}
+            fill="var(--accent-soft)"
+          />
+        )}
         {pointer && (
           <rect
             x={low * step - 0.5}

@@ -43,7 +43,7 @@ export function NodesPage() {
       {(nodes) => (
         <>
           <Head title={nodes.headline} text={nodes.summary}>
-            {nodes.join_command && (
+            {nodes.join_command && session.may.includes('alter') && (
               <Opener dialog="add">
                 <Plus />
                 Add a node

@@ -25,7 +25,8 @@ export const overviewPaths = {
 
 export function Overview() {
   const cluster = useLive<Cluster>('/v1/cluster')
-  const isNew = (c: Cluster) => c.topics + c.groups + c.connectors + c.critical + c.warnings === 0
+  const seesAll = useSession().may.includes('describe')
+  const isNew = (c: Cluster) => seesAll && c.topics + c.groups + c.connectors + c.critical + c.warnings === 0
   return (
     <Await page query={cluster}>
       {(c) =>
@@ -195,16 +196,20 @@ export function Traffic({ now, node }: { now: Now; node?: number }) {
 
 function Busiest({ total }: { total: number }) {
   return (
-    <Section title="Busiest topics" more={<Link to="/topics">All {f.exact(total)}</Link>}>
+    <Section title="Busiest topics" more={total > 1 && <Link to="/topics">All {f.exact(total)}</Link>}>
       <Await query={useLive<List<Topic>>(overviewPaths.topics)}>
-        {({ items }) => (
-          <Table
-            label="Busiest topics"
-            rows={items}
-            id={(row) => row.name}
-            columns={[t.name, t.trend, t.rate, t.written, t.size, t.kept]}
-          />
-        )}
+        {({ items }) =>
+          items.length === 0 ? (
+            <p className="faint">There is no topic that you can see.</p>
+          ) : (
+            <Table
+              label="Busiest topics"
+              rows={items}
+              id={(row) => row.name}
+              columns={[t.name, t.trend, t.rate, t.written, t.size, t.kept]}
+            />
+          )
+        }
       </Await>
     </Section>
   )
@@ -212,7 +217,7 @@ function Busiest({ total }: { total: number }) {
 
 function Furthest({ total }: { total: number }) {
   return (
-    <Section title="Furthest behind" more={total > 0 && <Link to="/consumers">All {f.plural(total, 'group')}</Link>}>
+    <Section title="Furthest behind" more={total > 1 && <Link to="/consumers">All {f.plural(total, 'group')}</Link>}>
       <Await query={useLive<List<Group>>(overviewPaths.groups)}>
         {({ items }) =>
           items.length === 0 ? (

@@ -41,7 +41,7 @@ export function NewVersion({ latest }: { latest?: Version }) {
     complete,
   )
   const verdict = complete && !check.error ? check.data : undefined
-  const level = useLevel(latest?.subject)
+  const level = useLevel(latest?.subject ?? false)
   const register = useChange(
     () => send<Version>('POST', path`/registry/subjects/${subject}/versions`, { ...body, schema }),
     ({ id }) => {

@@ -40,17 +40,17 @@ export const levels: Record<string, string> = {
 
 export const levelName = (level: string) => level.toLowerCase().replace('_', ' ')
 
-export const useLevel = (subject?: string) =>
-  useLive<{ compatibilityLevel: string }>(
-    subject ? path`/registry/config/${subject}?defaultToGlobal=true` : '/registry/config',
-    { every: false },
-  ).data?.compatibilityLevel
+/** useLevel returns the compatibility level of a subject, or the default level if the subject is empty. */
+export function useLevel(subject: string | false) {
+  const to = subject ? path`/registry/config/${subject}?defaultToGlobal=true` : '/registry/config'
+  return useLive<{ compatibilityLevel: string }>(subject !== false && to, { every: false }).data?.compatibilityLevel
+}
 
 export function Schemas() {
   const subjects = useLive<Version[]>(subjectsPath, { every: 15_000 })
   const [q, dialog] = [useParam('q'), useParam('do')]
   const session = useSession()
-  const level = useLevel()
+  const level = useLevel(session.may.includes('describe') && '')
   const total = subjects.data?.length
   return (
     <>

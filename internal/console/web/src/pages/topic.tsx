@@ -49,7 +49,7 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
     { to: `${page}/partitions`, label: 'Partitions', count: f.exact(topic.partitions) },
     { to: `${page}/consumers`, label: 'Consumers', count: topic.groups },
     configurable && { to: `${page}/config`, label: 'Configuration', count: set && `${set} set` },
-    session.has('acls') && session.may.includes('describe') && { to: `${page}/access`, label: 'Access' },
+    session.has('acls') && { to: `${page}/access`, label: 'Access' },
   ]
   const panels: Record<string, typeof Readers> = {
     '': Messages,
