@@ -46,6 +46,7 @@ func (s *session) list(id []byte) {
 	if s.listed = true; s.forwarded || s.peer.RemotePort == 0 { // the session has no connection of its own
 		return
 	}
-	s.client.ID, s.client.Host, s.counts = clientText(string(id)), s.peer.RemoteHost, true
+	s.counts, s.client = true, Client{clientText(s.telemetry.software), clientText(s.telemetry.softwareVersion),
+		clientText(string(id)), s.peer.RemoteHost}
 	s.api.clients.add(s.client, 1)
 }

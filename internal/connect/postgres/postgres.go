@@ -6,9 +6,11 @@
 package postgres
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/url"
 	"slices"
@@ -17,6 +19,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
@@ -179,6 +182,9 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	for name, value := range parameters {
 		config.RuntimeParams[name] = value
 	}
+	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
+		return pgproto3.NewFrontend(bufio.NewReaderSize(r, 128<<10), w) // by default, the driver reads only 8 KiB at a time
+	}
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, err
@@ -286,7 +292,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		<-ctx.Done()
 		return nil, nil
 	}
-	records, err := s.stream.read(ctx)
+	records, err := s.stream.poll(ctx)
 	if ctx.Err() != nil {
 		return nil, nil
 	}
@@ -296,6 +302,9 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 func (s *source) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
+	if s.stream != nil {
+		s.stream.stop()
+	}
 	var errs []error
 	if s.replication != nil {
 		errs = append(errs, s.replication.Close(ctx))
