@@ -93,6 +93,7 @@ test('a node that dies is one problem, which can be hidden', async ({ page }, in
   last.kill('SIGKILL')
   await expect(page.getByRole('link', { name: 'Nodes 1 down' })).toBeVisible({ timeout: 60_000 })
   await expect(page.locator('.node', { hasText: 'node 2' })).toContainText('down')
+  await expect(page.getByText('2 of 3 vote')).toBeVisible()
   await expectAccessible(page)
   await page.screenshot({ path: info.outputPath('nodes.png') })
   await page.getByRole('link', { name: 'Overview' }).click()

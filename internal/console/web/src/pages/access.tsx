@@ -86,6 +86,7 @@ function Secured() {
             {total > 0 && (
               <Table
                 label="Users"
+                first={50}
                 className="rows"
                 rows={items}
                 id={(u) => u.name}

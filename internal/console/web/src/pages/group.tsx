@@ -147,6 +147,7 @@ function Offsets({ group }: { group: GroupDetail }) {
       <Table
         label="Partitions"
         className="inset"
+        first={24}
         rows={group.offsets}
         id={(o) => `${o.topic}/${o.partition}`}
         rowClass={(o) => (hot(o) ? 'hot' : undefined)}
@@ -203,6 +204,7 @@ function Members({ group }: { group: GroupDetail }) {
       <Table
         label="Members"
         className="inset"
+        first={24}
         rows={group.member_list}
         id={(m) => m.id}
         columns={[

@@ -33,6 +33,8 @@ function partOf(used: number | null, total: number | null) {
     : `${f.round(used / size)} of ${f.round(total / size)} ${unit}`
 }
 
+const diskOf = (n: Node) => (n.state === 'serving' ? partOf(n.disk_used ?? n.size, n.disk_total) : 'unknown')
+
 const cpuOf = (n: Node) => f.known(n.cpu, (cpu) => `${f.percent(cpu)} of ${f.plural(n.cores ?? 1, 'core')}`)
 
 export function NodesPage() {
@@ -74,7 +76,7 @@ export function NodesPage() {
             <Leaders nodes={nodes} />
             <div className="stack">
               {session.has('stats') && <Disk nodes={nodes.items} />}
-              {nodes.quorum && <Metadata quorum={nodes.quorum} />}
+              {nodes.quorum && <Metadata quorum={nodes.quorum} nodes={nodes.items} />}
             </div>
           </div>
           {session.has('stats') && <ClientList />}
@@ -128,7 +130,7 @@ function Card({ node: n, leaders }: { node: Node; leaders: number }) {
         <dd>
           <Meter share={disk} tone={disk > 0.95 ? 'bad' : disk > 0.85 ? 'warn' : ''} />
         </dd>
-        <dd>{partOf(n.disk_used ?? n.size, n.disk_total)}</dd>
+        <dd>{diskOf(n)}</dd>
         {n.cpu !== null && (
           <>
             <dt>CPU</dt>
@@ -184,7 +186,7 @@ function NodeRows({ nodes }: { nodes: Node[] }) {
           ),
         },
         { title: 'Address', className: 'muted', cell: describe },
-        { title: 'Disk', className: 'num', cell: (n) => partOf(n.disk_used ?? n.size, n.disk_total) },
+        { title: 'Disk', className: 'num', cell: (n) => diskOf(n) },
         { title: 'CPU', className: 'num', cell: cpuOf },
         { title: 'Memory', className: 'num', cell: (n) => partOf(n.memory_used, n.memory_total) },
         { title: 'Leads', className: 'num', cell: (n) => f.exact(n.leaders) },
@@ -255,16 +257,25 @@ function Disk({ nodes, node }: { nodes: Node[]; node?: number }) {
   )
 }
 
-function Metadata({ quorum }: { quorum: Quorum }) {
-  const voters = quorum.members.filter((m) => m.role !== 'observer').length
+function Metadata({ quorum, nodes }: { quorum: Quorum; nodes: Node[] }) {
+  const down = (id: number) => nodes.some((n) => n.id === id && n.state !== 'serving')
+  const voters = quorum.members.filter((m) => m.role !== 'observer')
   return (
-    <Section title="Metadata" more={`${voters} of ${quorum.members.length} vote`}>
+    <Section title="Metadata" more={`${voters.filter((m) => !down(m.node)).length} of ${voters.length} vote`}>
       <Table
         label="Metadata quorum"
         rows={quorum.members}
         id={(m) => m.node}
         columns={[
-          { title: 'Node', className: 'name', cell: (m) => `node ${m.node}` },
+          {
+            title: 'Node',
+            className: 'name',
+            cell: (m) => (
+              <>
+                node {m.node} {down(m.node) && <span className="tag bad">down</span>}
+              </>
+            ),
+          },
           {
             title: 'Role',
             className: 'muted',

@@ -27,13 +27,15 @@ interface Props<T> {
   /** For a list that the server sends in parts: the number of all rows, and the function that loads more. */
   total?: number
   more?: () => void
+  /** For a table with other sections below it: the number of rows at first. More rows then need a click. */
+  first?: number
 }
 
 const pageSize = 100
 
 /** Table shows 100 rows at first, and more as the user scrolls. In the class "rows", a click opens the row's link. */
 export function Table<T>(p: Props<T>) {
-  const [limit, setLimit] = useState(pageSize)
+  const [limit, setLimit] = useState(p.first ?? pageSize)
   const [rows, hold] = useSteadyOrder(p.rows, p.id)
   const columns = p.columns.filter((c) => c !== false)
   // A row that moves between two requests can be in two parts of a list.
@@ -65,7 +67,14 @@ export function Table<T>(p: Props<T>) {
           ))}
         </tbody>
       </table>
-      {shown.length < total && <More key={shown.length} label={`${exact(total - shown.length)} more`} load={more} />}
+      {shown.length < total && (
+        <More
+          key={shown.length}
+          label={`${exact(total - shown.length)} more`}
+          load={more}
+          manual={p.first !== undefined}
+        />
+      )}
     </Scroll>
   )
 }
@@ -119,14 +128,15 @@ function Heading<T>({ column, sort }: { column: Column<T>; sort?: string }) {
   )
 }
 
-/** More is a button that clicks itself when it scrolls into view. */
-export function More({ label, load }: { label: string; load: () => void }) {
+/** More is a button that clicks itself when it scrolls into view, unless it is manual. */
+export function More({ label, load, manual }: { label: string; load: () => void; manual?: boolean }) {
   const ref = useRef<HTMLButtonElement>(null)
   useEffect(() => {
+    if (manual) return
     const observer = new IntersectionObserver(([entry]) => entry.isIntersecting && ref.current?.click())
     observer.observe(ref.current!)
     return () => observer.disconnect()
-  }, [])
+  }, [manual])
   return (
     <button ref={ref} type="button" className="button plain small" onClick={load}>
       {label}
