@@ -77,7 +77,7 @@ export const sections: Section[] = [
     startsGroup: true,
     count: (c) => (c.nodes_up < c.nodes ? [`${c.nodes - c.nodes_up} down`, 'bad'] : plain(c.nodes)),
   },
-  { to: '/access', label: 'Access', icon: Shield, key: 'a', kind: 'user', also: '/audit' },
+  { to: '/access', label: 'Access', icon: Shield, key: 'a', kind: 'user', feature: 'access', also: '/audit' },
 ]
 
 export const sectionOf = (path: string) => sections.find((s) => s.also === path || s.to === `/${path.split('/')[1]}`)

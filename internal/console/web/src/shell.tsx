@@ -195,7 +195,9 @@ function Side({ cluster, showShortcuts }: { cluster?: Cluster; showShortcuts: ()
       <div className="foot">
         <UserRound className="s" />
         <span className="word cut">
-          {[session.user || anonymous, ...session.roles, session.read_only && 'read-only'].filter(Boolean).join(' · ')}
+          {[session.user || (!session.read_only && anonymous), ...session.roles, session.read_only && 'read-only']
+            .filter(Boolean)
+            .join(' · ')}
         </span>
       </div>
     </nav>

@@ -37,8 +37,10 @@ export function useSession() {
     ...session,
     /** has reports whether the cluster offers a feature, and the user may see it. */
     has: (feature: string) =>
-      session.features.includes(feature) &&
-      (session.may.includes('describe') || ['messages', 'schemas'].includes(feature)),
+      feature === 'access'
+        ? session.kafka !== '' // only Gregor's nodes tell whether they check permissions
+        : session.features.includes(feature) &&
+          (session.may.includes('describe') || ['messages', 'schemas'].includes(feature)),
     /** can reports whether the user may make a change. The operations are those on the cluster, unless given. */
     can: (operation: string, operations = session.may) => !session.read_only && operations.includes(operation),
   }

@@ -16,9 +16,9 @@ import { GrantDialog, Rules, WhyDialog } from './access-rules'
 export function Access() {
   const session = useSession()
   if (session.features.includes('acls')) return <Secured />
-  const title = session.user
-    ? 'Every user may do everything'
-    : `Every program ${session.local ? 'on this machine ' : ''}may do everything`
+  if (!session.has('access'))
+    return <Empty page title="This console does not manage access" text="Use the commands of gregor user." />
+  const title = 'Every program that can connect may do everything'
   return (
     <>
       <Head title={title} text="This cluster does not check permissions." />
