@@ -72,7 +72,8 @@ test('produce a test message', async ({ page, user }) => {
   await user.press('e')
   await expect(page.getByText('fits payments-value v2')).toBeVisible() // the form has a copy of the newest message
   await user.type(
-    `{"paymentId": 9007199254740993, "orderId": "${unique('test')}", "status": "PAID", "amount": 1.5, "currency": "EUR", "reason": ""}`,
+    `{"paymentId": 9007199254740993, "orderId": "${unique('test')}",
+      "status": "PAID", "amount": 1.5, "currency": "EUR", "reason": ""}`,
   )
   await user.press('Control+Enter')
   await expect(page.getByText(/^Produced to partition/)).toBeVisible()

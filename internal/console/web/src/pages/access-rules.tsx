@@ -9,7 +9,7 @@ import { useParam, withParams } from '../lib/router'
 import { ChangeDialog, Dialog } from '../parts/dialog'
 import { Choice, Input, Labelled, Select } from '../parts/form'
 import { Note } from '../parts/state'
-import { Table } from '../parts/table'
+import { RowButton, Table } from '../parts/table'
 
 const nameOf = (principal: string) =>
   principal
@@ -42,17 +42,7 @@ export function Rules({ rules, principals, fixed }: { rules: Rule[]; principals?
             title: 'Actions',
             untitled: true,
             className: 'num',
-            cell: (r) =>
-              r.host === '*' && (
-                <button
-                  type="button"
-                  className="button plain small"
-                  aria-label={`Revoke ${r.right}`}
-                  onClick={() => setRevoking(r)}
-                >
-                  Revoke…
-                </button>
-              ),
+            cell: (r) => r.host === '*' && <RowButton label="Revoke…" name={r.right} run={() => setRevoking(r)} />,
           },
         ]}
       />

@@ -10,7 +10,7 @@ import { Checkbox, Filter, Input, Labelled } from '../parts/form'
 import { Menu } from '../parts/menu'
 import { Head, Section } from '../parts/page'
 import { Await, Empty, NothingFound } from '../parts/state'
-import { Table } from '../parts/table'
+import { type Column, RowButton, Table } from '../parts/table'
 import { GrantDialog, Rules, WhyDialog } from './access-rules'
 
 export function Access() {
@@ -43,6 +43,22 @@ export function Access() {
 }
 
 const summary = (rules: User['rules']) => f.capital(f.some(rules.map((r) => r.sentence)))
+
+const userColumns: Column<User>[] = [
+  {
+    title: 'User',
+    className: 'name',
+    width: '20%',
+    cell: (u) => (
+      <Link data-row to={path`/access/${u.name}`}>
+        {u.name}
+      </Link>
+    ),
+  },
+  { title: 'Roles', width: '20%', cell: (u) => f.some(u.roles) },
+  { title: 'Own rules', className: 'muted prose', cell: (u) => summary(u.rules) },
+  { title: 'Password', className: 'num muted', cell: (u) => (u.password ? 'yes' : 'no') },
+]
 
 function Secured() {
   const session = useSession()
@@ -92,21 +108,7 @@ function Secured() {
                 id={(u) => u.name}
                 total={total}
                 more={more}
-                columns={[
-                  {
-                    title: 'User',
-                    className: 'name',
-                    width: '20%',
-                    cell: (u) => (
-                      <Link data-row to={path`/access/${u.name}`}>
-                        {u.name}
-                      </Link>
-                    ),
-                  },
-                  { title: 'Roles', width: '20%', cell: (u) => f.some(u.roles) },
-                  { title: 'Own rules', className: 'muted prose', cell: (u) => summary(u.rules) },
-                  { title: 'Password', className: 'num muted', cell: (u) => (u.password ? 'yes' : 'no') },
-                ]}
+                columns={userColumns}
               />
             )}
             <Roles />
@@ -127,21 +129,20 @@ const builtIn: Record<string, string> = {
 
 function Roles() {
   const [roles] = useList<Role>('/v1/roles', { limit: 1000 })
-  const [open, setOpen] = useState<{ role: string; dialog: 'rules' | 'grant' | 'delete' }>()
-  const [name, setName] = useState('')
+  const [open, setOpen] = useState<{ role: string; dialog: string }>()
   const admin = useSession().can('alter')
   const creating = useParam('do') === 'role'
   const role = roles.data?.items.find((r) => r.name === open?.role)
-  const close = () => setOpen(undefined)
-  const button = (r: Role, dialog: 'rules' | 'grant' | 'delete', label: string) => (
-    <button
-      type="button"
-      className="button plain small"
-      aria-label={`${label} ${r.name}`}
-      onClick={() => setOpen({ role: r.name, dialog })}
-    >
-      {label}
-    </button>
+
+  const button = (r: Role, dialog: string, label: string) => (
+    <RowButton label={label} name={r.name} run={() => setOpen({ role: r.name, dialog })} />
+  )
+  const actions = (r: Role) => (
+    <>
+      {r.rules.length > 0 && button(r, 'rules', 'Rules')}
+      {admin && button(r, 'grant', 'Allow…')}
+      {admin && button(r, 'delete', 'Delete…')}
+    </>
   )
   if (!roles.data) return null
   return (
@@ -175,28 +176,26 @@ function Roles() {
             title: 'Actions',
             untitled: true,
             className: 'num',
-            cell: (r) =>
-              !r.built_in && (
-                <>
-                  {r.rules.length > 0 && button(r, 'rules', 'Rules')}
-                  {admin && (
-                    <>
-                      {button(r, 'grant', 'Allow…')}
-                      {button(r, 'delete', 'Delete…')}
-                    </>
-                  )}
-                </>
-              ),
+            cell: (r) => !r.built_in && actions(r),
           },
         ]}
       />
-      {role && open?.dialog === 'rules' && (
+      {role && <RoleDialog role={role} dialog={open!.dialog} close={() => setOpen(undefined)} />}
+      {creating && <NewRole />}
+    </Section>
+  )
+}
+
+function RoleDialog({ role, dialog, close }: { role: Role; dialog: string; close: () => void }) {
+  return (
+    <>
+      {dialog === 'rules' && (
         <Dialog title={`Rules of the role ${role.name}`} className="large" close={close}>
           <Rules rules={role.rules} />
         </Dialog>
       )}
-      {role && open?.dialog === 'grant' && <GrantDialog principal={`Role:${role.name}`} close={close} />}
-      {role && open?.dialog === 'delete' && (
+      {dialog === 'grant' && <GrantDialog principal={`Role:${role.name}`} close={close} />}
+      {dialog === 'delete' && (
         <ChangeDialog
           danger
           title={`Delete the role ${role.name}`}
@@ -206,21 +205,25 @@ function Roles() {
           close={close}
         />
       )}
-      {creating && (
-        <ChangeDialog
-          title="New role"
-          label="Create role"
-          method="POST"
-          path="/v1/roles"
-          body={{ name: name.trim() }}
-          ready={name.trim() !== ''}
-        >
-          <Labelled label="Name">
-            <Input first value={name} set={setName} placeholder="billing" />
-          </Labelled>
-        </ChangeDialog>
-      )}
-    </Section>
+    </>
+  )
+}
+
+function NewRole() {
+  const [name, setName] = useState('')
+  return (
+    <ChangeDialog
+      title="New role"
+      label="Create role"
+      method="POST"
+      path="/v1/roles"
+      body={{ name: name.trim() }}
+      ready={name.trim() !== ''}
+    >
+      <Labelled label="Name">
+        <Input first value={name} set={setName} placeholder="billing" />
+      </Labelled>
+    </ChangeDialog>
   )
 }
 
@@ -279,6 +282,11 @@ function NewUser({ existing }: { existing?: string }) {
   )
 }
 
+function describe({ password, roles }: User) {
+  const has = roles.length ? `the ${roles.length > 1 ? 'roles' : 'role'} ${f.some(roles)}` : 'no role'
+  return `${password ? 'Logs in with a password' : 'Has no password'}, and has ${has}.`
+}
+
 export function UserPage({ name }: { name: string }) {
   const admin = useSession().can('alter')
   const dialog = useParam('do')
@@ -286,10 +294,7 @@ export function UserPage({ name }: { name: string }) {
     <Await page query={useLive<UserDetail>(path`/v1/users/${name}`)}>
       {(user) => (
         <>
-          <Head
-            title={name}
-            text={`${user.password ? 'Logs in with a password' : 'Has no password'}, and has ${user.roles.length ? `the ${user.roles.length > 1 ? 'roles' : 'role'} ${f.some(user.roles)}` : 'no role'}.`}
-          >
+          <Head title={name} text={describe(user)}>
             <Opener dialog="why">
               <CircleHelp />
               Why denied?

@@ -69,12 +69,8 @@ export function NewConnector() {
 /** Kafka Connect marks these as important, but their defaults are right for most connectors. */
 const secondary = ['tasks.max', 'topics.regex']
 
-export function ConnectorForm({ plugin, initial, close }: { plugin: Plugin; initial?: Config; close: () => void }) {
-  const [values, setValues] = useState<Config>({ 'connector.class': plugin.class, ...initial })
+function useSaving(plugin: Plugin, config: Config, initial?: Config) {
   const [checked, setChecked] = useState<Validation>()
-  const config = Object.fromEntries(
-    Object.entries(values).filter(([key, value]) => value !== '' || initial?.[key] === ''),
-  )
   const validate = async () => {
     const result = await send<Validation>(
       'PUT',
@@ -92,6 +88,16 @@ export function ConnectorForm({ plugin, initial, close }: { plugin: Plugin; init
     await send('POST', '/connect/connectors', { name: config.name, config })
     await go(path`/connectors/${config.name}`, true)
   })
+  return { checked, test, save }
+}
+
+export function ConnectorForm({ plugin, initial, close }: { plugin: Plugin; initial?: Config; close: () => void }) {
+  const [values, setValues] = useState<Config>({ 'connector.class': plugin.class, ...initial })
+
+  const config = Object.fromEntries(
+    Object.entries(values).filter(([key, value]) => value !== '' || initial?.[key] === ''),
+  )
+  const { checked, test, save } = useSaving(plugin, config, initial)
   const all = useOptions(plugin, initial).map((o) => ({
     ...o,
     errors: checked?.configs.find((c) => c.definition.name === o.name)?.value.errors ?? [],

@@ -27,12 +27,9 @@ function Loaded({ status }: { status: Status }) {
   const { name } = status
   const to = path`/connect/connectors/${name}`
   const session = useSession()
-  const admin = session.can('alter')
   const dialog = useParam('do')
-  const control = useControl(name)
   const config = useLive<Config>(session.may.includes('alter') && `${to}/config`, { every: 10_000 }).data
   const [word, tone] = stateOf(status)
-  const halted = word === 'Paused' || word === 'Stopped'
   const text = (
     <span className="bar" style={{ gap: 16 }}>
       <span className={`state ${tone}`}>{word}</span>
@@ -42,41 +39,7 @@ function Loaded({ status }: { status: Status }) {
   return (
     <>
       <Head title={name} text={text}>
-        {admin && (
-          <button
-            type="button"
-            className="button"
-            disabled={control.busy}
-            onClick={halted ? control.resume : control.pause}
-          >
-            {halted ? (
-              <>
-                <Play />
-                Resume
-              </>
-            ) : (
-              <>
-                <Pause />
-                Pause
-              </>
-            )}
-          </button>
-        )}
-        {admin && (
-          <Opener dialog="edit">
-            <Pencil />
-            Edit
-          </Opener>
-        )}
-        <Menu
-          label="More actions"
-          items={[
-            admin && { label: 'Restart', icon: RotateCw, run: control.restart },
-            admin && word !== 'Stopped' && { label: 'Stop', icon: Square, run: control.stop },
-            admin && word === 'Stopped' && { label: 'Reset the offsets…', icon: Rewind, run: openDialog('reset') },
-            admin && { label: 'Delete the connector…', icon: Trash2, run: openDialog('delete') },
-          ]}
-        />
+        {session.can('alter') && <Actions name={name} word={word} />}
       </Head>
       {failures(status).length > 0 && <Trouble status={status} />}
       <div className="two">
@@ -85,18 +48,7 @@ function Loaded({ status }: { status: Status }) {
           <Topics status={status} config={config} />
           <Offsets to={`${to}/offsets`} />
         </div>
-        {config && (
-          <Section title="Settings">
-            <dl className="facts mono">
-              {Object.entries(config).map(([key, value]) => (
-                <Fragment key={key}>
-                  <dt>{key}</dt>
-                  <dd>{withoutSecret(key, value)}</dd>
-                </Fragment>
-              ))}
-            </dl>
-          </Section>
-        )}
+        {config && <Settings config={config} />}
       </div>
       {dialog === 'edit' && config && (
         <ConnectorForm
@@ -128,6 +80,52 @@ function Loaded({ status }: { status: Status }) {
         </Confirm>
       )}
     </>
+  )
+}
+
+function Actions({ name, word }: { name: string; word: string }) {
+  const control = useControl(name)
+  const halted = word === 'Paused' || word === 'Stopped'
+  return (
+    <>
+      <button
+        type="button"
+        className="button"
+        disabled={control.busy}
+        onClick={halted ? control.resume : control.pause}
+      >
+        {halted ? <Play /> : <Pause />}
+        {halted ? 'Resume' : 'Pause'}
+      </button>
+      <Opener dialog="edit">
+        <Pencil />
+        Edit
+      </Opener>
+      <Menu
+        label="More actions"
+        items={[
+          { label: 'Restart', icon: RotateCw, run: control.restart },
+          word !== 'Stopped' && { label: 'Stop', icon: Square, run: control.stop },
+          word === 'Stopped' && { label: 'Reset the offsets…', icon: Rewind, run: openDialog('reset') },
+          { label: 'Delete the connector…', icon: Trash2, run: openDialog('delete') },
+        ]}
+      />
+    </>
+  )
+}
+
+function Settings({ config }: { config: Config }) {
+  return (
+    <Section title="Settings">
+      <dl className="facts mono">
+        {Object.entries(config).map(([key, value]) => (
+          <Fragment key={key}>
+            <dt>{key}</dt>
+            <dd>{withoutSecret(key, value)}</dd>
+          </Fragment>
+        ))}
+      </dl>
+    </Section>
   )
 }
 

@@ -25,7 +25,8 @@ function headline(all: Connector[]) {
   const bad = all.filter(failed).length
   const running = all.filter((c) => stateOf(c.status)[1] === '').length
   if (all.length === 0) return 'No connectors yet'
-  return `${f.plural(all.length, 'connector')}, ${bad ? `${bad} with a failure` : running < all.length ? `${running} running` : all.length > 1 ? 'all running' : 'running'}`
+  const state = bad ? `${bad} with a failure` : `${running === all.length && running > 1 ? 'all' : running} running`
+  return `${f.plural(all.length, 'connector')}, ${state}`
 }
 
 export function Connectors() {

@@ -62,10 +62,7 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
   const body = { topic, partitions: partition ? [Number(partition)] : undefined, ...where }
   const preview = useDryRun<MovedOffsets>('POST', to, body, where !== undefined)
   const move = useMove(to, body)
-  const numbers = group.offsets
-    .filter((o) => o.topic === topic)
-    .map((o) => o.partition)
-    .sort((a, b) => a - b)
+
   const label = { time: `Time, ${f.zone()}`, offset: 'Offset', back: 'Records in each partition' }[kind as string]
   const invalid =
     text &&
@@ -87,22 +84,7 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
       action={{ label: verb, run: move.mutate, disabled: !preview.fresh || !preview.data || move.isPending }}
     >
       <fieldset className="form" disabled={move.isPending}>
-        <div className="pair">
-          <Labelled label="Topic">
-            <Select
-              value={topic}
-              set={(t) => [setTopic(t), setPartition('')]}
-              options={group.topics.map((t) => [t, t])}
-            />
-          </Labelled>
-          <Labelled label="Partitions">
-            <Select
-              value={partition}
-              set={setPartition}
-              options={[['', 'All partitions'], ...numbers.map((n) => [`${n}`, `Partition ${n}`] as const)]}
-            />
-          </Labelled>
-        </div>
+        <Scope group={group} topic={topic} setTopic={setTopic} partition={partition} setPartition={setPartition} />
         <div className="pair lead">
           <Choice label="Read from" value={kind} set={setKind} options={kinds} />
           {label && (
@@ -125,6 +107,35 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
         </Note>
       )}
     </Dialog>
+  )
+}
+
+interface ScopeProps {
+  group: GroupDetail
+  topic: string
+  setTopic: (topic: string) => void
+  partition: string
+  setPartition: (partition: string) => void
+}
+
+function Scope({ group, topic, setTopic, partition, setPartition }: ScopeProps) {
+  const numbers = group.offsets
+    .filter((o) => o.topic === topic)
+    .map((o) => o.partition)
+    .sort((a, b) => a - b)
+  return (
+    <div className="pair">
+      <Labelled label="Topic">
+        <Select value={topic} set={(t) => [setTopic(t), setPartition('')]} options={group.topics.map((t) => [t, t])} />
+      </Labelled>
+      <Labelled label="Partitions">
+        <Select
+          value={partition}
+          set={setPartition}
+          options={[['', 'All partitions'], ...numbers.map((n) => [`${n}`, `Partition ${n}`] as const)]}
+        />
+      </Labelled>
+    </div>
   )
 }
 

@@ -10,7 +10,7 @@ import { Menu } from '../parts/menu'
 import { Figure, Head, Meter, Section } from '../parts/page'
 import { Events, Why } from '../parts/problem'
 import { Await } from '../parts/state'
-import { Table } from '../parts/table'
+import { RowButton, Table } from '../parts/table'
 import { MoveOffsets } from './group-offsets'
 
 export function GroupPage({ name }: { name: string }) {
@@ -216,16 +216,7 @@ function Members({ group }: { group: GroupDetail }) {
             title: 'Actions',
             untitled: true,
             className: 'num',
-            cell: (m) => (
-              <button
-                type="button"
-                className="button plain small"
-                aria-label={`Remove ${m.name}`}
-                onClick={() => setRemoving(m)}
-              >
-                Remove…
-              </button>
-            ),
+            cell: (m) => <RowButton label="Remove…" name={m.name} run={() => setRemoving(m)} />,
           },
         ]}
       />

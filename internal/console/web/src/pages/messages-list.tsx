@@ -47,35 +47,12 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
   const dated = !f.isToday(records[0].time) || !f.isToday(records.at(-1)!.time)
   const sample = records.slice(0, 100)
   const numeric = columns.filter((c) => sample.some((m) => isNumber(m.columns?.[c]))).join()
-  const widthOf = (least: number, text: (m: Message) => string | undefined) =>
-    Math.min(220, 16 + 7.1 * Math.max(least, ...sample.map((m) => text(m)?.length ?? 0)))
-  const title = (column: string) => column.replace(/^value\./, '')
+
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard has to be able to scroll the list
     <div className="list" ref={box} tabIndex={0} onScroll={(e) => onScrolled(e.currentTarget.scrollTop > 0)}>
       <table className="records" aria-label="Messages" aria-rowcount={stream.next ? -1 : records.length + 1}>
-        <thead>
-          <tr>
-            <th style={{ width: dated ? 168 : 122 }}>Time, {f.zone()}</th>
-            <th className="num" style={{ width: 66 }}>
-              Partition
-            </th>
-            <th className="num" style={{ width: widthOf(6, (m) => f.exact(m.offset)) }}>
-              Offset
-            </th>
-            <th style={{ width: widthOf(5, (m) => m.key?.text) + 10 }}>Key</th>
-            {columns.map((c) => (
-              <th
-                key={c}
-                className={numeric.split(',').includes(c) ? 'num' : ''}
-                style={{ width: widthOf(title(c).length, (m) => m.columns?.[c]) }}
-              >
-                {title(c)}
-              </th>
-            ))}
-            <th>Value</th>
-          </tr>
-        </thead>
+        <Headings sample={sample} columns={columns} numeric={numeric} dated={dated} />
         <tbody>
           <Gap height={(items[0]?.start ?? headHeight) - headHeight} />
           {items.map(({ index }) => (
@@ -100,6 +77,47 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
         </div>
       )}
     </div>
+  )
+}
+
+/** Headings sets the width of each column from a sample of the records. */
+function Headings({
+  sample,
+  columns,
+  numeric,
+  dated,
+}: {
+  sample: Message[]
+  columns: string[]
+  numeric: string
+  dated: boolean
+}) {
+  const widthOf = (least: number, text: (m: Message) => string | undefined) =>
+    Math.min(220, 16 + 7.1 * Math.max(least, ...sample.map((m) => text(m)?.length ?? 0)))
+  const title = (column: string) => column.replace(/^value\./, '')
+  return (
+    <thead>
+      <tr>
+        <th style={{ width: dated ? 168 : 122 }}>Time, {f.zone()}</th>
+        <th className="num" style={{ width: 66 }}>
+          Partition
+        </th>
+        <th className="num" style={{ width: widthOf(6, (m) => f.exact(m.offset)) }}>
+          Offset
+        </th>
+        <th style={{ width: widthOf(5, (m) => m.key?.text) + 10 }}>Key</th>
+        {columns.map((c) => (
+          <th
+            key={c}
+            className={numeric.split(',').includes(c) ? 'num' : ''}
+            style={{ width: widthOf(title(c).length, (m) => m.columns?.[c]) }}
+          >
+            {title(c)}
+          </th>
+        ))}
+        <th>Value</th>
+      </tr>
+    </thead>
   )
 }
 

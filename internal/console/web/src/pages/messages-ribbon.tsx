@@ -52,23 +52,16 @@ function covered({ search, order, stream }: Props): [number, number] {
   return order === 'oldest' ? [start ?? from, times[1]] : [times[1], start ?? until]
 }
 
-function Bars({
-  counts,
-  from,
-  to,
-  width,
-  ...p
-}: Props & { counts: number[]; from: number; to: number; width: number }) {
+type BarsProps = Props & { counts: number[]; from: number; to: number; width: number }
+
+function Bars({ counts, from, to, width, ...p }: BarsProps) {
   const [pointer, setPointer] = useState<{ at: number; start?: number }>()
   const [step, span] = [width / counts.length, Math.max(1, to - from) / counts.length]
   const clamp = (i: number) => Math.max(0, Math.min(counts.length - 1, Math.floor(i)))
   const bucket = (time: number) => clamp((time - from) / span)
-  const [first, last] = covered(p)
+
   const [left, right] = bounds(p.search).map(bucket)
-  const most = f.largest(counts)
-  const hits = counts.map(() => 0)
-  if (p.stream.filter !== 'none') for (const m of p.stream.records) hits[bucket(f.millis(m.time))]++
-  const mostHits = Math.max(4, f.largest(hits))
+
   const under = (e: PointerEvent) => clamp((e.clientX - e.currentTarget.getBoundingClientRect().left) / step)
   const [low, high] = pointer ? [pointer.at, pointer.start ?? pointer.at].sort((a, b) => a - b) : []
   const release = () => {
@@ -85,6 +78,11 @@ function Bars({
     e.currentTarget.setPointerCapture(e.pointerId)
     setPointer({ at: under(e), start: under(e) })
   }
+  const shade = (a: number, b: number, colour: string) => (
+    <rect x={a * step - 0.5} y={8} width={Math.max(0, b - a + 1) * step} height={base - 8} fill={`var(--${colour})`} />
+  )
+  const beside = low * step > width / 2 ? { left: low * step - 8, translate: '-100%' } : { left: (high + 1) * step + 8 }
+  const recent = Math.abs(Date.now() - to) < (to - from) / 20
   return (
     <>
       <svg
@@ -97,68 +95,49 @@ function Bars({
         onPointerUp={release}
         onPointerLeave={() => setPointer(undefined)}
       >
-        {right - left < counts.length - 1 && (
-          <rect
-            x={left * step - 0.5}
-            y={8}
-            width={Math.max(0, right - left + 1) * step}
-            height={base - 8}
-            rx={3}
-            fill="var(--accent-soft)"
-          />
-        )}
-        {pointer && (
-          <rect
-            x={low * step - 0.5}
-            width={(high - low + 1) * step}
-            height={base}
-            fill="var(--accent-line)"
-            opacity={0.5}
-          />
-        )}
-        {counts.map((n, i) => {
-          const size = n && Math.max(1.5, (n / most) * 36)
-          const hit = hits[i] && 3 + (hits[i] / mostHits) * 12
-          const read = first <= last && i >= bucket(first) && i <= bucket(last)
-          const bar = { x: i * step, width: Math.max(1, step - 1) }
-          return (
-            <g key={i}>
-              <rect
-                {...bar}
-                y={base - size}
-                height={size}
-                fill={`var(--${read ? 'accent' : 'ink-faint'})`}
-                opacity={read ? 0.55 : 0.38}
-              />
-              {hit > 0 && <rect {...bar} y={base - size - 2.5 - hit} height={hit} fill="var(--warn-mark)" />}
-            </g>
-          )
-        })}
+        {right - left < counts.length - 1 && shade(left, right, 'accent-soft')}
+        {pointer && shade(low, high, 'line')}
+        <Columns counts={counts} step={step} bucket={bucket} {...p} />
         <line className="axis" x2={width} y1={base} y2={base} />
-        <TimeAxis
-          from={from}
-          to={to}
-          width={width}
-          y={73}
-          end={Math.abs(Date.now() - to) < Math.max(span, (to - from) / 20) ? 'now' : undefined}
-        />
+        <TimeAxis from={from} to={to} width={width} y={73} end={recent ? 'now' : undefined} />
       </svg>
       {pointer && (
-        <div
-          className="reading"
-          style={
-            low * step > width / 2 ? { left: low * step - 8, translate: '-100%' } : { left: (high + 1) * step + 8 }
-          }
-        >
-          <b>
-            {f.plural(
-              f.sum(counts.slice(low, high + 1), (n) => n),
-              'record',
-            )}
-          </b>{' '}
-          from {f.when(from + low * span, f.clockSeconds)}
+        <div className="reading" style={beside}>
+          <b>{f.plural(f.sum(counts.slice(low, high + 1), Number), 'record')}</b> from{' '}
+          {f.when(from + low * span, f.clockSeconds)}
         </div>
       )}
     </>
   )
+}
+
+function Columns({
+  counts,
+  step,
+  bucket,
+  ...p
+}: Props & { counts: number[]; step: number; bucket: (time: number) => number }) {
+  const [first, last] = covered(p)
+  const most = f.largest(counts)
+  const hits = counts.map(() => 0)
+  if (p.stream.filter !== 'none') for (const m of p.stream.records) hits[bucket(f.millis(m.time))]++
+  const mostHits = Math.max(4, f.largest(hits))
+  return counts.map((n, i) => {
+    const size = n && Math.max(1.5, (n / most) * 36)
+    const hit = hits[i] && 3 + (hits[i] / mostHits) * 12
+    const read = first <= last && i >= bucket(first) && i <= bucket(last)
+    const bar = { x: i * step, width: Math.max(1, step - 1) }
+    return (
+      <g key={i}>
+        <rect
+          {...bar}
+          y={base - size}
+          height={size}
+          fill={`var(--${read ? 'accent' : 'ink-faint'})`}
+          opacity={read ? 0.55 : 0.38}
+        />
+        {hit > 0 && <rect {...bar} y={base - size - 2.5 - hit} height={hit} fill="var(--warn-mark)" />}
+      </g>
+    )
+  })
 }

@@ -69,12 +69,7 @@ function Browser({ topic }: { topic: TopicDetail }) {
   const [scrolled, setScrolled] = useState(false)
   const paused = live && (scrolled || get('at') !== '')
   const { records, waiting } = usePause(stream, paused)
-  const at = get('at') || (records.length > 0 && !live ? idOf(records[0]) : '')
-  const chosen = useWhole(
-    topic.name,
-    at,
-    records.find((m) => idOf(m) === at),
-  )
+
   const resume = () => {
     setParams({ at: '' })
     document.querySelector('.list')?.scrollTo(0, 0)
@@ -97,6 +92,45 @@ function Browser({ topic }: { topic: TopicDetail }) {
         <Tools topic={topic} search={search} records={records} columns={columns} live={live} />
       </div>
       {records.length > 0 && <ErrorNote error={stream.error} />}
+      <Panes
+        topic={topic}
+        search={search}
+        stream={stream}
+        records={records}
+        columns={columns}
+        live={live}
+        onScrolled={setScrolled}
+      />
+      {get('do') === 'replay' && <Replay topic={topic.name} search={search} />}
+      {get('do') === 'range' && <RangeDialog search={search} />}
+    </>
+  )
+}
+
+interface PanesProps {
+  topic: TopicDetail
+  search: Search
+  stream: Records
+  /** The stream's records, or those of a live view that is paused. */
+  records: Message[]
+  columns: Columns
+  live: boolean
+  onScrolled: (scrolled: boolean) => void
+}
+
+/** Panes shows the list, and the chosen message beside it. */
+function Panes({ topic, search, stream, records, columns, live, onScrolled }: PanesProps) {
+  const wanted = useParam('at')
+  const producing = useParam('do') === 'produce'
+  const at = wanted || (records.length > 0 && !live ? idOf(records[0]) : '')
+  const chosen = useWhole(
+    topic.name,
+    at,
+    records.find((m) => idOf(m) === at),
+  )
+  const ready = !chosen.loading && (records.length > 0 || live || !stream.running || search.q !== '')
+  return (
+    <>
       <div className="browse">
         {records.length > 0 ? (
           <MessageList
@@ -105,7 +139,7 @@ function Browser({ topic }: { topic: TopicDetail }) {
             stream={stream}
             columns={columns.columns}
             word={wordOf(stream, search)}
-            onScrolled={setScrolled}
+            onScrolled={onScrolled}
           />
         ) : (
           <div className="list">
@@ -128,11 +162,15 @@ function Browser({ topic }: { topic: TopicDetail }) {
           </aside>
         )}
       </div>
-      {get('do') === 'produce' && !chosen.loading && (records.length > 0 || live || !stream.running || search.q) && (
-        <Produce topic={topic} like={chosen.message} replace={!get('at')} done={() => live || stream.restart()} />
+      {producing && (
+        <Produce
+          topic={topic}
+          ready={ready}
+          like={chosen.message}
+          replace={!wanted}
+          done={() => live || stream.restart()}
+        />
       )}
-      {get('do') === 'replay' && <Replay topic={topic.name} search={search} />}
-      {get('do') === 'range' && <RangeDialog search={search} />}
     </>
   )
 }

@@ -312,6 +312,11 @@ function ClientList() {
   )
 }
 
+function describeFully(n: Node) {
+  const certificate = n.certificate_expires ? ` Its certificate expires ${f.ago(n.certificate_expires)}.` : ''
+  return `${describe(n)}.${n.controller ? ' It is the active controller.' : ''}${certificate}`
+}
+
 export function NodePage({ id }: { id: string }) {
   const session = useSession()
   const dialog = useParam('do')
@@ -319,10 +324,7 @@ export function NodePage({ id }: { id: string }) {
     <Await page query={useLive<Node>(path`/v1/nodes/${id}`)}>
       {(n) => (
         <>
-          <Head
-            title={`${f.capital(n.name)} is ${n.state}`}
-            text={`${describe(n)}.${n.controller ? ' It is the active controller.' : ''}${n.certificate_expires ? ` Its certificate expires ${f.ago(n.certificate_expires)}.` : ''}`}
-          >
+          <Head title={`${f.capital(n.name)} is ${n.state}`} text={describeFully(n)}>
             <Menu
               label="More actions"
               items={[session.can('alter') && { label: 'Remove the node…', icon: Trash2, run: openDialog('remove') }]}

@@ -28,6 +28,15 @@ function initialFormat(topic: TopicDetail, like?: Message) {
   return like ? (like.value ? 'text' : 'none') : topic.schema ? 'schema' : 'text'
 }
 
+function formatsOf(topic: TopicDetail, like?: Message) {
+  return [
+    ['text', 'JSON or text'],
+    ...(topic.schema || like?.value?.schema_id ? [['schema', 'With the schema'] as const] : []),
+    ['base64', 'Base64'],
+    ['none', 'No value'],
+  ] as const
+}
+
 /** valueFrom keeps the bytes of a value that was not edited. Edited JSON loses the indentation that the form added. */
 function valueFrom(format: string, text: string, original?: Content | null): Content | null {
   if (format === 'none') return null
@@ -36,7 +45,14 @@ function valueFrom(format: string, text: string, original?: Content | null): Con
   return { format, text: original && text === editable(original) ? original.text : compact(text) }
 }
 
-export function Produce({ topic, replace, done, ...p }: Props) {
+/** Produce opens once the message to start with has arrived, and then stays open whatever the list does. */
+export function Produce({ ready = true, ...p }: Props & { ready?: boolean }) {
+  const [open, setOpen] = useState(false)
+  if (ready && !open) setOpen(true)
+  return open && <Form {...p} />
+}
+
+function Form({ topic, replace, done, ...p }: Props) {
   // The form keeps the message that it was opened with. A part of a message must not be sent as if it were whole.
   const [source] = useState(p.like)
   const like = source?.truncated ? undefined : source
@@ -63,15 +79,9 @@ export function Produce({ topic, replace, done, ...p }: Props) {
     },
   )
   const { user } = useSession()
-  const automatic = key
-    ? `By key${partition === '' && preview.data?.partition != null ? `: ${preview.data.partition}` : ''}`
-    : 'Any'
-  const formats = [
-    ['text', 'JSON or text'],
-    ...(topic.schema || like?.value?.schema_id ? [['schema', 'With the schema'] as const] : []),
-    ['base64', 'Base64'],
-    ['none', 'No value'],
-  ] as const
+  const byKey = partition === '' ? (preview.data?.partition ?? undefined) : undefined
+  const automatic = key ? ['By key', byKey].filter((part) => part !== undefined).join(': ') : 'Any'
+  const numbers = Array.from({ length: topic.partitions }, (_, n) => [`${n}`, `${n}`] as const)
   return (
     <Dialog
       title={`Produce to ${topic.name}`}
@@ -86,20 +96,13 @@ export function Produce({ topic, replace, done, ...p }: Props) {
           <Input mono value={key} set={setKey} placeholder="none" />
         </Labelled>
         <Labelled label="Partition">
-          <Select
-            value={partition}
-            set={setPartition}
-            options={[
-              ['', automatic],
-              ...Array.from({ length: topic.partitions }, (_, n) => [`${n}`, `${n}`] as const),
-            ]}
-          />
+          <Select value={partition} set={setPartition} options={[['', automatic], ...numbers]} />
         </Labelled>
       </div>
       <div>
         <div className="bar value-bar">
           <span className="muted">Value</span>
-          <Select label="Format of the value" value={format} set={setFormat} options={formats} />
+          <Select label="Format of the value" value={format} set={setFormat} options={formatsOf(topic, like)} />
           <Verdict text={format === 'text' ? text : ''} fits={preview.error ? undefined : preview.data?.fits} />
         </div>
         {format !== 'none' && <Editor first selected={replace} label="Value" value={text} set={setText} />}

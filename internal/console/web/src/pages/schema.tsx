@@ -71,7 +71,8 @@ function Loaded({ versions, changes }: { versions: Version[]; changes?: boolean 
     to: withParams(path`/schemas/${subject}` + to, { version: wanted }),
     label,
   })
-  const text = `${formatOf(latest)}, ${f.plural(versions.length, 'version')}. ${level ? `New ones ${levels[level]} (${levelName(level)}).` : ''}`
+  const rule = level ? `New ones ${levels[level]} (${levelName(level)}).` : ''
+  const text = `${formatOf(latest)}, ${f.plural(versions.length, 'version')}. ${rule}`
   return (
     <>
       <Head title={subject} text={text}>

@@ -10,7 +10,7 @@ import { Input, Labelled } from '../parts/form'
 import { Menu } from '../parts/menu'
 import { Head, Meter, Tabs } from '../parts/page'
 import { Await, Empty } from '../parts/state'
-import { Table } from '../parts/table'
+import { type Column, Table } from '../parts/table'
 import { Rules } from './access-rules'
 import { GroupState } from './groups'
 import { Messages } from './messages'
@@ -20,9 +20,10 @@ import { Configuration } from './topic-config'
 function describe(t: TopicDetail) {
   const retention =
     t.retention_ms === null ? '' : t.retention_ms < 0 ? ', kept for ever' : `, kept for ${f.kept(t.retention_ms)}`
-  const records = `${t.compacted && t.records ? 'Up to ' : ''}${f.plural(t.records, 'record')} in ${f.plural(t.partitions, 'partition')}`
+  const records = `${t.compacted && t.records ? 'Up to ' : ''}${f.plural(t.records, 'record')}`
+  const size = `${f.bytes(t.size)} on ${f.plural(t.nodes, 'node')}${t.compacted ? ', compacted' : retention}`
   const arriving = t.records_in ? ` ${f.rate(t.records_in)} arrive each second.` : ''
-  return `${records}, ${f.bytes(t.size)} on ${f.plural(t.nodes, 'node')}${t.compacted ? ', compacted' : retention}.${arriving}`
+  return `${records} in ${f.plural(t.partitions, 'partition')}, ${size}.${arriving}`
 }
 
 export function TopicPage({ name, tab }: { name: string; tab: string }) {
@@ -33,9 +34,16 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
   )
 }
 
+const panels: Record<string, typeof Readers> = {
+  '': Messages,
+  partitions: Partitions,
+  consumers: Readers,
+  config: Configuration,
+  access: TopicAccess,
+}
+
 function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
   const session = useSession()
-  const dialog = useParam('do')
   const page = path`/topics/${topic.name}`
   const can = (operation: string) => session.can(operation, topic.may)
   const produce = can('write') && session.has('messages') && !topic.internal
@@ -51,13 +59,7 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
     configurable && { to: `${page}/config`, label: 'Configuration', count: set && `${set} set` },
     session.has('acls') && { to: `${page}/access`, label: 'Access' },
   ]
-  const panels: Record<string, typeof Readers> = {
-    '': Messages,
-    partitions: Partitions,
-    consumers: Readers,
-    config: Configuration,
-    access: TopicAccess,
-  }
+
   const Panel = Object.hasOwn(panels, tab) ? panels[tab] : () => <Empty title="There is no such tab" />
   const text = (
     <>
@@ -94,6 +96,15 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
       </Head>
       <Tabs tabs={tabs.filter((t) => t !== false)} />
       <Panel topic={topic} />
+      <Dialogs topic={topic} tab={tab} />
+    </>
+  )
+}
+
+function Dialogs({ topic, tab }: { topic: TopicDetail; tab: string }) {
+  const dialog = useParam('do')
+  return (
+    <>
       {dialog === 'produce' && tab !== '' && <Produce topic={topic} />}
       {dialog === 'partitions' && <AddPartitions topic={topic} />}
       {dialog === 'trim' && <Trim topic={topic} />}
@@ -111,7 +122,7 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
           title={`Delete ${topic.name}`}
           label={topic.records ? 'Delete the topic and its records' : 'Delete the topic'}
           method="DELETE"
-          path={`/v1${page}`}
+          path={path`/v1/topics/${topic.name}`}
           name={topic.records && topic.groups ? topic.name : undefined}
           report={`${topic.name} is deleted.`}
           done={() => go('/topics', true)}
@@ -175,6 +186,42 @@ function Replicas({ partition: p }: { partition: Partition }) {
   )
 }
 
+const partitionColumns = (topic: TopicDetail, most: number): Column<Partition>[] => [
+  {
+    title: 'Partition',
+    className: 'num strong',
+    width: 80,
+    sort: 'partition',
+    cell: (p) => (
+      <Link
+        data-row
+        aria-label={`Messages of partition ${p.partition}`}
+        to={path`/topics/${topic.name}?partition=${p.partition}`}
+      >
+        {p.partition}
+      </Link>
+    ),
+  },
+  {
+    title: 'Leader',
+    className: 'after',
+    cell: (p) =>
+      p.leader < 0 ? <span className="state bad">none</span> : <Link to={`/nodes/${p.leader}`}>node {p.leader}</Link>,
+  },
+  { title: 'Replicas', className: 'muted', cell: (p) => <Replicas partition={p} /> },
+  { title: 'First offset', className: 'num muted', cell: (p) => f.known(p.start, f.exact) },
+  { title: 'Next offset', className: 'num muted', cell: (p) => f.known(p.end, f.exact) },
+  { title: 'Records', className: 'num', sort: '-records', cell: (p) => f.exact(p.records) },
+  { title: 'Records/s', className: 'num', sort: '-records_in', cell: (p) => f.known(p.records_in, f.rate) },
+  { title: 'Size', className: 'num', sort: '-size', cell: (p) => f.bytes(p.size) },
+  {
+    title: 'Share of the largest',
+    untitled: true,
+    width: 220,
+    cell: (p) => <Meter share={p.size / most} tone="quiet" />,
+  },
+]
+
 function Partitions({ topic }: { topic: TopicDetail }) {
   const sort = useParam('sort') || 'partition'
   const [partitions, more] = useList<Partition>(path`/v1/topics/${topic.name}/partitions`, { sort })
@@ -204,45 +251,7 @@ function Partitions({ topic }: { topic: TopicDetail }) {
             sort={sort}
             total={total}
             more={more}
-            columns={[
-              {
-                title: 'Partition',
-                className: 'num strong',
-                width: 80,
-                sort: 'partition',
-                cell: (p) => (
-                  <Link
-                    data-row
-                    aria-label={`Messages of partition ${p.partition}`}
-                    to={path`/topics/${topic.name}?partition=${p.partition}`}
-                  >
-                    {p.partition}
-                  </Link>
-                ),
-              },
-              {
-                title: 'Leader',
-                className: 'after',
-                cell: (p) =>
-                  p.leader < 0 ? (
-                    <span className="state bad">none</span>
-                  ) : (
-                    <Link to={`/nodes/${p.leader}`}>node {p.leader}</Link>
-                  ),
-              },
-              { title: 'Replicas', className: 'muted', cell: (p) => <Replicas partition={p} /> },
-              { title: 'First offset', className: 'num muted', cell: (p) => f.known(p.start, f.exact) },
-              { title: 'Next offset', className: 'num muted', cell: (p) => f.known(p.end, f.exact) },
-              { title: 'Records', className: 'num', sort: '-records', cell: (p) => f.exact(p.records) },
-              { title: 'Records/s', className: 'num', sort: '-records_in', cell: (p) => f.known(p.records_in, f.rate) },
-              { title: 'Size', className: 'num', sort: '-size', cell: (p) => f.bytes(p.size) },
-              {
-                title: 'Share of the largest',
-                untitled: true,
-                width: 220,
-                cell: (p) => <Meter share={p.size / most} tone="quiet" />,
-              },
-            ]}
+            columns={partitionColumns(topic, most)}
           />
         </>
       )}

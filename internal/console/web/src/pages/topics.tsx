@@ -111,9 +111,8 @@ export function Topics({ creating }: { creating?: boolean }) {
       New topic
     </Link>
   )
-  const text =
-    c &&
-    `${f.plural(c.partitions, 'partition')}, ${f.bytes(c.size)} on disk. ${c.records_in ? `${f.rate(c.records_in)} records arrive each second.` : ''}`
+  const arriving = c?.records_in ? `${f.rate(c.records_in)} records arrive each second.` : ''
+  const text = c && `${f.plural(c.partitions, 'partition')}, ${f.bytes(c.size)} on disk. ${arriving}`
   return (
     <>
       <Head title={c?.topics ? f.plural(c.topics, 'topic') : 'Topics'} text={text}>

@@ -6,9 +6,29 @@ import { path } from '../lib/router'
 import { ChangeDialog } from '../parts/dialog'
 import { Head } from '../parts/page'
 import { Await, Empty } from '../parts/state'
-import { Table } from '../parts/table'
+import { type Column, RowButton, Table } from '../parts/table'
 
 const age = (t: Transaction) => Math.max(0, Date.now() - f.millis(t.started))
+
+const columns: Column<Transaction>[] = [
+  { title: 'Transactional id', className: 'name', cell: (t) => t.id },
+  {
+    title: 'State',
+    cell: (t) => <span className={`state ${age(t) > f.minute ? 'warn' : ''}`}>{t.state}</span>,
+  },
+  {
+    title: 'Holds up',
+    className: 'muted prose',
+    cell: (t) =>
+      f.some(
+        t.partitions.map((p) => `${p.topic}/${p.partition}`),
+        3,
+      ),
+  },
+  { title: 'Producer', className: 'num muted', cell: (t) => t.producer },
+  { title: 'Open for', className: 'num', cell: (t) => f.roughly(age(t)) },
+  { title: 'Timeout', className: 'num muted', cell: (t) => f.seconds(t.timeout_seconds) },
+]
 
 export function Transactions() {
   const [transactions, more] = useList<Transaction>('/v1/transactions')
@@ -26,7 +46,7 @@ export function Transactions() {
           items.length === 0 ? (
             <Empty
               title="No transaction is open"
-              text="A transaction appears here from its first record until it commits or aborts. To look for those that a coordinator has lost track of:"
+              text="This command looks for transactions that their coordinator has lost track of:"
               command="gregor txn hanging"
             />
           ) : (
@@ -37,37 +57,12 @@ export function Transactions() {
               total={total}
               more={more}
               columns={[
-                { title: 'Transactional id', className: 'name', cell: (t) => t.id },
-                {
-                  title: 'State',
-                  cell: (t) => <span className={`state ${age(t) > f.minute ? 'warn' : ''}`}>{t.state}</span>,
-                },
-                {
-                  title: 'Holds up',
-                  className: 'muted prose',
-                  cell: (t) =>
-                    f.some(
-                      t.partitions.map((p) => `${p.topic}/${p.partition}`),
-                      3,
-                    ),
-                },
-                { title: 'Producer', className: 'num muted', cell: (t) => t.producer },
-                { title: 'Open for', className: 'num', cell: (t) => f.roughly(age(t)) },
-                { title: 'Timeout', className: 'num muted', cell: (t) => f.seconds(t.timeout_seconds) },
+                ...columns,
                 writable && {
                   title: 'Actions',
                   untitled: true,
                   className: 'num',
-                  cell: (t) => (
-                    <button
-                      type="button"
-                      className="button small"
-                      aria-label={`Abort ${t.id}`}
-                      onClick={() => setAborting(t.id)}
-                    >
-                      Abort…
-                    </button>
-                  ),
+                  cell: (t) => <RowButton label="Abort…" name={t.id} run={() => setAborting(t.id)} />,
                 },
               ]}
             />

@@ -193,9 +193,7 @@ function Plot({ series, lines, width, height, ...p }: Props & { width: number; h
     points(name, mirror)
       .map((r) => area(r, base))
       .join('')
-  const events = (p.events ?? [])
-    .map((e) => ({ ...e, x: x(f.millis(e.time) / 1000) }))
-    .filter((e) => e.x > 0 && e.x <= width)
+
   const clip = useId()
   return (
     <>
@@ -242,23 +240,40 @@ function Plot({ series, lines, width, height, ...p }: Props & { width: number; h
             />
           </g>
         ))}
-        {events.slice(0, 8).map((e, i) => (
-          <line key={i} className="mark" x1={e.x} x2={e.x} y1={4} y2={bottom} />
-        ))}
-        {events.slice(0, 1).map((e) => (
-          <text
-            key={e.time}
-            className="said"
-            x={e.x + (e.x > width / 2 ? -7 : 7)}
-            y={6}
-            textAnchor={e.x > width / 2 ? 'end' : 'start'}
-          >
-            {f.clock(e.time)} {e.text.length > 44 ? `${e.text.slice(0, 43)}…` : e.text}
-          </text>
-        ))}
+        <Marks events={p.events} x={x} width={width} bottom={bottom} />
         {series && <TimeAxis from={from * 1000} to={to * 1000} width={width} y={height - 4} end="now" />}
       </svg>
       {series && <Reading series={series} lines={lines} unit={p.unit} width={width} height={bottom} />}
+    </>
+  )
+}
+
+/** Marks shows events as vertical lines, and names the newest. */
+function Marks({
+  x,
+  width,
+  bottom,
+  ...p
+}: Pick<Props, 'events'> & { x: (time: number) => number; width: number; bottom: number }) {
+  const events = (p.events ?? [])
+    .map((e) => ({ ...e, x: x(f.millis(e.time) / 1000) }))
+    .filter((e) => e.x > 0 && e.x <= width)
+  return (
+    <>
+      {events.slice(0, 8).map((e, i) => (
+        <line key={i} className="mark" x1={e.x} x2={e.x} y1={4} y2={bottom} />
+      ))}
+      {events.slice(0, 1).map((e) => (
+        <text
+          key={e.time}
+          className="said"
+          x={e.x + (e.x > width / 2 ? -7 : 7)}
+          y={6}
+          textAnchor={e.x > width / 2 ? 'end' : 'start'}
+        >
+          {f.clock(e.time)} {e.text.length > 44 ? `${e.text.slice(0, 43)}…` : e.text}
+        </text>
+      ))}
     </>
   )
 }

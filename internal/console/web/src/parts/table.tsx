@@ -143,3 +143,12 @@ export function More({ label, load, manual }: { label: string; load: () => void;
     </button>
   )
 }
+
+/** RowButton acts on one row. Screen readers also get the row's name. */
+export function RowButton({ label, name, run }: { label: string; name: string; run: () => void }) {
+  return (
+    <button type="button" className="button plain small" aria-label={`${label.replace('…', '')} ${name}`} onClick={run}>
+      {label}
+    </button>
+  )
+}
