@@ -8,7 +8,7 @@ import { Opener } from '../parts/dialog'
 import { Filter, matches } from '../parts/form'
 import { Head } from '../parts/page'
 import { Await, Empty, NothingFound } from '../parts/state'
-import { Table } from '../parts/table'
+import { type Column, Table } from '../parts/table'
 import { NewVersion } from './schema-new'
 
 export interface Version {
@@ -22,7 +22,7 @@ export interface Version {
   ts?: number
 }
 
-export const subjectsPath = '/registry/schemas?latestOnly=true'
+export const subjectsPath = '/registry/subjects'
 
 export const formatNames: Record<string, string> = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' }
 export const formatOf = (v: Version) => formatNames[v.schemaType ?? 'AVRO']
@@ -46,8 +46,28 @@ export function useLevel(subject: string | false) {
   return useLive<{ compatibilityLevel: string }>(subject !== false && to, { every: false }).data?.compatibilityLevel
 }
 
+const columns: Column<{ subject: string; v?: Version }>[] = [
+  {
+    title: 'Subject',
+    className: 'name',
+    cell: ({ subject }) => (
+      <Link data-row to={path`/schemas/${subject}`}>
+        {subject}
+      </Link>
+    ),
+  },
+  { title: 'Format', className: 'muted', cell: ({ v }) => v && formatOf(v) },
+  { title: 'Latest version', className: 'num', cell: ({ v }) => v && `v${v.version}` },
+  { title: 'Id', className: 'num muted', cell: ({ v }) => v?.id },
+  { title: 'Registered', className: 'num muted', cell: ({ v }) => v && f.known(v.ts, f.ago) },
+]
+
 export function Schemas() {
-  const subjects = useLive<Version[]>(subjectsPath, { every: 15_000 })
+  const subjects = useLive<string[]>(subjectsPath, { every: 5000 })
+  // The registry sends the details of at most 1,000 subjects. The others are listed by name.
+  const latest = new Map(
+    useLive<Version[]>('/registry/schemas?latestOnly=true', { every: 30_000 }).data?.map((v) => [v.subject, v]),
+  )
   const [q, dialog] = [useParam('q'), useParam('do')]
   const session = useSession()
   const level = useLevel(session.may.includes('describe') && '')
@@ -68,7 +88,9 @@ export function Schemas() {
       {!!total && <Filter label="Filter by name" />}
       <Await query={subjects}>
         {(all) => {
-          const shown = all.filter((v) => matches(q, v.subject))
+          const shown = all
+            .filter((subject) => matches(q, subject))
+            .map((subject) => ({ subject, v: latest.get(subject) }))
           if (all.length === 0)
             return (
               <Empty
@@ -78,29 +100,7 @@ export function Schemas() {
               />
             )
           if (shown.length === 0) return <NothingFound what="schema" filter={q} />
-          return (
-            <Table
-              label="Schemas"
-              className="rows"
-              rows={shown}
-              id={(v) => v.subject}
-              columns={[
-                {
-                  title: 'Subject',
-                  className: 'name',
-                  cell: (v) => (
-                    <Link data-row to={path`/schemas/${v.subject}`}>
-                      {v.subject}
-                    </Link>
-                  ),
-                },
-                { title: 'Format', className: 'muted', cell: formatOf },
-                { title: 'Latest version', className: 'num', cell: (v) => `v${v.version}` },
-                { title: 'Id', className: 'num muted', cell: (v) => v.id },
-                { title: 'Registered', className: 'num muted', cell: (v) => f.known(v.ts, f.ago) },
-              ]}
-            />
-          )
+          return <Table label="Schemas" className="rows" rows={shown} id={(row) => row.subject} columns={columns} />
         }}
       </Await>
       {dialog === 'new' && <NewVersion />}
