@@ -28,13 +28,18 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 		}
 		paths[r.path][strings.ToLower(r.method)] = g.operation(r)
 	}
+	parameters := object{}
+	for name, doc := range parameterDocs {
+		parameters[name] = object{"name": name, "in": "query", "description": doc, "schema": object{"type": "string"}}
+	}
+	failure := object{"description": "An error", "content": g.content("application/json", reflect.TypeFor[Error]())}
 	text, err := json.MarshalIndent(object{"openapi": "3.1.0", "paths": paths,
 		"info": object{"title": "Gregor", "version": "1", "description": "The API of the console. Offsets are strings, " +
 			"times are RFC 3339 in UTC, and rates are per second. A null number is unknown."},
 		"security": []object{{}, {"password": []string{}}},
-		"components": object{"schemas": g.schemas,
+		"components": object{"schemas": g.schemas, "parameters": parameters, "responses": object{"Error": failure},
 			"securitySchemes": object{"password": object{"type": "http", "scheme": "basic"}}},
-	}, "", " ")
+	}, "", "") // without indentation, because the file is part of the binary
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,11 +101,9 @@ func (g *generator) operation(r route) object {
 		if parameterDocs[name] == "" {
 			g.t.Errorf("%s %s: parameter %s has no description", r.method, r.path, name)
 		}
-		parameters = append(parameters, object{"name": name, "in": "query", "description": parameterDocs[name],
-			"schema": text})
+		parameters = append(parameters, object{"$ref": "#/components/parameters/" + name})
 	}
-	responses := object{"default": object{"description": "An error",
-		"content": g.content("application/json", reflect.TypeFor[Error]())}}
+	responses := object{"default": object{"$ref": "#/components/responses/Error"}}
 	switch {
 	case r.mediaType == "" && r.result == nil:
 		responses["204"] = object{"description": "Done"}

@@ -200,13 +200,12 @@ func (r *replaying) addTarget(topic string) error {
 		return nil
 	} else if len(r.line.Topics) == maxTargets {
 		return invalid("topic", "the records came from more than %d topics: narrow the search", maxTargets)
+	} else if strings.HasPrefix(topic, "_") && r.Topic == "" { // a record's header may have chosen it
+		return invalid("topic", "%s looks like an internal topic: name it in the request if you mean it", topic)
 	} else if err := r.need(auth.Write, auth.Topic, topic); err != nil {
 		return err
 	}
-	target, _, err := r.choosePartitions(topic, nil)
-	if err == nil && (target.Internal || strings.HasPrefix(topic, "_")) && r.Topic == "" { // a header chose it
-		err = invalid("topic", "%s looks like an internal topic: name it in the request if you mean it", topic)
-	}
+	_, _, err := r.choosePartitions(topic, nil)
 	r.line.Topics = append(r.line.Topics, topic)
 	return err
 }
