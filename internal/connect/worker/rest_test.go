@@ -142,6 +142,7 @@ func TestLogLevelOfAllWorkers(t *testing.T) {
 	if logger.Load().Enabled(t.Context(), slog.LevelDebug) {
 		t.Fatal("connectors log debug messages by default")
 	}
+	first.until("GET", "/admin/loggers/nope", "", "404")
 	first.until("PUT", "/admin/loggers/root", `{"level":"LOUD"}`, "404")
 	first.until("PUT", "/admin/loggers/root", `{"level":"ERROR"}`, `200 ["root"]`)
 	first.until("GET", "/admin/loggers", "", `{"root":{"level":"ERROR","last_modified":1`)
