@@ -127,7 +127,7 @@ test('offsets move once the members have left', async ({ page }) => {
     await button(page, 'Move when it is empty').click()
     await expect(button(page, 'Waiting for the members')).toBeVisible()
     member.kill('SIGINT')
-    await expect(page.getByText('The offsets have moved.')).toBeVisible()
+    await expect(page.getByText('The offsets have moved.')).toBeVisible({ timeout: 60_000 }) // a session lasts 45 s
     expect(gregor(['consume', 'orders', '-g', 'waiter', '-e']).trim().split('\n')).toHaveLength(300)
   } finally {
     await programs.stop()

@@ -578,6 +578,7 @@ export interface Transaction {
 export interface User {
   name: string
   password: boolean
+  super: boolean
   roles: string[]
   rules: Rule[]
 }
@@ -585,6 +586,7 @@ export interface User {
 export interface UserDetail {
   name: string
   password: boolean
+  super: boolean
   roles: string[]
   rules: Rule[]
   denials: Denial[]

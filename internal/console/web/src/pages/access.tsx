@@ -56,7 +56,11 @@ const userColumns: Column<User>[] = [
     ),
   },
   { title: 'Roles', width: '20%', cell: (u) => f.some(u.roles) },
-  { title: 'Own rules', className: 'muted prose', cell: (u) => summary(u.rules) },
+  {
+    title: 'Own rules',
+    className: 'muted prose',
+    cell: (u) => (u.super ? 'May do everything, as a super user' : summary(u.rules)),
+  },
   { title: 'Password', className: 'num muted', cell: (u) => (u.password ? 'yes' : 'no') },
 ]
 
@@ -282,7 +286,8 @@ function NewUser({ existing }: { existing?: string }) {
   )
 }
 
-function describe({ password, roles }: User) {
+function describe({ password, roles, super: unlimited }: User) {
+  if (unlimited) return 'A super user may do everything, whatever the rules say.'
   const has = roles.length ? `the ${roles.length > 1 ? 'roles' : 'role'} ${f.some(roles)}` : 'no role'
   return `${password ? 'Logs in with a password' : 'Has no password'}, and has ${has}.`
 }

@@ -135,7 +135,7 @@ function Charts({ group }: { group: GroupDetail }) {
 function Offsets({ group }: { group: GroupDetail }) {
   const most = f.largest(group.offsets.map((o) => o.lag))
   // Only partitions that stand out are marked: if all are behind alike, the cause is not in one of them.
-  const far = group.offsets.filter((o) => o.lag > most / 2)
+  const far = group.offsets.filter((o) => (o.lag_seconds ?? 0) > (group.lag_seconds ?? 0) / 4)
   const hot = (o: GroupOffset) => group.behind && far.length <= group.offsets.length / 3 && far.includes(o)
   const next = (o: GroupOffset) => path`/topics/${o.topic}?order=oldest&partition=${o.partition}&from=${o.committed!}`
   const shown =
