@@ -3,11 +3,16 @@ package console
 import (
 	"bytes"
 	"compress/gzip"
+	"crypto/sha256"
+	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -107,5 +112,31 @@ func TestProxyPrefixCannotInjectMarkupOrAnotherHost(t *testing.T) {
 		if !strings.Contains(page, `<base href="`+want+`"`) {
 			t.Errorf("prefix %q: want the base %q in\n%s", prefix, want, page)
 		}
+	}
+}
+
+// TestFrontEndWasBuiltFromItsSources computes the same hash as web/vite.config.ts.
+func TestFrontEndWasBuiltFromItsSources(t *testing.T) {
+	var sources []string
+	err := filepath.WalkDir("web/src", func(name string, _ fs.DirEntry, err error) error {
+		if slices.Contains([]string{".ts", ".tsx", ".css"}, filepath.Ext(name)) {
+			sources = append(sources, name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(sources)
+	hash := sha256.New()
+	for _, name := range append([]string{"web/index.html", "web/package-lock.json", "web/vite.config.ts"}, sources...) {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		hash.Write(text)
+	}
+	if string(builtFile("sources.sha256")) != fmt.Sprintf("%x\n", hash.Sum(nil)) {
+		t.Error(`the sources have changed since the front end was built: run "make console"`)
 	}
 }

@@ -1,10 +1,33 @@
-import { defineConfig } from 'vite'
+import { createHash } from 'node:crypto'
+import { readdirSync, readFileSync } from 'node:fs'
+import { defineConfig, type Plugin } from 'vite'
+
+/** stamp records a hash of the sources in the build. A Go test compares it, so that it needs no Node.js. */
+const stamp: Plugin = {
+  name: 'stamp',
+  generateBundle() {
+    const sources = readdirSync('src', { recursive: true, encoding: 'utf8' }).filter((name) =>
+      /\.(tsx?|css)$/.test(name),
+    )
+    const hash = createHash('sha256')
+    for (const name of [
+      'index.html',
+      'package-lock.json',
+      'vite.config.ts',
+      ...sources.sort().map((s) => `src/${s}`),
+    ]) {
+      hash.update(readFileSync(name))
+    }
+    this.emitFile({ type: 'asset', fileName: 'sources.sha256', source: `${hash.digest('hex')}\n` })
+  },
+}
 
 // "make console-dev" forwards API requests to this node.
 const node = { target: process.env.GREGOR_HTTP ?? 'http://127.0.0.1:9464', secure: false }
 
 export default defineConfig({
   base: './',
+  plugins: [stamp],
   server: { proxy: { '/v1/': node, '/registry/': node, '/connect/': node } },
   build: {
     outDir: '../assets',
