@@ -1,8 +1,9 @@
 // Package assign distributes topic partitions among the members of a group. It contains the assignors that the group
-// coordinator runs for the consumer protocol (KIP-848): Range and Uniform.
+// coordinator runs for the consumer protocol (KIP-848): Range and Uniform. Simple is for share groups (KIP-932).
 //
-// An assignor is a pure function. Each partition of a subscribed topic gets exactly one owner, which is a member that
-// subscribes to the topic. The same members always yield the same assignment, regardless of their order in the slice.
+// An assignor is a pure function. Except with Simple, each partition of a subscribed topic gets exactly one owner,
+// which is a member that subscribes to the topic. The same members always yield the same assignment, regardless of
+// their order in the slice.
 package assign
 
 import (

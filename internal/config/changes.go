@@ -68,12 +68,12 @@ func CheckGroupChange(name, value string, brokers Layers) error {
 	if err := k.checkChange(value); err != nil {
 		return err
 	}
-	setting := strings.TrimPrefix(name, "consumer.")
-	low, high := brokers.Int("group.consumer.min."+setting), brokers.Int("group.consumer.max."+setting)
-	if n := asInt(value, k); n < low || n > high {
-		return refuse("%s must be between group.consumer.min.%s (%d) and group.consumer.max.%s (%d)", name, setting, low, setting, high)
+	if low, high, ok := groupBounds(name); ok {
+		if n := asInt(value, k); n < brokers.Int(low) || n > brokers.Int(high) {
+			return refuse("%s must be between %s (%d) and %s (%d)", name, low, brokers.Int(low), high, brokers.Int(high))
+		}
 	}
-	return nil
+	return checkGroupText(name, strings.TrimSpace(value))
 }
 
 func (k *Key) checkChange(value string) error {

@@ -83,9 +83,10 @@ var tableText string
 
 var brokerKeys, topicKeys, groupKeys = parseTable(tableText)
 
-// BrokerKeys and TopicKeys return all broker keys and all topic keys, sorted by name.
+// BrokerKeys, TopicKeys and GroupKeys return all keys of their kind, sorted by name.
 func BrokerKeys() []*Key { return brokerKeys }
 func TopicKeys() []*Key  { return topicKeys }
+func GroupKeys() []*Key  { return groupKeys }
 
 // BrokerKey, TopicKey and GroupKey return a key by name, or nil.
 func BrokerKey(name string) *Key { return find(brokerKeys, name) }

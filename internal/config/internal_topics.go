@@ -17,12 +17,15 @@ type InternalTopic struct {
 	Partitions, ReplicationFactor, SegmentBytes, MinISR string
 	// Compression is the topic's compression.type.
 	Compression string
+	// Pruned is set if the coordinator deletes obsolete records itself. Otherwise, the topic is compacted.
+	Pruned bool
 }
 
 // Coordinator types in FindCoordinator requests.
 const (
 	GroupCoordinator       = 0
 	TransactionCoordinator = 1
+	ShareCoordinator       = 2
 )
 
 var internalTopics = []*InternalTopic{
@@ -36,6 +39,12 @@ var internalTopics = []*InternalTopic{
 		Partitions: "transaction.state.log.num.partitions", ReplicationFactor: "transaction.state.log.replication.factor",
 		SegmentBytes: "transaction.state.log.segment.bytes", MinISR: "transaction.state.log.min.isr",
 	},
+	{
+		Name: kafka.ShareGroupStateTopic, Coordinator: ShareCoordinator, Compression: "producer", Pruned: true,
+		Partitions:        "share.coordinator.state.topic.num.partitions",
+		ReplicationFactor: "share.coordinator.state.topic.replication.factor",
+		SegmentBytes:      "share.coordinator.state.topic.segment.bytes", MinISR: "share.coordinator.state.topic.min.isr",
+	},
 }
 
 // minSegmentBytes is the smallest valid segment.bytes of a topic.
@@ -47,6 +56,10 @@ func (t *InternalTopic) Configs(l Layers) [][2]string {
 		{"cleanup.policy", "compact"},
 		{"compression.type", t.Compression},
 		{"segment.bytes", strconv.FormatInt(max(l.Int(t.SegmentBytes), minSegmentBytes), 10)},
+	}
+	if t.Pruned {
+		configs[0][1] = "delete"
+		configs = append(configs, [2]string{"retention.ms", "-1"}, [2]string{"retention.bytes", "-1"})
 	}
 	if t.MinISR != "" {
 		configs = append(configs,

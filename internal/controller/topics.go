@@ -458,8 +458,9 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	has := len(topic.Partitions)
 	added := int(t.Count) - has
 	switch {
-	case t.Topic == kafka.TransactionStateTopic || t.Topic == kafka.GroupMetadataTopic:
-		// The number of partitions determines which partition stores the state of a transactional id or group.
+	case kafka.IsInternal(t.Topic):
+		// The number of partitions determines which partition stores the state of a transactional id, group or
+		// share partition.
 		return nil, errorf(kafka.InvalidPartitions, "the number of partitions of %s cannot change", t.Topic)
 	case added == 0:
 		return nil, errorf(kafka.InvalidPartitions, "Topic already has %d partition(s).", has)

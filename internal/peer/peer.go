@@ -62,6 +62,10 @@ const (
 	Schemas
 	// Connectors is for forwarded connector requests.
 	Connectors
+	// ShareStates is for requests to share coordinators, and for looking up the lag of share groups.
+	ShareStates
+	// DeadLetters is for producing the dead letters of share groups. The leaders respond once they are replicated.
+	DeadLetters
 )
 
 // ErrUnreachable is returned, wrapped, when a node cannot be reached or does not respond. The node may or may not have

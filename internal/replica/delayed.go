@@ -14,7 +14,7 @@ import (
 type completions struct {
 	batches  []*Staged
 	requests []*Produce // Connection.Flush is done with them; some of their batches may still be waiting
-	fetches  []*FetchRequest
+	fetches  []waiter
 	commits  []commit
 
 	confirmations []confirmation

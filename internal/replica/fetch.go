@@ -331,9 +331,15 @@ func (p *Partition) park(r *FetchRequest) {
 }
 
 func (p *Partition) unpark(r *FetchRequest) {
+	p.removeWaiter(p.parkedList(r), r)
+}
+
+// waiter is a fetch request or a watcher that a partition wakes when there may be something new to read.
+type waiter interface{ wake() }
+
+func (p *Partition) removeWaiter(list *[]waiter, w waiter) {
 	p.mu.Lock()
-	list := p.parkedList(r)
-	if i := slices.Index(*list, r); i >= 0 {
+	if i := slices.Index(*list, w); i >= 0 {
 		last := len(*list) - 1
 		(*list)[i], (*list)[last] = (*list)[last], nil
 		*list = (*list)[:last]
@@ -342,12 +348,27 @@ func (p *Partition) unpark(r *FetchRequest) {
 }
 
 // parkedList returns the list in which a request waits: consumers wait for the high watermark to advance, and followers
-// also wait for the log to grow. The caller holds the partition's lock.
-func (p *Partition) parkedList(r *FetchRequest) *[]*FetchRequest {
+// also wait for the log to grow. The partition's lock guards the list.
+func (p *Partition) parkedList(r *FetchRequest) *[]waiter {
 	if r.Follower != nil {
 		return &p.parkedFollowers
 	}
 	return &p.parkedConsumers
+}
+
+// watcher is a function that is woken like a consumer's fetch request.
+type watcher struct{ notify func() }
+
+func (w *watcher) wake() { w.notify() }
+
+// Watch calls notify whenever the high watermark advances or the partition's leadership changes, until stop is called.
+// notify may be called from any goroutine, even shortly after stop, and must not block.
+func (p *Partition) Watch(notify func()) (stop func()) {
+	w := &watcher{notify}
+	p.mu.Lock()
+	p.parkedConsumers = append(p.parkedConsumers, w)
+	p.mu.Unlock()
+	return func() { p.removeWaiter(&p.parkedConsumers, w) }
 }
 
 // read reads one partition for a request, and stores the records or an error in the result.

@@ -37,8 +37,8 @@ type Partition struct {
 	refused         refusedBatches[int64]  // by producer id
 	held            map[int64]*heldBatches // by producer id; see transactions.go
 	waiting         produceQueue
-	parkedConsumers []*FetchRequest
-	parkedFollowers []*FetchRequest
+	parkedConsumers []waiter
+	parkedFollowers []waiter
 	// deletions are DeleteRecords operations that are complete on this node and are waiting for the followers.
 	deletions []*Deletion
 	// uncommittedDeletions wait until the records that they delete are committed.

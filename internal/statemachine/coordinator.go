@@ -57,6 +57,9 @@ type Host[R any] interface {
 	// After starts a timer. Once d has passed, it calls decide with a new Decision, unless an earlier decision has
 	// called stop.
 	After(d time.Duration, decide func(*Decision[R])) (stop func())
+	// Resume calls decide with a new Decision, or calls failed if the machine has been closed. The decision does not
+	// time out. Resume may be called from any goroutine: machines use it to continue after a call to another component.
+	Resume(decide func(*Decision[R]), failed func(kafka.ErrorCode))
 }
 
 // Decision collects what a machine produces while it handles one request or timer: the records to write to the log, and
@@ -261,6 +264,12 @@ func (h *coordinatorHost[R, M]) After(d time.Duration, decide func(*Decision[R])
 		stopped = true
 		cancel()
 	}
+}
+
+// Resume implements Host.
+func (h *coordinatorHost[R, M]) Resume(decide func(*Decision[R]), failed func(kafka.ErrorCode)) {
+	run, answered := shardDecision(func(_ M, d *Decision[R]) { decide(d) }, failed)
+	h.shard.loop.Do(func() { h.shard.submit(run, answered, true) })
 }
 
 // CoordinatorError returns the error code to send to a client whose request could not be decided, or whose records

@@ -31,6 +31,23 @@ func (r Range) Release() {
 // ReadAt fills p with the range's bytes, starting at the given position within the range.
 func (r Range) ReadAt(p []byte, at int64) (int, error) { return r.File.ReadAt(p, r.Position+at) }
 
+// Headers calls visit with the header of each batch in the range, and with the batch's position in the file, until visit
+// returns false. Control batches are passed in full. The bytes are valid only during the call.
+func (r Range) Headers(visit func(position int64, header record.Batch) bool) error {
+	w := newWalker(r.File, r.Position, r.Position+int64(r.Size))
+	defer w.close()
+	for {
+		b, err := w.peek()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil || !visit(w.position, b) {
+			return err
+		}
+		w.skip(b)
+	}
+}
+
 // Read returns whole batches from a single segment, starting with the batch that contains the requested offset. It
 // returns at most maxBytes bytes, except that if atLeastOne is set, it returns the first batch even if that is larger.
 // All returned records have offsets below limit. Read returns OffsetOutOfRange if the requested offset is below the log

@@ -232,14 +232,17 @@ func appendEndpoints(b []byte, endpoints []Endpoint) []byte {
 	var body []byte
 	body = appendArrayLength(body, true, len(endpoints))
 	for _, e := range endpoints {
-		body = binary.BigEndian.AppendUint32(body, uint32(e.Node))
-		body = appendString(body, true, e.Host)
-		body = binary.BigEndian.AppendUint32(body, uint32(e.Port))
-		body = appendNullableString(body, true, e.Rack)
-		body = append(body, 0)
+		body = appendEndpoint(body, e)
 	}
 	b = binary.AppendUvarint(b, uint64(len(body)))
 	return append(b, body...)
+}
+
+func appendEndpoint(b []byte, e Endpoint) []byte {
+	b = binary.BigEndian.AppendUint32(b, uint32(e.Node))
+	b = appendString(b, true, e.Host)
+	b = binary.BigEndian.AppendUint32(b, uint32(e.Port))
+	return append(appendNullableString(b, true, e.Rack), 0)
 }
 
 func appendArrayLength(b []byte, compact bool, n int) []byte {

@@ -1,0 +1,51 @@
+package kafka
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// SharePartition identifies a partition as one share group consumes it (KIP-932).
+type SharePartition struct {
+	Group     string
+	Topic     TopicID
+	Partition int32
+}
+
+// String returns GROUP:TOPIC_ID:PARTITION. This is the key that determines the share coordinator.
+func (p SharePartition) String() string {
+	return p.Group + ":" + p.Topic.String() + ":" + strconv.Itoa(int(p.Partition))
+}
+
+// Compare orders share partitions by group, topic id and number.
+func (p SharePartition) Compare(other SharePartition) int {
+	return cmp.Or(cmp.Compare(p.Group, other.Group), bytes.Compare(p.Topic[:], other.Topic[:]),
+		cmp.Compare(p.Partition, other.Partition))
+}
+
+// ParseSharePartition parses the output of String. The group id may contain colons.
+func ParseSharePartition(s string) (SharePartition, error) {
+	if last := strings.LastIndexByte(s, ':'); last > 0 {
+		if middle := strings.LastIndexByte(s[:last], ':'); middle > 0 {
+			topic, invalid := ParseTopicID(s[middle+1 : last])
+			number, err := strconv.ParseInt(s[last+1:], 10, 32)
+			if invalid == nil && err == nil {
+				return SharePartition{s[:middle], topic, int32(number)}, nil
+			}
+		}
+	}
+	return SharePartition{}, fmt.Errorf("invalid share partition %q: use GROUP:TOPIC_ID:PARTITION", s)
+}
+
+// The headers of a dead letter (KIP-1191). Their values are text.
+const (
+	DeadLetterTopic     = "__dlq.errors.topic"
+	DeadLetterPartition = "__dlq.errors.partition"
+	DeadLetterOffset    = "__dlq.errors.offset"
+	DeadLetterGroup     = "__dlq.errors.group"
+	DeadLetterCount     = "__dlq.errors.delivery.count"
+	DeadLetterMessage   = "__dlq.errors.message"
+)
