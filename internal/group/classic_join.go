@@ -23,7 +23,11 @@ func (m *Machine) joinGroup(d *decision, c Client, req *kmsg.JoinGroupRequest, r
 		return
 	}
 	consumers, ok := m.groups[req.Group].(*consumerGroup)
+	_, isShare := m.groups[req.Group].(*shareGroup)
 	switch {
+	case isShare:
+		fail(req.MemberID, kafka.InconsistentGroupProtocol)
+		return
 	case ok && len(consumers.members) > 0:
 		consumers.joinClassic(d, c, req, reply)
 		return

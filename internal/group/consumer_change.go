@@ -48,8 +48,12 @@ func (c *consumerChange) commit(d *decision) {
 			c.group.topicsVersion = 0 // the log may lack the new group epoch
 		}
 	})
+	appendInBatches(d, c.records)
+}
+
+func appendInBatches(d *decision, records []Record) {
 	size := 0
-	for _, r := range c.records {
+	for _, r := range records {
 		n := len(r.Key) + len(r.Value)
 		if size += n; size > batchBytes {
 			d.EndBatch()
@@ -121,16 +125,21 @@ func (c *consumerChange) topicsOf(s *subscription) []assign.Topic {
 	if resolved := c.regexes[s.regex]; resolved != nil {
 		names = sortNames(slices.Concat(names, resolved.topics))
 	}
+	c.topics[s] = c.group.machine.existingTopics(names)
+	return c.topics[s]
+}
+
+// existingTopics returns the named topics that exist, sorted by id.
+func (m *Machine) existingTopics(names []string) []assign.Topic {
 	topics := []assign.Topic{}
 	for _, name := range names {
 		// The topic may be deleted between the two calls.
-		n, id := c.group.machine.topics.PartitionCount(name), c.group.machine.topics.IDOf(name)
+		n, id := m.topics.PartitionCount(name), m.topics.IDOf(name)
 		if n > 0 && !id.IsZero() {
 			topics = append(topics, assign.Topic{ID: id, Partitions: n})
 		}
 	}
 	slices.SortFunc(topics, func(a, b assign.Topic) int { return slices.Compare(a.ID[:], b.ID[:]) })
-	c.topics[s] = topics
 	return topics
 }
 

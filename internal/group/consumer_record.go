@@ -82,18 +82,12 @@ func (g *consumerGroup) memberRecord(m *consumerMember) Record {
 }
 
 func (g *consumerGroup) replayMetadata(m *consumerMember, r *kbin.Reader) {
-	text := func(s *string) string {
-		if s == nil {
-			return ""
-		}
-		return *s
-	}
 	v := memberMetadata{
-		instanceID: text(r.CompactNullableString()), rackID: text(r.CompactNullableString()),
+		instanceID: optional(r.CompactNullableString()), rackID: optional(r.CompactNullableString()),
 		clientID: r.CompactString(), clientHost: r.CompactString(),
 	}
-	names, regex := readStrings(r), text(r.CompactNullableString())
-	v.rebalanceTimeoutMs, v.assignor = r.Int32(), text(r.CompactNullableString())
+	names, regex := readStrings(r), optional(r.CompactNullableString())
+	v.rebalanceTimeoutMs, v.assignor = r.Int32(), optional(r.CompactNullableString())
 	classic, tags := readTags(r)
 	v.classic, v.tags = readClassic(classic), tags
 	if r.Ok() {
@@ -133,24 +127,34 @@ func readClassic(field []byte) *classicMetadata {
 }
 
 func (g *consumerGroup) memberTargetRecord(member string, target []assign.Partition) Record {
-	topics := byTopic(target)
-	value := kbin.AppendCompactArrayLen([]byte{0, 0}, len(topics))
-	for _, t := range topics {
-		value = appendTags(appendTopic(value, t), nil, nil)
-	}
+	value := appendPartitions([]byte{0, 0}, target)
 	return Record{Key: consumerKey(keyMemberTarget, g.id, member), Value: appendTags(value, nil, nil)}
 }
 
 func (g *consumerGroup) replayMemberTarget(m *consumerMember, r *kbin.Reader) {
-	target := []assign.Partition{}
-	for range r.CompactArrayLen() {
-		target = readTopic(r, target)
-		readTags(r)
-	}
-	if r.Ok() {
-		m.target = sortPartitions(target)
+	if target := readPartitions(r); r.Ok() {
+		m.target = target
 		g.countMember(m)
 	}
+}
+
+// appendPartitions appends sorted partitions, grouped by topic.
+func appendPartitions(to []byte, partitions []assign.Partition) []byte {
+	topics := byTopic(partitions)
+	to = kbin.AppendCompactArrayLen(to, len(topics))
+	for _, t := range topics {
+		to = appendTags(appendTopic(to, t), nil, nil)
+	}
+	return to
+}
+
+func readPartitions(r *kbin.Reader) []assign.Partition {
+	partitions := []assign.Partition{}
+	for range r.CompactArrayLen() {
+		partitions = readTopic(r, partitions)
+		readTags(r)
+	}
+	return sortPartitions(partitions)
 }
 
 func (g *consumerGroup) assignmentRecord(member string, a memberAssignment) Record {
@@ -290,6 +294,14 @@ func optionalInt64(n int64) []byte {
 }
 
 func readOptionalInt64(field []byte) int64 { return (&kbin.Reader{Src: field}).Int64() }
+
+// optional returns "" for nil.
+func optional(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
 
 // nullable returns nil for an empty string.
 func nullable(s string) *string {

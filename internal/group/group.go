@@ -1,6 +1,6 @@
 // Package group is Kafka's group coordinator. It manages the members of consumer groups and their committed offsets.
 // It supports the classic protocol (JoinGroup, SyncGroup, Heartbeat and LeaveGroup) and the consumer protocol of KIP-848
-// (ConsumerGroupHeartbeat).
+// (ConsumerGroupHeartbeat). It also manages the members of share groups (KIP-932).
 //
 // Groups and offsets are stored in __consumer_offsets, in Kafka's own format. A response is held back until the records
 // it depends on are committed. The exceptions are Heartbeat responses and JoinGroup responses that only return a new
@@ -35,6 +35,7 @@ type Config struct {
 	OffsetsRetentionCheck  time.Duration // offsets.retention.check.interval.ms
 	Memory                 *memory.Pool  // for groups, members and offsets; nil for no limit
 	Consumer               ConsumerConfig
+	Share                  ShareConfig
 }
 
 // DefaultConfig returns Kafka's defaults.

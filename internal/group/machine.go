@@ -41,6 +41,9 @@ type Machine struct {
 	// to confirm the transaction.
 	unconfirmed map[int64]*kmsg.TxnOffsetCommitRequest
 
+	// changingState holds the share groups that are waiting for the share coordinator, by id.
+	changingState map[string]*stateChange
+
 	// mu guards the maps below. All methods that change them run on one loop (see statemachine.Shard), and hold mu for
 	// writing. Other goroutines hold mu for reading.
 	mu      sync.RWMutex
@@ -58,7 +61,7 @@ type decision = statemachine.Decision[Record]
 func newMachine(config Config, topics Topics, pacer *pattern.Pacer, h host) *Machine {
 	return &Machine{
 		config: config, topics: topics, host: h, pacer: pacer,
-		groups: map[string]group{}, offsets: map[string]topicOffsets{},
+		groups: map[string]group{}, offsets: map[string]topicOffsets{}, changingState: map[string]*stateChange{},
 		transactions: map[int64]*transaction{}, unconfirmed: map[int64]*kmsg.TxnOffsetCommitRequest{},
 	}
 }
@@ -84,6 +87,8 @@ func (m *Machine) Replay(at int64, r Record) {
 		}
 	case keyConsumerGroup, keyConsumerMember, keyTarget, keyMemberTarget, keyMemberAssignment, keyRegex:
 		m.replayConsumer(r)
+	case keyShareMember, keyShareGroup, keyShareTarget, keyShareMemberTarget, keyShareAssignment, keySharePartitions:
+		m.replayShare(r)
 	}
 }
 

@@ -48,6 +48,10 @@ func (s *Service) DeleteGroups(req *kmsg.DeleteGroupsRequest, reply func(*kmsg.D
 			done(resp)
 		}
 		s.Decide(id, func(m *Machine, d *decision) {
+			if g, ok := m.groups[id].(*shareGroup); ok {
+				g.delete(d, answer)
+				return
+			}
 			code := m.deleteGroup(d, id)
 			d.Answer(func(err error) {
 				if err != nil {

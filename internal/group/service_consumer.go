@@ -72,12 +72,6 @@ const (
 )
 
 func checkHeartbeatSize(c Client, req *kmsg.ConsumerGroupHeartbeatRequest) error {
-	optional := func(field *string) string {
-		if field == nil {
-			return ""
-		}
-		return *field
-	}
 	if code := checkIDs(req.Group, c.ID, req.MemberID, optional(req.InstanceID), optional(req.RackID)); code != kafka.None {
 		return refuse(code, "The id of the group, member, instance, rack or client is invalid or longer than %d bytes.", maxIDBytes)
 	}

@@ -111,7 +111,8 @@ func (s *Service) fetchGroup(
 		done(resp)
 	}
 	s.Decide(rg.Group, func(m *Machine, d *decision) {
-		if g := m.groups[rg.Group]; g != nil && req.Version >= 9 {
+		g := m.groups[rg.Group]
+		if _, isShare := g.(*shareGroup); isShare || g != nil && req.Version >= 9 {
 			if code := g.checkFetch(rg.MemberID, rg.MemberEpoch); code != kafka.None {
 				d.Answer(func(err error) { fail(firstError(statemachine.CoordinatorError(err), code)) })
 				return
