@@ -34,6 +34,8 @@ import (
 	"github.com/gregorhq/gregor/internal/raft"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/share"
+	"github.com/gregorhq/gregor/internal/sharestate"
 	"github.com/gregorhq/gregor/internal/txn"
 	"github.com/gregorhq/gregor/internal/wire"
 )
@@ -52,6 +54,9 @@ type Options struct {
 	Raft             *raft.Node
 	Producers        *txn.ProducerIDs
 	Transactions     *txn.Service
+	// Shares delivers the records of this node's partitions to share groups. ShareStates is the share coordinator.
+	Shares      *share.Manager
+	ShareStates *sharestate.Service
 	// Verifier makes sure that this node's partitions belong to the transactions that write to them.
 	Verifier *txn.Verifier
 	// Layers returns the configs that apply to a topic, or to this broker for "".
@@ -170,6 +175,7 @@ type session struct {
 	api     *API
 	peer    server.Peer
 	records *replica.Connection
+	shares  share.Connection
 	// principal identifies the client, based on its login or certificate.
 	principal auth.Principal
 	address   netip.Addr // only set if there is an authorizer
@@ -228,10 +234,11 @@ func (s *session) identify(peer server.Peer) {
 // produce requests.
 func (s *session) Drained() { s.records.Flush() }
 
-// Closed cancels the connection's pending fetch requests. If a node was at the other end, Closed also reports that the
-// node may have failed.
+// Closed cancels the connection's pending fetch requests and ends its share sessions. If a node was at the other end,
+// Closed also reports that the node may have failed.
 func (s *session) Closed() {
 	s.records.Close()
+	s.shares.Close()
 	if s.broker != kafka.NoNode {
 		s.api.Liveness.Suspect(s.broker)
 	}

@@ -83,10 +83,14 @@ func unsupportedAPIVersions(a *API, h wire.Header, slot server.Slot) {
 // GroupVersion is the feature that enables the consumer protocol (KIP-848) at level 1 and above.
 const GroupVersion = "group.version"
 
+// ShareVersion is the feature that enables share groups (KIP-932) at level 1, and their dead letters (KIP-1191) at level 2.
+const ShareVersion = "share.version"
+
 // SupportedFeatures returns the feature levels that this release supports. At level 2 of transaction.version, clients
 // use the KIP-890 protocol.
 func SupportedFeatures() []metadata.FeatureRange {
-	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33}, {Name: "transaction.version", Min: 0, Max: 2},
+	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33},
+		{Name: ShareVersion, Min: 0, Max: 2}, {Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
 		{Name: metadata.DelegationTokens}}
 }

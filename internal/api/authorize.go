@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/sharestate"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -203,6 +204,9 @@ func (r *request) clusterOperations() int32 {
 
 // refusal returns a response that fails the whole request, with the error in the same fields that Kafka uses.
 func refusal(body kmsg.Request, code kafka.ErrorCode) kmsg.Response {
+	if resp := sharestate.Refusal(body, code); resp != nil {
+		return resp
+	}
 	resp, text := body.ResponseKind(), message(fmt.Sprintf("the client is not authorized to send %s requests", wire.Name(body.Key())))
 	switch req := body.(type) {
 	case *kmsg.CreateACLsRequest:

@@ -124,6 +124,8 @@ func (a *API) describedSize(req *kmsg.DescribeConfigsRequest) int64 {
 			if want.ResourceName == strconv.Itoa(int(a.Node)) {
 				configs = len(config.BrokerKeys())
 			}
+		case int8(metadata.GroupResource):
+			configs = len(config.GroupKeys())
 		case auth.RefusalsResource:
 			configs = a.refusalsOf(want.ResourceName).count()
 		}
@@ -163,11 +165,11 @@ func (a *API) describeResource(req *kmsg.DescribeConfigsRequest, want *kmsg.Desc
 			code, why = kafka.InvalidRequest, "missing resource name"
 			break
 		}
-		source := config.FromGroup
 		if want.ResourceType == kmsg.ConfigResourceTypeClientMetrics {
-			source = config.FromClientMetrics
+			resource.Configs = d.setOnly(metadata.ClientMetricsResource, want.ResourceName, config.FromClientMetrics)
+		} else {
+			resource.Configs = d.group()
 		}
-		resource.Configs = d.setOnly(metadata.ResourceType(want.ResourceType), want.ResourceName, source)
 	case int8(metadata.RoleResource):
 		// The protocol defines no config source for roles, so use the source for groups.
 		resource.Configs = d.setOnly(metadata.RoleResource, want.ResourceName, config.FromGroup)
@@ -218,6 +220,17 @@ func (d *describer) topic() (describedConfigs, kafka.ErrorCode, string) {
 		}
 	}
 	return all, kafka.None, ""
+}
+
+func (d *describer) group() describedConfigs {
+	g := config.Group{Own: d.image.Configs(metadata.GroupResource, d.want.ResourceName).Get, Broker: d.api.Layers(d.image, "")}
+	var all describedConfigs
+	for _, k := range config.GroupKeys() {
+		if values := g.Values(k); d.wants(k.Name) && d.listed(k, values) {
+			all = append(all, d.entry(k, values, values[len(values)-1].Name, false))
+		}
+	}
+	return all
 }
 
 func (d *describer) broker() (describedConfigs, kafka.ErrorCode, string) {
@@ -289,7 +302,7 @@ func (d *describer) loggers() (describedConfigs, kafka.ErrorCode, string) {
 	return describedConfigs{root}, kafka.None, ""
 }
 
-// setOnly returns only the configs that are set for a resource, such as a group or all brokers.
+// setOnly returns only the configs that are set for a resource, such as a role or all brokers.
 func (d *describer) setOnly(kind metadata.ResourceType, name string, source config.Source) describedConfigs {
 	var all describedConfigs
 	for key, value := range d.image.Configs(kind, name).All {
@@ -297,11 +310,8 @@ func (d *describer) setOnly(kind metadata.ResourceType, name string, source conf
 			continue
 		}
 		k := &config.Key{Name: key, Type: config.String}
-		switch known := config.GroupKey(key); {
-		case kind == metadata.BrokerResource:
+		if kind == metadata.BrokerResource {
 			k = config.StoredKey(key)
-		case kind == metadata.GroupResource && known != nil:
-			k = known
 		}
 		readOnly := kind == metadata.BrokerResource && config.BrokerKey(key) == nil
 		all = append(all, d.entry(k, []config.Value{{Name: key, Value: value, Raw: value, Source: source}}, key, readOnly))

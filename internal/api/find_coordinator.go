@@ -14,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/internal/server"
 )
 
-// handleFindCoordinator returns the node that coordinates a group or a transactional id (KIP-699). The first request
-// creates the coordinator's state topic.
+// handleFindCoordinator returns the node that coordinates a group, a transactional id or a share partition (KIP-699).
+// The first request creates the coordinator's state topic.
 func handleFindCoordinator(a *API, r *request) {
 	req := r.body.(*kmsg.FindCoordinatorRequest)
 	topic := config.CoordinatorTopic(req.CoordinatorType)
@@ -77,18 +77,24 @@ func (a *API) coordinator(r *request, req *kmsg.FindCoordinatorRequest, key stri
 		return fail(code, "")
 	}
 	internal := config.CoordinatorTopic(req.CoordinatorType)
-	switch {
-	case internal != nil:
-	case req.CoordinatorType == 2:
-		return fail(kafka.InvalidRequest, "share groups are not supported yet")
+	var number int32
+	switch req.CoordinatorType {
+	case config.GroupCoordinator:
+		number = a.Groups.PartitionFor(key)
+	case config.TransactionCoordinator:
+		number = a.Transactions.PartitionFor(key)
+	case config.ShareCoordinator:
+		partition, err := kafka.ParseSharePartition(key)
+		if req.Version < 6 {
+			return fail(kafka.InvalidRequest, "share coordinators require version 6 of the request")
+		} else if err != nil {
+			return fail(kafka.InvalidRequest, err.Error())
+		}
+		number = a.ShareStates.PartitionFor(partition.String())
 	default:
 		return fail(kafka.InvalidRequest, fmt.Sprintf("unknown coordinator type %d", req.CoordinatorType))
 	}
 	image := a.Image()
-	number := a.Groups.PartitionFor(key)
-	if req.CoordinatorType == config.TransactionCoordinator {
-		number = a.Transactions.PartitionFor(key)
-	}
 	p := image.Partition(internal.Name, number)
 	if p == nil || p.Leader == kafka.NoNode {
 		return fail(kafka.CoordinatorNotAvailable, "")
@@ -101,13 +107,16 @@ func (a *API) coordinator(r *request, req *kmsg.FindCoordinatorRequest, key stri
 	return c
 }
 
-// checkCoordinator returns an error if the client may not look up the coordinator for a group or transactional id.
+// checkCoordinator returns an error if the client may not look up the coordinator for a key.
 func (r *request) checkCoordinator(coordinatorType int8, key string) kafka.ErrorCode {
-	resource := auth.Group
-	if coordinatorType == config.TransactionCoordinator {
+	operation, resource := auth.Describe, auth.Group
+	switch coordinatorType {
+	case config.TransactionCoordinator:
 		resource = auth.TransactionalID
+	case config.ShareCoordinator:
+		operation, resource, key = auth.ClusterAction, auth.Cluster, auth.ClusterName
 	}
-	if !r.may(auth.Describe, resource, key) {
+	if !r.may(operation, resource, key) {
 		return notAuthorized[resource]
 	}
 	return kafka.None

@@ -159,8 +159,14 @@ func (a *API) toCreate(req *kmsg.MetadataRequest) []string {
 	return slices.Compact(names)
 }
 
+// AutoCreate starts creating a topic that this node needs. An internal topic gets its own configs instead of the given
+// ones.
+func (a *API) AutoCreate(name string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
+	a.autoCreate(server.Peer{}, []string{name}, configs...)
+}
+
 // autoCreate starts creating topics. It does not wait, because clients retry until the topics exist.
-func (a *API) autoCreate(peer server.Peer, names []string) {
+func (a *API) autoCreate(peer server.Peer, names []string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version, create.TimeoutMillis = 7, int32(forwardTimeout.Milliseconds())
 	var created []string
@@ -175,7 +181,7 @@ func (a *API) autoCreate(peer server.Peer, names []string) {
 		}
 		created = append(created, name)
 		topic := kmsg.NewCreateTopicsRequestTopic()
-		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
+		topic.Topic, topic.NumPartitions, topic.ReplicationFactor, topic.Configs = name, -1, -1, configs
 		create.Topics = append(create.Topics, topic)
 	}
 	if len(create.Topics) > 0 {

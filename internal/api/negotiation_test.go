@@ -63,7 +63,7 @@ func TestAdvertisedVersions(t *testing.T) {
 				t.Errorf("version %d advertises %v for %s, want %v", version, ranges[key], kmsg.NameForKey(key), r)
 			}
 		}
-		for _, absent := range []int16{4, 49, 71, 76, 88} {
+		for _, absent := range []int16{4, 49, 71, 88} {
 			if _, ok := ranges[absent]; ok {
 				t.Errorf("%s is advertised, but not supported", kmsg.NameForKey(absent))
 			}

@@ -128,6 +128,25 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.ListTransactions, needs: "Describe TransactionalId", lists: "TransactionStates", edit: func(r kmsg.Request) { *r.(*kmsg.ListTransactionsRequest) = kmsg.NewListTransactionsRequest() }},
 	{key: kmsg.ConsumerGroupHeartbeat, needs: "Read Group, Describe Topic", edit: func(r kmsg.Request) { r.(*kmsg.ConsumerGroupHeartbeatRequest).MemberEpoch = 5 }},
 	{key: kmsg.ConsumerGroupDescribe, needs: "Describe Group"},
+	{key: kmsg.ShareGroupHeartbeat, needs: "Read Group, Describe Topic"},
+	{key: kmsg.ShareGroupDescribe, needs: "Describe Group"},
+	{key: kmsg.ShareFetch, needs: "Read Group, Read Topic", edit: func(r kmsg.Request) {
+		req := r.(*kmsg.ShareFetchRequest)
+		req.MemberID = kmsg.StringPtr("m")
+		req.MaxRecords, req.ForgottenTopicsData, req.Topics[0].Partitions[0].AcknowledgementBatches = 1, nil, nil
+	}},
+	{key: kmsg.ShareAcknowledge, needs: "Read Group, Read Topic", edit: func(r kmsg.Request) {
+		req := r.(*kmsg.ShareAcknowledgeRequest) // it uses the session that ShareFetch has opened
+		req.MemberID = kmsg.StringPtr("m")
+		req.ShareSessionEpoch, req.Topics[0].Partitions[0].AcknowledgementBatches[0].AcknowledgeTypes = int32(req.Version), []int8{1}
+	}},
+	{key: kmsg.DescribeShareGroupOffsets, needs: "Describe Group, Describe Topic"},
+	{key: kmsg.AlterShareGroupOffsets, needs: "Read Group, Read Topic"},
+	{key: kmsg.DeleteShareGroupOffsets, needs: "Delete Group, Read Topic"},
+	{key: kmsg.InitializeShareGroupState, needs: "ClusterAction Cluster"}, {key: kmsg.ReadShareGroupState, needs: "ClusterAction Cluster"},
+	{key: kmsg.WriteShareGroupState, needs: "ClusterAction Cluster"}, {key: kmsg.DeleteShareGroupState, needs: "ClusterAction Cluster"},
+	{key: kmsg.ReadShareGroupStateSummary, needs: "ClusterAction Cluster"},
+	{key: kmsg.FindCoordinator, what: "share partitions", needs: "ClusterAction Cluster", edit: func(r kmsg.Request) { findCoordinator(r, 2, "g") }},
 	{key: kmsg.ListConfigResources, needs: "DescribeConfigs Cluster"},
 	{key: kmsg.DescribeTopicPartitions, what: "named topics", needs: "Describe Topic", edit: func(r kmsg.Request) { r.(*kmsg.DescribeTopicPartitionsRequest).Cursor = nil }},
 	{key: kmsg.DescribeTopicPartitions, what: "all topics", needs: "Describe Topic", lists: "Topics", edit: func(r kmsg.Request) {
@@ -165,8 +184,8 @@ error shown, or omits what the client may not see.
 - In the permissions column, a comma means "and": "A, B or C" requires A, and also either B or C.
 - *Describe* is implied by Read, Write, Delete and Alter, and *DescribeConfigs* by AlterConfigs.
 - *Produce* also needs Write TransactionalId if the records belong to a transaction.
-- *ConsumerGroupDescribe* also needs Describe Topic for all topics that are assigned to members. *DescribeTransactions*
-  omits the topics that the client may not describe.
+- *ConsumerGroupDescribe* and *ShareGroupDescribe* also need Describe Topic for all topics that are assigned to members.
+  *DescribeTransactions* omits the topics that the client may not describe.
 - *ClusterAction* is reserved for nodes and super users. Granting it in an ACL has no effect.
 
 | API | request | permissions | if one is missing |
@@ -228,6 +247,7 @@ func fill(v reflect.Value, topic kafka.TopicID) {
 	for i := range v.NumField() {
 		field := v.Field(i)
 		name := map[string]string{"Topic": "t", "Topics": "t", "TopicNames": "t", "SubscribedTopicNames": "t", "Group": "g", "Groups": "g",
+			"GroupID": "g", "GroupIDs": "g",
 			"TransactionalID": "x", "TransactionalIDs": "x", "ProtocolType": "consumer", "Protocol": "range"}[v.Type().Field(i).Name]
 		switch value := field.Addr().Interface().(type) {
 		case *string:
@@ -272,7 +292,7 @@ func inspect(v reflect.Value, list string) (codes []kafka.ErrorCode, length int)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			field, name := v.Field(i), v.Type().Field(i).Name
-			if name == "ErrorCode" && slices.Contains(notAuthorized, kafka.ErrorCode(field.Int())) {
+			if strings.HasSuffix(name, "ErrorCode") && slices.Contains(notAuthorized, kafka.ErrorCode(field.Int())) {
 				codes = append(codes, kafka.ErrorCode(field.Int()))
 			} else if name != "UnknownTags" {
 				c, n := inspect(field, list)
@@ -384,7 +404,8 @@ func startAuthorized(t *testing.T) (admin, alice *peer) {
 	t.Helper()
 	d, err := daemon.Start(t.Context(), daemon.Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "off", Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})), Static: config.Static{
 		"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
-		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS", "delegation.token.secret.key": "secret", "audit.topic": "audit", "audit.log.max.bytes": "1048576"}})
+		"share.coordinator.state.topic.num.partitions": "1",
+		"authorizer.class.name":                        "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS", "delegation.token.secret.key": "secret", "audit.topic": "audit", "audit.log.max.bytes": "1048576"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -48,7 +48,6 @@ var missing = []struct {
 	{[]int16{34}, "A node has only one log directory."},
 	{[]int16{49}, "Gregor has no client quotas. DescribeClientQuotas returns an empty list."},
 	{[]int16{71, 72}, "Kafka offers these APIs only if a metrics receiver plugin is installed."},
-	{[]int16{76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92}, "Gregor has no share groups."},
 	{[]int16{88, 89, 93}, "Gregor has no streams groups. Kafka Streams works with the classic protocol."},
 	{[]int16{94}, "Each controller is also a broker, so UnregisterBroker is enough."},
 }

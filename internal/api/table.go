@@ -41,6 +41,9 @@ type row struct {
 	quota quota
 }
 
+// allVersions is the value of row.nodesFrom for an API whose versions are all meant for nodes.
+const allVersions = -1
+
 type callers uint8
 
 const (
@@ -123,8 +126,20 @@ var table = []row{
 	{key: kmsg.ConsumerGroupDescribe, min: 0, max: 1, handle: handleConsumerGroupDescribe},
 	{key: kmsg.ListConfigResources, min: 0, max: 1, handle: handleListConfigResources, cluster: auth.DescribeConfigs},
 	{key: kmsg.DescribeTopicPartitions, min: 0, max: 0, handle: handleDescribeTopicPartitions},
+	{key: kmsg.ShareGroupHeartbeat, min: 1, max: 1, handle: handleShareGroupHeartbeat},
+	{key: kmsg.ShareGroupDescribe, min: 1, max: 1, handle: handleShareGroupDescribe},
+	{key: kmsg.ShareFetch, min: 1, max: 2, handle: handleShareFetch, quota: fetchQuota},
+	{key: kmsg.ShareAcknowledge, min: 1, max: 2, handle: handleShareAcknowledge},
 	{key: kmsg.AddRaftVoter, min: 0, max: 1, handle: handleAddRaftVoter, controller: true, cluster: auth.Alter},
 	{key: kmsg.RemoveRaftVoter, min: 0, max: 0, handle: handleRemoveRaftVoter, controller: true, cluster: auth.Alter},
+	{key: kmsg.InitializeShareGroupState, max: 0, nodesFrom: allVersions, handle: handleShareGroupState, cluster: auth.ClusterAction},
+	{key: kmsg.ReadShareGroupState, max: 0, nodesFrom: allVersions, handle: handleShareGroupState, cluster: auth.ClusterAction},
+	{key: kmsg.WriteShareGroupState, max: 1, nodesFrom: allVersions, handle: handleShareGroupState, cluster: auth.ClusterAction},
+	{key: kmsg.DeleteShareGroupState, max: 0, nodesFrom: allVersions, handle: handleShareGroupState, cluster: auth.ClusterAction},
+	{key: kmsg.ReadShareGroupStateSummary, max: 1, nodesFrom: allVersions, handle: handleShareGroupState, cluster: auth.ClusterAction},
+	{key: kmsg.DescribeShareGroupOffsets, min: 0, max: 1, handle: handleDescribeShareGroupOffsets},
+	{key: kmsg.AlterShareGroupOffsets, min: 0, max: 0, handle: handleAlterShareGroupOffsets, changes: true},
+	{key: kmsg.DeleteShareGroupOffsets, min: 0, max: 0, handle: handleDeleteShareGroupOffsets, changes: true},
 
 	{key: kmsg.AlterPartition, min: 2, max: 3, serves: 3, handle: handleAlterPartition, callers: nodes, cluster: auth.ClusterAction},
 	{key: kmsg.BrokerRegistration, min: 0, max: 4, handle: handleBrokerRequest, callers: nodes, cluster: auth.ClusterAction},

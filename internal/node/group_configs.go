@@ -2,9 +2,7 @@ package node
 
 import (
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/api"
 	"github.com/gregorhq/gregor/internal/assign"
@@ -26,7 +24,7 @@ func (n *Node) consumerGroupConfig(l config.Layers) group.ConsumerConfig {
 		RegexRefreshInterval: ms(l.Int("group.consumer.regex.refresh.interval.ms")),
 		Upgrade:              policy == "upgrade" || policy == "bidirectional",
 		Downgrade:            policy == "downgrade" || policy == "bidirectional",
-		Settings:             n.consumerGroupSettings,
+		Settings:             n.memberSettings("consumer."),
 	}
 }
 
@@ -48,23 +46,19 @@ func assignors(configured []string) []string {
 	return names
 }
 
-// consumerGroupSettings returns the settings of a group. The broker's settings apply unless the group has its own.
-func (n *Node) consumerGroupSettings(id string) group.ConsumerSettings {
-	image := n.publisher.Image()
-	own, broker := image.Configs(metadata.GroupResource, id), n.layers.of(image, "")
-	setting := func(name string) time.Duration {
-		value := broker.Int("group.consumer." + name)
-		if text, ok := own.Get("consumer." + name); ok {
-			if configured, err := strconv.ParseInt(text, 10, 32); err == nil {
-				// Clamp the value, because the broker's minimum and maximum may have changed since it was set.
-				value = min(max(configured, broker.Int("group.consumer.min."+name)), broker.Int("group.consumer.max."+name))
-			}
+// groupConfigs returns the configs of a group. The broker's settings apply unless the group has its own.
+func (n *Node) groupConfigs(image *metadata.Image, id string) config.Group {
+	return config.Group{Own: image.Configs(metadata.GroupResource, id).Get, Broker: n.layers.of(image, "")}
+}
+
+// memberSettings returns a function that looks up the settings with the given prefix for a group.
+func (n *Node) memberSettings(prefix string) func(id string) group.ConsumerSettings {
+	return func(id string) group.ConsumerSettings {
+		g := n.groupConfigs(n.publisher.Image(), id)
+		return group.ConsumerSettings{
+			SessionTimeout:     ms(g.Int(prefix + "session.timeout.ms")),
+			HeartbeatInterval:  ms(g.Int(prefix + "heartbeat.interval.ms")),
+			AssignmentInterval: ms(g.Int(prefix + "assignment.interval.ms")),
 		}
-		return ms(value)
-	}
-	return group.ConsumerSettings{
-		SessionTimeout:     setting("session.timeout.ms"),
-		HeartbeatInterval:  setting("heartbeat.interval.ms"),
-		AssignmentInterval: setting("assignment.interval.ms"),
 	}
 }

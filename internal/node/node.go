@@ -1,5 +1,5 @@
-// Package node assembles one member of a cluster: the metadata quorum, the controller, the replicas, the group and
-// transaction coordinators, and the APIs in front of them.
+// Package node assembles one member of a cluster: the metadata quorum, the controller, the replicas, the group,
+// transaction and share coordinators, and the APIs in front of them.
 //
 // No matter how a node's process ends, no acknowledged change to the metadata is lost, and neither is a record that was
 // acknowledged with acks=all (unless the topic has ack.durability=memory). A node behaves the same in a simulation as
@@ -39,6 +39,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/share"
+	"github.com/gregorhq/gregor/internal/sharestate"
 	"github.com/gregorhq/gregor/internal/storage"
 	"github.com/gregorhq/gregor/internal/txn"
 	"github.com/gregorhq/gregor/internal/vfs"
@@ -99,6 +101,8 @@ type Node struct {
 	Replicas     *replica.Manager
 	Groups       *group.Service
 	Transactions *txn.Service
+	Shares       *share.Manager
+	ShareStates  *sharestate.Service
 	Controller   *controller.Controller
 
 	o      Options
@@ -266,15 +270,17 @@ func (n *Node) connect(static config.Layers) {
 	n.Replicas.SetFetchSessionSlots(int(static.Int("max.incremental.fetch.session.cache.slots")))
 	groups := groupConfig(static)
 	groups.Memory, groups.Consumer = n.o.Memory.Groups, n.consumerGroupConfig(static)
+	groups.Share = n.connectShares(static)
 	n.Groups = group.NewService(rt, groups, groupTopics{n.publisher}, n.logger)
 	n.lifecycle = newLifecycle(n)
 	producers := txn.NewProducerIDs(n.lifecycle.allocateProducerIDs)
 	verifier := n.connectTransactions(static, producers)
-	n.publisher.coordinators = map[string]coordinator{kafka.GroupMetadataTopic: n.Groups, kafka.TransactionStateTopic: n.Transactions}
+	n.publisher.coordinators = map[string]coordinator{kafka.GroupMetadataTopic: n.Groups, kafka.TransactionStateTopic: n.Transactions,
+		kafka.ShareGroupStateTopic: n.ShareStates}
 	n.API = api.New(api.Options{
 		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
 		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum,
-		Producers: producers, Transactions: n.Transactions, Verifier: verifier,
+		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares, ShareStates: n.ShareStates,
 		Layers: n.layers.of, Advertised: n.o.Advertised, AfterApplied: n.publisher.afterApplied,
 		CommittedOffset: n.publisher.committedOffset,
 		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serving.Load, Memory: n.o.Memory.Connections, Observe: n.o.Observe,

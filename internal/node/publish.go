@@ -32,8 +32,8 @@ type publisher struct {
 	strayRemoved bool
 }
 
-// coordinator is the group coordinator or the transaction coordinator. It serves the partitions of its internal topic
-// that this node leads.
+// coordinator is the group, transaction or share coordinator. It serves the partitions of its internal topic that this
+// node leads.
 type coordinator interface {
 	Elect(partition int32, epoch int32, log statemachine.Log)
 	Resign(partition int32)

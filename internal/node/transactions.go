@@ -14,7 +14,7 @@ import (
 // transactional records to a partition, the verifier makes sure that the transaction includes the partition.
 func (n *Node) connectTransactions(static config.Layers, producers *txn.ProducerIDs) *txn.Verifier {
 	rt := n.o.Runtime
-	cluster := transactionCluster{groupTopics{n.publisher}, n, rt.Loop("unreachable nodes")}
+	cluster := coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("unreachable nodes")}
 	transactions := transactionConfig(static)
 	transactions.Memory = n.o.Memory.Groups
 	n.Transactions = txn.NewService(rt, transactions, cluster, producers, n.logger)
@@ -37,36 +37,45 @@ func transactionConfig(l config.Layers) txn.Config {
 	}
 }
 
-// transactionCluster finds partition leaders, and carries the requests that partition leaders and transaction
+// coordinatorCluster finds partition leaders, and carries the requests that partition leaders and
 // coordinators send to each other.
-type transactionCluster struct {
+type coordinatorCluster struct {
 	groupTopics
 	node *Node
 	loop loop.Loop
 }
 
-func (c transactionCluster) Leader(tp kafka.TopicPartition) kafka.NodeID {
+func (c coordinatorCluster) Leader(tp kafka.TopicPartition) kafka.NodeID {
 	if p := c.publisher.Image().Partition(tp.Topic, tp.Partition); p != nil {
 		return p.Leader
 	}
 	return kafka.NoNode
 }
 
-func (c transactionCluster) Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error)) {
+func (c coordinatorCluster) Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error)) {
 	n := c.node
 	if to == n.id {
 		n.API.Call(request, answered)
 		return
 	}
-	class := peer.Transactions
-	if request.Key() == kmsg.WriteTxnMarkers.Int16() {
-		class = peer.Markers
-	}
 	if b := n.Image().Broker(to); b != nil && n.o.Peers != nil {
 		if address, ok := n.peers.address(b); ok {
-			n.o.Peers.Call(address, class, request, answered)
+			n.o.Peers.Call(address, classOf(request), request, answered)
 			return
 		}
 	}
 	c.loop.Do(func() { answered(nil, peer.ErrUnreachable) })
+}
+
+func classOf(request kmsg.Request) peer.Class {
+	switch kmsg.Key(request.Key()) {
+	case kmsg.WriteTxnMarkers:
+		return peer.Markers
+	case kmsg.Produce:
+		return peer.DeadLetters
+	case kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState,
+		kmsg.ReadShareGroupStateSummary, kmsg.ListOffsets:
+		return peer.ShareStates
+	}
+	return peer.Transactions
 }

@@ -1,0 +1,135 @@
+package api
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/share"
+	"github.com/gregorhq/gregor/internal/wire"
+)
+
+// handleShareFetch acknowledges records and acquires new ones for a member of a share group (KIP-932, KIP-1206,
+// KIP-1222).
+func handleShareFetch(a *API, r *request) {
+	req := r.body.(*kmsg.ShareFetchRequest)
+	fail := func(f share.Failure) {
+		r.reply(&kmsg.ShareFetchResponse{ErrorCode: f.Code.Code(), ErrorMessage: message(f.Message)})
+	}
+	q, failure := r.shareRequest(req.GroupID, req.MemberID, req.ShareSessionEpoch, req.IsRenewAck)
+	switch {
+	case failure.Code != kafka.None:
+	case req.IsRenewAck && (req.MaxWaitMillis != 0 || req.MinBytes != 0 || req.MaxBytes != 0 || req.MaxRecords != 0):
+		failure = share.Failure{Code: kafka.InvalidRequest, Message: "A request that renews locks cannot fetch records."}
+	case req.ShareAcquireMode != 0 && req.ShareAcquireMode != 1:
+		failure = share.Failure{Code: kafka.InvalidRequest, Message: "The acquire mode is unknown."}
+	}
+	if failure.Code != kafka.None {
+		fail(failure)
+		return
+	}
+	q.Fetch, q.Strict, q.MaxWait = true, req.ShareAcquireMode == 1, time.Duration(req.MaxWaitMillis)*time.Millisecond
+	q.MinBytes, q.MaxBytes, q.MaxRecords, q.BatchSize = req.MinBytes, req.MaxBytes, req.MaxRecords, req.BatchSize
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			want := q.partition(t.TopicID, p.Partition)
+			for _, b := range p.AcknowledgementBatches {
+				want.Acknowledgements = append(want.Acknowledgements,
+					share.Acknowledgement{First: b.FirstOffset, Last: b.LastOffset, Types: b.AcknowledgeTypes})
+			}
+		}
+	}
+	for _, t := range req.ForgottenTopicsData {
+		for _, number := range t.Partitions {
+			q.Forgotten = append(q.Forgotten, share.PartitionID{Topic: t.TopicID, Number: number})
+		}
+	}
+	a.Shares.Handle(&q.Request, func(resp *share.Response) {
+		if resp.Code != kafka.None {
+			fail(resp.Failure)
+		} else {
+			answerShareFetch(a, r, resp)
+		}
+	})
+}
+
+func answerShareFetch(a *API, r *request, resp *share.Response) {
+	var endpoints []wire.Endpoint
+	results := make([]wire.ShareFetchResult, len(resp.Results))
+	for i, p := range resp.Results {
+		results[i] = wire.ShareFetchResult{Topic: p.Topic, Partition: p.Number, Records: p.Records, Acquired: p.Acquired,
+			Error: p.Fetch.Code, Message: p.Fetch.Message, AcknowledgeError: p.Acknowledge.Code, AcknowledgeMessage: p.Acknowledge.Message}
+		results[i].Leader, results[i].LeaderEpoch = r.otherLeader(&p, &endpoints)
+		for _, part := range p.Records {
+			a.Replicas.Stats.BytesOut.Add(int64(part.Size))
+		}
+	}
+	r.slot.Send(wire.AppendShareFetchResponse(r.slot.Buffer(), r.header.Correlation, int32(resp.LockDuration.Milliseconds()),
+		results, endpoints))
+}
+
+// shareRequest builds the request for the share manager.
+type shareRequest struct {
+	share.Request
+	places map[share.PartitionID]int // indexes in Partitions
+}
+
+// maxShareID limits the length of the group id and the member id in a share session.
+const maxShareID = 1 << 10
+
+// shareRequest checks the fields that ShareFetch and ShareAcknowledge have in common.
+func (r *request) shareRequest(group, member *string, epoch int32, renews bool) (*shareRequest, share.Failure) {
+	a := r.session.api
+	switch {
+	case a.Image().Feature(ShareVersion) == 0:
+		return nil, share.Failure{Code: kafka.UnsupportedVersion, Message: "Share groups are disabled."}
+	case group == nil || *group == "" || len(*group) > maxShareID:
+		return nil, share.Failure{Code: kafka.InvalidRequest, Message: "The group id is missing or too long."}
+	case !r.may(auth.Read, auth.Group, *group):
+		return nil, share.Failure{Code: kafka.GroupAuthorizationFailed}
+	case member == nil || *member == "" || len(*member) > maxShareID:
+		return nil, share.Failure{Code: kafka.InvalidRequest, Message: "The member id is missing or too long."}
+	}
+	q := &shareRequest{places: map[share.PartitionID]int{},
+		Request: share.Request{Connection: &r.session.shares, Group: *group, Member: *member, Epoch: epoch, Renews: renews}}
+	if a.Authorizer != nil {
+		last, allowed := "", false // the partitions of a topic are usually adjacent
+		q.MayRead = func(topic string) bool {
+			if topic != last {
+				last, allowed = topic, r.may(auth.Read, auth.Topic, topic)
+			}
+			return allowed
+		}
+	}
+	return q, share.Failure{}
+}
+
+// partition returns the request's entry for a partition, and adds one if necessary.
+func (q *shareRequest) partition(topic kafka.TopicID, number int32) *share.RequestPartition {
+	id := share.PartitionID{Topic: topic, Number: number}
+	i, ok := q.places[id]
+	if !ok {
+		i = len(q.Partitions)
+		q.places[id], q.Partitions = i, append(q.Partitions, share.RequestPartition{PartitionID: id})
+	}
+	return &q.Partitions[i]
+}
+
+// otherLeader returns the leader of a partition that has failed because another node leads it, and adds the leader's
+// address to endpoints (KIP-951). Otherwise, it returns -1 twice.
+func (r *request) otherLeader(result *share.Result, endpoints *[]wire.Endpoint) (leader kafka.NodeID, epoch int32) {
+	if result.Fetch.Code != kafka.NotLeaderOrFollower && result.Acknowledge.Code != kafka.NotLeaderOrFollower {
+		return -1, -1
+	}
+	a := r.session.api
+	image := a.Replicas.Image()
+	if p := image.TopicByID(result.Topic).Partition(result.Number); p != nil && p.Leader != a.Node {
+		if e, ok := a.endpoint(image, r.session.peer, p.Leader); ok {
+			*endpoints = addEndpoint(*endpoints, e)
+			return p.Leader, p.LeaderEpoch
+		}
+	}
+	return -1, -1
+}

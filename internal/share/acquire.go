@@ -1,0 +1,256 @@
+package share
+
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/storage"
+	"github.com/gregorhq/gregor/internal/wire"
+)
+
+const (
+	// maxReads limits the separate ranges of the log that one response contains for a partition.
+	maxReads = 64
+	// maxBatchesRead limits the batch headers that a fetch reads from a partition at a time.
+	maxBatchesRead = 2 * maxWindow
+	// smallWindow replaces share.partition.max.record.locks while memory is short.
+	smallWindow = 50
+)
+
+// budget is what a fetch may still acquire.
+type budget struct {
+	records, bytes int
+	empty          bool // nothing has been acquired yet, so the first batch may exceed the byte limit
+	strict         bool // the record limit also applies within a batch (KIP-1206)
+	batchSize      int64
+}
+
+// readLimit returns the offset up to which the group may read.
+func (p *partition) readLimit() int64 {
+	if p.g.settings().ReadCommitted {
+		return p.replica.LastStableOffset()
+	}
+	return p.replica.HighWatermark()
+}
+
+// windowLimits returns the offset at which first deliveries stop, and the offset up to which they may continue to
+// complete a batch.
+func (p *partition) windowLimits() (soft, hard int64) {
+	start := p.window.start()
+	if !p.g.m.hasMemory(maxForWindows) {
+		return start + smallWindow, start + smallWindow
+	}
+	return start + min(p.g.settings().MaxLocks, maxWindow), start + maxWindow
+}
+
+// candidates returns the records that a fetch could acquire now, without regard to their keys.
+func (p *partition) candidates() []run {
+	if start := p.replica.Log().LogStart(); start > p.window.start() {
+		p.window.skip(0, start-1) // the records have been deleted
+		p.window.compact()
+	}
+	soft, hard := p.windowLimits()
+	runs := p.window.deliverable(nil, min(p.readLimit(), max(hard, p.window.end())))
+	return slices.DeleteFunc(runs, func(r run) bool { return r.count == 0 && r.first >= soft })
+}
+
+// mayDeliver reports whether a fetch may find records to acquire.
+func (p *partition) mayDeliver() bool { return len(p.candidates()) > 0 }
+
+// readableBytes estimates how many bytes a fetch would get, up to a limit.
+func (p *partition) readableBytes(limit int) int {
+	runs := p.candidates()
+	if len(runs) == 0 {
+		return 0
+	}
+	found, _ := p.replica.Log().Read(runs[0].first, limit, p.readLimit(), true)
+	defer found.Release()
+	if found.Size > 0 && found.NextOffset < p.readLimit() {
+		return limit
+	}
+	return found.Size
+}
+
+// acquire locks records for a member, and adds them to the result. The result contains the whole batches of these
+// records, as ranges of log files. The client ignores the records that it has not acquired.
+func (p *partition) acquire(holder *member, b *budget, result *Result) {
+	s := p.g.settings()
+	a := acquisition{p: p, settings: s, holder: holder, budget: b, result: result, runs: p.candidates(),
+		until: p.g.m.Runtime.Now().Add(s.LockDuration).UnixNano()}
+	a.soft, _ = p.windowLimits()
+	var err error
+	if s.KeyOrdering && len(a.runs) > 0 {
+		a.runs, err = p.inKeyOrder(a.runs)
+	}
+	for reads := 0; err == nil && reads < maxReads && a.wantsMore(); reads++ {
+		err = a.read()
+	}
+	if len(result.Acquired) > 0 && holder.holds[p.id] == nil {
+		holder.holds[p.id], p.holders = p, append(p.holders, holder)
+	}
+	switch {
+	case kafka.AsErrorCode(err) == kafka.OffsetOutOfRange || a.skipped:
+		p.wake() // the window has moved or is about to, so there may be more to deliver
+	case err != nil && len(result.Acquired) == 0:
+		result.Fetch = Failure{kafka.KafkaStorageError, "The broker cannot read the partition's log."}
+	}
+	if len(result.Acquired) > 0 || p.window.dirty {
+		p.changed()
+	}
+}
+
+// acquisition is one call to partition.acquire.
+type acquisition struct {
+	p        *partition
+	settings *Settings
+	holder   *member
+	until    int64
+	budget   *budget
+	result   *Result
+
+	runs    []run // the candidates that are left
+	soft    int64 // see windowLimits
+	batches int   // headers read so far
+	skipped bool  // offsets without deliverable records have been archived
+	done    bool
+}
+
+func (a *acquisition) wantsMore() bool {
+	return !a.done && len(a.runs) > 0 && (a.runs[0].count > 0 || a.runs[0].first < a.soft) &&
+		a.budget.records > 0 && a.batches < maxBatchesRead
+}
+
+// read reads the log from the next candidate on. It acquires records until it reaches a batch that the member does not
+// need, and adds the range of the log up to there to the result.
+func (a *acquisition) read() (err error) {
+	var found storage.Range
+	var aborted abortedTransactions
+	log, from, maxBytes := a.p.replica.Log(), a.runs[0].first, max(a.budget.bytes, 0)
+	if a.settings.ReadCommitted {
+		found, aborted, err = log.ReadCommitted(from, maxBytes, a.p.readLimit(), a.budget.empty)
+	} else {
+		found, err = log.Read(from, maxBytes, a.p.readLimit(), a.budget.empty)
+	}
+	if err != nil || found.File == nil {
+		a.done = true
+		return err
+	}
+	sent := wire.Range{File: found.File}
+	err = found.Headers(func(position int64, b record.Batch) bool {
+		a.batches++
+		a.skipTo(b.BaseOffset()) // compaction has removed the offsets in between
+		if aborted.contain(b) || b.Control() || b.Count() == 0 {
+			a.skipTo(b.LastOffset() + 1)
+		} else if a.takeFrom(b) {
+			if sent.Size == 0 {
+				sent.Position = position
+			}
+			sent.Size = int(position + b.Size() - sent.Position)
+		} else {
+			return false
+		}
+		return a.wantsMore()
+	})
+	if sent.Size == 0 {
+		found.Release()
+		return err
+	}
+	a.budget.bytes, a.budget.empty = a.budget.bytes-sent.Size, false
+	a.result.Records = append(a.result.Records, sent)
+	return err
+}
+
+// skipTo archives the offsets from the next candidate up to the given one.
+func (a *acquisition) skipTo(offset int64) {
+	if len(a.runs) > 0 && a.runs[0].first < offset {
+		a.p.window.skip(a.runs[0].first, offset-1)
+		a.skipped = true
+		a.dropTo(offset)
+	}
+}
+
+// dropTo removes the candidates below an offset.
+func (a *acquisition) dropTo(offset int64) {
+	for len(a.runs) > 0 && a.runs[0].last < offset {
+		a.runs = a.runs[1:]
+	}
+	if len(a.runs) > 0 {
+		a.runs[0].first = max(a.runs[0].first, offset)
+	}
+}
+
+// takeFrom acquires the candidates in a batch, and reports whether there were any.
+func (a *acquisition) takeFrom(b record.Batch) (took bool) {
+	for !a.done && len(a.runs) > 0 && a.runs[0].first <= b.LastOffset() {
+		r := a.runs[0]
+		n := min(r.last, b.LastOffset()) - r.first + 1
+		if a.budget.strict && r.count == 0 {
+			n = min(n, a.soft-r.first)
+		}
+		if a.budget.strict {
+			n = min(n, int64(a.budget.records))
+		}
+		alone := a.isolate(r.count, &n)
+		if n <= 0 || alone && (took || len(a.result.Acquired) > 0 || !a.budget.empty) {
+			a.done = true
+			break
+		}
+		a.take(r.first, r.first+n-1, r.count+1, !took)
+		if took = true; alone {
+			a.done, a.budget.records = true, 0
+		}
+	}
+	return took
+}
+
+// isolate reports whether records that have failed count times must be delivered without any others, and reduces their
+// number. A record that crashes its consumer fails the records that are delivered with it. As in Kafka, such records
+// are therefore delivered in halves, then in quarters, and on their last attempt one by one.
+func (a *acquisition) isolate(count int16, n *int64) bool {
+	limit := a.settings.DeliveryLimit
+	threshold := max(2, (limit+1)/2)
+	switch {
+	case count < threshold || *n <= 0:
+		return false
+	case count >= limit-1:
+		*n = 1
+	default:
+		*n = max(1, *n>>(count-threshold+1))
+	}
+	return true
+}
+
+// take acquires records. newBatch is set if they are the first ones that it takes from their batch.
+func (a *acquisition) take(first, last int64, count int16, newBatch bool) {
+	a.p.window.acquire(first, last, a.holder, a.until)
+	a.budget.records -= int(last - first + 1)
+	a.dropTo(last + 1)
+	if n := len(a.result.Acquired) - 1; n >= 0 {
+		previous := &a.result.Acquired[n]
+		full := newBatch && !a.budget.strict && previous.Last-previous.First+1 >= a.budget.batchSize
+		if previous.Last+1 == first && previous.Count == count && !full {
+			previous.Last = last
+			return
+		}
+	}
+	a.result.Acquired = append(a.result.Acquired, wire.AcquiredRecords{First: first, Last: last, Count: count})
+}
+
+// abortedTransactions lists the aborted transactions whose markers a reader has not passed yet, in the order of their
+// markers.
+type abortedTransactions []storage.AbortedTransaction
+
+// contain reports whether a batch belongs to an aborted transaction. It must be called for each batch, in order.
+func (all *abortedTransactions) contain(b record.Batch) bool {
+	if !b.Transactional() {
+		return false
+	}
+	i := slices.IndexFunc(*all, func(t storage.AbortedTransaction) bool {
+		return t.Producer == b.Producer().ID && t.FirstOffset <= b.BaseOffset()
+	})
+	if i >= 0 && b.Control() {
+		*all = slices.Delete(*all, i, i+1)
+	}
+	return i >= 0
+}

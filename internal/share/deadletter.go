@@ -1,0 +1,198 @@
+package share
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/record"
+)
+
+// A record that is rejected or reaches the delivery limit becomes a dead letter in three steps (KIP-1191): it is stored
+// as archiving, its dead letter is produced, and it is stored as archived. A new leader continues with the second step,
+// so a dead letter may be written twice.
+//
+// If the dead letter topic is unavailable, the partition retries for as long as it takes. Kafka gives up after five
+// attempts. Gregor gives up only on errors that need an operator, because the group would otherwise stop for good.
+
+const (
+	// maxLetterFailures is the number of attempts after an error that needs an operator. The error may also mean that
+	// this node's metadata is a moment behind.
+	maxLetterFailures = 10
+	letterRetryDelay  = 500 * time.Millisecond
+	letterTimeout     = 5 * time.Second
+	// maxLetterBytes limits the size of a batch of several dead letters.
+	maxLetterBytes = 256 << 10
+)
+
+// errUnavailable is an error that ends by itself.
+var errUnavailable = errors.New("the dead letter topic is unavailable")
+
+// sendLetters produces the dead letters of the first archiving records. It must be called only when all archiving
+// records are stored as such, apart from those that are marked dirty.
+func (p *partition) sendLetters() {
+	if p.sendingLetters || !p.open() {
+		return
+	}
+	var spans []span
+	for _, s := range p.window.spans {
+		if s.state == archiving && !s.dirty {
+			spans = append(spans, s)
+		}
+	}
+	if len(spans) > 0 {
+		p.sendingLetters = true
+		p.produceLetters(spans)
+	}
+}
+
+// produceLetters sends one batch of dead letters.
+func (p *partition) produceLetters(spans []span) {
+	name, last := p.g.settings().DeadLetters, spans[len(spans)-1].last
+	done := func(err error) {
+		p.g.loop.Do(func() {
+			if p.checkLeader() {
+				p.lettersSent(spans, last, err)
+			}
+		})
+	}
+	if name == "" { // the group no longer has a dead letter topic
+		done(nil)
+		return
+	}
+	target, maxBytes, err := p.letterPartition(name)
+	if err != nil {
+		done(err)
+		return
+	}
+	var batch record.Batch
+	batch, last = p.buildLetters(spans, maxBytes)
+	req := &kmsg.ProduceRequest{Version: 12, Acks: -1, TimeoutMillis: int32(letterTimeout.Milliseconds()),
+		Topics: []kmsg.ProduceRequestTopic{{Topic: name,
+			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: target.Number, Records: batch}}}}}
+	p.g.m.Cluster.Send(target.Leader, req, func(resp kmsg.Response, _ error) { done(produceError(resp)) })
+}
+
+// letterPartition returns the partition for the dead letters, and the size of the largest batch that it accepts.
+func (p *partition) letterPartition(name string) (target *metadata.Partition, maxBytes int, err error) {
+	m := p.g.m
+	image := m.Image()
+	topic, configs := image.Topic(name), m.Layers(image, name)
+	switch prefix := configs.String("errors.deadletterqueue.topic.name.prefix"); {
+	case !strings.HasPrefix(name, prefix):
+		return nil, 0, fmt.Errorf("the topic's name must start with %q (errors.deadletterqueue.topic.name.prefix)", prefix)
+	case topic == nil:
+		if configs.Bool("errors.deadletterqueue.auto.create.topics.enable") {
+			m.Cluster.CreateDeadLetterTopic(name)
+		}
+		return nil, 0, errors.New("the topic does not exist: create it with errors.deadletterqueue.group.enable=true")
+	case !configs.TopicBool("errors.deadletterqueue.group.enable"):
+		return nil, 0, errors.New("the topic does not accept dead letters: set its errors.deadletterqueue.group.enable to true")
+	}
+	if target = topic.Partition(p.id.Number % int32(len(topic.Partitions))); target.Leader == kafka.NoNode {
+		return nil, 0, errUnavailable
+	}
+	return target, int(configs.TopicInt("max.message.bytes")), nil
+}
+
+// buildLetters returns a batch with the dead letters of the first records in the spans, and the offset of the last of
+// these records. If a record has been deleted from the log, or is too large, its dead letter has no key and no value.
+func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch, last int64) {
+	builder, now := record.NewBuilder(record.DefaultBatchOptions()), p.g.m.Runtime.Now().UnixMilli()
+	overhead, full := 300+len(p.g.id)+len(p.replica.Topic), false
+	for _, s := range spans {
+		next := s.first
+		add := func(key, value []byte) {
+			if record.HeaderSize+overhead+len(key)+len(value) > maxBytes {
+				key, value = nil, nil
+			}
+			if full = builder.Len() > 0 && builder.Size()+overhead+len(key)+len(value) > min(maxBytes, maxLetterBytes); !full {
+				builder.Add(now, key, value, p.letterHeaders(next, s.status)...)
+				last, next = next, next+1
+			}
+		}
+		addEmpty := func(to int64) bool {
+			for next < to && !full {
+				add(nil, nil)
+			}
+			return !full
+		}
+		if p.g.settings().CopyRecords {
+			// An unreadable record is treated like a deleted one.
+			_ = p.readRecords(max(s.first, p.replica.Log().LogStart()), s.last+1, func(r record.Record) bool {
+				if addEmpty(r.Offset) {
+					add(r.Key, r.Value)
+				}
+				return !full
+			})
+		}
+		if !addEmpty(s.last + 1) {
+			break
+		}
+	}
+	return builder.Build(), last
+}
+
+// letterHeaders returns the headers of a dead letter. The names and texts are Kafka's.
+func (p *partition) letterHeaders(offset int64, st status) []record.Header {
+	message := "Offset delivery count exceeded the threshold."
+	if st.rejected {
+		message = "Offset rejected by client."
+	}
+	return []record.Header{
+		{Key: kafka.DeadLetterTopic, Value: []byte(p.replica.Topic)},
+		{Key: kafka.DeadLetterPartition, Value: strconv.AppendInt(nil, int64(p.id.Number), 10)},
+		{Key: kafka.DeadLetterOffset, Value: strconv.AppendInt(nil, offset, 10)},
+		{Key: kafka.DeadLetterGroup, Value: []byte(p.g.id)},
+		{Key: kafka.DeadLetterCount, Value: strconv.AppendInt(nil, int64(st.count), 10)},
+		{Key: kafka.DeadLetterMessage, Value: []byte(message)},
+	}
+}
+
+// produceError returns the error in the response to a produce request for one partition.
+func produceError(response kmsg.Response) error {
+	resp, ok := response.(*kmsg.ProduceResponse)
+	if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return errUnavailable
+	}
+	switch code := kafka.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code {
+	case kafka.None:
+		return nil
+	case kafka.NotLeaderOrFollower, kafka.UnknownTopicOrPartition, kafka.RequestTimedOut, kafka.KafkaStorageError,
+		kafka.NotEnoughReplicas, kafka.NotEnoughReplicasAfterAppend:
+		return errUnavailable
+	default:
+		return fmt.Errorf("the topic refuses the dead letters: %w", code)
+	}
+}
+
+// lettersSent handles the result of producing the dead letters of the records in the spans, up to offset last.
+func (p *partition) lettersSent(spans []span, last int64, err error) {
+	if err == nil {
+		p.letterFailures = 0
+	} else if err != errUnavailable {
+		p.letterFailures++
+	}
+	if err == errUnavailable || err != nil && p.letterFailures < maxLetterFailures {
+		p.after(letterRetryDelay, func() { p.produceLetters(spans) })
+		return
+	}
+	if err != nil {
+		p.g.m.Logger.Warn("skipping records without writing their dead letters", "group", p.g.id,
+			"partition", p.replica.TopicPartition, "from", spans[0].first, "to", last,
+			"topic", p.g.settings().DeadLetters, "error", err)
+	}
+	for ; len(spans) > 0 && spans[0].first <= last; spans = spans[1:] {
+		p.window.change(spans[0].first, min(spans[0].last, last), func(st *status) {
+			*st = status{state: archived, count: st.count, dirty: true}
+		})
+	}
+	p.sendingLetters = false // the write of this change starts the next batch
+	p.settle()
+}
