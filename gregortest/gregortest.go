@@ -77,6 +77,8 @@ func Start(t testing.TB, options ...Option) *Broker {
 		"listeners":                        "127.0.0.1:0",
 		"group.initial.rebalance.delay.ms": "0",
 		"offsets.topic.num.partitions":     "5",
+
+		"share.coordinator.state.topic.num.partitions": "5",
 	}}
 	for _, option := range options {
 		option(&s)

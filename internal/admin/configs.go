@@ -95,8 +95,8 @@ var configSources = map[kmsg.ConfigSource]string{
 	kmsg.ConfigSourceGroupConfig:                "group",
 }
 
-// Configs returns the configs of a resource, sorted by key. For AllBrokers, and for groups in a Gregor cluster, it
-// returns only the configs that are set.
+// Configs returns the configs of a resource, sorted by key. For AllBrokers, it returns only the configs that are
+// set.
 func (c *Client) Configs(ctx context.Context, of Resource) ([]Config, error) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.IncludeSynonyms, request.IncludeDocumentation = true, true

@@ -16,7 +16,7 @@ import (
 type ListedGroup struct {
 	Group       string `json:"group"`
 	State       string `json:"state"`
-	Type        string `json:"type"` // protocol type: consumer, connect, …
+	Type        string `json:"type"` // protocol type: consumer, share, connect, …
 	Coordinator int32  `json:"coordinator"`
 }
 
@@ -81,7 +81,7 @@ func (c *Client) Group(ctx context.Context, name string) (Group, error) {
 	}
 	g := lags[name]
 	if errors.Is(g.Error(), kerr.GroupIDNotFound) {
-		group, err := c.consumerGroup(ctx, name)
+		group, err := c.otherGroup(ctx, name)
 		switch {
 		case err == nil:
 			return group, nil
@@ -150,7 +150,7 @@ func (c *Client) Lags(ctx context.Context) ([]Group, error) {
 	for _, g := range lags.Sorted() {
 		group, err := groupOf(g), g.Error()
 		if errors.Is(err, kerr.GroupIDNotFound) {
-			group, err = c.consumerGroup(ctx, g.Group)
+			group, err = c.otherGroup(ctx, g.Group)
 		}
 		if err == nil {
 			groups = append(groups, group)
@@ -250,6 +250,10 @@ func (c *Client) DeleteGroupOffsets(ctx context.Context, name, topic string) err
 	partitions := slices.DeleteFunc(g.partitions(), func(p TopicPartition) bool { return p.Topic != topic })
 	if len(partitions) == 0 {
 		return fmt.Errorf("group %q has no offsets in topic %q", name, topic)
+	}
+	if g.Type == ShareType {
+		answers, err := c.admin.DeleteShareGroupOffsets(ctx, name, topic)
+		return g.deletionError(cmp.Or(err, answers[topic]))
 	}
 	answers, err := c.admin.DeleteOffsets(ctx, name, partitionSet(partitions))
 	if err == nil {
@@ -386,8 +390,14 @@ func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicP
 	return plan, nil
 }
 
-// ResetGroup commits the offsets in plan. The group must have no members.
-func (c *Client) ResetGroup(ctx context.Context, name string, plan []OffsetReset) error {
+// ResetGroup commits the offsets in plan. The group must have no members. If it does not exist, share determines whether
+// it becomes a share group.
+func (c *Client) ResetGroup(ctx context.Context, name string, plan []OffsetReset, share bool) error {
+	if g, err := c.Group(ctx, name); err == nil && share && g.Type != ShareType {
+		return fmt.Errorf("group %q exists and is not a share group", name)
+	} else if share || g.Type == ShareType {
+		return c.resetShareGroup(ctx, name, plan)
+	}
 	offsets := map[TopicPartition]Commit{}
 	for _, p := range plan {
 		offsets[TopicPartition{p.Topic, p.Partition}] = Commit{Offset: p.After}

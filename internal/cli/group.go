@@ -14,11 +14,11 @@ func groupCommand() *cobra.Command {
 	c := &connection{}
 	group := commandFamily(&cobra.Command{
 		Use:   "group",
-		Short: "List, describe, reset and delete consumer groups",
+		Short: "List, describe, reset and delete consumer and share groups",
 		Example: `  gregor group list --lag
   gregor group describe billing
   gregor group reset billing --topic orders --to earliest --dry-run`,
-	}, groupList(c), groupDescribe(c), groupReset(c), groupDelete(c))
+	}, groupList(c), groupDescribe(c), groupReset(c), groupDelete(c), groupRedrive(c))
 	c.flags(group, group.PersistentFlags())
 	return group
 }
@@ -28,7 +28,7 @@ func groupList(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:     "list [TEXT]",
 		Aliases: []string{"ls"},
-		Short:   "List consumer groups, or those whose names contain TEXT",
+		Short:   "List groups, or those whose names contain TEXT",
 		Long: `LAG is the number of records that a group has not read yet.
 
 JSON fields of each item: group, state, type, coordinator; --lag adds members, lag.`,
@@ -102,7 +102,7 @@ func groupDelete(c *connection) *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:     "delete GROUP…",
 		Aliases: []string{"rm"},
-		Short:   "Delete consumer groups, or their offsets for specific topics",
+		Short:   "Delete groups, or their offsets for specific topics",
 		Long: `Stop the members of a group first: a group with members cannot be deleted.
 
 JSON fields of each item: group, topic (empty for all), deleted, error.`,

@@ -13,9 +13,10 @@ func groupDescribe(c *connection) *cobra.Command {
 	showMembers := false
 	cmd := c.command(&cobra.Command{
 		Use:   "describe GROUP…",
-		Short: "Show the offsets, lag and members of consumer groups",
+		Short: "Show the offsets, lag and members of groups",
 		Long: `COMMITTED is the next offset that the group will read, END is the offset after the last record, and LAG
-is the number of records in between.
+is the number of records in between. For a share group, START is the first record that is not done, and LAG is the number
+of records that are not done. In JSON, START is called committed.
 
 JSON fields of each item: group, state, type, assignor, coordinator, lag, members (member, instance, client, host, partitions), offsets (topic, partition, committed, end, lag, metadata, member, client, host, error).`,
 		Example: `  gregor group describe billing
@@ -59,6 +60,12 @@ func writeGroup(w *strings.Builder, g admin.Group, showMembers bool) error {
 		t = newTable("MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS")
 		for _, m := range g.Members {
 			t.add(m.Member, m.Instance, m.Client, m.Host, m.Partitions)
+		}
+	} else if g.Type == admin.ShareType {
+		t = newTable("TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS", "CLIENTS")
+		for _, o := range g.Offsets {
+			members := strings.FieldsFunc(o.Member, func(r rune) bool { return r == ',' })
+			t.add(o.Topic, o.Partition, o.Committed, o.End, o.Lag, len(members), o.Client)
 		}
 	} else {
 		for _, o := range g.Offsets {

@@ -16,12 +16,12 @@ import (
 
 func groupReset(c *connection) *cobra.Command {
 	var topics []string
-	to, create, dryRun := "", false, false
+	to, create, share, dryRun := "", false, false, false
 	cmd := c.command(&cobra.Command{
 		Use:   "reset GROUP --to WHERE",
-		Short: "Change the offsets from which a consumer group resumes",
+		Short: "Change the offsets from which a group resumes",
 		Long: `Without --topic, the command resets all topics for which the group has committed offsets. Stop the
-group's members first.
+group's members first. A share group forgets which later records it has already processed.
 
 WHERE is one of:
 
@@ -63,7 +63,7 @@ JSON fields of each item: topic, partition, before (null if nothing was committe
 			return notFound(missing, "for a new group, use --create")
 		}
 		if err == nil && !dryRun {
-			err = s.admin.ResetGroup(s.ctx, args[0], plan)
+			err = s.admin.ResetGroup(s.ctx, args[0], plan, share)
 		}
 		if err != nil {
 			return err
@@ -83,6 +83,7 @@ JSON fields of each item: topic, partition, before (null if nothing was committe
 	f.StringVar(&to, "to", "", "`WHERE` to resume: earliest, latest, N, +N, -N or @TIME")
 	f.StringArrayVar(&topics, "topic", nil, "reset only this `TOPIC[:PARTITIONS]`; can be repeated")
 	f.BoolVar(&create, "create", false, "create the group if it does not exist")
+	f.BoolVar(&share, "share", false, "with --create, create a share group")
 	f.BoolVar(&dryRun, "dry-run", false, "show what would be changed")
 	_ = cmd.RegisterFlagCompletionFunc("topic", c.completeTopics)
 	completeValues(cmd, "to", "earliest", "latest", "@-1h", "@-1d")

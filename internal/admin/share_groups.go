@@ -1,0 +1,135 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ShareType is the Type of a share group (KIP-932).
+const ShareType = "share"
+
+// otherGroup describes a group that DescribeGroups does not know: a consumer protocol group or a share group.
+func (c *Client) otherGroup(ctx context.Context, name string) (Group, error) {
+	g, err := c.consumerGroup(ctx, name)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return c.shareGroup(ctx, name)
+	}
+	return g, err
+}
+
+// shareGroup describes a share group. The Committed field of its offsets holds the start offset. Several members can
+// read a partition, so the Member and Client fields list all of them, separated by commas.
+func (c *Client) shareGroup(ctx context.Context, name string) (Group, error) {
+	groups, err := c.admin.DescribeShareGroups(ctx, name)
+	described := groups[name]
+	if err = cmp.Or(err, described.Err); err != nil {
+		return Group{}, err
+	}
+	offsets, err := c.admin.DescribeShareGroupOffsets(ctx, name)
+	if err = cmp.Or(err, offsets[name].Err); err != nil {
+		return Group{}, err
+	}
+	g := Group{Group: name, State: described.GroupState, Type: ShareType, Assignor: described.Assignor,
+		Coordinator: described.Coordinator.NodeID, Members: []Member{}, Offsets: []GroupOffset{}}
+	readers := map[TopicPartition][]Member{}
+	for _, m := range described.Members {
+		one := Member{Member: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/")}
+		m.Assignment.Each(func(topic string, number int32) {
+			readers[TopicPartition{topic, number}] = append(readers[TopicPartition{topic, number}], one)
+			one.Partitions++
+		})
+		g.Members = append(g.Members, one)
+	}
+	for topic, partitions := range offsets[name].Offsets { // any order: sorted below
+		for number, o := range partitions { // any order
+			g.Offsets = append(g.Offsets, shareOffsetOf(o, readers[TopicPartition{topic, number}]))
+			g.Lag += max(o.Lag, 0)
+		}
+	}
+	sortByPartition(g.Offsets, func(o GroupOffset) TopicPartition { return TopicPartition{o.Topic, o.Partition} })
+	if len(g.Offsets) == 0 {
+		return g, nil
+	}
+	ends, err := c.EndOffsets(ctx, topicsOf(g.partitions())...)
+	for i, o := range g.Offsets {
+		g.Offsets[i].End = ends.Known(o.Topic, o.Partition)
+	}
+	return g, err
+}
+
+func shareOffsetOf(from kadm.ShareOffset, readers []Member) GroupOffset {
+	o := GroupOffset{Topic: from.Topic, Partition: from.Partition}
+	switch {
+	case from.Err != nil:
+		o.Error = Explain(from.Err, "").Error()
+	case from.Lag >= 0:
+		o.Lag = &from.Lag
+		fallthrough
+	case from.StartOffset >= 0:
+		o.Committed = &from.StartOffset
+	}
+	var members, clients []string
+	for _, m := range readers {
+		members, clients = append(members, m.Member), append(clients, m.Client)
+	}
+	slices.Sort(clients)
+	o.Member, o.Client = strings.Join(members, ","), strings.Join(slices.Compact(clients), ",")
+	return o
+}
+
+// resetShareGroup sets the start offsets of a share group, and creates the group if necessary.
+func (c *Client) resetShareGroup(ctx context.Context, name string, plan []OffsetReset) error {
+	offsets := kadm.Offsets{}
+	for _, p := range plan {
+		offsets.AddOffset(p.Topic, p.Partition, p.After, -1)
+	}
+	answers, err := c.admin.AlterShareGroupOffsets(ctx, name, offsets)
+	for _, p := range plan {
+		err = cmp.Or(err, answers[p.Topic][p.Partition])
+	}
+	switch {
+	case errors.Is(err, kerr.NonEmptyGroup):
+		return Group{Group: name}.inUse()
+	case err != nil:
+		return fmt.Errorf("set the offsets of group %q: %w", name, Explain(err, ""))
+	}
+	return nil
+}
+
+// BatchAt returns the records of the batch that contains an offset, from that offset on. The record at the offset itself
+// is missing if it has been deleted.
+func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) ([]*kgo.Record, error) {
+	fail := func(err error) ([]*kgo.Record, error) {
+		return nil, fmt.Errorf("read offset %d of %s-%d: %w", offset, tp.Topic, tp.Partition, Explain(err, ""))
+	}
+	topics, err := c.admin.ListTopics(ctx, tp.Topic)
+	t := topics[tp.Topic]
+	if err = cmp.Or(err, t.Err); err != nil {
+		return fail(err)
+	}
+	req, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = tp.Partition, offset, 1 // a broker returns at least one whole batch
+	req.MaxBytes, req.Topics = 1, []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: t.ID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	resp, err := req.RequestWith(ctx, c.kafka.Broker(int(t.Partitions[tp.Partition].Leader)))
+	if err != nil {
+		return fail(err)
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return fail(cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errors.New("the broker returned no partition")))
+	}
+	options := kgo.ProcessFetchPartitionOpts{Topic: tp.Topic, Partition: tp.Partition, Offset: offset}
+	fetched, _ := kgo.ProcessFetchPartition(options, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	if fetched.Err != nil && !errors.Is(fetched.Err, kerr.OffsetOutOfRange) {
+		return fail(fetched.Err)
+	}
+	return fetched.Records, nil
+}

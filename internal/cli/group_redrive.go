@@ -1,0 +1,210 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/browse"
+	"github.com/gregorhq/gregor/internal/kafka"
+)
+
+func groupRedrive(c *connection) *cobra.Command {
+	dryRun := false
+	cmd := c.longCommand(&cobra.Command{
+		Use:   "redrive GROUP",
+		Short: "Return the dead letters of a share group to their topics",
+		Long: `For each new dead letter of the group, the command appends the original record to its partition again,
+with its key, value and headers. All groups that read the topic receive the new record.
+
+If the original record has been deleted, the command uses the copy in the dead letter, or skips the dead letter if it has
+no copy. It stores its progress in the consumer group GROUP-redrive, so a second run returns only newer dead letters. If
+it is interrupted, the next run may return some records twice.
+
+JSON fields: group, topic (of the dead letters), returned, skipped.`,
+		Example: `  gregor group redrive workers --dry-run
+  gregor group redrive workers`,
+		Args:              exactly(1, "group name"),
+		ValidArgsFunction: c.completeGroups,
+	}, func(s *session, args []string) error {
+		r := &redrive{session: s, Group: args[0], dryRun: dryRun}
+		if err := r.run(); err != nil {
+			return err
+		}
+		if dryRun {
+			s.notice("dry run: nothing was changed")
+		}
+		return s.print(r, func(w *strings.Builder) error {
+			fmt.Fprintf(w, "returned %s from %s\n", plural(r.Returned, "record"), r.Topic)
+			if r.Skipped > 0 {
+				fmt.Fprintf(w, "skipped %s\n", plural(r.Skipped, "dead letter"))
+			}
+			return nil
+		})
+	})
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "count the records without returning them")
+	return argumentFlag(cmd, "group", c.completeGroups)
+}
+
+// redrive is one run of "gregor group redrive".
+type redrive struct {
+	Group    string `json:"group"`
+	Topic    string `json:"topic"`
+	Returned int    `json:"returned"`
+	Skipped  int    `json:"skipped"`
+
+	session *session
+	dryRun  bool
+	// sources contains the partitions that the group reads. Dead letters that name other partitions are skipped, because
+	// a client that may write dead letters must not be able to have records written elsewhere.
+	sources map[admin.TopicPartition]bool
+	batch   []*kgo.Record // the original records that were read last
+}
+
+func (r *redrive) progressGroup() string { return r.Group + "-redrive" }
+
+func (r *redrive) run() error {
+	s := r.session
+	reader, err := r.plan()
+	if err != nil || reader.Finished() {
+		return err
+	}
+	dial := func(options ...kgo.Opt) (*kgo.Client, error) { return s.flags.dial(s.ctx, options...) }
+	if err := reader.Open(dial, kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.RecordDeliveryTimeout(max(s.flags.timeout, time.Second))); err != nil {
+		return err
+	}
+	defer reader.Client.Close()
+	for finished := false; !finished && err == nil; {
+		var batches []browse.Batch
+		if batches, err = reader.Poll(s.ctx); err != nil {
+			return err
+		}
+		for _, b := range batches {
+			if err := r.returnAll(reader.Client, b); err != nil {
+				return err
+			}
+		}
+		if finished = reader.Finished(); len(batches) == 0 {
+			finished, err = reader.CheckEnd(s.ctx)
+		}
+	}
+	return err
+}
+
+// plan finds the dead letters that earlier runs have not returned.
+func (r *redrive) plan() (*browse.Reader, error) {
+	s := r.session
+	ctx, cancel := context.WithTimeout(s.ctx, s.flags.timeout)
+	defer cancel()
+	g, err := s.admin.Group(ctx, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	if g.Type != admin.ShareType {
+		return nil, fmt.Errorf("group %q is not a share group, so it has no dead letters", r.Group)
+	}
+	r.sources = map[admin.TopicPartition]bool{}
+	for _, o := range g.Offsets {
+		r.sources[admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = true
+	}
+	const key = "errors.deadletterqueue.topic.name"
+	configs, err := s.admin.Configs(ctx, admin.GroupResource(r.Group))
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(configs, func(c admin.Config) bool { return c.Key == key && c.Value != nil }); i >= 0 {
+		r.Topic = *configs[i].Value
+	}
+	if r.Topic == "" {
+		return nil, fmt.Errorf("group %q has no dead letter topic: set its config %s", r.Group, key)
+	}
+	committed, err := s.admin.Committed(ctx, r.progressGroup())
+	if err != nil {
+		return nil, err
+	}
+	resume := map[int32]int64{}
+	for tp, offset := range committed { // any order
+		if tp.Topic == r.Topic {
+			resume[tp.Partition] = offset
+		}
+	}
+	return browse.Plan(ctx, s.admin, browse.Query{Topics: []string{r.Topic}, To: &admin.Position{Kind: admin.Latest},
+		Resume: resume, Timeout: s.flags.timeout})
+}
+
+// returnAll returns the records of some dead letters, and then stores the progress.
+func (r *redrive) returnAll(producer *kgo.Client, letters browse.Batch) error {
+	s := r.session
+	var records []*kgo.Record
+	for _, letter := range letters.Records {
+		original, err := r.original(letter)
+		if err != nil {
+			return err
+		}
+		if original != nil {
+			records = append(records, original)
+		}
+	}
+	if r.Returned += len(records); r.dryRun || len(letters.Records) == 0 {
+		return nil
+	}
+	if err := producer.ProduceSync(s.ctx, records...).FirstErr(); err != nil {
+		return fmt.Errorf("return records to their topic: %w", admin.Explain(err, ""))
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, s.flags.timeout)
+	defer cancel()
+	next := admin.Commit{Offset: letters.Records[len(letters.Records)-1].Offset + 1}
+	return s.admin.Commit(ctx, r.progressGroup(), map[admin.TopicPartition]admin.Commit{letters.TopicPartition: next})
+}
+
+// original returns the record to produce for a dead letter, or nil if there is none.
+func (r *redrive) original(letter *kgo.Record) (*kgo.Record, error) {
+	s, headers := r.session, map[string]string{}
+	for _, h := range letter.Headers {
+		headers[h.Key] = string(h.Value)
+	}
+	if headers[kafka.DeadLetterGroup] != r.Group {
+		return nil, nil
+	}
+	skip := func(why string) (*kgo.Record, error) {
+		s.notice("skipping offset %d of %s-%d: %s", letter.Offset, letter.Topic, letter.Partition, why)
+		r.Skipped++
+		return nil, nil
+	}
+	number, invalid := strconv.ParseInt(headers[kafka.DeadLetterPartition], 10, 32)
+	offset, err := strconv.ParseInt(headers[kafka.DeadLetterOffset], 10, 64)
+	tp := admin.TopicPartition{Topic: headers[kafka.DeadLetterTopic], Partition: int32(number)}
+	if invalid != nil || err != nil || !r.sources[tp] {
+		return skip("it does not name a partition that the group reads")
+	}
+	wanted := func(one *kgo.Record) bool {
+		return one.Offset == offset && one.Partition == tp.Partition && one.Topic == tp.Topic
+	}
+	if !slices.ContainsFunc(r.batch, wanted) {
+		ctx, cancel := context.WithTimeout(s.ctx, s.flags.timeout)
+		defer cancel()
+		if r.batch, err = s.admin.BatchAt(ctx, tp, offset); err != nil {
+			return nil, err
+		}
+	}
+	from := &kgo.Record{Key: letter.Key, Value: letter.Value}
+	if i := slices.IndexFunc(r.batch, wanted); i >= 0 {
+		from = r.batch[i]
+	} else if letter.Key == nil && letter.Value == nil {
+		return skip("the original record has been deleted, and the dead letter has no copy")
+	}
+	// The copies let the batch be freed while this record waits to be produced.
+	again := &kgo.Record{Topic: tp.Topic, Partition: tp.Partition, Key: slices.Clone(from.Key), Value: slices.Clone(from.Value)}
+	for _, h := range from.Headers {
+		again.Headers = append(again.Headers, kgo.RecordHeader{Key: h.Key, Value: slices.Clone(h.Value)})
+	}
+	return again, nil
+}

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestGroupCommandsManageShareGroups(t *testing.T) {
+	b := start(t)
+	must(t, "", "topic", "create", "jobs", "--partitions", "1")
+	must(t, "", "topic", "create", "dlq.jobs", "-c", "errors.deadletterqueue.group.enable=true")
+	must(t, "", "config", "set", "--group", "workers", "errors.deadletterqueue.topic.name=dlq.jobs")
+	must(t, "one\ntwo\nthree\n", "produce", "jobs", "-H", "trace=7")
+	must(t, "", "group", "reset", "workers", "--topic", "jobs", "--to", "earliest", "--create", "--share")
+	worker, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ClientID("worker"), kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"),
+		kgo.FetchMaxWait(20*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer worker.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	worker.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+		if r.Offset < 2 {
+			r.Ack(kgo.AckReject)
+		} else {
+			r.Ack(kgo.AckAccept)
+		}
+	})
+	want := func(text string, args ...string) {
+		t.Helper()
+		if r := run("", args...); r.status != 0 || !strings.Contains(strings.Join(strings.Fields(r.stdout), " "), text) {
+			t.Fatalf("%v: %q is missing in:\n%s", args, text, r.text())
+		}
+	}
+	for ctx.Err() == nil && !strings.Contains(must(t, "", "group", "describe", "workers"), "lag          0") {
+		time.Sleep(10 * time.Millisecond)
+	}
+	want("START END LAG MEMBERS CLIENTS jobs 0 3 3 0 1 worker", "group", "describe", "workers")
+	want("workers Stable share 0 1 0", "group", "list", "--lag")
+	worker.Close()
+
+	must(t, "", "topic", "trim", "jobs", "--before", "1")
+	want("returned 1 record from dlq.jobs skipped 1 dead letter", "group", "redrive", "workers", "--dry-run")
+	want("returned 1 record", "group", "redrive", "workers")
+	want("returned 0 records", "group", "redrive", "workers")
+	want(`"two"`, "consume", "jobs", "--from", "3", "--to", "latest", "-o", "json")
+	want(`"trace"`, "consume", "jobs", "--from", "3", "--to", "latest", "-o", "json")
+
+	want("jobs 0 3 2 -1", "group", "reset", "workers", "--to", "-1")
+	want("jobs 0 2 4 2", "group", "describe", "workers")
+	want("deleted the offsets", "group", "delete", "workers", "--topic", "jobs")
+	want("deleted group workers", "group", "delete", "workers")
+}
