@@ -31,6 +31,7 @@ type Topic struct {
 	Name       string
 	Partitions int32
 	Compacted  bool
+	Configs    map[string]string
 }
 
 // A Demo runs an example on a cluster.
@@ -114,6 +115,9 @@ func New(ctx context.Context, brokers []string, seed uint64, topics []Topic) (*D
 	admin := kadm.NewClient(client)
 	for _, t := range topics {
 		configs := map[string]*string{}
+		for key, value := range t.Configs { // any order
+			configs[key] = &value
+		}
 		if t.Compacted {
 			configs["cleanup.policy"] = kadm.StringPtr("compact")
 		}
