@@ -43,8 +43,9 @@ lint: ## gofmt, vet and staticcheck
 fuzz: ## run every fuzz target for SECONDS_EACH seconds (60)
 	scripts/fuzz $(SECONDS_EACH)
 
-simulate: ## simulate N (1000) clusters with fault injection
+simulate: ## simulate N (1000) clusters with fault injection, and N/4 with a share group
 	$(GO) run ./test/simulate -n $(N)
+	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -shares
 
 simulate-mutants: ## check that the simulation finds planted bugs
 	$(GO) run ./test/simulate -mutants

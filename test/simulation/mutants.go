@@ -33,6 +33,9 @@ type Mutant struct {
 	ClientRequest func(frame []byte) []byte
 	// NodeRequest changes a request from one node to another.
 	NodeRequest func(request kmsg.Request)
+	// Shares is set if the run needs a share group. Acknowledge changes a request from one of its members.
+	Shares      bool
+	Acknowledge func(*kmsg.ShareAcknowledgeRequest)
 }
 
 // Mutants lists all planted bugs.
@@ -68,6 +71,14 @@ var Mutants = []Mutant{
 	{
 		Name: "no-idempotence", Doc: "batches have no sequence numbers", First: 1, Seeds: 50, Nodes: 1,
 		ClientRequest: removeProducerID,
+	},
+	{
+		Name: "release-accepts", Doc: "a share group treats released records as accepted", First: 1, Seeds: 20, Nodes: 1, Shares: true,
+		Acknowledge: acceptReleased,
+	},
+	{
+		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 1, Seeds: 100, Nodes: 3, Shares: true,
+		NodeRequest: removeStateBatches,
 	},
 	{
 		Name: "read-uncommitted", Doc: "records count as committed before they are on disk", First: 2, Seeds: 20, Nodes: 1,
@@ -307,5 +318,21 @@ func removeProducerID(frame []byte) []byte {
 			}
 			record.Batch(records).UpdateCRC()
 		}
+	}
+}
+
+func acceptReleased(request *kmsg.ShareAcknowledgeRequest) {
+	for _, p := range request.Topics[0].Partitions {
+		for _, b := range p.AcknowledgementBatches {
+			if b.AcknowledgeTypes[0] == releaseRecord {
+				b.AcknowledgeTypes[0] = acceptRecord
+			}
+		}
+	}
+}
+
+func removeStateBatches(request kmsg.Request) {
+	if write, ok := request.(*kmsg.WriteShareGroupStateRequest); ok {
+		write.Topics[0].Partitions[0].StateBatches = nil
 	}
 }

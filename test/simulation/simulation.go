@@ -30,6 +30,8 @@ type Options struct {
 	Nodes int
 	// Faults limits the number of faults. A negative value sets no limit.
 	Faults int
+	// Shares adds a share group to the clients. It is an option, so that a seed without it keeps producing the same run.
+	Shares bool
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
 	// Log receives the run's log, line by line. It may be nil.
@@ -126,6 +128,9 @@ func (s *simulation) randomScenario() {
 	s.configure(s.drawConfig())
 	s.snapshotBytes = 200 + s.rand.Int64N(5000)
 	s.addWorkloads()
+	if m := s.options.Mutant; s.options.Shares || m != nil && m.Shares {
+		s.addQueue()
+	}
 	s.startCluster()
 	for _, w := range s.workloads {
 		latest := 2 * time.Second
