@@ -1,8 +1,8 @@
 package group
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
-	"hash/fnv"
 	"slices"
 	"strings"
 
@@ -107,13 +107,18 @@ func (c *consumerChange) metadataHash() (sum int64) {
 		for _, t := range c.topicsOf(m.subscription) {
 			if !seen[t.ID] {
 				seen[t.ID] = true
-				h := fnv.New64a()
-				_, _ = h.Write(binary.BigEndian.AppendUint32(t.ID[:], uint32(t.Partitions)))
-				sum += int64(h.Sum64())
+				sum += topicHash(t.ID, t.Partitions)
 			}
 		}
 	}
 	return sum
+}
+
+// topicHash returns a topic's term in a metadata hash. The terms are added up, so they need a strong hash function. With
+// FNV, small changes to the partition counts of two topics often cancel out.
+func topicHash(id kafka.TopicID, partitions int32) int64 {
+	sum := sha256.Sum256(binary.BigEndian.AppendUint32(id[:], uint32(partitions)))
+	return int64(binary.BigEndian.Uint64(sum[:]))
 }
 
 // topicsOf returns the existing topics of a subscription, sorted by id.

@@ -1,8 +1,6 @@
 package group
 
 import (
-	"encoding/binary"
-	"hash/fnv"
 	"slices"
 	"time"
 
@@ -126,9 +124,7 @@ func (c *shareChange) updateEpoch(d *decision, force bool) {
 		for _, t := range m.Topics {
 			if !seen[t.ID] {
 				seen[t.ID] = true
-				h := fnv.New64a()
-				_, _ = h.Write(binary.BigEndian.AppendUint32(t.ID[:], uint32(len(g.partitions.initialized[t.ID]))))
-				hash += int64(h.Sum64())
+				hash += topicHash(t.ID, int32(len(g.partitions.initialized[t.ID])))
 				missing = g.partitions.appendMissing(missing, t)
 			}
 		}
