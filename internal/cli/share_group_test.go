@@ -48,8 +48,8 @@ func TestGroupCommandsManageShareGroups(t *testing.T) {
 	want("returned 1 record from dlq.jobs skipped 1 dead letter", "group", "redrive", "workers", "--dry-run")
 	want("returned 1 record", "group", "redrive", "workers")
 	want("returned 0 records", "group", "redrive", "workers")
-	want(`"two"`, "consume", "jobs", "--from", "3", "--to", "latest", "-o", "json")
-	want(`"trace"`, "consume", "jobs", "--from", "3", "--to", "latest", "-o", "json")
+	want(`"two"`, "consume", "jobs", "--offset", "3", "--until", "end", "--json")
+	want(`"trace"`, "consume", "jobs", "--offset", "3", "--until", "end", "--json")
 
 	want("jobs 0 3 2 -1", "group", "reset", "workers", "--to", "-1")
 	want("jobs 0 2 4 2", "group", "describe", "workers")

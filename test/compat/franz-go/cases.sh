@@ -4,7 +4,7 @@ FRANZ_GO=v1.22.4  # used by our test program; see go.mod
 FRANZ_KGO=v1.22.2 # used for its own tests
 FRANZ_KADM=v1.19.0
 
-# The share group and SCRAM tests skip themselves. See test/compat/SKIPPED.md.
+# The SCRAM tests skip themselves. See test/compat/SKIPPED.md.
 
 case_add franz-go franz-go $FRANZ_GO quick install_franz_go franz_go_program
 case_add franz-go-secure franz-go $FRANZ_GO quick install_franz_go franz_go_secure

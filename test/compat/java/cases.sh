@@ -43,6 +43,8 @@ java_tool() {
 	$KAFKA_VERSION.ConfigCommand) echo kafka.admin.ConfigCommand ;;
 	$KAFKA_VERSION.ConsoleConsumer) echo org.apache.kafka.tools.consumer.ConsoleConsumer ;;
 	$KAFKA_VERSION.ConsumerGroupCommand) echo org.apache.kafka.tools.consumer.group.ConsumerGroupCommand ;;
+	$KAFKA_VERSION.ConsoleShareConsumer) echo org.apache.kafka.tools.consumer.ConsoleShareConsumer ;;
+	$KAFKA_VERSION.ShareGroupCommand) echo org.apache.kafka.tools.consumer.group.ShareGroupCommand ;;
 	$KAFKA_VERSION.ReassignPartitionsCommand) echo org.apache.kafka.tools.reassign.ReassignPartitionsCommand ;;
 	$KAFKA_VERSION.* | *.ProducerPerformance | *.Verifiable*) echo "org.apache.kafka.tools.$1" ;;
 	*Command) echo "kafka.admin.$1" ;;
@@ -397,3 +399,4 @@ print(sum(e["count"] for e in map(json.loads, sys.stdin) if e["name"] == "record
 
 source "$COMPAT/java/cluster.sh"
 source "$COMPAT/java/transactions.sh"
+source "$COMPAT/java/shares.sh"
