@@ -24,6 +24,7 @@ func handleAPIVersions(a *API, r *request) {
 		r.reply(resp)
 		return
 	}
+	r.session.telemetry.software, r.session.telemetry.softwareVersion = AuditText(req.ClientSoftwareName), AuditText(req.ClientSoftwareVersion)
 	for _, row := range a.advertised {
 		resp.ApiKeys = append(resp.ApiKeys, apiKey(row))
 	}
@@ -92,5 +93,5 @@ func SupportedFeatures() []metadata.FeatureRange {
 	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33},
 		{Name: ShareVersion, Min: 0, Max: 2}, {Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
-		{Name: metadata.DelegationTokens}}
+		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}}
 }

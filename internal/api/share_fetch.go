@@ -1,12 +1,14 @@
 package api
 
 import (
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/quota"
 	"github.com/gregorhq/gregor/internal/share"
 	"github.com/gregorhq/gregor/internal/wire"
 )
@@ -46,27 +48,35 @@ func handleShareFetch(a *API, r *request) {
 			q.Forgotten = append(q.Forgotten, share.PartitionID{Topic: t.TopicID, Number: number})
 		}
 	}
+	limit := r.session.throttle.quotas[quota.Fetch]
+	if limit.Rate > 0 { // smaller responses mean shorter delays
+		burst := int32(min(a.Quotas.Burst(limit), math.MaxInt32))
+		q.MaxBytes, q.MinBytes = min(q.MaxBytes, burst), min(q.MinBytes, burst)
+	}
 	a.Shares.Handle(&q.Request, func(resp *share.Response) {
 		if resp.Code != kafka.None {
 			fail(resp.Failure)
 		} else {
-			answerShareFetch(a, r, resp)
+			answerShareFetch(a, r, resp, limit)
 		}
 	})
 }
 
-func answerShareFetch(a *API, r *request, resp *share.Response) {
+func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quota) {
 	var endpoints []wire.Endpoint
+	size := 0
 	results := make([]wire.ShareFetchResult, len(resp.Results))
 	for i, p := range resp.Results {
 		results[i] = wire.ShareFetchResult{Topic: p.Topic, Partition: p.Number, Records: p.Records, Acquired: p.Acquired,
 			Error: p.Fetch.Code, Message: p.Fetch.Message, AcknowledgeError: p.Acknowledge.Code, AcknowledgeMessage: p.Acknowledge.Message}
 		results[i].Leader, results[i].LeaderEpoch = r.otherLeader(&p, &endpoints)
 		for _, part := range p.Records {
-			a.Replicas.Stats.BytesOut.Add(int64(part.Size))
+			size += part.Size
 		}
 	}
-	r.slot.Send(wire.AppendShareFetchResponse(r.slot.Buffer(), r.header.Correlation, int32(resp.LockDuration.Milliseconds()),
+	a.Replicas.Stats.BytesOut.Add(int64(size))
+	throttle := max(r.throttle, r.session.charge(limit, float64(size)))
+	r.slot.Send(wire.AppendShareFetchResponse(r.slot.Buffer(), r.header.Correlation, throttle, int32(resp.LockDuration.Milliseconds()),
 		results, endpoints))
 }
 

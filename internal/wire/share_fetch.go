@@ -28,9 +28,10 @@ type ShareFetchResult struct {
 // of a topic must be adjacent. As in a Fetch response, records are not copied: the returned splices take ownership of
 // the file ranges.
 func AppendShareFetchResponse(
-	b []byte, correlation, lockTimeoutMs int32, results []ShareFetchResult, endpoints []Endpoint,
+	b []byte, correlation, throttleMs, lockTimeoutMs int32, results []ShareFetchResult, endpoints []Endpoint,
 ) (frame []byte, splices []Splice) {
-	b = append(BeginFrame(b, correlation, true), 0, 0, 0, 0, 0, 0, 0) // no throttling, no error, no message
+	b = binary.BigEndian.AppendUint32(BeginFrame(b, correlation, true), uint32(throttleMs))
+	b = append(b, 0, 0, 0) // no error, no message
 	b = binary.BigEndian.AppendUint32(b, uint32(lockTimeoutMs))
 	var topics [][]ShareFetchResult
 	for from, to := 0, 1; to <= len(results); to++ {
