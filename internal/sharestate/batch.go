@@ -1,5 +1,7 @@
 package sharestate
 
+import "slices"
+
 // Delivery is the delivery state of a record. The values are Kafka's.
 type Delivery int8
 
@@ -33,7 +35,7 @@ func merge(known, change []Batch, start int64) []Batch {
 		half := len(change) / 2
 		change = merge(merge(nil, change[:half], start), change[half:], start)
 	}
-	var merged []Batch
+	merged := slices.Grow([]Batch(nil), max(len(skipBelow(known, start)), len(change)))
 	for next := start; ; {
 		known, change = skipBelow(known, next), skipBelow(change, next)
 		if len(known) == 0 {

@@ -62,10 +62,11 @@ func fragmentShareGroup(c net.Conn, group string, result func(int16)) error {
 		return err
 	}
 	wanted.TopicID = response.(*kmsg.AlterShareGroupOffsetsResponse).Topics[0].TopicID
-	fetch := &kmsg.ShareFetchRequest{Version: 2, GroupID: &group, MemberID: &group, MaxWaitMillis: 200, MaxBytes: 1 << 30, MaxRecords: 1 << 30}
+	fetch := &kmsg.ShareFetchRequest{Version: 2, GroupID: &group, MemberID: &group, MaxWaitMillis: 200,
+		MaxBytes: 400 << 10, MaxRecords: 1 << 30} // call discards responses above 1 MiB
 	for ; fetch.ShareSessionEpoch < 4; fetch.ShareSessionEpoch++ {
 		fetch.Topics = []kmsg.ShareFetchRequestTopic{wanted}
-		if response, err = call(c, fetch); err != nil {
+		if response, err = call(c, fetch); response == nil {
 			return err
 		}
 		wanted.Partitions = nil
