@@ -174,9 +174,7 @@ func produceError(response kmsg.Response) error {
 
 // lettersSent handles the result of producing the dead letters of the records in the spans, up to offset last.
 func (p *partition) lettersSent(spans []span, last int64, err error) {
-	if err == nil {
-		p.letterFailures = 0
-	} else if err != errUnavailable {
+	if err != nil && err != errUnavailable {
 		p.letterFailures++
 	}
 	if err == errUnavailable || err != nil && p.letterFailures < maxLetterFailures {
@@ -193,6 +191,6 @@ func (p *partition) lettersSent(spans []span, last int64, err error) {
 			*st = status{state: archived, count: st.count, dirty: true}
 		})
 	}
-	p.sendingLetters = false // the write of this change starts the next batch
+	p.sendingLetters, p.letterFailures = false, 0 // the write of this change starts the next batch
 	p.settle()
 }
