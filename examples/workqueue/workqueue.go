@@ -1,5 +1,5 @@
-// Command workqueue is a work queue with retries and dead letters, built on a share group. Eight workers send the emails
-// of one partition. README.md explains it.
+// Command workqueue is a work queue with retries and dead letters, built on a share group. Eight workers send the
+// emails of one partition. README.md explains it.
 package main
 
 import (
@@ -46,7 +46,8 @@ func main() {
 			return s.Repeat(ctx, func(n int) error {
 				if time.Since(shown) >= 2*time.Second {
 					shown = time.Now()
-					s.Printf("%d queued, %d sent, %d retries, %d dead letters", n, q.sent.Load(), q.retries.Load(), q.dead.Load())
+					s.Printf("%d queued, %d sent, %d retries, %d dead letters", n, q.sent.Load(), q.retries.Load(),
+						q.dead.Load())
 				}
 				client.Produce(ctx, &kgo.Record{Topic: jobs, Value: []byte(address(n))}, nil)
 				return nil
@@ -122,7 +123,8 @@ func (q *queue) showDeadLetters(ctx context.Context, client *kgo.Client) error {
 			for _, h := range r.Headers {
 				headers[h.Key] = h.Value
 			}
-			q.Printf("dead letter %s, delivery %s: %s", r.Value, headers["__dlq.errors.delivery.count"], headers["__dlq.errors.message"])
+			q.Printf("dead letter %s, delivery %s: %s", r.Value, headers["__dlq.errors.delivery.count"],
+				headers["__dlq.errors.message"])
 			q.dead.Add(1)
 		})
 	}
@@ -130,9 +132,11 @@ func (q *queue) showDeadLetters(ctx context.Context, client *kgo.Client) error {
 
 // configure sets the group's configs, as "gregor config set --group" does.
 func configure(ctx context.Context, client *kgo.Client) error {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
+		ResourceName: group}
 	for _, c := range groupConfigs {
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c[0], Value: &c[1]})
+		resource.Configs = append(resource.Configs,
+			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c[0], Value: &c[1]})
 	}
 	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
 	resp, err := req.RequestWith(ctx, client)

@@ -38,7 +38,8 @@ func TestEachEmailIsSentOrBecomesDeadLetter(t *testing.T) {
 	if err != nil || q.sent.Load() != emails-2 || q.retries.Load() != 23 {
 		t.Errorf("%d emails were sent, with %d retries: %v", q.sent.Load(), q.retries.Load(), err)
 	}
-	for _, want := range []string{"user100, delivery 1: Offset rejected", "user200@down.example, delivery 3: Offset delivery count"} {
+	for _, want := range []string{"user100, delivery 1: Offset rejected",
+		"user200@down.example, delivery 3: Offset delivery count"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in:\n%s", want, out.String())
 		}

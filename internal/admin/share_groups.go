@@ -105,8 +105,8 @@ func (c *Client) resetShareGroup(ctx context.Context, name string, plan []Offset
 	return nil
 }
 
-// BatchAt returns the records of the batch that contains an offset, from that offset on. The record at the offset itself
-// is missing if it has been deleted.
+// BatchAt returns the records of the batch that contains an offset, from that offset on. The record at the offset
+// itself is missing if it has been deleted.
 func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) ([]*kgo.Record, error) {
 	fail := func(err error) ([]*kgo.Record, error) {
 		return nil, fmt.Errorf("read offset %d of %s-%d: %w", offset, tp.Topic, tp.Partition, Explain(err, ""))
@@ -117,8 +117,10 @@ func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) (
 		return fail(err)
 	}
 	req, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = tp.Partition, offset, 1 // a broker returns at least one whole batch
-	req.MaxBytes, req.Topics = 1, []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: t.ID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	// A broker returns at least one whole batch.
+	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = tp.Partition, offset, 1
+	req.MaxBytes, req.Topics = 1, []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: t.ID,
+		Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
 	resp, err := req.RequestWith(ctx, c.kafka.Broker(int(t.Partitions[tp.Partition].Leader)))
 	if err != nil {
 		return fail(err)

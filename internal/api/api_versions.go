@@ -84,7 +84,8 @@ func unsupportedAPIVersions(a *API, h wire.Header, slot server.Slot) {
 // GroupVersion is the feature that enables the consumer protocol (KIP-848) at level 1 and above.
 const GroupVersion = "group.version"
 
-// ShareVersion is the feature that enables share groups (KIP-932) at level 1, and their dead letters (KIP-1191) at level 2.
+// ShareVersion is the feature that enables share groups (KIP-932) at level 1, and their dead letters (KIP-1191) at
+// level 2.
 const ShareVersion = "share.version"
 
 // SupportedFeatures returns the feature levels that this release supports. At level 2 of transaction.version, clients

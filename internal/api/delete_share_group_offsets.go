@@ -17,7 +17,8 @@ func handleDeleteShareGroupOffsets(a *API, r *request) {
 	req.Topics = permitted(a, req.Topics, func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) bool {
 		return r.may(auth.Read, auth.Topic, t.Topic)
 	}, func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) {
-		refused = append(refused, kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: t.Topic, ErrorCode: kafka.TopicAuthorizationFailed.Code()})
+		refused = append(refused, kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: t.Topic,
+			ErrorCode: kafka.TopicAuthorizationFailed.Code()})
 	})
 	a.Groups.DeleteShareGroupOffsets(req, func(resp *kmsg.DeleteShareGroupOffsetsResponse) {
 		resp.Topics = append(resp.Topics, refused...)

@@ -223,7 +223,8 @@ func (d *describer) topic() (describedConfigs, kafka.ErrorCode, string) {
 }
 
 func (d *describer) group() describedConfigs {
-	g := config.Group{Own: d.image.Configs(metadata.GroupResource, d.want.ResourceName).Get, Broker: d.api.Layers(d.image, "")}
+	g := config.Group{Own: d.image.Configs(metadata.GroupResource, d.want.ResourceName).Get,
+		Broker: d.api.Layers(d.image, "")}
 	var all describedConfigs
 	for _, k := range config.GroupKeys() {
 		if values := g.Values(k); d.wants(k.Name) && d.listed(k, values) {

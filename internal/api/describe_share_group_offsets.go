@@ -40,28 +40,33 @@ func handleDescribeShareGroupOffsets(a *API, r *request) {
 	})
 }
 
-func describeShareOffsets(a *API, r *request, want *kmsg.DescribeShareGroupOffsetsRequestGroup, done func(describedShareGroup)) {
+func describeShareOffsets(
+	a *API, r *request, want *kmsg.DescribeShareGroupOffsetsRequestGroup, done func(describedShareGroup),
+) {
 	id := want.GroupID
 	if !r.may(auth.Describe, auth.Group, id) {
 		done(describedShareGroup{GroupID: id, ErrorCode: kafka.GroupAuthorizationFailed.Code()})
 		return
 	}
 	var refused []describedShareTopic
-	named := permitted(a, want.Topics, func(t *sharedTopic) bool { return r.may(auth.Describe, auth.Topic, t.Topic) }, func(t *sharedTopic) {
-		topic := describedShareTopic{Topic: t.Topic}
-		for _, number := range t.Partitions {
-			topic.Partitions = append(topic.Partitions, kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{
-				Partition: number, StartOffset: -1, LeaderEpoch: -1, Lag: -1, ErrorCode: kafka.TopicAuthorizationFailed.Code()})
-		}
-		refused = append(refused, topic)
-	})
+	named := permitted(a, want.Topics, func(t *sharedTopic) bool { return r.may(auth.Describe, auth.Topic, t.Topic) },
+		func(t *sharedTopic) {
+			topic := describedShareTopic{Topic: t.Topic}
+			for _, number := range t.Partitions {
+				topic.Partitions = append(topic.Partitions, kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{
+					Partition: number, StartOffset: -1, LeaderEpoch: -1, Lag: -1,
+					ErrorCode: kafka.TopicAuthorizationFailed.Code()})
+			}
+			refused = append(refused, topic)
+		})
 	a.Groups.SharedTopics(id, func(topics []sharedTopic, code kafka.ErrorCode) {
 		switch {
 		case code != kafka.None:
 			done(describedShareGroup{GroupID: id, ErrorCode: code.Code()})
 			return
 		case want.Topics == nil:
-			topics = slices.DeleteFunc(topics, func(t sharedTopic) bool { return !r.sees(auth.Describe, auth.Topic, t.Topic) })
+			topics = slices.DeleteFunc(topics,
+				func(t sharedTopic) bool { return !r.sees(auth.Describe, auth.Topic, t.Topic) })
 		default:
 			topics = named
 		}

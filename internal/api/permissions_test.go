@@ -140,15 +140,19 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.ShareAcknowledge, needs: "Read Group, Read Topic", edit: func(r kmsg.Request) {
 		req := r.(*kmsg.ShareAcknowledgeRequest) // it uses the session that ShareFetch has opened
 		req.MemberID = kmsg.StringPtr("m")
-		req.ShareSessionEpoch, req.Topics[0].Partitions[0].AcknowledgementBatches[0].AcknowledgeTypes = int32(req.Version), []int8{1}
+		req.ShareSessionEpoch = int32(req.Version)
+		req.Topics[0].Partitions[0].AcknowledgementBatches[0].AcknowledgeTypes = []int8{1}
 	}},
 	{key: kmsg.DescribeShareGroupOffsets, needs: "Describe Group, Describe Topic"},
 	{key: kmsg.AlterShareGroupOffsets, needs: "Read Group, Read Topic"},
 	{key: kmsg.DeleteShareGroupOffsets, needs: "Delete Group, Read Topic"},
-	{key: kmsg.InitializeShareGroupState, needs: "ClusterAction Cluster"}, {key: kmsg.ReadShareGroupState, needs: "ClusterAction Cluster"},
-	{key: kmsg.WriteShareGroupState, needs: "ClusterAction Cluster"}, {key: kmsg.DeleteShareGroupState, needs: "ClusterAction Cluster"},
+	{key: kmsg.InitializeShareGroupState, needs: "ClusterAction Cluster"},
+	{key: kmsg.ReadShareGroupState, needs: "ClusterAction Cluster"},
+	{key: kmsg.WriteShareGroupState, needs: "ClusterAction Cluster"},
+	{key: kmsg.DeleteShareGroupState, needs: "ClusterAction Cluster"},
 	{key: kmsg.ReadShareGroupStateSummary, needs: "ClusterAction Cluster"},
-	{key: kmsg.FindCoordinator, what: "share partitions", needs: "ClusterAction Cluster", edit: func(r kmsg.Request) { findCoordinator(r, 2, "g") }},
+	{key: kmsg.FindCoordinator, what: "share partitions", needs: "ClusterAction Cluster",
+		edit: func(r kmsg.Request) { findCoordinator(r, 2, "g") }},
 	{key: kmsg.ListConfigResources, needs: "DescribeConfigs Cluster"},
 	{key: kmsg.DescribeTopicPartitions, what: "named topics", needs: "Describe Topic", edit: func(r kmsg.Request) { r.(*kmsg.DescribeTopicPartitionsRequest).Cursor = nil }},
 	{key: kmsg.DescribeTopicPartitions, what: "all topics", needs: "Describe Topic", lists: "Topics", edit: func(r kmsg.Request) {
@@ -406,8 +410,7 @@ func startAuthorized(t *testing.T) (admin, alice *peer) {
 	t.Helper()
 	d, err := daemon.Start(t.Context(), daemon.Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "off", Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})), Static: config.Static{
 		"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
-		"share.coordinator.state.topic.num.partitions": "1",
-		"authorizer.class.name":                        "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS", "delegation.token.secret.key": "secret", "audit.topic": "audit", "audit.log.max.bytes": "1048576"}})
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS", "delegation.token.secret.key": "secret", "audit.topic": "audit", "audit.log.max.bytes": "1048576"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,11 +40,13 @@ func answerShareAcknowledge(r *request, from *share.Response) {
 		topic := &resp.Topics[len(resp.Topics)-1]
 		topic.Partitions = append(topic.Partitions, kmsg.ShareAcknowledgeResponseTopicPartition{
 			Partition: p.Number, ErrorCode: p.Acknowledge.Code.Code(), ErrorMessage: message(p.Acknowledge.Message),
-			CurrentLeader: kmsg.ShareAcknowledgeResponseTopicPartitionCurrentLeader{LeaderID: int32(leader), LeaderEpoch: epoch}})
+			CurrentLeader: kmsg.ShareAcknowledgeResponseTopicPartitionCurrentLeader{LeaderID: int32(leader),
+				LeaderEpoch: epoch}})
 	}
 	for _, e := range endpoints {
 		resp.NodeEndpoints = append(resp.NodeEndpoints,
-			kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: int32(e.Node), Host: e.Host, Port: e.Port, Rack: message(e.Rack)})
+			kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: int32(e.Node), Host: e.Host, Port: e.Port,
+				Rack: message(e.Rack)})
 	}
 	r.reply(resp)
 }

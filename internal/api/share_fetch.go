@@ -24,7 +24,8 @@ func handleShareFetch(a *API, r *request) {
 	switch {
 	case failure.Code != kafka.None:
 	case req.IsRenewAck && (req.MaxWaitMillis != 0 || req.MinBytes != 0 || req.MaxBytes != 0 || req.MaxRecords != 0):
-		failure = share.Failure{Code: kafka.InvalidRequest, Message: "A request that renews locks cannot fetch records."}
+		failure = share.Failure{Code: kafka.InvalidRequest,
+			Message: "A request that renews locks cannot fetch records."}
 	case req.ShareAcquireMode != 0 && req.ShareAcquireMode != 1:
 		failure = share.Failure{Code: kafka.InvalidRequest, Message: "The acquire mode is unknown."}
 	}
@@ -67,8 +68,11 @@ func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quot
 	size := 0
 	results := make([]wire.ShareFetchResult, len(resp.Results))
 	for i, p := range resp.Results {
-		results[i] = wire.ShareFetchResult{Topic: p.Topic, Partition: p.Number, Records: p.Records, Acquired: p.Acquired,
-			Error: p.Fetch.Code, Message: p.Fetch.Message, AcknowledgeError: p.Acknowledge.Code, AcknowledgeMessage: p.Acknowledge.Message}
+		results[i] = wire.ShareFetchResult{
+			Topic: p.Topic, Partition: p.Number, Records: p.Records, Acquired: p.Acquired,
+			Error: p.Fetch.Code, Message: p.Fetch.Message,
+			AcknowledgeError: p.Acknowledge.Code, AcknowledgeMessage: p.Acknowledge.Message,
+		}
 		results[i].Leader, results[i].LeaderEpoch = r.otherLeader(&p, &endpoints)
 		for _, part := range p.Records {
 			size += part.Size
@@ -76,8 +80,9 @@ func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quot
 	}
 	a.Replicas.Stats.BytesOut.Add(int64(size))
 	throttle := max(r.throttle, r.session.charge(limit, float64(size)))
-	r.slot.Send(wire.AppendShareFetchResponse(r.slot.Buffer(), r.header.Correlation, throttle, int32(resp.LockDuration.Milliseconds()),
-		results, endpoints))
+	lock := int32(resp.LockDuration.Milliseconds())
+	b := r.slot.Buffer()
+	r.slot.Send(wire.AppendShareFetchResponse(b, r.header.Correlation, throttle, lock, results, endpoints))
 }
 
 // shareRequest builds the request for the share manager.
@@ -103,7 +108,8 @@ func (r *request) shareRequest(group, member *string, epoch int32, renews bool) 
 		return nil, share.Failure{Code: kafka.InvalidRequest, Message: "The member id is missing or too long."}
 	}
 	q := &shareRequest{places: map[share.PartitionID]int{},
-		Request: share.Request{Connection: &r.session.shares, Group: *group, Member: *member, Epoch: epoch, Renews: renews}}
+		Request: share.Request{Connection: &r.session.shares, Group: *group, Member: *member, Epoch: epoch,
+			Renews: renews}}
 	if a.Authorizer != nil {
 		last, allowed := "", false // the partitions of a topic are usually adjacent
 		q.MayRead = func(topic string) bool {

@@ -17,9 +17,10 @@ func handleShareGroupDescribe(a *API, r *request) {
 		group.GroupID, group.ErrorCode = id, code.Code()
 		return group
 	}
-	req.GroupIDs = permitted(a, req.GroupIDs, func(id *string) bool { return r.may(auth.Describe, auth.Group, *id) }, func(id *string) {
-		refused = append(refused, refuse(*id, kafka.GroupAuthorizationFailed))
-	})
+	req.GroupIDs = permitted(a, req.GroupIDs, func(id *string) bool { return r.may(auth.Describe, auth.Group, *id) },
+		func(id *string) {
+			refused = append(refused, refuse(*id, kafka.GroupAuthorizationFailed))
+		})
 	size := a.Groups.DescribeSize(req.GroupIDs)
 	if !r.reserve(size) {
 		return

@@ -18,7 +18,8 @@ func Simple(members []Member, available func(Topic) []Partition) [][]Partition {
 	}
 	slices.SortFunc(order, func(a, b int) int { return strings.Compare(members[a].ID, members[b].ID) })
 	result := make([][]Partition, len(members))
-	if len(members) > 0 && !slices.ContainsFunc(members, func(m Member) bool { return !slices.Equal(m.Topics, members[0].Topics) }) {
+	if len(members) > 0 && !slices.ContainsFunc(members,
+		func(m Member) bool { return !slices.Equal(m.Topics, members[0].Topics) }) {
 		var all []Partition
 		for _, t := range members[0].Topics {
 			all = append(all, available(t)...)

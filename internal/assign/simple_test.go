@@ -25,12 +25,14 @@ func TestSimpleCoversAllPartitionsAndMembers(t *testing.T) {
 			if len(members) > 1 && r.IntN(3) == 0 {
 				members = members[1:]
 			} else {
-				members = append(members, Member{ID: fmt.Sprint(r.Uint32(), step), Topics: topics[:2-round%2*r.IntN(2)]})
+				members = append(members, Member{ID: fmt.Sprint(r.Uint32(), step),
+					Topics: topics[:2-round%2*r.IntN(2)]})
 			}
 			sharing := map[Partition]int{}
 			for i, got := range Simple(members, allOf) {
 				foreign := func(p Partition) bool { return p.Topic == topics[1].ID && len(members[i].Topics) == 1 }
-				if len(got) == 0 || len(slices.Compact(slices.Clone(got))) < len(got) || slices.ContainsFunc(got, foreign) {
+				if len(got) == 0 || len(slices.Compact(slices.Clone(got))) < len(got) ||
+					slices.ContainsFunc(got, foreign) {
 					t.Fatalf("member %+v gets %v", members[i], got)
 				}
 				for _, p := range got {

@@ -15,7 +15,8 @@ func groupDescribe(c *connection) *cobra.Command {
 		Use:   "describe GROUP…",
 		Short: "Show the offsets, lag and members of groups",
 		Long: `COMMITTED is the next offset that the group will read, END is the offset after the last record, and LAG
-is the number of records in between. For a share group, START is the first record that is not done, and LAG is the number
+is the number of records in between. For a share group, START is the first record that is not done,
+	and LAG is the number
 of records that are not done. In JSON, START is called committed.
 
 JSON fields of each item: group, state, type, assignor, coordinator, lag, members (member, instance, client, host, partitions), offsets (topic, partition, committed, end, lag, metadata, member, client, host, error).`,

@@ -24,7 +24,8 @@ func groupRedrive(c *connection) *cobra.Command {
 		Long: `For each new dead letter of the group, the command appends the original record to its partition again,
 with its key, value and headers. All groups that read the topic receive the new record.
 
-If the original record has been deleted, the command uses the copy in the dead letter, or skips the dead letter if it has
+If the original record has been deleted, the command uses the copy in the dead letter,
+	or skips the dead letter if it has
 no copy. It stores its progress in the consumer group GROUP-redrive, so a second run returns only newer dead letters. If
 it is interrupted, the next run may return some records twice.
 
@@ -62,8 +63,8 @@ type redrive struct {
 
 	session *session
 	dryRun  bool
-	// sources contains the partitions that the group reads. Dead letters that name other partitions are skipped, because
-	// a client that may write dead letters must not be able to have records written elsewhere.
+	// sources contains the partitions that the group reads. Dead letters that name other partitions are skipped,
+	// because a client that may write dead letters must not be able to have records written elsewhere.
 	sources map[admin.TopicPartition]bool
 	batch   []*kgo.Record // the original records that were read last
 }
@@ -202,7 +203,8 @@ func (r *redrive) original(letter *kgo.Record) (*kgo.Record, error) {
 		return skip("the original record has been deleted, and the dead letter has no copy")
 	}
 	// The copies let the batch be freed while this record waits to be produced.
-	again := &kgo.Record{Topic: tp.Topic, Partition: tp.Partition, Key: slices.Clone(from.Key), Value: slices.Clone(from.Value)}
+	again := &kgo.Record{Topic: tp.Topic, Partition: tp.Partition, Key: slices.Clone(from.Key),
+		Value: slices.Clone(from.Value)}
 	for _, h := range from.Headers {
 		again.Headers = append(again.Headers, kgo.RecordHeader{Key: h.Key, Value: slices.Clone(h.Value)})
 	}

@@ -16,7 +16,8 @@ func TestGroupCommandsManageShareGroups(t *testing.T) {
 	must(t, "", "config", "set", "--group", "workers", "errors.deadletterqueue.topic.name=dlq.jobs")
 	must(t, "one\ntwo\nthree\n", "produce", "jobs", "-H", "trace=7")
 	must(t, "", "group", "reset", "workers", "--topic", "jobs", "--to", "earliest", "--create", "--share")
-	worker, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ClientID("worker"), kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"),
+	worker, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ClientID("worker"), kgo.ShareGroup("workers"),
+		kgo.ConsumeTopics("jobs"),
 		kgo.FetchMaxWait(20*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +34,8 @@ func TestGroupCommandsManageShareGroups(t *testing.T) {
 	})
 	want := func(text string, args ...string) {
 		t.Helper()
-		if r := run("", args...); r.status != 0 || !strings.Contains(strings.Join(strings.Fields(r.stdout), " "), text) {
+		if r := run("", args...); r.status != 0 ||
+			!strings.Contains(strings.Join(strings.Fields(r.stdout), " "), text) {
 			t.Fatalf("%v: %q is missing in:\n%s", args, text, r.text())
 		}
 	}

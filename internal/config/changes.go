@@ -70,7 +70,8 @@ func CheckGroupChange(name, value string, brokers Layers) error {
 	}
 	if low, high, ok := groupBounds(name); ok {
 		if n := asInt(value, k); n < brokers.Int(low) || n > brokers.Int(high) {
-			return refuse("%s must be between %s (%d) and %s (%d)", name, low, brokers.Int(low), high, brokers.Int(high))
+			return refuse("%s must be between %s (%d) and %s (%d)", name, low, brokers.Int(low), high,
+				brokers.Int(high))
 		}
 	}
 	return checkGroupText(name, strings.TrimSpace(value))

@@ -43,7 +43,8 @@ var internalTopics = []*InternalTopic{
 		Name: kafka.ShareGroupStateTopic, Coordinator: ShareCoordinator, Compression: "producer", Pruned: true,
 		Partitions:        "share.coordinator.state.topic.num.partitions",
 		ReplicationFactor: "share.coordinator.state.topic.replication.factor",
-		SegmentBytes:      "share.coordinator.state.topic.segment.bytes", MinISR: "share.coordinator.state.topic.min.isr",
+		SegmentBytes:      "share.coordinator.state.topic.segment.bytes",
+		MinISR:            "share.coordinator.state.topic.min.isr",
 	},
 }
 

@@ -19,7 +19,7 @@ const maxShareMemberID = 36
 func (s *Service) decideShare(id string, decide func(*Machine, *decision) error, fail func(error)) {
 	switch {
 	case s.config.Share.Enabled == nil || !s.config.Share.Enabled():
-		fail(refuse(kafka.UnsupportedVersion, "Share groups are disabled. Raise the share.version feature to enable them."))
+		fail(refuse(kafka.UnsupportedVersion, "Share groups are disabled. Raise the share.version feature."))
 	case id == "" || checkIDs(id) != kafka.None:
 		fail(refuse(kafka.InvalidGroupID, "The group id must be valid UTF-8 of 1 to %d bytes.", maxIDBytes))
 	default:
@@ -53,7 +53,9 @@ func errorFields(err error) (int16, *string) {
 // ShareGroupHeartbeat lets a member join, stay in or leave a share group (KIP-932). If the partitions of a new member
 // have yet to be initialized, the response waits for that. Kafka responds at once without partitions, and the member
 // then waits for a whole heartbeat interval.
-func (s *Service) ShareGroupHeartbeat(c Client, req *kmsg.ShareGroupHeartbeatRequest, reply func(*kmsg.ShareGroupHeartbeatResponse)) {
+func (s *Service) ShareGroupHeartbeat(
+	c Client, req *kmsg.ShareGroupHeartbeatRequest, reply func(*kmsg.ShareGroupHeartbeatResponse),
+) {
 	fail := func(err error) {
 		resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 		resp.ErrorCode, resp.ErrorMessage = errorFields(err)
@@ -104,7 +106,9 @@ func checkShareHeartbeat(c Client, req *kmsg.ShareGroupHeartbeatRequest) error {
 }
 
 // ShareGroupDescribe describes share groups and their members.
-func (s *Service) ShareGroupDescribe(req *kmsg.ShareGroupDescribeRequest, reply func(*kmsg.ShareGroupDescribeResponse)) {
+func (s *Service) ShareGroupDescribe(
+	req *kmsg.ShareGroupDescribeRequest, reply func(*kmsg.ShareGroupDescribeResponse),
+) {
 	statemachine.Gather(len(req.GroupIDs), func(i int, done func(kmsg.ShareGroupDescribeResponseGroup)) {
 		fail := func(err error) {
 			resp := kmsg.NewShareGroupDescribeResponseGroup()
@@ -149,14 +153,17 @@ func (g *shareGroup) describe() kmsg.ShareGroupDescribeResponseGroup {
 
 // SharedTopics returns the partitions for which a share group has state, sorted by topic name. If the id does not
 // belong to a share group, there are none, as in Kafka.
-func (s *Service) SharedTopics(id string, done func([]kmsg.DescribeShareGroupOffsetsRequestGroupTopic, kafka.ErrorCode)) {
+func (s *Service) SharedTopics(
+	id string, done func([]kmsg.DescribeShareGroupOffsetsRequestGroupTopic, kafka.ErrorCode),
+) {
 	fail := func(err error) { done(nil, kafka.AsErrorCode(err)) }
 	s.decideShare(id, func(m *Machine, d *decision) error {
 		var topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic
 		if g, ok := m.groups[id].(*shareGroup); ok {
 			for topic, numbers := range g.partitions.initialized { // any order: sorted below
 				if name, ok := m.topics.NameOf(topic); ok {
-					topics = append(topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: name, Partitions: slices.Clone(numbers)})
+					topics = append(topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: name,
+						Partitions: slices.Clone(numbers)})
 				}
 			}
 		}
@@ -170,7 +177,9 @@ func (s *Service) SharedTopics(id string, done func([]kmsg.DescribeShareGroupOff
 
 // AlterShareGroupOffsets sets the start offsets of a share group without members, and creates the group if necessary.
 // It bumps the group epoch, so that the new state fences the partition leaders that still use the old one.
-func (s *Service) AlterShareGroupOffsets(req *kmsg.AlterShareGroupOffsetsRequest, reply func(*kmsg.AlterShareGroupOffsetsResponse)) {
+func (s *Service) AlterShareGroupOffsets(
+	req *kmsg.AlterShareGroupOffsetsRequest, reply func(*kmsg.AlterShareGroupOffsetsResponse),
+) {
 	fail := func(err error) {
 		resp := kmsg.NewPtrAlterShareGroupOffsetsResponse()
 		resp.ErrorCode, resp.ErrorMessage = errorFields(err)
@@ -212,9 +221,11 @@ func (m *Machine) checkStartOffsets(req *kmsg.AlterShareGroupOffsetsRequest) (
 			result := kmsg.AlterShareGroupOffsetsResponseTopicPartition{Partition: p.Partition}
 			switch code := checkExists(m.topics, t.Topic, p.Partition); {
 			case code != kafka.None:
-				result.ErrorCode, result.ErrorMessage = code.Code(), kmsg.StringPtr("The topic or partition does not exist.")
+				result.ErrorCode, result.ErrorMessage = code.Code(),
+					kmsg.StringPtr("The topic or partition does not exist.")
 			case p.StartOffset < -1 || p.StartOffset > maxStartOffset:
-				result.ErrorCode, result.ErrorMessage = kafka.InvalidRequest.Code(), kmsg.StringPtr("The start offset is invalid.")
+				result.ErrorCode, result.ErrorMessage = kafka.InvalidRequest.Code(),
+					kmsg.StringPtr("The start offset is invalid.")
 			default:
 				partition := assign.Partition{Topic: topic.TopicID, Number: p.Partition}
 				wanted[partition], partitions = p.StartOffset, append(partitions, partition)
@@ -231,7 +242,9 @@ func (m *Machine) checkStartOffsets(req *kmsg.AlterShareGroupOffsetsRequest) (
 }
 
 // DeleteShareGroupOffsets deletes the state of topics from a share group without members.
-func (s *Service) DeleteShareGroupOffsets(req *kmsg.DeleteShareGroupOffsetsRequest, reply func(*kmsg.DeleteShareGroupOffsetsResponse)) {
+func (s *Service) DeleteShareGroupOffsets(
+	req *kmsg.DeleteShareGroupOffsetsRequest, reply func(*kmsg.DeleteShareGroupOffsetsResponse),
+) {
 	resp := kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 	finish := func(err error) {
 		if resp.ErrorCode, resp.ErrorMessage = errorFields(err); resp.ErrorCode != 0 {

@@ -11,7 +11,9 @@ import (
 )
 
 // shareHeartbeat handles a ShareGroupHeartbeat request.
-func (m *Machine) shareHeartbeat(d *decision, from Client, req *kmsg.ShareGroupHeartbeatRequest) (*kmsg.ShareGroupHeartbeatResponse, error) {
+func (m *Machine) shareHeartbeat(
+	d *decision, from Client, req *kmsg.ShareGroupHeartbeatRequest,
+) (*kmsg.ShareGroupHeartbeatResponse, error) {
 	g, err := m.shareGroup(req.GroupID, req.MemberEpoch == joinEpoch)
 	if err != nil {
 		return nil, err
@@ -39,7 +41,8 @@ func (m *Machine) shareHeartbeat(d *decision, from Client, req *kmsg.ShareGroupH
 	}
 	appendInBatches(d, c.records)
 	resp.MemberEpoch, resp.HeartbeatIntervalMillis = after.epoch, int32(c.heartbeatInterval().Milliseconds())
-	if req.MemberEpoch != after.epoch || req.SubscribedTopicNames != nil || !slices.Equal(before.assigned, after.assigned) {
+	if req.MemberEpoch != after.epoch || req.SubscribedTopicNames != nil ||
+		!slices.Equal(before.assigned, after.assigned) {
 		resp.Assignment = shareAssignment(after.assigned)
 	}
 	return resp, nil
@@ -52,13 +55,17 @@ func (g *shareGroup) findMember(req *kmsg.ShareGroupHeartbeatRequest) (*shareMem
 	case m == nil && req.MemberEpoch != joinEpoch:
 		return nil, refuse(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
 	case m == nil && len(g.members) >= limit:
-		return nil, refuse(kafka.GroupMaxSizeReached, "The share group has reached its maximum capacity of %d members.", limit)
-	case (m == nil || namesSize(req.SubscribedTopicNames) > namesSize(m.topics)) && !g.machine.hasMemory(maxForMembers, g.id):
-		return nil, refuse(kafka.GroupMaxSizeReached, "The coordinator has no memory for more members or subscriptions.")
+		return nil, refuse(kafka.GroupMaxSizeReached, "The share group has reached its maximum capacity of %d members.",
+			limit)
+	case (m == nil || namesSize(req.SubscribedTopicNames) > namesSize(m.topics)) &&
+		!g.machine.hasMemory(maxForMembers, g.id):
+		return nil, refuse(kafka.GroupMaxSizeReached,
+			"The coordinator has no memory for more members or subscriptions.")
 	case m == nil:
 		return &shareMember{id: req.MemberID}, nil
 	case req.MemberEpoch > joinEpoch && req.MemberEpoch != m.epoch && req.MemberEpoch != m.previousEpoch:
-		return nil, refuse(kafka.FencedMemberEpoch, "The member has epoch %d, but the group coordinator expects %d. It must rejoin.",
+		return nil, refuse(kafka.FencedMemberEpoch,
+			"The member has epoch %d, but the group coordinator expects %d. It must rejoin.",
 			req.MemberEpoch, m.epoch)
 	}
 	return m, nil
@@ -157,7 +164,9 @@ func (c *shareChange) updateTarget() {
 		return
 	}
 	members := c.members()
-	targets := assign.Simple(members, func(t assign.Topic) []assign.Partition { return g.partitions.initialized.partitions(t.ID) })
+	targets := assign.Simple(members, func(t assign.Topic) []assign.Partition {
+		return g.partitions.initialized.partitions(t.ID)
+	})
 	for i, m := range members {
 		if !slices.Equal(m.Partitions, targets[i]) {
 			c.records = append(c.records, g.memberTargetRecord(m.ID, targets[i]))

@@ -35,7 +35,8 @@ func (g *shareGroup) targetRecord(epoch int32, assignedAt int64) Record {
 func (g *shareGroup) memberRecord(m *shareMember) Record {
 	value := kbin.AppendCompactNullableString([]byte{0, 0}, nullable(m.rackID))
 	value = kbin.AppendCompactString(kbin.AppendCompactString(value, m.clientID), m.clientHost)
-	return Record{Key: consumerKey(keyShareMember, g.id, m.id), Value: appendTags(appendStrings(value, m.topics), nil, nil)}
+	return Record{Key: consumerKey(keyShareMember, g.id, m.id),
+		Value: appendTags(appendStrings(value, m.topics), nil, nil)}
 }
 
 func (g *shareGroup) memberTargetRecord(member string, target []assign.Partition) Record {

@@ -73,7 +73,8 @@ func (s topicSet) add(partitions []assign.Partition) {
 // subtract removes the partitions that are in the other set.
 func (s topicSet) subtract(other topicSet) {
 	for id, numbers := range s { // any order
-		s[id] = slices.DeleteFunc(slices.Clone(numbers), func(n int32) bool { return other.contains(assign.Partition{Topic: id, Number: n}) })
+		s[id] = slices.DeleteFunc(slices.Clone(numbers),
+			func(n int32) bool { return other.contains(assign.Partition{Topic: id, Number: n}) })
 		if len(s[id]) == 0 {
 			delete(s, id)
 		}
@@ -163,7 +164,8 @@ func (g *shareGroup) initialize(
 		m.config.Share.States.Initialize(g.keys(partitions), epoch, starts, done)
 	}, func(d *decision, g *shareGroup, codes []kafka.ErrorCode) kafka.ErrorCode {
 		for _, code := range codes {
-			if code != kafka.None && code != kafka.UnknownTopicOrPartition && (code != kafka.FencedStateEpoch || !adopt) {
+			if code != kafka.None && code != kafka.UnknownTopicOrPartition &&
+				(code != kafka.FencedStateEpoch || !adopt) {
 				return code
 			}
 		}
@@ -204,7 +206,8 @@ func (g *shareGroup) checkIdle() error {
 	case len(g.members) > 0:
 		return refuse(kafka.NonEmptyGroup, "Share group %s is not empty. Stop its members first.", g.id)
 	case g.machine.changingState[g.id] != nil:
-		return refuse(kafka.CoordinatorLoadInProgress, "Another change to the offsets of share group %s is in progress.", g.id)
+		return refuse(kafka.CoordinatorLoadInProgress,
+			"Another change to the offsets of share group %s is in progress.", g.id)
 	}
 	return nil
 }

@@ -280,13 +280,15 @@ func (n *Node) connect(static config.Layers) {
 	n.lifecycle = newLifecycle(n)
 	producers := txn.NewProducerIDs(n.lifecycle.allocateProducerIDs)
 	verifier := n.connectTransactions(static, producers)
-	n.publisher.coordinators = map[string]coordinator{kafka.GroupMetadataTopic: n.Groups, kafka.TransactionStateTopic: n.Transactions,
-		kafka.ShareGroupStateTopic: n.ShareStates}
+	n.publisher.coordinators = map[string]coordinator{kafka.GroupMetadataTopic: n.Groups,
+		kafka.TransactionStateTopic: n.Transactions,
+		kafka.ShareGroupStateTopic:  n.ShareStates}
 	n.API = api.New(api.Options{
 		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
 		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum,
-		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares, ShareStates: n.ShareStates,
-		Layers: n.layers.of, Advertised: n.o.Advertised, AfterApplied: n.publisher.afterApplied,
+		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
+		ShareStates: n.ShareStates,
+		Layers:      n.layers.of, Advertised: n.o.Advertised, AfterApplied: n.publisher.afterApplied,
 		CommittedOffset: n.publisher.committedOffset,
 		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serving.Load, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,

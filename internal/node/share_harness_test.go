@@ -45,10 +45,12 @@ func newQueue(t *testing.T, nodes int, configs ...string) *queue {
 
 func (q *queue) configure(configs ...string) {
 	q.t.Helper()
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "g"}
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
+		ResourceName: "g"}
 	for _, c := range configs {
 		name, value, _ := strings.Cut(c, "=")
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
+		resource.Configs = append(resource.Configs,
+			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
 	}
 	resource.Configs = lastOfEach(resource.Configs)
 	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
@@ -58,7 +60,9 @@ func (q *queue) configure(configs ...string) {
 	q.world.Run(time.Second)
 }
 
-func lastOfEach(all []kmsg.IncrementalAlterConfigsRequestResourceConfig) (kept []kmsg.IncrementalAlterConfigsRequestResourceConfig) {
+func lastOfEach(
+	all []kmsg.IncrementalAlterConfigsRequestResourceConfig,
+) (kept []kmsg.IncrementalAlterConfigsRequestResourceConfig) {
 	seen := map[string]bool{}
 	for i := len(all) - 1; i >= 0; i-- {
 		if !seen[all[i].Name] {
@@ -80,7 +84,8 @@ func (q *queue) produce(keys string) {
 		}
 	}
 	req := &kmsg.ProduceRequest{Version: 12, Acks: -1, TimeoutMillis: 5000,
-		Topics: []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}}}}
+		Topics: []kmsg.ProduceRequestTopic{{Topic: "t",
+			Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}}}}
 	q.try("Produce", "t", 0, req, func(resp kmsg.Response) int16 {
 		return resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
 	})
@@ -95,7 +100,8 @@ func (q *queue) ask(req kmsg.Request) kmsg.Response {
 // progress returns the group's start offset and lag.
 func (q *queue) progress() string {
 	q.t.Helper()
-	req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
+	req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1,
+		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
 	g := q.ask(req).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0]
 	if g.ErrorCode != 0 || len(g.Topics) == 0 {
 		return kafka.ErrorCode(g.ErrorCode).Error()
@@ -113,13 +119,14 @@ func (q *queue) deadLetters() string {
 	req := &kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxBytes: 1 << 20, Topics: []kmsg.FetchRequestTopic{
 		{Topic: "dlq.t", Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1 << 20}}}}}
 	var letters []string
-	_ = record.Split(q.request(leader, req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches, func(b record.Batch) error {
-		return b.Records(record.Decompression{}, func(r record.Record) error {
-			h := r.Headers()
-			letters = append(letters, fmt.Sprintf("%s×%s %s %.15s", h[2].Value, h[4].Value, r.Key, h[5].Value))
-			return nil
+	_ = record.Split(q.request(leader, req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches,
+		func(b record.Batch) error {
+			return b.Records(record.Decompression{}, func(r record.Record) error {
+				h := r.Headers()
+				letters = append(letters, fmt.Sprintf("%s×%s %s %.15s", h[2].Value, h[4].Value, r.Key, h[5].Value))
+				return nil
+			})
 		})
-	})
 	return strings.Join(letters, ", ")
 }
 
@@ -194,9 +201,13 @@ func (w *worker) receive() kmsg.Response {
 }
 
 func (w *worker) startFetch(wait time.Duration) {
-	req := &kmsg.ShareFetchRequest{Version: 2, GroupID: kmsg.StringPtr("g"), MemberID: &w.id, ShareSessionEpoch: w.sessionEpoch,
-		MaxWaitMillis: int32(wait.Milliseconds()), MinBytes: w.minBytes, MaxBytes: 1 << 20, MaxRecords: w.maxRecords, BatchSize: 500,
-		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: w.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}}
+	req := &kmsg.ShareFetchRequest{Version: 2, GroupID: kmsg.StringPtr("g"), MemberID: &w.id,
+		ShareSessionEpoch: w.sessionEpoch,
+		MaxWaitMillis:     int32(wait.Milliseconds()), MinBytes: w.minBytes, MaxBytes: 1 << 20,
+		MaxRecords: w.maxRecords,
+		BatchSize:  500,
+		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: w.topic,
+			Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}}
 	if w.strict {
 		req.ShareAcquireMode = 1
 	}
@@ -242,8 +253,10 @@ const accept, release, reject, renew int8 = 1, 2, 3, 4
 
 func (w *worker) ack(first, last int64, types ...int8) kafka.ErrorCode {
 	w.t.Helper()
-	w.send(&kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: kmsg.StringPtr("g"), MemberID: &w.id, ShareSessionEpoch: w.sessionEpoch,
-		IsRenewAck: len(types) > 0 && types[0] == renew, Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: w.topic,
+	w.send(&kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: kmsg.StringPtr("g"), MemberID: &w.id,
+		ShareSessionEpoch: w.sessionEpoch,
+		IsRenewAck:        len(types) > 0 && types[0] == renew,
+		Topics: []kmsg.ShareAcknowledgeRequestTopic{{TopicID: w.topic,
 			Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
 				AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
 					{FirstOffset: first, LastOffset: last, AcknowledgeTypes: types}}}}}}})

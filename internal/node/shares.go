@@ -36,7 +36,8 @@ func (n *Node) connectShares(static config.Layers) group.ShareConfig {
 	})
 	return group.ShareConfig{
 		Enabled: func() bool { return n.Image().Feature(api.ShareVersion) > 0 },
-		MaxSize: int(static.Int("group.share.max.size")), Settings: n.memberSettings("share."), States: shareStates{states},
+		MaxSize: int(static.Int("group.share.max.size")), Settings: n.memberSettings("share."),
+		States: shareStates{states},
 	}
 }
 
@@ -74,13 +75,16 @@ func (c coordinatorCluster) pruneStateTopic(number int32, offset int64) {
 // shareStates implements group.ShareStates.
 type shareStates struct{ client *sharestate.Client }
 
-func (s shareStates) Initialize(partitions []kafka.SharePartition, epoch int32, starts []int64, done func([]kafka.ErrorCode)) {
+func (s shareStates) Initialize(
+	partitions []kafka.SharePartition, epoch int32, starts []int64, done func([]kafka.ErrorCode),
+) {
 	state := func(i int) sharestate.State { return sharestate.State{StateEpoch: epoch, Start: starts[i]} }
 	s.client.DoAll(sharestate.Initialize, partitions, state, errorCodes(done))
 }
 
 func (s shareStates) Delete(partitions []kafka.SharePartition, done func([]kafka.ErrorCode)) {
-	s.client.DoAll(sharestate.Delete, partitions, func(int) sharestate.State { return sharestate.State{} }, errorCodes(done))
+	s.client.DoAll(sharestate.Delete, partitions, func(int) sharestate.State { return sharestate.State{} },
+		errorCodes(done))
 }
 
 func errorCodes(done func([]kafka.ErrorCode)) func([]sharestate.Result) {

@@ -174,7 +174,8 @@ func TestShareGroupSkipsAbortedRecords(t *testing.T) {
 }
 
 func TestShareGroupStart(t *testing.T) {
-	for reset, want := range map[string]string{"latest": "2-2×1", "by_duration:PT30S": "1-2×1", "earliest": "0-2×1"} { // any order
+	for reset, want := range map[string]string{"latest": "2-2×1", "by_duration:PT30S": "1-2×1",
+		"earliest": "0-2×1"} { // any order
 		q := newQueue(t, 1, "share.auto.offset.reset="+reset)
 		q.produce("-")
 		q.world.Run(time.Minute)
@@ -195,7 +196,8 @@ func TestShareGroupSkipsDeletedRecords(t *testing.T) {
 	q.want(a.fetch(), "0-1×1")
 	q.produce("--")
 	q.request(q.hosts[0], &kmsg.DeleteRecordsRequest{TimeoutMillis: 1000,
-		Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 3}}}}})
+		Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "t",
+			Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 3}}}}})
 	q.want(a.fetch(), "3-3×1")
 	q.want(a.ack(0, 1, accept, release), kafka.None)
 	q.want(a.fetch(), "")
@@ -275,30 +277,39 @@ func TestShareGroupMembership(t *testing.T) {
 	a := q.worker("a")
 	q.want(kafka.ErrorCode(a.heartbeat(a.memberEpoch+1).ErrorCode), kafka.FencedMemberEpoch)
 	b := q.worker("b")
-	q.want(kafka.ErrorCode(q.ask(&kmsg.JoinGroupRequest{Group: "g", SessionTimeoutMillis: 10_000, ProtocolType: "consumer",
-		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}).(*kmsg.JoinGroupResponse).ErrorCode), kafka.InconsistentGroupProtocol)
-	q.want(kafka.ErrorCode(q.ask(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"}).(*kmsg.OffsetFetchResponse).ErrorCode), kafka.GroupIDNotFound)
-	q.request(q.hosts[0], &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 5}}})
+	q.want(kafka.ErrorCode(q.ask(&kmsg.JoinGroupRequest{Group: "g", SessionTimeoutMillis: 10_000,
+		ProtocolType: "consumer",
+		Protocols:    []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}).(*kmsg.JoinGroupResponse).ErrorCode),
+		kafka.InconsistentGroupProtocol)
+	q.want(kafka.ErrorCode(q.ask(&kmsg.OffsetFetchRequest{Version: 7,
+		Group: "g"}).(*kmsg.OffsetFetchResponse).ErrorCode), kafka.GroupIDNotFound)
+	q.request(q.hosts[0], &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
+		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 5}}})
 	for range 12 { // b's session expires
 		q.world.Run(5 * time.Second)
 		q.want(a.heartbeat(a.memberEpoch).ErrorCode, 0)
 	}
 	q.want(kafka.ErrorCode(b.heartbeat(b.memberEpoch).ErrorCode), kafka.UnknownMemberID)
-	g := q.ask(&kmsg.ShareGroupDescribeRequest{Version: 1, GroupIDs: []string{"g"}}).(*kmsg.ShareGroupDescribeResponse).Groups[0]
+	g := q.ask(&kmsg.ShareGroupDescribeRequest{Version: 1,
+		GroupIDs: []string{"g"}}).(*kmsg.ShareGroupDescribeResponse).Groups[0]
 	q.want(len(g.Members), 1)
 	q.want(g.Members[0].Assignment.TopicPartitions[0].Partitions, "[0 1 2 3 4]")
-	listed := q.ask(&kmsg.ListGroupsRequest{Version: 5, TypesFilter: []string{"Share"}}).(*kmsg.ListGroupsResponse).Groups[0]
+	listed := q.ask(&kmsg.ListGroupsRequest{Version: 5,
+		TypesFilter: []string{"Share"}}).(*kmsg.ListGroupsResponse).Groups[0]
 	q.want(listed.ProtocolType+" "+listed.GroupState, "share Stable")
 }
 
 func TestShareOffsetsCanBeResetAndDeleted(t *testing.T) {
 	q := newQueue(t, 3)
 	alter := func(offset int64) kafka.ErrorCode {
-		return kafka.ErrorCode(q.ask(&kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
-			{Topic: "t", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}}}}}).(*kmsg.AlterShareGroupOffsetsResponse).ErrorCode)
+		req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g",
+			Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+				{Topic: "t", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}}}}}
+		return kafka.ErrorCode(q.ask(req).(*kmsg.AlterShareGroupOffsetsResponse).ErrorCode)
 	}
 	deleteGroup := func() kafka.ErrorCode {
-		return kafka.ErrorCode(q.ask(&kmsg.DeleteGroupsRequest{Groups: []string{"g"}}).(*kmsg.DeleteGroupsResponse).Groups[0].ErrorCode)
+		req := &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}
+		return kafka.ErrorCode(q.ask(req).(*kmsg.DeleteGroupsResponse).Groups[0].ErrorCode)
 	}
 	q.produce("----")
 	q.want(alter(3), kafka.None) // creates the group
@@ -315,7 +326,8 @@ func TestShareOffsetsCanBeResetAndDeleted(t *testing.T) {
 	b.disconnect()
 	b.heartbeat(-1)
 	deleted := q.ask(&kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g",
-		Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "t"}, {Topic: "other"}}}).(*kmsg.DeleteShareGroupOffsetsResponse)
+		Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "t"},
+			{Topic: "other"}}}).(*kmsg.DeleteShareGroupOffsetsResponse)
 	q.want([]int16{deleted.ErrorCode, deleted.Topics[0].ErrorCode, deleted.Topics[1].ErrorCode}, "[0 0 3]")
 	q.want(q.progress(), kafka.None)
 	q.want(alter(4), kafka.None)

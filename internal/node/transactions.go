@@ -73,7 +73,8 @@ func classOf(request kmsg.Request) peer.Class {
 		return peer.Markers
 	case kmsg.Produce:
 		return peer.DeadLetters
-	case kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState,
+	case kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState,
+		kmsg.DeleteShareGroupState,
 		kmsg.ReadShareGroupStateSummary, kmsg.ListOffsets:
 		return peer.ShareStates
 	}

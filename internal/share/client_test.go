@@ -40,7 +40,8 @@ func startQueue(t *testing.T, records int, ordered bool) (seeds []string, admin 
 	_, err := admin.CreateTopic(t.Context(), 2, 3, nil, "t")
 	must(t, err)
 	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "g", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "g",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
 			{Name: "share.auto.offset.reset", Value: kmsg.StringPtr("earliest")},
 			{Name: "share.key.ordering.enable", Value: kmsg.StringPtr(fmt.Sprint(ordered))}}}}}
 	_, err = req.RequestWith(t.Context(), c)
@@ -60,7 +61,8 @@ func consume(t *testing.T, seeds []string, records int, handle func(n int, r *kg
 	var mu sync.Mutex
 	var members sync.WaitGroup
 	for range 4 {
-		c := newClient(t, seeds, kgo.ShareGroup("g"), kgo.ConsumeTopics("t"), kgo.ShareMaxRecords(20), kgo.ShareMaxRecordsStrict(),
+		c := newClient(t, seeds, kgo.ShareGroup("g"), kgo.ConsumeTopics("t"), kgo.ShareMaxRecords(20),
+			kgo.ShareMaxRecordsStrict(),
 			kgo.FetchMaxWait(50*time.Millisecond))
 		members.Go(func() {
 			defer c.Close()

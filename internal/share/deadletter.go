@@ -86,14 +86,15 @@ func (p *partition) letterPartition(name string) (target *metadata.Partition, ma
 	topic, configs := image.Topic(name), m.Layers(image, name)
 	switch prefix := configs.String("errors.deadletterqueue.topic.name.prefix"); {
 	case !strings.HasPrefix(name, prefix):
-		return nil, 0, fmt.Errorf("the topic's name must start with %q (errors.deadletterqueue.topic.name.prefix)", prefix)
+		return nil, 0, fmt.Errorf("the topic's name must start with %q (errors.deadletterqueue.topic.name.prefix)",
+			prefix)
 	case topic == nil:
 		if configs.Bool("errors.deadletterqueue.auto.create.topics.enable") {
 			m.Cluster.CreateDeadLetterTopic(name)
 		}
 		return nil, 0, errors.New("the topic does not exist: create it with errors.deadletterqueue.group.enable=true")
 	case !configs.TopicBool("errors.deadletterqueue.group.enable"):
-		return nil, 0, errors.New("the topic does not accept dead letters: set its errors.deadletterqueue.group.enable to true")
+		return nil, 0, errors.New("the topic must have errors.deadletterqueue.group.enable=true")
 	}
 	if target = topic.Partition(p.id.Number % int32(len(topic.Partitions))); target.Leader == kafka.NoNode {
 		return nil, 0, errUnavailable
@@ -112,7 +113,8 @@ func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch
 			if record.HeaderSize+overhead+len(key)+len(value) > maxBytes {
 				key, value = nil, nil
 			}
-			if full = builder.Len() > 0 && builder.Size()+overhead+len(key)+len(value) > min(maxBytes, maxLetterBytes); !full {
+			size := builder.Size() + overhead + len(key) + len(value)
+			if full = builder.Len() > 0 && size > min(maxBytes, maxLetterBytes); !full {
 				builder.Add(now, key, value, p.letterHeaders(next, s.status)...)
 				last, next = next, next+1
 			}

@@ -155,13 +155,15 @@ func checkAcknowledgements(acks []Acknowledgement, renews bool, s *Settings) Fai
 	for _, a := range acks {
 		switch {
 		case a.First <= previous || a.Last < a.First || a.Last >= sharestate.MaxOffset:
-			return Failure{kafka.InvalidRequest, "Acknowledgement batches must be in ascending order and must not overlap."}
+			return Failure{kafka.InvalidRequest,
+				"Acknowledgement batches must be in ascending order and must not overlap."}
 		case len(a.Types) != 1 && int64(len(a.Types)) != a.Last-a.First+1:
 			return Failure{kafka.InvalidRequest, "An acknowledgement batch must have one type, or one for each offset."}
-		case slices.Min(a.Types) < ackGap || slices.Max(a.Types) > ackRenew || slices.Max(a.Types) == ackRenew && !renews:
+		case slices.Min(a.Types) < ackGap, slices.Max(a.Types) > ackRenew, slices.Max(a.Types) == ackRenew && !renews:
 			return Failure{kafka.InvalidRequest, "The acknowledgement type is invalid for this request."}
 		case slices.Max(a.Types) == ackRenew && !s.Renew:
-			return Failure{kafka.InvalidRecordState, "The group does not allow renewing locks (share.renew.acknowledge.enable)."}
+			return Failure{kafka.InvalidRecordState,
+				"The group does not allow renewing locks (share.renew.acknowledge.enable)."}
 		}
 		previous = a.Last
 	}
@@ -235,8 +237,8 @@ func (f *fetch) stored() {
 	}
 }
 
-// try acquires records, and answers the fetch if it has records or errors, or has waited long enough. The first partition
-// changes with each request, so that one partition cannot use up the limits of all requests.
+// try acquires records, and answers the fetch if it has records or errors, or has waited long enough. The first
+// partition changes with each request, so that one partition cannot use up the limits of all requests.
 func (f *fetch) try() {
 	if !f.waiting || !f.timedOut && !f.hasMinBytes() {
 		return

@@ -14,10 +14,11 @@ import (
 
 type describedPartition = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 
-// DescribeOffsets returns the start offsets and the lag of a group in the given partitions, which any node may lead. The
-// lag is the number of records that are not done. Both are -1 if they are unknown.
+// DescribeOffsets returns the start offsets and the lag of a group in the given partitions, which any node may lead.
+// The lag is the number of records that are not done. Both are -1 if they are unknown.
 func (m *Manager) DescribeOffsets(
-	group string, topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic, done func([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic),
+	group string, topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic,
+	done func([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic),
 ) {
 	image, described := m.Image(), make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, len(topics))
 	var keys []kafka.SharePartition
@@ -27,7 +28,8 @@ func (m *Manager) DescribeOffsets(
 		described[i].Topic, described[i].Partitions = t.Topic, make([]describedPartition, len(t.Partitions))
 		topic := image.Topic(t.Topic)
 		for j, number := range t.Partitions {
-			described[i].Partitions[j] = describedPartition{Partition: number, StartOffset: -1, LeaderEpoch: -1, Lag: -1}
+			described[i].Partitions[j] = describedPartition{Partition: number, StartOffset: -1, LeaderEpoch: -1,
+				Lag: -1}
 			if topic.Partition(number) != nil {
 				described[i].TopicID = topic.ID
 				keys = append(keys, kafka.SharePartition{Group: group, Topic: topic.ID, Partition: number})
@@ -36,20 +38,21 @@ func (m *Manager) DescribeOffsets(
 			}
 		}
 	}
-	m.States.DoAll(sharestate.Summarize, keys, func(int) sharestate.State { return sharestate.State{} }, func(states []sharestate.Result) {
-		m.endOffsets(names, func(ends map[kafka.TopicPartition]int64) {
-			for i, s := range states {
-				if results[i].ErrorCode = s.Code.Code(); s.Code != kafka.None || s.Start < 0 {
-					continue
+	m.States.DoAll(sharestate.Summarize, keys, func(int) sharestate.State { return sharestate.State{} },
+		func(states []sharestate.Result) {
+			m.endOffsets(names, func(ends map[kafka.TopicPartition]int64) {
+				for i, s := range states {
+					if results[i].ErrorCode = s.Code.Code(); s.Code != kafka.None || s.Start < 0 {
+						continue
+					}
+					results[i].StartOffset, results[i].LeaderEpoch = s.Start, s.LeaderEpoch
+					if end, ok := ends[names[i]]; ok && s.Complete >= 0 {
+						results[i].Lag = max(end-s.Start-int64(s.Complete), 0)
+					}
 				}
-				results[i].StartOffset, results[i].LeaderEpoch = s.Start, s.LeaderEpoch
-				if end, ok := ends[names[i]]; ok && s.Complete >= 0 {
-					results[i].Lag = max(end-s.Start-int64(s.Complete), 0)
-				}
-			}
-			done(described)
+				done(described)
+			})
 		})
-	})
 }
 
 // endOffsets asks the leaders of partitions for their high watermarks. It omits the partitions for which that fails.

@@ -120,8 +120,8 @@ const readBytes = 128 << 10
 
 var errEnough = errors.New("enough records")
 
-// readRecords visits the records from one offset up to another, until visit returns false. A record is valid only during
-// the call.
+// readRecords visits the records from one offset up to another, until visit returns false. A record is valid only
+// during the call.
 func (p *partition) readRecords(from, to int64, visit func(record.Record) bool) error {
 	log := p.replica.Log()
 	limits := record.DecompressionFor(p.replica.Settings().Limits.MaxBytes, p.g.m.Replicas.Directory().Decompression())

@@ -126,7 +126,8 @@ func (p *partition) firstOffset() (int64, kafka.ErrorCode) {
 	found, code := p.replica.OffsetFor(timestamp, -1, s.ReadCommitted)
 	if code == kafka.None && s.Reset.ByDuration {
 		timestamp = max(p.g.m.Runtime.Now().Add(-s.Reset.Age).UnixMilli(), 0)
-		if recent, code := p.replica.OffsetFor(timestamp, -1, s.ReadCommitted); code != kafka.None || recent.Offset >= 0 {
+		if recent, code := p.replica.OffsetFor(timestamp, -1, s.ReadCommitted); code != kafka.None ||
+			recent.Offset >= 0 {
 			return recent.Offset, code
 		}
 	}
@@ -249,7 +250,7 @@ func (p *partition) write() {
 			p.completeWrite(Failure{})
 		case kafka.CoordinatorNotAvailable:
 			p.window.restoreChanges()
-			p.completeWrite(Failure{r.Code, "The share coordinator is unavailable. The acknowledgements may take effect later."})
+			p.completeWrite(Failure{r.Code, "The share coordinator is unavailable. The request may still take effect."})
 		default:
 			p.close(reloading)
 		}

@@ -98,7 +98,8 @@ func (g *group) openSession(id string, c *Connection) (*session, kafka.ErrorCode
 			g.m.sessions.Add(-1)
 			return nil, kafka.ShareSessionLimitReached
 		}
-		s = &session{g: g, member: member{strings.Clone(id), map[PartitionID]*partition{}}, byID: map[PartitionID]*subscription{}}
+		s = &session{g: g, member: member{strings.Clone(id), map[PartitionID]*partition{}},
+			byID: map[PartitionID]*subscription{}}
 		g.sessions[s.id] = s
 		g.m.Memory.Add(s.size())
 	}
@@ -188,8 +189,8 @@ func (s *session) forget(selected func(PartitionID) bool) {
 
 // attach connects the subscription to a share partition.
 //
-// The partition may have been loaded before an administrator reset the group's offsets. It would notice that only on its
-// next write. So a new subscription causes a write, and acquires records only after that write has succeeded.
+// The partition may have been loaded before an administrator reset the group's offsets. It would notice that only on
+// its next write. So a new subscription causes a write, and acquires records only after that write has succeeded.
 func (sub *subscription) attach(p *partition) {
 	sub.partition, p.subscribers = p, append(p.subscribers, sub)
 	var await func(Failure)

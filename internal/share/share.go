@@ -6,7 +6,8 @@
 //   - While this node leads a partition, at most one member of a group holds a record at a time.
 //   - An acknowledgement succeeds only after the share coordinator has committed it. A record that was accepted
 //     successfully is never delivered to the group again, unless an administrator resets the group's offsets.
-//   - Every other record is delivered again, until it is rejected, reaches the delivery limit, or is deleted from the log.
+//   - Every other record is delivered again, until it is rejected, reaches the delivery limit, or is deleted from the
+//     log.
 //   - Every request is answered exactly once.
 //
 // Package api calls a Manager. The members of a group are managed by package group, and its durable state by package

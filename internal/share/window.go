@@ -225,7 +225,8 @@ func (w *window) check(holder *member, acks []Acknowledgement) Failure {
 		}
 		for i := w.find(a.First); w.spans[i].first <= a.Last; i++ {
 			if w.spans[i].holder != holder {
-				return Failure{kafka.InvalidRecordState, "The member does not hold the record. Its lock may have expired."}
+				return Failure{kafka.InvalidRecordState,
+					"The member does not hold the record. Its lock may have expired."}
 			}
 		}
 	}
@@ -265,8 +266,8 @@ func (st *status) acknowledge(kind int8, s *Settings, now time.Time) {
 	}
 }
 
-// takeChanges returns what the share coordinator does not know yet. The window must be compact. Locks are not stored, so
-// a record that has been acquired again is stored as it was before.
+// takeChanges returns what the share coordinator does not know yet. The window must be compact. Locks are not stored,
+// so a record that has been acquired again is stored as it was before.
 func (w *window) takeChanges() sharestate.State {
 	change, complete := sharestate.State{Start: w.start()}, int64(0)
 	for i := range w.spans {

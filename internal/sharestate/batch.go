@@ -96,5 +96,6 @@ func ordered(batches []Batch) bool {
 const MaxOffset = 1 << 62
 
 func (b Batch) invalid() bool {
-	return b.First < 0 || b.Last < b.First || b.Last >= MaxOffset || b.State < Available || b.State > Archived || b.Count < 0
+	return b.First < 0 || b.Last < b.First || b.Last >= MaxOffset || b.State < Available || b.State > Archived ||
+		b.Count < 0
 }

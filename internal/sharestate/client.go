@@ -36,8 +36,8 @@ func NewClient(rt loop.Runtime, node kafka.NodeID, local *Service, cluster Clust
 }
 
 const (
-	// retryTimeout is how long a Client retries. Together with the last attempt, it stays below the 30 seconds for which
-	// clients wait for a response.
+	// retryTimeout is how long a Client retries. Together with the last attempt, it stays below the 30 seconds for
+	// which clients wait for a response.
 	retryTimeout = 15 * time.Second
 	minBackoff   = 5 * time.Millisecond
 	maxBackoff   = 250 * time.Millisecond
@@ -86,8 +86,10 @@ func (c *Client) retry(op Operation, what call, deadline time.Time, backoff time
 	}
 	c.attempt(op, what, func(r Result) {
 		switch {
-		case r.Code == kafka.NotCoordinator, r.Code == kafka.CoordinatorNotAvailable, r.Code == kafka.CoordinatorLoadInProgress:
-		case r.Code == kafka.UnknownTopicOrPartition && exists(c.cluster, what.partition): // the coordinator's metadata lags
+		case r.Code == kafka.NotCoordinator, r.Code == kafka.CoordinatorNotAvailable,
+			r.Code == kafka.CoordinatorLoadInProgress:
+		// the coordinator's metadata lags
+		case r.Code == kafka.UnknownTopicOrPartition && exists(c.cluster, what.partition):
 		default:
 			done(r)
 			return
@@ -107,7 +109,8 @@ func (c *Client) attempt(op Operation, what call, done func(Result)) {
 		}
 		done(Result{Code: kafka.CoordinatorNotAvailable})
 	default:
-		c.cluster.Send(to, encode(op, what.partition, what.arg), func(resp kmsg.Response, _ error) { done(resultOf(resp)) })
+		c.cluster.Send(to, encode(op, what.partition, what.arg),
+			func(resp kmsg.Response, _ error) { done(resultOf(resp)) })
 	}
 }
 
@@ -115,9 +118,10 @@ func (c *Client) attempt(op Operation, what call, done func(Result)) {
 func encode(op Operation, p kafka.SharePartition, arg State) kmsg.Request {
 	switch op {
 	case Initialize:
-		return &kmsg.InitializeShareGroupStateRequest{GroupID: p.Group, Topics: []kmsg.InitializeShareGroupStateRequestTopic{{
-			TopicID: p.Topic, Partitions: []kmsg.InitializeShareGroupStateRequestTopicPartition{
-				{Partition: p.Partition, StateEpoch: arg.StateEpoch, StartOffset: arg.Start}}}}}
+		return &kmsg.InitializeShareGroupStateRequest{GroupID: p.Group,
+			Topics: []kmsg.InitializeShareGroupStateRequestTopic{{
+				TopicID: p.Topic, Partitions: []kmsg.InitializeShareGroupStateRequestTopicPartition{
+					{Partition: p.Partition, StateEpoch: arg.StateEpoch, StartOffset: arg.Start}}}}}
 	case Read:
 		return &kmsg.ReadShareGroupStateRequest{GroupID: p.Group, Topics: []kmsg.ReadShareGroupStateRequestTopic{{
 			TopicID: p.Topic, Partitions: []kmsg.ReadShareGroupStateRequestTopicPartition{
@@ -129,15 +133,17 @@ func encode(op Operation, p kafka.SharePartition, arg State) kmsg.Request {
 			change.StateBatches = append(change.StateBatches, kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch{
 				FirstOffset: b.First, LastOffset: b.Last, DeliveryState: int8(b.State), DeliveryCount: b.Count})
 		}
-		return &kmsg.WriteShareGroupStateRequest{Version: 1, GroupID: p.Group, Topics: []kmsg.WriteShareGroupStateRequestTopic{{
-			TopicID: p.Topic, Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{change}}}}
+		return &kmsg.WriteShareGroupStateRequest{Version: 1, GroupID: p.Group,
+			Topics: []kmsg.WriteShareGroupStateRequestTopic{{
+				TopicID: p.Topic, Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{change}}}}
 	case Delete:
 		return &kmsg.DeleteShareGroupStateRequest{GroupID: p.Group, Topics: []kmsg.DeleteShareGroupStateRequestTopic{{
 			TopicID: p.Topic, Partitions: []kmsg.DeleteShareGroupStateRequestTopicPartition{{Partition: p.Partition}}}}}
 	}
 	return &kmsg.ReadShareGroupStateSummaryRequest{Version: 1, GroupID: p.Group,
 		Topics: []kmsg.ReadShareGroupStateSummaryRequestTopic{{TopicID: p.Topic,
-			Partitions: []kmsg.ReadShareGroupStateSummaryRequestTopicPartition{{Partition: p.Partition, LeaderEpoch: -1}}}}}
+			Partitions: []kmsg.ReadShareGroupStateSummaryRequestTopicPartition{{Partition: p.Partition,
+				LeaderEpoch: -1}}}}}
 }
 
 // resultOf returns the result in the response to a request for one share partition. The response is nil if the request
@@ -161,14 +167,16 @@ func resultOf(response kmsg.Response) Result {
 			p := resp.Topics[0].Partitions[0]
 			r := Result{State{StateEpoch: p.StateEpoch, Start: p.StartOffset}, kafka.ErrorCode(p.ErrorCode)}
 			for _, b := range p.StateBatches {
-				r.Batches = append(r.Batches, Batch{b.FirstOffset, b.LastOffset, Delivery(b.DeliveryState), b.DeliveryCount})
+				r.Batches = append(r.Batches, Batch{b.FirstOffset, b.LastOffset, Delivery(b.DeliveryState),
+					b.DeliveryCount})
 			}
 			return r
 		}
 	case *kmsg.ReadShareGroupStateSummaryResponse:
 		if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
 			p := resp.Topics[0].Partitions[0]
-			return Result{State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, nil}, kafka.ErrorCode(p.ErrorCode)}
+			return Result{State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, nil},
+				kafka.ErrorCode(p.ErrorCode)}
 		}
 	}
 	return Result{Code: kafka.CoordinatorNotAvailable}

@@ -112,7 +112,8 @@ func (m *Machine) apply(d *decision, op Operation, p kafka.SharePartition, arg S
 	case op == Summarize && s == nil:
 		return Result{State: State{Start: -1, Complete: -1}}
 	case op == Summarize:
-		return Result{State: State{StateEpoch: s.StateEpoch, LeaderEpoch: s.LeaderEpoch, Start: s.Start, Complete: s.Complete}}
+		return Result{State: State{StateEpoch: s.StateEpoch, LeaderEpoch: s.LeaderEpoch, Start: s.Start,
+			Complete: s.Complete}}
 	case s == nil:
 		return Result{Code: kafka.InvalidRequest}
 	case arg.LeaderEpoch != -1 && arg.LeaderEpoch < s.LeaderEpoch:

@@ -64,7 +64,8 @@ func (r *Record) value() []byte {
 func readRecord(key, value []byte) (r Record, ok bool) {
 	k, v := &kbin.Reader{Src: key}, &kbin.Reader{Src: value}
 	version := k.Int16()
-	r.kind, r.partition = recordKind(version), kafka.SharePartition{Group: k.String(), Topic: k.Uuid(), Partition: k.Int32()}
+	r.kind, r.partition = recordKind(version),
+		kafka.SharePartition{Group: k.String(), Topic: k.Uuid(), Partition: k.Int32()}
 	switch {
 	case !k.Ok() || version != int16(snapshotRecord) && version != int16(updateRecord):
 		return r, false

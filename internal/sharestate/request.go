@@ -69,7 +69,8 @@ func changeOf(p kmsg.WriteShareGroupStateRequestTopicPartition, version int16) S
 		change.Complete = p.DeliveryCompleteCount
 	}
 	for _, b := range p.StateBatches {
-		change.Batches = append(change.Batches, Batch{b.FirstOffset, b.LastOffset, Delivery(b.DeliveryState), b.DeliveryCount})
+		change.Batches = append(change.Batches,
+			Batch{b.FirstOffset, b.LastOffset, Delivery(b.DeliveryState), b.DeliveryCount})
 	}
 	return change
 }
@@ -113,8 +114,10 @@ func readRequest(req *kmsg.ReadShareGroupStateRequest) *request {
 				out.Partition, out.ErrorCode = p.Partition, r.Code.Code()
 				out.StateEpoch, out.StartOffset = r.StateEpoch, r.Start
 				for _, b := range r.Batches {
-					out.StateBatches = append(out.StateBatches, kmsg.ReadShareGroupStateResponseTopicPartitionStateBatch{
-						FirstOffset: b.First, LastOffset: b.Last, DeliveryState: int8(b.State), DeliveryCount: b.Count})
+					out.StateBatches = append(out.StateBatches,
+						kmsg.ReadShareGroupStateResponseTopicPartitionStateBatch{
+							FirstOffset: b.First, LastOffset: b.Last, DeliveryState: int8(b.State),
+							DeliveryCount: b.Count})
 				}
 				topic.Partitions = append(topic.Partitions, out)
 			}

@@ -20,7 +20,8 @@ type Service struct {
 func NewService(rt loop.Runtime, config Config, topics Topics, logger *slog.Logger) *Service {
 	s := &Service{config: config, topics: topics}
 	s.Coordinator = statemachine.NewCoordinator(statemachine.CoordinatorOptions[Record, *Machine]{
-		Runtime: rt, Topic: kafka.ShareGroupStateTopic, Codec: codec{}, CommitTimeout: config.WriteTimeout, Logger: logger,
+		Runtime: rt, Topic: kafka.ShareGroupStateTopic, Codec: codec{}, CommitTimeout: config.WriteTimeout,
+		Logger: logger,
 		Partitions: func() int32 {
 			if n := topics.PartitionCount(kafka.ShareGroupStateTopic); n > 0 {
 				return n

@@ -59,7 +59,8 @@ func TestRecordsHaveKafkasFormat(t *testing.T) {
 		key, _ := hex.DecodeString(strings.ReplaceAll(c[0], " ", ""))
 		value, _ := hex.DecodeString(strings.ReplaceAll(c[1], " ", ""))
 		r, ok := readRecord(key, value)
-		if !ok || r.Start != -1 || r.StateEpoch+r.LeaderEpoch == 0 || !slices.Equal(r.key(), key) || !slices.Equal(r.value(), value) {
+		if !ok || r.Start != -1 || r.StateEpoch+r.LeaderEpoch == 0 || !slices.Equal(r.key(), key) ||
+			!slices.Equal(r.value(), value) {
 			t.Errorf("%s: decoded as %+v", c[0], r)
 		}
 		r.Complete, r.Batches = 3, []Batch{{1, 2, Archiving, 4}}
@@ -88,7 +89,8 @@ func (o *oneTopic) PartitionCount(topic string) int32 {
 func TestCoordinatorFencesAndReloads(t *testing.T) {
 	world, topics, pool := sim.New(1), new(oneTopic), memory.NewPool(1<<20)
 	log := sim.NewLog(world)
-	s := NewService(world, Config{UpdatesPerSnapshot: 2, PruneInterval: time.Hour, Memory: pool, Prune: func(int32, int64) {}},
+	s := NewService(world, Config{UpdatesPerSnapshot: 2, PruneInterval: time.Hour, Memory: pool,
+		Prune: func(int32, int64) {}},
 		topics, slog.New(slog.DiscardHandler))
 	elect := func() {
 		s.Elect(0, log.Epoch(), log)
@@ -116,7 +118,8 @@ func TestCoordinatorFencesAndReloads(t *testing.T) {
 	do(Write, State{2, 5, 3, 2, []Batch{{6, 6, Archived, 1}}}, kafka.None)
 	log.Depose()
 	elect()
-	want := State{2, 5, 3, 2, []Batch{{3, 3, Available, 1}, {4, 4, Acknowledged, 2}, {5, 5, Available, 1}, {6, 6, Archived, 1}}}
+	want := State{2, 5, 3, 2, []Batch{{3, 3, Available, 1}, {4, 4, Acknowledged, 2}, {5, 5, Available, 1},
+		{6, 6, Archived, 1}}}
 	if got := do(Read, State{LeaderEpoch: 5}, kafka.None); !reflect.DeepEqual(got.State, want) {
 		t.Errorf("got %+v, want %+v", got.State, want)
 	}

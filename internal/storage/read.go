@@ -31,8 +31,8 @@ func (r Range) Release() {
 // ReadAt fills p with the range's bytes, starting at the given position within the range.
 func (r Range) ReadAt(p []byte, at int64) (int, error) { return r.File.ReadAt(p, r.Position+at) }
 
-// Headers calls visit with the header of each batch in the range, and with the batch's position in the file, until visit
-// returns false. Control batches are passed in full. The bytes are valid only during the call.
+// Headers calls visit with the header of each batch in the range, and with the batch's position in the file, until
+// visit returns false. Control batches are passed in full. The bytes are valid only during the call.
 func (r Range) Headers(visit func(position int64, header record.Batch) bool) error {
 	w := newWalker(r.File, r.Position, r.Position+int64(r.Size))
 	defer w.close()

@@ -57,7 +57,8 @@ func fragmentShareGroup(c net.Conn, group string, result func(int16)) error {
 		offsets.Partitions = append(offsets.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: p})
 		wanted.Partitions = append(wanted.Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
 	}
-	response, err := call(c, &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{offsets}})
+	response, err := call(c, &kmsg.AlterShareGroupOffsetsRequest{GroupID: group,
+		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{offsets}})
 	if err != nil || len(response.(*kmsg.AlterShareGroupOffsetsResponse).Topics) == 0 {
 		return err
 	}
@@ -82,8 +83,11 @@ func fragmentShareGroup(c net.Conn, group string, result func(int16)) error {
 	return nil
 }
 
-func everySecond(partition int32, a kmsg.ShareFetchResponseTopicPartitionAcquiredRecord) kmsg.ShareFetchRequestTopicPartition {
-	batch := kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{FirstOffset: a.FirstOffset, LastOffset: a.LastOffset}
+func everySecond(
+	partition int32, a kmsg.ShareFetchResponseTopicPartitionAcquiredRecord,
+) kmsg.ShareFetchRequestTopicPartition {
+	batch := kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{FirstOffset: a.FirstOffset,
+		LastOffset: a.LastOffset}
 	for i := range a.LastOffset - a.FirstOffset + 1 {
 		batch.AcknowledgeTypes = append(batch.AcknowledgeTypes, int8(2-i%2)) // release, accept, …
 	}
@@ -99,8 +103,9 @@ func shareSessions(ctx context.Context, t *target) error {
 		}
 		for {
 			id := rand.Text()
-			response, err := call(c, &kmsg.ShareFetchRequest{Version: 2, GroupID: &id, MemberID: &id, MaxBytes: 1, MaxRecords: 1,
-				Topics: []kmsg.ShareFetchRequestTopic{topic}})
+			response, err := call(c, &kmsg.ShareFetchRequest{Version: 2, GroupID: &id, MemberID: &id, MaxBytes: 1,
+				MaxRecords: 1,
+				Topics:     []kmsg.ShareFetchRequestTopic{topic}})
 			if err != nil {
 				return err
 			}

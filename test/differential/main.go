@@ -171,7 +171,8 @@ func (r *runner) findAPIs() error {
 	}
 	r.apis = slices.DeleteFunc(r.apis, func(a api) bool {
 		name := kmsg.NameForKey(a.key)
-		return strings.HasPrefix(name, "SASL") || strings.Contains(name, "Share") || *only != "" && !slices.Contains(strings.Split(*only, ","), name)
+		return strings.HasPrefix(name, "SASL") || strings.Contains(name, "Share") || *only != "" &&
+			!slices.Contains(strings.Split(*only, ","), name)
 	})
 	if len(r.apis) == 0 {
 		return errors.New("no API to test: check -apis")

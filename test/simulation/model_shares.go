@@ -67,10 +67,12 @@ func (q *queue) deliver(sent sentFetch, at sharedOffset, count int16, value stri
 	p := s.model.partition(kafka.TopicPartition{Topic: sharedTopic, Partition: at.partition})
 	s.model.checkSent(p, at.offset, value)
 	s.model.commit(p, at.offset, value, "acquired")
-	s.expect(count >= 1 && count <= q.limit, "shared record %v: delivery count %d, but the limit is %d", at, count, q.limit)
+	s.expect(count >= 1 && count <= q.limit, "shared record %v: delivery count %d, but the limit is %d", at, count,
+		q.limit)
 	s.count("shared records delivered", 1)
 	r := q.record(at)
-	if current := q.termOf(sent.conn.process, at.partition); current == sent.terms[at.partition] && current.process != nil {
+	if current := q.termOf(sent.conn.process, at.partition); current == sent.terms[at.partition] &&
+		current.process != nil {
 		d.term = current
 		q.checkDelivery(r, d)
 		q.checkOrder(d, recordKey(value))
@@ -88,16 +90,19 @@ func (q *queue) record(at sharedOffset) *sharedRecord {
 
 func (q *queue) checkDelivery(r *sharedRecord, d *delivery) {
 	s, now := q.sim, q.sim.world.Now()
-	s.expect(r.doneAt.IsZero() || !r.doneAt.Before(d.at), "shared record %v is delivered after it was acknowledged", d.sharedOffset)
+	s.expect(r.doneAt.IsZero() || !r.doneAt.Before(d.at), "shared record %v is delivered after it was acknowledged",
+		d.sharedOffset)
 	if old := r.released; old != nil && old.confirmedAt.Before(d.at) {
-		s.expect(d.count > old.count, "shared record %v: delivery count %d after delivery %d was released", d.sharedOffset, d.count, old.count)
+		s.expect(d.count > old.count, "shared record %v: delivery count %d after delivery %d was released",
+			d.sharedOffset, d.count, old.count)
 		s.expect(now.Sub(old.ackedAt) >= q.delay, "shared record %v is delivered again too early", d.sharedOffset)
 	}
 	for _, old := range r.deliveries {
 		if old.term != d.term {
 			continue
 		}
-		s.expect(old.count != d.count, "shared record %v: one leader has used delivery count %d twice", d.sharedOffset, d.count)
+		s.expect(old.count != d.count, "shared record %v: one leader has used delivery count %d twice", d.sharedOffset,
+			d.count)
 		holds := old.count < d.count && old.kind == 0 && !old.conn.Broken() && now.Sub(old.at) < q.lock
 		s.expect(!holds, "shared record %v is delivered while %s holds it", d.sharedOffset, old.conn.client.name)
 	}

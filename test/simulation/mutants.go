@@ -73,11 +73,13 @@ var Mutants = []Mutant{
 		ClientRequest: removeProducerID,
 	},
 	{
-		Name: "release-accepts", Doc: "a share group treats released records as accepted", First: 1, Seeds: 20, Nodes: 1, Shares: true,
+		Name: "release-accepts", Doc: "a share group treats released records as accepted", First: 1, Seeds: 20,
+		Nodes: 1, Shares: true,
 		Acknowledge: acceptReleased,
 	},
 	{
-		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 1, Seeds: 100, Nodes: 3, Shares: true,
+		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 1, Seeds: 100,
+		Nodes: 3, Shares: true,
 		NodeRequest: removeStateBatches,
 	},
 	{

@@ -34,7 +34,8 @@ type queue struct {
 
 // addQueue adds a share group to a run. It must be called before the nodes start.
 func (s *simulation) addQueue() {
-	q := &queue{client: newClient(s, "queue"), records: map[sharedOffset]*sharedRecord{}, keys: map[sharedKey]keyProgress{},
+	q := &queue{client: newClient(s, "queue"), records: map[sharedOffset]*sharedRecord{},
+		keys: map[sharedKey]keyProgress{},
 		lock: time.Duration(1000+s.rand.IntN(1000)) * ms, delay: time.Duration(100*s.rand.IntN(2)) * ms,
 		limit: int16(2 + s.rand.IntN(4)), ordered: s.rand.IntN(3) == 0}
 	for key, value := range map[string]any{ // any order
@@ -63,22 +64,28 @@ func (s *simulation) addQueue() {
 func (q *queue) idle() bool { return q.finished }
 
 func (q *queue) start() {
-	q.createTopic(deadLetterTopic, 1, map[string]string{"errors.deadletterqueue.group.enable": "true"}, func(kafka.TopicID) { q.configure() })
+	q.createTopic(deadLetterTopic, 1, map[string]string{"errors.deadletterqueue.group.enable": "true"},
+		func(kafka.TopicID) { q.configure() })
 }
 
 func (q *queue) configure() {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: shareGroup}
-	for _, c := range [][2]string{{"share.auto.offset.reset", "earliest"}, {"share.key.ordering.enable", fmt.Sprint(q.ordered)},
-		{"share.redelivery.delay.ms", fmt.Sprint(q.delay.Milliseconds())}, {"errors.deadletterqueue.topic.name", deadLetterTopic}} {
-		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c[0], Value: &c[1]})
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
+		ResourceName: shareGroup}
+	for _, c := range [][2]string{{"share.auto.offset.reset", "earliest"},
+		{"share.key.ordering.enable", fmt.Sprint(q.ordered)},
+		{"share.redelivery.delay.ms", fmt.Sprint(q.delay.Milliseconds())},
+		{"errors.deadletterqueue.topic.name", deadLetterTopic}} {
+		resource.Configs = append(resource.Configs,
+			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c[0], Value: &c[1]})
 	}
-	q.callAny(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}, 1, func(r kmsg.Response) {
-		if response, ok := r.(*kmsg.IncrementalAlterConfigsResponse); ok && response.Resources[0].ErrorCode == 0 {
-			q.awaitConfigs()
-		} else {
-			q.retry(q.configure)
-		}
-	})
+	q.callAny(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}},
+		1, func(r kmsg.Response) {
+			if response, ok := r.(*kmsg.IncrementalAlterConfigsResponse); ok && response.Resources[0].ErrorCode == 0 {
+				q.awaitConfigs()
+			} else {
+				q.retry(q.configure)
+			}
+		})
 }
 
 // awaitConfigs lets the members start once all serving nodes know the group's configs.
@@ -101,11 +108,13 @@ func (q *queue) awaitConfigs() {
 func (q *queue) awaitEnd() {
 	s := q.sim
 	again := func() { s.after(200*ms, q.awaitEnd) }
-	if !s.healing || !s.serving() || s.outOfSync() != "" || slices.ContainsFunc(s.workloads, func(w workload) bool { return w != q && !w.idle() }) {
+	if !s.healing || !s.serving() || s.outOfSync() != "" ||
+		slices.ContainsFunc(s.workloads, func(w workload) bool { return w != q && !w.idle() }) {
 		again()
 		return
 	}
-	request := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: shareGroup}}}
+	request := &kmsg.DescribeShareGroupOffsetsRequest{
+		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: shareGroup}}}
 	q.call(s.coordinator(shareGroup), request, 1, func(r kmsg.Response) {
 		response, ok := r.(*kmsg.DescribeShareGroupOffsetsResponse)
 		if !ok || len(response.Groups[0].Topics) == 0 {
@@ -113,14 +122,16 @@ func (q *queue) awaitEnd() {
 			return
 		}
 		partitions, letters := response.Groups[0].Topics[0].Partitions, q.deadLetters()
-		if letters == nil || slices.ContainsFunc(partitions, func(p kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) bool { return p.Lag != 0 }) {
+		if letters == nil || slices.ContainsFunc(partitions,
+			func(p kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) bool { return p.Lag != 0 }) {
 			again()
 			return
 		}
 		for _, p := range partitions {
 			for offset := range p.StartOffset {
 				at := sharedOffset{p.Partition, offset}
-				s.expect(letters[at] || q.record(at).accepting, "shared record %v is lost: it was not accepted and has no dead letter", at)
+				s.expect(letters[at] || q.record(at).accepting,
+					"shared record %v is lost: it was not accepted and has no dead letter", at)
 			}
 		}
 		s.count("dead letters", len(letters))
@@ -136,14 +147,15 @@ func (q *queue) deadLetters() map[sharedOffset]bool {
 		return nil
 	}
 	letters := map[sharedOffset]bool{}
-	err := h.process.node.Replicas.TopicNamed(tp.Topic).Partition(0).MachineLog().Read(0, func(_ int64, batch []byte) error {
-		return record.Batch(batch).Records(record.Decompression{}, func(r record.Record) error {
-			partition, _ := strconv.Atoi(string(r.Headers()[1].Value))
-			offset, err := strconv.ParseInt(string(r.Headers()[2].Value), 10, 64)
-			letters[sharedOffset{int32(partition), offset}] = true
-			return err
+	err := h.process.node.Replicas.TopicNamed(tp.Topic).Partition(0).MachineLog().Read(0,
+		func(_ int64, batch []byte) error {
+			return record.Batch(batch).Records(record.Decompression{}, func(r record.Record) error {
+				partition, _ := strconv.Atoi(string(r.Headers()[1].Value))
+				offset, err := strconv.ParseInt(string(r.Headers()[2].Value), 10, 64)
+				letters[sharedOffset{int32(partition), offset}] = true
+				return err
+			})
 		})
-	})
 	if err != nil {
 		return nil
 	}

@@ -84,9 +84,12 @@ func (m *shareMember) fetch() {
 		session = &shareSession{conn: conn}
 		m.sessions[to] = session
 	}
-	request := &kmsg.ShareFetchRequest{GroupID: kmsg.StringPtr(shareGroup), MemberID: &m.name, ShareSessionEpoch: session.epoch,
-		MaxWaitMillis: s.rand.Int32N(100), MaxBytes: 1 + s.rand.Int32N(20_000), MaxRecords: 1 + s.rand.Int32N(60), BatchSize: 10,
-		ShareAcquireMode: int8(s.rand.IntN(2)), Topics: []kmsg.ShareFetchRequestTopic{{TopicID: s.model.topics[sharedTopic].id,
+	request := &kmsg.ShareFetchRequest{GroupID: kmsg.StringPtr(shareGroup), MemberID: &m.name,
+		ShareSessionEpoch: session.epoch,
+		MaxWaitMillis:     s.rand.Int32N(100), MaxBytes: 1 + s.rand.Int32N(20_000), MaxRecords: 1 + s.rand.Int32N(60),
+		BatchSize:        10,
+		ShareAcquireMode: int8(s.rand.IntN(2)),
+		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: s.model.topics[sharedTopic].id,
 			Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: number}}}}}
 	sent := m.queue.sending(conn)
 	m.call(to, request, 2, func(r kmsg.Response) {
@@ -134,7 +137,8 @@ func (m *shareMember) acquired(p *kmsg.ShareFetchResponseTopicPartition, sent se
 	m.sim.expect(err == nil, "%s: invalid records: %v", m.name, err)
 	for _, a := range p.AcquiredRecords {
 		for offset := a.FirstOffset; offset <= a.LastOffset; offset++ {
-			held = append(held, m.queue.deliver(sent, sharedOffset{p.Partition, offset}, a.DeliveryCount, values[offset]))
+			held = append(held, m.queue.deliver(sent, sharedOffset{p.Partition, offset}, a.DeliveryCount,
+				values[offset]))
 		}
 	}
 	return held
@@ -175,11 +179,13 @@ func (m *shareMember) acknowledge(to *host, held []*delivery) {
 		}
 		m.queue.acknowledging(d, kind)
 		if i == 0 || held[i-1].partition != d.partition {
-			topic.Partitions = append(topic.Partitions, kmsg.ShareAcknowledgeRequestTopicPartition{Partition: d.partition})
+			topic.Partitions = append(topic.Partitions,
+				kmsg.ShareAcknowledgeRequestTopicPartition{Partition: d.partition})
 		}
 		p := &topic.Partitions[len(topic.Partitions)-1]
-		p.AcknowledgementBatches = append(p.AcknowledgementBatches, kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
-			FirstOffset: d.offset, LastOffset: d.offset, AcknowledgeTypes: []int8{kind}})
+		p.AcknowledgementBatches = append(p.AcknowledgementBatches,
+			kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
+				FirstOffset: d.offset, LastOffset: d.offset, AcknowledgeTypes: []int8{kind}})
 	}
 	request := &kmsg.ShareAcknowledgeRequest{GroupID: kmsg.StringPtr(shareGroup), MemberID: &m.name,
 		ShareSessionEpoch: session.epoch, Topics: []kmsg.ShareAcknowledgeRequestTopic{topic}}

@@ -30,7 +30,8 @@ type Options struct {
 	Nodes int
 	// Faults limits the number of faults. A negative value sets no limit.
 	Faults int
-	// Shares adds a share group to the clients. It is an option, so that a seed without it keeps producing the same run.
+	// Shares adds a share group to the clients. It is an option, so that a seed without it keeps producing the same
+	// run.
 	Shares bool
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
