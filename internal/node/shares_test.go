@@ -114,6 +114,21 @@ func TestFailingRecordsAreIsolatedAndBecomeDeadLetters(t *testing.T) {
 	q.want(q.progress(), "start 1 lag 5")
 }
 
+func TestDeadLettersFitIntoSegments(t *testing.T) {
+	q := newQueue(t, 1, "errors.deadletterqueue.topic.name=dlq.t")
+	q.config["log.segment.bytes"] = "2000"
+	q.hosts[0].kill()
+	q.hosts[0].start()
+	q.awaitAgreement()
+	q.world.Run(time.Second)
+	a := q.worker("a")
+	q.produce(strings.Repeat("-", 50))
+	q.want(a.fetch(), "0-49×1")
+	q.want(a.ack(0, 49, reject), kafka.None)
+	q.world.Run(10 * time.Second)
+	q.want(q.hosts[0].node().Replicas.TopicNamed("dlq.t").Partition(0).HighWatermark(), 50)
+}
+
 func TestMisconfiguredDeadLetterTopicDoesNotStopGroup(t *testing.T) {
 	q := newQueue(t, 1, "errors.deadletterqueue.topic.name=plain")
 	a := q.worker("a")

@@ -99,7 +99,7 @@ func (p *partition) letterPartition(name string) (target *metadata.Partition, ma
 	if target = topic.Partition(p.id.Number % int32(len(topic.Partitions))); target.Leader == kafka.NoNode {
 		return nil, 0, errUnavailable
 	}
-	return target, int(configs.TopicInt("max.message.bytes")), nil
+	return target, int(min(configs.TopicInt("max.message.bytes"), configs.TopicInt("segment.bytes"))), nil
 }
 
 // buildLetters returns a batch with the dead letters of the first records in the spans, and the offset of the last of
