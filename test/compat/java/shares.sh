@@ -45,5 +45,6 @@ java_shares_cluster() {
 share_records() { # TOPIC FORMATTER
 	local package=org.apache.kafka.tools.consumer
 	[ "$2" = ShareGroupMessageFormatter ] || package=$package.group.share
-	tool ConsoleConsumer --bootstrap-server "$BOOTSTRAP" --topic "$1" --from-beginning --timeout-ms 5000 --formatter "$package.$2" || true
+	tool ConsoleConsumer --bootstrap-server "$BOOTSTRAP" --topic "$1" --from-beginning --timeout-ms 15000 \
+		--formatter "$package.$2" || true
 }
