@@ -46,7 +46,6 @@ var missing = []struct {
 	why  string
 }{
 	{[]int16{34}, "A node has only one log directory."},
-	{[]int16{76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92}, "Gregor has no share groups."},
 	{[]int16{88, 89, 93}, "Gregor has no streams groups. Kafka Streams works with the classic protocol."},
 	{[]int16{94}, "Each controller is also a broker, so UnregisterBroker is enough."},
 }

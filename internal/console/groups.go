@@ -173,7 +173,7 @@ func (c *call) moveOffsets(m *OffsetMove) (result MovedOffsets, err error) {
 		plan, members, err := brokers.PreviewReset(c.ctx, name, partitions, to)
 		if err == nil && !c.dryRun {
 			if plan, err = brokers.PlanReset(c.ctx, name, partitions, to, false); err == nil {
-				err = brokers.ResetGroup(c.ctx, name, plan)
+				err = brokers.ResetGroup(c.ctx, name, plan, false)
 			}
 		}
 		var inUse *admin.InUseError

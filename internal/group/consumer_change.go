@@ -1,8 +1,8 @@
 package group
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
-	"hash/fnv"
 	"slices"
 	"strings"
 
@@ -48,8 +48,12 @@ func (c *consumerChange) commit(d *decision) {
 			c.group.topicsVersion = 0 // the log may lack the new group epoch
 		}
 	})
+	appendInBatches(d, c.records)
+}
+
+func appendInBatches(d *decision, records []Record) {
 	size := 0
-	for _, r := range c.records {
+	for _, r := range records {
 		n := len(r.Key) + len(r.Value)
 		if size += n; size > batchBytes {
 			d.EndBatch()
@@ -103,13 +107,18 @@ func (c *consumerChange) metadataHash() (sum int64) {
 		for _, t := range c.topicsOf(m.subscription) {
 			if !seen[t.ID] {
 				seen[t.ID] = true
-				h := fnv.New64a()
-				_, _ = h.Write(binary.BigEndian.AppendUint32(t.ID[:], uint32(t.Partitions)))
-				sum += int64(h.Sum64())
+				sum += topicHash(t.ID, t.Partitions)
 			}
 		}
 	}
 	return sum
+}
+
+// topicHash returns a topic's term in a metadata hash. The terms are added up, so they need a strong hash function.
+// With FNV, small changes to the partition counts of two topics often cancel out.
+func topicHash(id kafka.TopicID, partitions int32) int64 {
+	sum := sha256.Sum256(binary.BigEndian.AppendUint32(id[:], uint32(partitions)))
+	return int64(binary.BigEndian.Uint64(sum[:]))
 }
 
 // topicsOf returns the existing topics of a subscription, sorted by id.
@@ -121,16 +130,21 @@ func (c *consumerChange) topicsOf(s *subscription) []assign.Topic {
 	if resolved := c.regexes[s.regex]; resolved != nil {
 		names = sortNames(slices.Concat(names, resolved.topics))
 	}
+	c.topics[s] = c.group.machine.existingTopics(names)
+	return c.topics[s]
+}
+
+// existingTopics returns the named topics that exist, sorted by id.
+func (m *Machine) existingTopics(names []string) []assign.Topic {
 	topics := []assign.Topic{}
 	for _, name := range names {
 		// The topic may be deleted between the two calls.
-		n, id := c.group.machine.topics.PartitionCount(name), c.group.machine.topics.IDOf(name)
+		n, id := m.topics.PartitionCount(name), m.topics.IDOf(name)
 		if n > 0 && !id.IsZero() {
 			topics = append(topics, assign.Topic{ID: id, Partitions: n})
 		}
 	}
 	slices.SortFunc(topics, func(a, b assign.Topic) int { return slices.Compare(a.ID[:], b.ID[:]) })
-	c.topics[s] = topics
 	return topics
 }
 

@@ -64,6 +64,10 @@ const (
 	Connectors
 	// Console is for the statistics that the console shows.
 	Console
+	// ShareStates is for requests to share coordinators, and for looking up the lag of share groups.
+	ShareStates
+	// DeadLetters is for producing the dead letters of share groups. The leaders respond once they are replicated.
+	DeadLetters
 )
 
 // ErrUnreachable is returned, wrapped, when a node cannot be reached or does not respond. The node may or may not have

@@ -48,6 +48,8 @@ var attacks = []attack{
 	{name: "groups", about: "as many new groups as possible, each with a committed offset and 4,000 bytes of metadata", clients: manyGroups},
 	{name: "invalid-names", about: "group ids with invalid UTF-8; /metrics must still work", clients: invalidNames},
 	{name: "consumer-members", about: "as many members as possible in one group of the consumer protocol", clients: consumerMembers},
+	{name: "share-groups", about: "new share groups that each read 500 partitions and split their records into single offsets", clients: shareGroups},
+	{name: "share-sessions", about: "share sessions with 20,000 unknown partitions each", clients: shareSessions},
 	{name: "consumer-patterns", about: "new groups that subscribe with expensive regular expressions", clients: consumerPatterns},
 	{name: "transactional-ids", about: "as many long transactional ids as possible, and requests that list them", clients: transactionalIDs},
 	{name: "open-transactions", about: "transactions with 500 partitions that never end, and requests that describe them", clients: openTransactions},
