@@ -7,20 +7,14 @@ package daemon
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"os"
-	"os/signal"
 	"path/filepath"
-	"runtime"
-	"runtime/debug"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -32,7 +26,6 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/gateway"
-	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/memory"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/node"
@@ -56,28 +49,31 @@ type Daemon struct {
 	console      *webConsole
 	hasConsole   bool     // the HTTP port serves the console
 	consoleHosts []string // console.hosts
-	stats        *nodeStats
-	watchers     sync.WaitGroup // the goroutines that take samples and send notifications
-	logger       *slog.Logger
-	advertised   map[string]listener
-	secrets      *secrets                // nil if the node is not secure
-	hosts        []string                // the names and addresses in a secure node's certificate
-	admission    *node.Admission         // set if the node has just joined with an invitation
-	open         atomic.Bool             // as in Config
-	audit        *auditLog               // nil if the audit log is disabled
-	tls          map[string]*tlsIdentity // by listener
-	sasl         map[string]saslSettings // by listener
-	users        chan struct{}           // signalled when users change
-	passwords    processorShare          // limits password checks
-	addresses    []net.Addr
-	requests     requestCounts
-	memory       *memory.Budget
-	ready        chan struct{}
-	caughtUp     atomic.Bool // see notReady
-	failed       chan error
-	closing      chan struct{} // closed by Close
-	closeOnce    sync.Once
-	closeErr     error
+	// consoleExposed is set if other machines could use the console without a login, although they cannot use the
+	// Kafka ports that way. The console then answers only this machine.
+	consoleExposed bool
+	stats          *nodeStats
+	watchers       sync.WaitGroup // the goroutines that take samples and send notifications
+	logger         *slog.Logger
+	advertised     map[string]listener
+	secrets        *secrets                // nil if the node is not secure
+	hosts          []string                // the names and addresses in a secure node's certificate
+	admission      *node.Admission         // set if the node has just joined with an invitation
+	open           atomic.Bool             // as in Config
+	audit          *auditLog               // nil if the audit log is disabled
+	tls            map[string]*tlsIdentity // by listener
+	sasl           map[string]saslSettings // by listener
+	users          chan struct{}           // signalled when users change
+	passwords      processorShare          // limits password checks
+	addresses      []net.Addr
+	requests       requestCounts
+	memory         *memory.Budget
+	ready          chan struct{}
+	caughtUp       atomic.Bool // see notReady
+	failed         chan error
+	closing        chan struct{} // closed by Close
+	closeOnce      sync.Once
+	closeErr       error
 }
 
 // Config configures Start.
@@ -249,159 +245,6 @@ func (d *Daemon) listen(listens []listener) ([]net.Listener, error) {
 func closeAll(sockets []net.Listener) {
 	for _, s := range sockets {
 		_ = s.Close()
-	}
-}
-
-func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, listens []listener) (err error) {
-	o := node.Options{
-		Runtime: loop.Real(), FS: c.FS, Dir: c.Dir, Config: c.Static, Logger: d.logger, Peers: d.peers,
-		Endpoints: d.endpoints(layers, listens), OwnAddress: d.ownAddress, Advertised: d.advertise, Failed: d.fail, UsersChanged: d.usersChanged, Observe: &d.requests, Telemetry: newTelemetry(c.HTTP), Memory: d.memory, Admit: d.admit,
-		TokenSecret: d.tokenSecret(layers),
-	}
-	if o.Seeds, err = seeds(layers, o.Endpoints); err != nil {
-		return err
-	}
-	formatted, err := node.Formatted(c.FS, c.Dir)
-	if err != nil {
-		return err
-	}
-	if named, ok := d.link.certifiedNode(); ok && !formatted {
-		o.ClusterID = named.Cluster
-		if c.Static["node.id"] == "" && c.Static["broker.id"] == "" {
-			c.Static = maps.Clone(c.Static)
-			c.Static["node.id"] = named.Name()
-			o.Config = c.Static
-		}
-	}
-	own := o.Endpoints[len(o.Endpoints)-len(listens)] // the inter-node endpoint; openEndpoints may add others before it
-	if d.audit, err = d.openAudit(c, layers, own); err != nil {
-		return err
-	}
-	if d.audit != nil {
-		o.Audit = d.audit.add
-	}
-	d.registry = d.newRegistry(own)
-	d.gateway = d.newGateway(own)
-	d.console = d.newConsole(layers, o.Endpoints[len(o.Endpoints)-len(listens):])
-	if d.connectors != nil {
-		d.connectors.connect(own)
-	}
-	o.Registry, o.CheckRecords = d.answerForwarded, d.checkRecords
-	open := d.openListeners(listens)
-	if c.Insecure {
-		open = nil
-	}
-	switch {
-	case formatted:
-		// The node already belongs to a cluster. That cluster may have been created before the Insecure option existed,
-		// so log a warning instead of refusing to start.
-		if len(open) > 0 {
-			d.logger.Warn("clients on other machines need no login: run \"gregor cluster secure\" to require logins without downtime, or add --insecure to accept the risk", "listeners", open)
-		}
-	case d.admission != nil:
-		o.Admission = d.admission
-	case len(layers.List("join")) > 0:
-		peers := d.newSockets(func() *node.Node { return nil })
-		defer peers.Close()
-		if o.Admission, err = d.join(ctx, c, node.JoinOptions{Peers: peers, Seeds: o.Seeds}); err != nil {
-			return err
-		}
-		if err := d.identify(auth.NodeIdentity{Cluster: o.Admission.Cluster, Node: o.Admission.Node}); err != nil {
-			return err
-		}
-	default:
-		if err := checkVoters(c.Static, layers); err != nil {
-			return err
-		}
-		if len(open) > 0 {
-			return fmt.Errorf("clients on other machines could use %s without a login: add --secure for TLS and passwords, or --insecure if you trust everyone "+
-				"on the network, or listen on a loopback address such as 127.0.0.1:9092", strings.Join(open, ", "))
-		}
-	}
-	d.node, err = node.Open(o)
-	if err != nil {
-		return explainLock(err, c.Dir)
-	}
-	if err := d.identify(auth.NodeIdentity{Cluster: d.node.ClusterID(), Node: d.node.ID()}); err != nil {
-		return errors.Join(err, d.stopNode())
-	}
-	if d.secrets != nil {
-		if err := os.Remove(joiningFile(c)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return errors.Join(err, d.stopNode())
-		}
-	}
-	return nil
-}
-
-// explainLock turns a data directory lock error into one that tells the operator what to do.
-func explainLock(err error, dir string) error {
-	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("another gregor process is using the data directory %s: stop it, or choose a different directory with --data-dir", dir)
-	}
-	return err
-}
-
-// openListeners returns the listeners that other machines can reach and that require neither a login nor a client
-// certificate.
-func (d *Daemon) openListeners(listens []listener) (open []string) {
-	for _, l := range listens {
-		if !isLoopback(l.host) && !d.authenticates(l) {
-			open = append(open, l.name+"://"+net.JoinHostPort(l.host, strconv.Itoa(l.port)))
-		}
-	}
-	return open
-}
-
-// authenticates reports whether a listener requires every client to log in or present a certificate.
-func (d *Daemon) authenticates(l listener) bool {
-	return usesSASL(l.protocol) || usesTLS(l.protocol) && d.tls[l.name].current.Load().ClientAuth == tls.RequireAndVerifyClientCert
-}
-
-// checkVoters refuses to start a new cluster from the configuration of a multi-node Kafka cluster. Otherwise, each node
-// with such a configuration would start its own cluster.
-func checkVoters(static config.Static, l config.Layers) error {
-	const join = "start it with --join HOST:PORT, pointing at a node in that cluster"
-	if roles := l.List("process.roles"); len(roles) > 0 && !slices.Contains(roles, "controller") {
-		return fmt.Errorf("process.roles=%s is for a node in an existing cluster: %s", strings.Join(roles, ","), join)
-	}
-	own := cmp.Or(static["node.id"], static["broker.id"])
-	if voters := l.List("controller.quorum.voters"); len(voters) == 1 && own != "" {
-		if id, _, _ := strings.Cut(voters[0], "@"); id != own {
-			return fmt.Errorf("controller.quorum.voters=%s does not name this node (id %s), so the node belongs to an existing cluster: %s", voters[0], own, join)
-		}
-	}
-	for _, key := range []string{"controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
-		if n := len(l.List(key)); n > 1 {
-			return fmt.Errorf("%s names %d nodes, but Gregor does not use this setting to form a cluster: remove it from the first node's configuration, "+
-				"and start the other nodes with --join HOST:PORT, pointing at the first", key, n)
-		}
-	}
-	return nil
-}
-
-// join asks a cluster to add this node, which has a new data directory.
-func (d *Daemon) join(ctx context.Context, c Config, o node.JoinOptions) (*node.Admission, error) {
-	if len(o.Seeds) == 0 {
-		return nil, errors.New("--join names only this node: start the first node of a cluster without --join")
-	}
-	d.logger.Info("joining cluster", "seeds", fmt.Sprint(o.Seeds))
-	type result struct {
-		admission node.Admission
-		err       error
-	}
-	done := make(chan result, 1)
-	o.Runtime, o.FS, o.Dir, o.Config, o.Logger = loop.Real(), c.FS, c.Dir, c.Static, d.logger
-	cancel := node.Join(o, func(a node.Admission, err error) { done <- result{a, err} })
-	select {
-	case <-ctx.Done():
-		cancel()
-		return nil, context.Cause(ctx)
-	case r := <-done:
-		if r.err != nil {
-			return nil, r.err
-		}
-		d.logger.Info("joined cluster", "cluster", r.admission.Cluster, "node", int(r.admission.Node))
-		return &r.admission, nil
 	}
 }
 
@@ -691,98 +534,4 @@ func (d *Daemon) stopNode() error {
 	case <-time.After(stopTimeout):
 		return fmt.Errorf("the node did not stop within %v", stopTimeout)
 	}
-}
-
-// Run runs a node until ctx is done or the process receives SIGINT or SIGTERM, even during startup, and then shuts the
-// node down cleanly. If started is not nil, Run calls it with the node and its data directory once the node is serving
-// clients.
-func Run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Daemon, dir string)) error {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
-	defer signal.Stop(signals)
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, o, logger, started) }()
-	var stopping time.Time // when the first signal arrived
-	for {
-		select {
-		case err := <-ended:
-			return err
-		case s := <-signals:
-			if stopping.IsZero() {
-				stopping = time.Now()
-				stop()
-			} else if s == syscall.SIGINT && time.Since(stopping) > minInterruptDelay {
-				return errors.New("interrupted before the node had stopped: it will recover its logs on the next start")
-			}
-		}
-	}
-}
-
-// minInterruptDelay is how long further Ctrl-Cs are ignored after the first signal. After this delay, Ctrl-C exits the
-// process without a clean shutdown. The delay is for programs such as timeout(1), which send their signal twice in
-// quick succession but expect a clean shutdown.
-const minInterruptDelay = 300 * time.Millisecond
-
-// run runs a node until ctx is done or the node fails.
-func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Daemon, dir string)) error {
-	began := time.Now()
-	static, notices, err := o.Resolve()
-	if err != nil {
-		return err
-	}
-	for _, notice := range notices {
-		logger.Warn(notice)
-	}
-	tune()
-	dir, err := dataDir(config.Layers{Static: static.Layer()})
-	if err != nil {
-		return err
-	}
-	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors,
-		Secure: o.Secure, Insecure: o.Insecure,
-		Version: o.Version})
-	if err != nil {
-		if err == ctx.Err() {
-			logger.Info("stopped before the node was ready")
-			return nil
-		}
-		return err
-	}
-	logger.Info("serving", "node", int(d.node.ID()), "cluster", d.node.ClusterID(), "listeners", fmt.Sprint(d.addresses),
-		"http", d.HTTPURL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))
-	if started != nil {
-		started(d, dir)
-	}
-	release := time.AfterFunc(startupTime, releaseStartup)
-	defer release.Stop()
-	select {
-	case <-ctx.Done():
-	case err := <-d.failed:
-		return err
-	}
-	logger.Info("stopping")
-	if err := d.Close(); err != nil {
-		return err
-	}
-	logger.Info("stopped")
-	return nil
-}
-
-// tune tunes the Go runtime for a broker workload. With more threads than processors, network I/O continues while some
-// threads wait for the disk. Buffers are pooled, so frequent garbage collections would only cost time.
-func tune() {
-	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2) // the default respects the CPU limit of a container
-	}
-	TuneHeap()
-}
-
-// TuneHeap makes garbage collection less frequent, except when the heap approaches the available memory.
-func TuneHeap() {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(200)
-	}
-	limitHeap()
 }

@@ -100,6 +100,9 @@ func (h *httpHost) local() bool {
 	return ok && tcp.IP.IsLoopback()
 }
 
+// exposed reports whether other machines can use the host without a login.
+func (h *httpHost) exposed() bool { return h.listener != nil && h.access == nil && !h.local() }
+
 // url returns the URL of the host, or "" if the host is not listening.
 func (h *httpHost) url() string {
 	switch {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -209,5 +210,29 @@ func TestHTTPWhileClusterBecomesSecure(t *testing.T) {
 	d.open.Store(false) // as if logins had become mandatory
 	if status, page := get(t, http.DefaultClient, plain+"/metrics", "", ""); status != 400 || !strings.Contains(page, "https://") {
 		t.Errorf("metrics without a login: status %d, %s", status, page)
+	}
+}
+
+func TestOpenHTTPPortNeedsInsecure(t *testing.T) {
+	c := Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}, HTTP: "0.0.0.0:0"}
+	if _, err := Start(t.Context(), c); err == nil || !strings.Contains(err.Error(), "could use http://") {
+		t.Fatalf("a new cluster with an open HTTP port: %v", err)
+	}
+	// The first start creates the cluster. The second one is like that of a node that has been upgraded.
+	for _, c.Insecure = range []bool{true, false} {
+		d, err := Start(t.Context(), c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for client, allowed := range map[string]bool{"127.0.0.1:1": true, "192.0.2.1:1": c.Insecure} {
+			r, w := httptest.NewRequest(http.MethodGet, "http://localhost/v1/session", nil), httptest.NewRecorder()
+			r.RemoteAddr = client
+			if d.http.ServeHTTP(w, r); allowed != (w.Code == http.StatusOK) {
+				t.Errorf("insecure %v, client %s: %d %s", c.Insecure, client, w.Code, w.Body)
+			}
+		}
+		if err := d.Close(); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
