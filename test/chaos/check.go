@@ -44,6 +44,7 @@ func check(h *history) []violation {
 	c.checkUnseen()
 	c.checkGroups()
 	c.checkTransactions()
+	c.checkQueues()
 	return c.found
 }
 

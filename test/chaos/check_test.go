@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // validHistory returns a history with no violations. It has two producers, two partitions, a consumer, and a group in
@@ -40,6 +42,17 @@ func validHistory() *history {
 		h.CommittedRecords[partition], h.SeenCommitted[partition] = log, slices.Clone(log)
 		h.Copies[partition] = []entry{{7, log[0].Value}, {9, log[1].Value}}
 	}
+
+	// Three jobs have the same key. The first is accepted at the second attempt, and the last is rejected.
+	h.QueueEnds[0] = 3
+	for _, group := range []string{orderedGroup, plainGroup} {
+		for i, answer := range []kgo.AckStatus{kgo.AckRelease, kgo.AckAccept, kgo.AckAccept, kgo.AckReject} {
+			at := time.Duration(1+i) * time.Second
+			h.Deliveries = append(h.Deliveries, &delivery{Group: group, Job: job{0, int64(max(i-1, 0))}, Key: "k", Count: 1,
+				Answer: answer, Asked: at, At: at, Confirmed: at + 1})
+		}
+		h.Letters = append(h.Letters, groupJob{group, job{0, 2}})
+	}
 	return h
 }
 
@@ -66,6 +79,11 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 			h.Log[0] = h.Log[0][:9]
 			h.Sends[9].Outcome = unknown
 		}},
+		{"a job is never delivered", "lost-job", func(h *history) { h.QueueEnds[0]++ }},
+		{"a rejected job has no dead letter", "lost-job", func(h *history) { h.Letters = h.Letters[1:] }},
+		{"an accepted job is delivered again", "redelivered", func(h *history) { h.Deliveries[0].Answer = kgo.AckAccept }},
+		{"a job is delivered too often", "delivery-count", func(h *history) { h.Deliveries[1].Count = deliveryLimit + 1 }},
+		{"a job overtakes one with the same key", "key-order", func(h *history) { h.Deliveries[2].At = time.Second }},
 		{"a duplicate record", "duplicate", func(h *history) { h.Log[0] = append(h.Log[0], entry{10, h.Log[0][3].Value}) }},
 		{"a record that was never sent", "phantom", func(h *history) { h.Log[0] = append(h.Log[0], entry{10, value{7, 0, 7}}) }},
 		{"a record in the wrong partition", "phantom", func(h *history) { h.Log[0] = append(h.Log[0], entry{10, value{0, 1, 0}}) }},

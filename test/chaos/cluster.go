@@ -85,11 +85,18 @@ func (c *cluster) create(ctx context.Context, partitions int) error {
 	if err := c.waitInSync(ctx); err != nil {
 		return err
 	}
-	minISR := "2"
-	for name, partitions := range map[string]int{topic: partitions, transactionTopic: transactionPartitions, copyTopic: transactionPartitions} {
-		if _, err := c.admin.CreateTopic(ctx, int32(partitions), 3, map[string]*string{"min.insync.replicas": &minISR}, name); err != nil {
+	for name, partitions := range map[string]int{topic: partitions, transactionTopic: transactionPartitions,
+		copyTopic: transactionPartitions, queueTopic: queuePartitions, letterTopic: 1} {
+		configs := map[string]*string{"min.insync.replicas": new("2")}
+		if name == letterTopic {
+			configs["errors.deadletterqueue.group.enable"] = new("true")
+		}
+		if _, err := c.admin.CreateTopic(ctx, int32(partitions), 3, configs, name); err != nil {
 			return fmt.Errorf("create topic %s: %w", name, err)
 		}
+	}
+	if err := configureQueues(ctx, c.client); err != nil {
+		return fmt.Errorf("configure the share groups: %w", err)
 	}
 	return c.waitInSync(ctx)
 }

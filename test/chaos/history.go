@@ -112,17 +112,22 @@ type history struct {
 	Transactions  []*transaction
 	SeenCommitted map[int32][]entry // what a consumer read from transactionTopic during the test, by partition
 
+	Deliveries []*delivery // to the workers of share groups, in order of time
+
 	// The fields below hold the cluster's final state, which the clients read after the last fault.
 	Log       map[int32][]entry          // by partition
 	Committed map[string]map[int32]int64 // by group and partition
 	// The committed records of transactionTopic and copyTopic, by partition.
 	CommittedRecords, Copies map[int32][]entry
+	QueueEnds                map[int32]int64 // the end offsets of queueTopic, by partition
+	Letters                  []groupJob      // the jobs that have a dead letter
 }
 
 func newHistory() *history {
 	return &history{
 		start: time.Now(), startNanos: monotonicNanos(),
 		SeenCommitted: map[int32][]entry{}, Log: map[int32][]entry{}, Committed: map[string]map[int32]int64{},
+		QueueEnds: map[int32]int64{},
 	}
 }
 
@@ -188,6 +193,12 @@ func (h *history) write(path string) error {
 	}
 	for _, t := range h.Transactions {
 		line("transaction", fmt.Sprint("writer-", t.Writer), t)
+	}
+	for _, d := range h.Deliveries {
+		line("delivery", d.Worker, d)
+	}
+	for _, l := range h.Letters {
+		line("dead-letter", l.Group, l)
 	}
 	logs := func(kind string, all map[int32][]entry) {
 		for _, partition := range sortedKeys(all) {

@@ -216,6 +216,7 @@ func runWorkload(ctx context.Context, o options, w *workload, i *injector, comma
 	}
 
 	w.runTransactions(producing, consuming, o.seed)
+	w.runQueues(producing, consuming, o.seed)
 
 	injecting, stopInjecting := context.WithTimeout(ctx, o.duration)
 	err = i.run(injecting)
@@ -239,6 +240,7 @@ func runWorkload(ctx context.Context, o options, w *workload, i *injector, comma
 	i.expectWithin(ctx, time.Minute, "unreadable-log", w.readLog)
 	i.expectWithin(ctx, time.Minute, "stuck-consumer", w.waitForConsumers)
 	i.expectWithin(ctx, 2*time.Minute, "stuck-copier", w.readCommittedRecords)
+	i.expectWithin(ctx, 2*time.Minute, "stuck-queue", w.readQueues)
 	stopConsuming()
 	w.consuming.Wait()
 	w.stopPrograms()

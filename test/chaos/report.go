@@ -135,6 +135,14 @@ func report(out io.Writer, w *workload, faults []fault, violations []violation, 
 		copies += len(log)
 	}
 	fmt.Fprintf(out, "transactions   %d committed, %d aborted, %d with an unknown outcome; %d records copied\n", ended[committed], ended[aborted], ended[unknown], copies)
+	confirmed := 0
+	for _, d := range h.Deliveries {
+		if d.Confirmed > 0 {
+			confirmed++
+		}
+	}
+	fmt.Fprintf(out, "queues         %d deliveries, %d with a confirmed answer; %d dead letters\n", len(h.Deliveries),
+		confirmed, len(h.Letters))
 
 	reportPauses(out, faults, findPauses(h, until))
 	w.errors.report(out)
