@@ -11,7 +11,7 @@ export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-quotas cross clean
+.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-console bench-quotas cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -115,6 +115,9 @@ bench-streams: build ## benchmark streams against Java Kafka Streams; BENCH_FLAG
 
 bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAGS="-loads cdc,jdbc -scale 0.2" selects and scales loads
 	SYSTEMS=postgres,s3,java test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
+
+bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
+	$(GO) test -count=1 -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)
 
 bench-quotas: build ## measure how closely client quotas hold; takes two minutes
 	$(GO) test -count=1 -tags integration -v ./test/bench/quotas

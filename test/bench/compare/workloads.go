@@ -52,6 +52,7 @@ func workloads(c config) []workload {
 		b.wire("raw-fetch-1m-4-connections", "fetch", 0, "-conns", "4"),
 		b.withTLS(b.rdkafkaProduce(1024)), b.withTLS(b.rdkafkaConsume(1024)), b.acls("produce"), b.acls("fetch"),
 		b.javaTransactions(), b.smallTransactions(), b.groupLeave(), b.cleaner(), b.trickle(),
+		b.shareGroup("share-group", 300_000, false), b.shareGroup("share-group-confirmed", 40_000, true),
 		b.idle(), b.connections(), b.partitions(), b.restart())
 	return all
 }

@@ -40,13 +40,13 @@ func (b *bench) cdc() {
 	b.compare("snapshot", snapshot[0], snapshot[1])
 	b.compare("stream", stream[0], stream[1])
 	memory := []float64{b.peakMB(ours.PID()), b.peakMB(theirs.PID())}
-	b.atMost("PostgreSQL CDC: peak memory against Debezium", 0.2, memory[0]/memory[1], "×", fmt.Sprintf("%.0f MB and %.0f MB", memory[0], memory[1]))
+	b.AtMost("PostgreSQL CDC: peak memory against Debezium", 0.2, memory[0]/memory[1], "×", fmt.Sprintf("%.0f MB and %.0f MB", memory[0], memory[1]))
 }
 
 func (b *bench) compare(phase string, ours, theirs cost) {
-	b.atLeast("PostgreSQL CDC, "+phase+": rows/s against Debezium", 2, ours.rowsPerSecond/theirs.rowsPerSecond, "×",
+	b.AtLeast("PostgreSQL CDC, "+phase+": rows/s against Debezium", 2, ours.rowsPerSecond/theirs.rowsPerSecond, "×",
 		fmt.Sprintf("%.0f and %.0f rows/s", ours.rowsPerSecond, theirs.rowsPerSecond))
-	b.atMost("PostgreSQL CDC, "+phase+": CPU time against Debezium", 0.3, ours.cpuPerRow/theirs.cpuPerRow, "×",
+	b.AtMost("PostgreSQL CDC, "+phase+": CPU time against Debezium", 0.3, ours.cpuPerRow/theirs.cpuPerRow, "×",
 		fmt.Sprintf("%.1f and %.1f µs per row", ours.cpuPerRow*1e6, theirs.cpuPerRow*1e6))
 }
 

@@ -10,10 +10,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -23,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/test/bench/targets"
 )
 
 var (
@@ -37,7 +34,7 @@ var loads = map[string]func(*bench){"cdc": (*bench).cdc, "jdbc": (*bench).jdbc, 
 // bench holds the servers for one load.
 type bench struct {
 	*testing.T
-	table *strings.Builder
+	*targets.Report
 	node  *connecttest.Process
 	admin *kadm.Client
 }
@@ -45,14 +42,10 @@ type bench struct {
 // TestTargets runs the loads and writes the report. It fails if data is copied incorrectly, but not if a target is
 // missed.
 func TestTargets(t *testing.T) {
-	version, err := exec.Command(*gregor, "version").Output()
+	report, err := targets.New(*gregor)
 	if err != nil {
-		t.Fatalf("run %s: %v; use make bench-connect", *gregor, err)
+		t.Fatal(err)
 	}
-	average, _ := os.ReadFile("/proc/loadavg")
-	before, _, _ := strings.Cut(string(average), " ")
-	started := time.Now().UTC()
-	var table strings.Builder
 	for name := range strings.SplitSeq(*only, ",") {
 		if loads[name] == nil {
 			t.Fatalf("unknown load %q: use cdc, jdbc, s3 or registry", name)
@@ -64,45 +57,15 @@ func TestTargets(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer client.Close()
-			loads[name](&bench{t, &table, node, kadm.NewClient(client)})
+			loads[name](&bench{t, report, node, kadm.NewClient(client)})
 		})
 	}
 	if t.Failed() {
 		return
 	}
-	report := fmt.Sprintf("# Connectors and the schema registry, %s\n\n"+
-		"Gregor %s, %d cores, scale %g. The run took %.0f s, and the load average before it was %s.\n"+
-		"[The README](../README.md#connectors-and-the-schema-registry) describes the method.\n\n"+
-		"| what | target | measured | met | details |\n|--|--|--|--|--|\n%s",
-		started.Format("2006-01-02 15:04"), strings.Fields(string(version))[1], runtime.NumCPU(), *scale, time.Since(started).Seconds(), before, &table)
-	file := filepath.Join(*results, started.Format("2006-01-02-1504")+"-connect.md")
-	if err := os.WriteFile(file, []byte(report), 0o644); err != nil {
+	if err := report.Write(*results, "connect", "Connectors and the schema registry", *scale); err != nil {
 		t.Fatal(err)
 	}
-	fmt.Printf("\n%s\nThe report is in %s.\n", report, filepath.Base(file))
-}
-
-// atLeast and atMost add a row to the report. The unit is appended to each number.
-func (b *bench) atLeast(what string, target, value float64, unit, details string) {
-	b.row(what, "≥ "+number(target)+unit, number(value)+unit, value >= target, details)
-}
-
-func (b *bench) atMost(what string, target, value float64, unit, details string) {
-	b.row(what, "≤ "+number(target)+unit, number(value)+unit, value <= target, details)
-}
-
-func (b *bench) row(what, target, value string, met bool, details string) {
-	line := fmt.Sprintf("| %s | %s | %s | %s | %s |\n", what, target, value, map[bool]string{true: "yes", false: "**no**"}[met], details)
-	b.table.WriteString(line)
-	fmt.Print(line)
-}
-
-// number formats a number with three significant digits, or more if it is large.
-func number(n float64) string {
-	if n >= 100 {
-		return fmt.Sprintf("%.0f", n)
-	}
-	return fmt.Sprintf("%.3g", n)
 }
 
 // scaled returns the size of a load, as a positive multiple of 1,000.

@@ -40,13 +40,13 @@ func (b *bench) registry() {
 	throughput := func(what string, target float64, count int, request func(int) string) {
 		began, cpu := time.Now(), cputime.Seconds(b.node.PID())
 		b.send(address.Host, count, 0, request)
-		b.atLeast("registry: "+what, target, float64(count)/time.Since(began).Seconds(), "/s",
+		b.AtLeast("registry: "+what, target, float64(count)/time.Since(began).Seconds(), "/s",
 			fmt.Sprintf("%d connections; the node uses %.0f µs of CPU time per request", connections, (cputime.Seconds(b.node.PID())-cpu)/float64(count)*1e6))
 	}
 	latency := func(what string, request func(int) string) {
 		times := b.send(address.Host, scaled(5000), time.Millisecond, request)
 		slices.Sort(times)
-		b.atMost("registry: p99 of "+what+" at 1,000/s", 5, times[len(times)*99/100], " ms",
+		b.AtMost("registry: p99 of "+what+" at 1,000/s", 5, times[len(times)*99/100], " ms",
 			fmt.Sprintf("median %.2f ms, maximum %.1f ms", times[len(times)/2], times[len(times)-1]))
 	}
 	throughput("registrations", 1000, schemas, register)

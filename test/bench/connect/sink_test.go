@@ -112,7 +112,7 @@ func (b *bench) jdbc() {
 			b.Fatalf("the copy of %s differs: %v %v", in.name, sums, err)
 		}
 		n := float64(in.count)
-		b.atLeast("JDBC sink, "+in.title+": rows/s against `psql \\copy`", 0.3, median(psql)/median(sink), "×",
+		b.AtLeast("JDBC sink, "+in.title+": rows/s against `psql \\copy`", 0.3, median(psql)/median(sink), "×",
 			fmt.Sprintf("%.0f and %.0f rows/s; the worker uses %.1f µs of CPU time per row", n/median(sink), n/median(psql), median(cpu)/n*1e6))
 	}
 }
@@ -140,7 +140,7 @@ func (b *bench) s3() {
 				b.Fatalf("the files have %d rows, want %d", count, in.count)
 			}
 		}
-		b.atLeast("S3 sink in Parquet, "+in.title, 50, size/median(cpu), " MB per CPU second",
+		b.AtLeast("S3 sink in Parquet, "+in.title, 50, size/median(cpu), " MB per CPU second",
 			fmt.Sprintf("%.0f MB of rows produce %.0f MB of files", size, float64(stored)/1e6))
 	}
 }

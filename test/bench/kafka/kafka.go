@@ -19,6 +19,7 @@ func SingleNode(dir string, port int) []string {
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://127.0.0.1:%d", port),
 		"controller.listener.names=CONTROLLER", "log.dirs=" + filepath.Join(dir, "data"),
 		"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
+		"share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1",
 	}
 }
 

@@ -1,0 +1,71 @@
+// Package targets writes the reports of benchmarks that compare measurements with fixed targets.
+package targets
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"time"
+)
+
+// Report is a table of measurements. It prints each row as soon as it is added.
+type Report struct {
+	version, load string
+	started       time.Time
+	table         strings.Builder
+}
+
+// New starts a report about the gregor binary at the given path.
+func New(gregor string) (*Report, error) {
+	version, err := exec.Command(gregor, "version").Output()
+	if err != nil {
+		return nil, fmt.Errorf("run %s: %w; use make build", gregor, err)
+	}
+	average, _ := os.ReadFile("/proc/loadavg")
+	load, _, _ := strings.Cut(string(average), " ")
+	return &Report{version: strings.Fields(string(version))[1], load: load, started: time.Now().UTC()}, nil
+}
+
+// AtLeast adds a measurement that must reach its target. The unit is appended to each number.
+func (r *Report) AtLeast(what string, target, value float64, unit, details string) {
+	r.row(what, "≥ "+number(target)+unit, number(value)+unit, value >= target, details)
+}
+
+// AtMost adds a measurement that must not exceed its target.
+func (r *Report) AtMost(what string, target, value float64, unit, details string) {
+	r.row(what, "≤ "+number(target)+unit, number(value)+unit, value <= target, details)
+}
+
+func (r *Report) row(what, target, value string, met bool, details string) {
+	verdict := "yes"
+	if !met {
+		verdict = "**no**"
+	}
+	line := fmt.Sprintf("| %s | %s | %s | %s | %s |\n", what, target, value, verdict, details)
+	r.table.WriteString(line)
+	fmt.Print(line)
+}
+
+// number formats a number with three significant digits, or more if it is large.
+func number(n float64) string {
+	if n >= 100 {
+		return fmt.Sprintf("%.0f", n)
+	}
+	return fmt.Sprintf("%.3g", n)
+}
+
+// Write saves the report in dir, in a file whose name ends in name. The title must be that of the section in the
+// benchmarks' README that describes the method.
+func (r *Report) Write(dir, name, title string, scale float64) error {
+	text := fmt.Sprintf("# %s, %s\n\nGregor %s, %d cores, scale %g. The run took %.0f s, and the load average before "+
+		"it was %s.\n[The README](../README.md#%s) describes the method.\n\n"+
+		"| what | target | measured | met | details |\n|--|--|--|--|--|\n%s",
+		title, r.started.Format("2006-01-02 15:04"), r.version, runtime.NumCPU(), scale, time.Since(r.started).Seconds(),
+		r.load, strings.ReplaceAll(strings.ToLower(title), " ", "-"), &r.table)
+	file := r.started.Format("2006-01-02-1504") + "-" + name + ".md"
+	fmt.Printf("\n%s\nThe report is in %s.\n", text, file)
+	return os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644)
+}
