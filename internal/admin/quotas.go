@@ -3,7 +3,12 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"math"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -22,6 +27,92 @@ type Quota struct {
 // names returns the quota's name fields by entity type.
 func (q *Quota) names() map[string]**string {
 	return map[string]**string{quota.User: &q.User, quota.ClientID: &q.ClientID, quota.IP: &q.IP}
+}
+
+// QuotaNames contains the names that people use for the kinds of quotas.
+var QuotaNames = [quota.Kinds]string{quota.Produce: "produce", quota.Fetch: "consume", quota.RequestTime: "cpu",
+	quota.Mutations: "partitions", quota.Connections: "connections"}
+
+// Name returns one of QuotaNames, or the key of a quota that Gregor does not know.
+func (q *Quota) Name() string {
+	if kind, known := quota.ParseKind(q.Key); known {
+		return QuotaNames[kind]
+	}
+	return q.Key
+}
+
+// ParseEntity returns a quota with only its entity set. The parts are words such as user=alice and client-id=*.
+func ParseEntity(parts []string) (q Quota, err error) {
+	var components []quota.Component
+	for _, part := range parts {
+		kind, name, _ := strings.Cut(part, "=")
+		if q.names()[kind] == nil || name == "" {
+			return q, fmt.Errorf("invalid entity %q: use user=NAME, client-id=NAME or ip=ADDRESS", part)
+		}
+		c := quota.Component{Type: kind}
+		if name != "*" {
+			c.Name = &name
+		}
+		components = append(components, c)
+	}
+	entity, err := quota.NewEntity(components)
+	for _, c := range entity {
+		*q.names()[c.Type] = cmp.Or(c.Name, new(""))
+	}
+	return q, err
+}
+
+// Entity is the inverse of ParseEntity.
+func (q *Quota) Entity() (parts []string) {
+	for _, kind := range []string{quota.User, quota.ClientID, quota.IP} {
+		if name := *q.names()[kind]; name != nil {
+			parts = append(parts, kind+"="+cmp.Or(*name, "*"))
+		}
+	}
+	return parts
+}
+
+// SetLimit sets the key, and the value from a text such as 10MB. For "none", the value is 0.
+func (q *Quota) SetLimit(kind quota.Kind, text string) error {
+	if (kind == quota.Connections) != (q.IP != nil) {
+		return errors.New("only ip=ADDRESS can have a quota for connections, and it can have no other quota")
+	}
+	if q.Key, q.Value = kind.String(), 0; text == "none" {
+		return nil
+	}
+	number := strings.TrimRight(text, "kKMGiB%/s ")
+	units, example := map[string]float64{"": 1}, "20"
+	switch kind {
+	case quota.Produce, quota.Fetch:
+		units = map[string]float64{"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10,
+			"MiB": 1 << 20, "GiB": 1 << 30}
+		example = "500kB or 10MiB"
+	case quota.RequestTime:
+		units["%"] = 1
+	}
+	value, err := strconv.ParseFloat(number, 64)
+	unit := units[strings.TrimSuffix(strings.TrimSpace(text[len(number):]), "/s")]
+	if q.Value = value * unit; unit > 1 {
+		q.Value = math.Round(q.Value)
+	}
+	if err != nil || kind.Check(q.Value) != nil {
+		return fmt.Errorf("invalid limit %q: use a positive amount, such as %s, or \"none\"", text, example)
+	}
+	return nil
+}
+
+// Limit returns the value with its unit. It calls bytes to format a number of bytes.
+func (q *Quota) Limit(bytes func(int64) string) string {
+	number := strconv.FormatFloat(q.Value, 'f', -1, 64)
+	switch kind, known := quota.ParseKind(q.Key); {
+	case q.Value == 0:
+		return "none"
+	case known && (kind == quota.Produce || kind == quota.Fetch):
+		return bytes(int64(q.Value)) + "/s"
+	case known && kind == quota.RequestTime:
+		return number + "%"
+	}
+	return number + "/s"
 }
 
 // Quotas returns all client quotas: first those of users, then those of client ids, and then those of addresses.

@@ -24,8 +24,7 @@ func groupRedrive(c *connection) *cobra.Command {
 		Long: `For each new dead letter of the group, the command appends the original record to its partition again,
 with its key, value and headers. All groups that read the topic receive the new record.
 
-If the original record has been deleted, the command uses the copy in the dead letter,
-	or skips the dead letter if it has
+If the original record has been deleted, the command uses the copy in the dead letter, or skips the dead letter if it has
 no copy. It stores its progress in the consumer group GROUP-redrive, so a second run returns only newer dead letters. If
 it is interrupted, the next run may return some records twice.
 

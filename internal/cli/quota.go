@@ -1,11 +1,8 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
-	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -31,13 +28,13 @@ const entityHelp = `An entity is user=NAME, client-id=NAME, both of these, or ip
 
 const quotaFields = `JSON fields of each item: user, client_id, ip (each null if it is not part of the entity, and "" for the default), quota, value.`
 
-// quotaFlags describes the flag for each kind of quota.
-var quotaFlags = [quota.Kinds]struct{ name, usage string }{
-	quota.Produce:     {"produce", "`BYTES` per second that clients may write, such as 10MB"},
-	quota.Fetch:       {"consume", "`BYTES` per second that clients may read"},
-	quota.RequestTime: {"cpu", "`PERCENT` of one processor that their requests may use"},
-	quota.Mutations:   {"partitions", "`NUMBER` of partitions per second that they may create or delete"},
-	quota.Connections: {"connections", "`NUMBER` of connections per second that an address may open"},
+// quotaUsage describes the flag for each kind of quota.
+var quotaUsage = [quota.Kinds]string{
+	quota.Produce:     "`BYTES` per second that clients may write, such as 10MB",
+	quota.Fetch:       "`BYTES` per second that clients may read",
+	quota.RequestTime: "`PERCENT` of one processor that their requests may use",
+	quota.Mutations:   "`NUMBER` of partitions per second that they may create or delete",
+	quota.Connections: "`NUMBER` of connections per second that an address may open",
 }
 
 func quotaSet(c *connection) *cobra.Command {
@@ -63,7 +60,7 @@ func userLimit(c *connection) *cobra.Command {
 		Args:              exactly(1, "user name"),
 		ValidArgsFunction: c.completeUsers,
 	})
-	_ = cmd.Flags().MarkHidden(quotaFlags[quota.Connections].name) // only addresses have this quota
+	_ = cmd.Flags().MarkHidden(admin.QuotaNames[quota.Connections]) // only addresses have this quota
 	return cmd
 }
 
@@ -80,13 +77,9 @@ func setQuotas(c *connection, entity func(args []string) (admin.Quota, error), u
 			if values[kind] == "" {
 				continue
 			}
-			if (kind == quota.Connections) != (q.IP != nil) {
-				return wrongUsage("--connections applies only to ip=ADDRESS, and all other quotas only to users and client ids")
+			if err := q.SetLimit(kind, values[kind]); err != nil {
+				return wrongUsage("--%s: %v", admin.QuotaNames[kind], err)
 			}
-			if q.Value, err = parseQuota(kind, values[kind]); err != nil {
-				return err
-			}
-			q.Key = kind.String()
 			changes = append(changes, q)
 		}
 		if len(changes) == 0 {
@@ -94,8 +87,8 @@ func setQuotas(c *connection, entity func(args []string) (admin.Quota, error), u
 		}
 		return s.changeQuotas(changes)
 	})
-	for kind, flag := range quotaFlags {
-		cmd.Flags().StringVar(&values[kind], flag.name, "", flag.usage)
+	for kind, usage := range quotaUsage {
+		cmd.Flags().StringVar(&values[kind], admin.QuotaNames[kind], "", usage)
 	}
 	return cmd
 }
@@ -155,83 +148,18 @@ func quotaList(c *connection) *cobra.Command {
 func quotaTable(quotas []admin.Quota) *table {
 	rows := newTable("ENTITY", "QUOTA", "LIMIT")
 	for _, q := range quotas {
-		name, limit := q.Key, strconv.FormatFloat(q.Value, 'f', -1, 64)
-		kind, known := quota.ParseKind(q.Key)
-		if known {
-			name = quotaFlags[kind].name
-		}
-		switch {
-		case q.Value == 0:
-			limit = "none"
-		case kind == quota.Produce || kind == quota.Fetch:
-			limit = bytesText(int64(q.Value)) + "/s"
-		case kind == quota.RequestTime:
-			limit += "%"
-		default:
-			limit += "/s"
-		}
-		rows.add(entityText(q), name, limit)
+		rows.add(entityText(q), q.Name(), q.Limit(bytesText))
 	}
 	return rows
 }
 
 // parseEntity parses arguments such as user=alice and client-id=*.
-func parseEntity(args []string) (q admin.Quota, err error) {
-	fields := map[string]**string{quota.User: &q.User, quota.ClientID: &q.ClientID, quota.IP: &q.IP}
-	var components []quota.Component
-	for _, arg := range args {
-		kind, name, _ := strings.Cut(arg, "=")
-		if fields[kind] == nil || name == "" {
-			return q, wrongUsage("invalid entity %q: use user=NAME, client-id=NAME or ip=ADDRESS", arg)
-		}
-		c := quota.Component{Type: kind}
-		if name != "*" {
-			c.Name = &name
-		}
-		components = append(components, c)
-	}
-	entity, err := quota.NewEntity(components)
+func parseEntity(args []string) (admin.Quota, error) {
+	q, err := admin.ParseEntity(args)
 	if err != nil {
 		return q, usageError{err}
-	}
-	for _, c := range entity {
-		*fields[c.Type] = cmp.Or(c.Name, new(""))
 	}
 	return q, nil
 }
 
-// entityText is the inverse of parseEntity.
-func entityText(q admin.Quota) string {
-	var parts []string
-	for i, name := range []*string{q.User, q.ClientID, q.IP} {
-		if name != nil {
-			parts = append(parts, []string{quota.User, quota.ClientID, quota.IP}[i]+"="+cmp.Or(*name, "*"))
-		}
-	}
-	return strings.Join(parts, " ")
-}
-
-// parseQuota parses the value of a quota flag. It returns 0 for "none".
-func parseQuota(kind quota.Kind, text string) (float64, error) {
-	if text == "none" {
-		return 0, nil
-	}
-	number := strings.TrimRight(text, "kKMGiB%/s ")
-	units, example := map[string]float64{"": 1}, "20"
-	switch kind {
-	case quota.Produce, quota.Fetch:
-		units = map[string]float64{"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
-		example = "500kB or 10MiB"
-	case quota.RequestTime:
-		units["%"] = 1
-	}
-	value, err := strconv.ParseFloat(number, 64)
-	unit := units[strings.TrimSuffix(strings.TrimSpace(text[len(number):]), "/s")]
-	if value *= unit; unit > 1 {
-		value = math.Round(value)
-	}
-	if err != nil || kind.Check(value) != nil {
-		return 0, wrongUsage("invalid --%s %q: use a positive amount, such as %s, or \"none\"", quotaFlags[kind].name, text, example)
-	}
-	return value, nil
-}
+func entityText(q admin.Quota) string { return strings.Join(q.Entity(), " ") }

@@ -30,7 +30,8 @@ const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; 
 
 // pageRoots lists the first path segment of each page in web/src/routes.tsx.
 var pageRoots = []string{
-	"", "access", "audit", "connectors", "consumers", "create", "nodes", "schemas", "topics", "transactions",
+	"", "access", "audit", "connectors", "consumers", "create", "nodes", "quotas", "schemas", "topics",
+	"transactions",
 }
 
 // assets returns a handler that serves the front end. The files are under /-/HASH/, so browsers can keep them until

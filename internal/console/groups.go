@@ -87,7 +87,7 @@ func (c *call) group() (GroupDetail, error) {
 		Events: keep(v.Events, func(e *diagnose.Event) bool {
 			return e.Subject.Kind == "group" && e.Subject.Name == g.Name
 		}),
-		May: c.operations(auth.Group, g.Name, auth.Read, auth.Delete)}
+		May: c.operations(auth.Group, g.Name, auth.Read, auth.Delete, auth.DescribeConfigs, auth.AlterConfigs)}
 	slices.Reverse(d.Events)
 	d.Trend = c.trend(v, "group", g.Name, "lag_seconds")
 	return d, nil
@@ -122,6 +122,9 @@ func (c *call) removeMember() (Change, error) {
 	i := slices.IndexFunc(g.Members, func(m diagnose.Member) bool { return m.ID == c.r.PathValue("member") })
 	if i < 0 {
 		return Change{}, &admin.NotFoundError{Kind: "member", Name: c.r.PathValue("member")}
+	}
+	if g.Type == admin.ShareType {
+		return Change{}, conflict("refused", "stop the worker", "the members of a share group cannot be removed")
 	}
 	m := g.Members[i]
 	result := c.change("", "%s leaves %s, and the other members take over its %s.", m.Name, g.Name,

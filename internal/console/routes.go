@@ -51,6 +51,8 @@ func clusterRoutes() []route {
 		plain("GET /v1/groups/{group}", "Describe a group, and say why it lags", (*call).group),
 		plain("DELETE /v1/groups/{group}", "Delete a group that has no members", (*call).deleteGroup),
 		streaming(withBody("POST /v1/groups/{group}/offsets", "Move a group's offsets", (*call).moveOffsets)),
+		plain("GET /v1/groups/{group}/config", "List the configs of a share group", (*call).groupConfig),
+		withBody("PATCH /v1/groups/{group}/config", "Change a group's configs", (*call).changeGroupConfig),
 		plain("DELETE /v1/groups/{group}/members/{member}", "Remove a member", (*call).removeMember),
 	}
 }
@@ -102,6 +104,8 @@ func accessRoutes() []route {
 		withBody("POST /v1/access/deny", "Deny operations, whatever else allows them", (*call).grant),
 		withBody("POST /v1/access/revoke", "Remove the ACLs that allow or deny operations", (*call).grant),
 		plain("GET /v1/access/explain?user&right", "Say whether a user may do something, and why", (*call).explainAccess),
+		plain("GET /v1/quotas"+listParameters, "List client quotas", (*call).quotas),
+		withBody("PATCH /v1/quotas", "Set or remove the quotas of a user, a client id or an address", (*call).setQuotas),
 		plain("GET /v1/audit"+listParameters+"&by&on", "List the newest entries of all audit logs", (*call).audit),
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/monitor"
@@ -239,94 +238,4 @@ func (c *call) deleteTopic() (Change, error) {
 	}
 	return c.apply(result, func(brokers *admin.Client) error { return brokers.DeleteTopic(c.ctx, t.Name) },
 		func(v *monitor.View) bool { return v.Topic(t.Name) == nil })
-}
-
-// configSubjects sorts configs into subjects. The first word that a key contains decides.
-var configSubjects = []struct {
-	subject string
-	words   []string
-}{
-	{"Compaction", []string{"compaction", "cleanable", "delete.retention"}},
-	{"Other", []string{"local.", "remote."}},
-	{"Retention", []string{"retention", "cleanup"}},
-	{"Durability", []string{"insync", "unclean", "durability", "flush"}},
-	{"Messages", []string{"message", "compression", "confluent"}},
-	{"Segments", []string{"segment", "index", "preallocate", "file."}},
-}
-
-func subjectOfConfig(key string) string {
-	for _, s := range configSubjects {
-		if slices.ContainsFunc(s.words, func(word string) bool { return strings.Contains(key, word) }) {
-			return s.subject
-		}
-	}
-	return "Other"
-}
-
-func (c *call) config() (List[Setting], error) {
-	name := c.r.PathValue("topic")
-	if err := c.need(auth.DescribeConfigs, auth.Topic, name); err != nil {
-		return List[Setting]{}, err
-	}
-	brokers, err := c.connect()
-	if err != nil {
-		return List[Setting]{}, err
-	}
-	configs, err := brokers.Configs(c.ctx, admin.TopicResource(name))
-	return whole(convert(configs, func(e *admin.Config) Setting {
-		s := Setting{Key: e.Key, Value: e.Value, Default: e.Default, Set: e.Source == "topic", Source: e.Source,
-			Type: e.Type, Subject: subjectOfConfig(e.Key), Doc: e.Doc, ReadOnly: e.ReadOnly}
-		if e.Value != nil {
-			s.Text = monitor.ConfigText(e.Key, *e.Value)
-		}
-		if key := config.TopicKey(e.Key); key != nil && (c.Host != nil || !strings.Contains(key.Doc, "Gregor")) {
-			s.Doc = key.Doc // shorter than Apache Kafka's, and without HTML
-		}
-		return s
-	})), err
-}
-
-func (c *call) changeConfig(change *ConfigChange) (Change, error) {
-	_, t, err := c.viewTopic()
-	if err == nil {
-		err = c.need(auth.AlterConfigs, auth.Topic, t.Name)
-	}
-	if err != nil {
-		return Change{}, err
-	} else if len(change.Config) == 0 {
-		return Change{}, invalid("config", "missing config: give at least one key")
-	}
-	var changes []admin.ConfigChange
-	result, command := c.change("", ""), []string{"topic", "alter", t.Name}
-	for _, key := range slices.Sorted(maps.Keys(change.Config)) {
-		value, effect := change.Config[key], " goes back to its default. "
-		if changes = append(changes, admin.ConfigChange{Key: key, Value: value}); value == nil {
-			command = append(command, "--unset", key)
-		} else {
-			command, effect = append(command, "-c", key+"="+*value), " becomes "+monitor.ConfigText(key, *value)+". "
-		}
-		result.Effect = diagnose.Clip(result.Effect+key+effect, maxMessage)
-		if deletesMore(t, key, value) {
-			result.warn("Records beyond the new %s are deleted within minutes.", key)
-		}
-	}
-	result.Command, result.Effect = diagnose.Command(command...), strings.TrimSpace(result.Effect)
-	brokers, err := c.connect()
-	if err == nil {
-		err = brokers.AlterConfigs(c.ctx, admin.TopicResource(t.Name), changes, c.dryRun)
-	}
-	if err == nil {
-		c.settle(nil)
-	}
-	return result, err
-}
-
-// deletesMore reports whether a new value lowers a limit on retention.
-func deletesMore(t *diagnose.Topic, key string, value *string) bool {
-	if value == nil || !strings.HasPrefix(key, "retention.") || summarize(t).Records == 0 {
-		return false
-	}
-	before, _ := strconv.ParseInt(t.Config[key], 10, 64)
-	after, err := strconv.ParseInt(*value, 10, 64)
-	return err == nil && after >= 0 && (before <= 0 || after < before)
 }

@@ -79,6 +79,15 @@ type Explanation struct {
 	Grant    *Grant `json:"grant,omitempty"` // the same, for POST /v1/access/allow
 }
 
+// Quotas contains the limits of a user, a client id or an IP address. Each node enforces them on its own.
+type Quotas struct {
+	// Entity is user=NAME, client-id=NAME, both of these, or ip=ADDRESS. The name * stands for the default.
+	Entity []string `json:"entity"`
+	// Limits has the keys produce, consume, cpu, partitions and connections, and values such as 10MB/s. A request
+	// removes a limit with the value none, and keeps the limits that it leaves out.
+	Limits map[string]string `json:"limits"`
+}
+
 // AuditEntry is an entry of a node's audit log.
 type AuditEntry struct {
 	ID        string    `json:"id"`

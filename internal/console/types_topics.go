@@ -69,21 +69,21 @@ type TopicChange struct {
 	Partitions int `json:"partitions"` // the new total
 }
 
-// Setting is one config of a topic.
+// Setting is one config of a topic or a group.
 type Setting struct {
 	Key      string  `json:"key"`
 	Value    *string `json:"value"`
 	Text     string  `json:"text"` // the value in human units, such as "7 days"
 	Default  *string `json:"default"`
-	Set      bool    `json:"set"`     // the value was set for this topic
-	Source   string  `json:"source"`  // topic, broker, broker-defaults, start or default
+	Set      bool    `json:"set"`     // the value was set for this topic or group
+	Source   string  `json:"source"`  // topic, group, broker, broker-defaults, start or default
 	Type     string  `json:"type"`    // such as long, boolean or list
-	Subject  string  `json:"subject"` // Retention, Compaction, Durability, Messages, Segments or Other
+	Subject  string  `json:"subject"` // such as Retention, Durability or Other
 	Doc      string  `json:"doc"`
 	ReadOnly bool    `json:"read_only"`
 }
 
-// ConfigChange changes configs of a topic.
+// ConfigChange changes configs of a topic or a group.
 type ConfigChange struct {
 	Config map[string]*string `json:"config"` // null restores the default
 }
@@ -104,7 +104,7 @@ type Partition struct {
 // Group summarizes a consumer group.
 type Group struct {
 	Name    string   `json:"name"`
-	Type    string   `json:"type"`  // classic, consumer, connect, or offsets for a group that never had members
+	Type    string   `json:"type"`  // classic, consumer, share, streams, connect, or offsets if it never had members
 	State   string   `json:"state"` // as in Kafka, such as Stable, Empty or PreparingRebalance
 	Members int      `json:"members"`
 	Topics  []string `json:"topics"`
@@ -131,7 +131,8 @@ type GroupDetail struct {
 	Offsets    []GroupOffset    `json:"offsets"`
 	Partitions int              `json:"partitions"`
 	Events     []diagnose.Event `json:"events"` // newest first
-	May        []string         `json:"may"`    // the user's operations: read, which moves offsets, and delete
+	// May lists the user's operations: read, which moves offsets, delete, describe_configs and alter_configs.
+	May []string `json:"may"`
 }
 
 // Member is a member of a group.

@@ -374,3 +374,44 @@ func TestConsoleSettingsRestrictIt(t *testing.T) {
 	}
 	startConsole(t, "console=off").want("GET /v1/session", "", "404")
 }
+
+func TestConsoleManagesQuotas(t *testing.T) {
+	b := startConsole(t)
+	const ann = `{"entity":["user=ann","client-id=*"],"limits":`
+	b.want("PATCH /v1/quotas?dry_run=true", ann+`{"produce":"10MB"}}`, "producing is limited to 10", "gregor quota set user=ann")
+	b.want("GET /v1/quotas", "", `"total":0`)
+	b.want("PATCH /v1/quotas", ann+`{"produce":"10MB","cpu":"50"}}`, "200 ")
+	b.until("GET /v1/quotas", `"entity":["user=ann","client-id=*"],"limits":{"cpu":"50%","produce":"10`)
+	b.want("PATCH /v1/quotas", ann+`{"produce":"none"}}`, "the limit on producing is removed")
+	b.until("GET /v1/quotas", `"limits":{"cpu":"50%"}`)
+	b.want("PATCH /v1/quotas", ann+`{"produce":"lots"}}`, "400 ", "such as 500kB")
+	b.want("PATCH /v1/quotas", ann+`{"connections":"5"}}`, "400 ", "ip=ADDRESS")
+	b.want("PATCH /v1/quotas", `{"entity":[],"limits":{"cpu":"5"}}`, "400 ", `"field":"entity"`)
+}
+
+func TestConsoleShowsShareGroups(t *testing.T) {
+	b := startConsole(t, "share.coordinator.state.topic.num.partitions=1")
+	b.want("POST /v1/topics", `{"name":"jobs","partitions":1}`, "200 ")
+	for range 5 {
+		b.want("POST /v1/topics/jobs/records", `{"value":{"text":"job"}}`, "200 ")
+	}
+	b.want("PATCH /v1/groups/workers/config", `{"config":{"share.auto.offset.reset":"earliest"}}`,
+		"gregor config set --group workers share.auto.offset.reset=earliest")
+	b.until("GET /v1/groups/workers/config", `"value":"earliest","text":"earliest","default":"latest","set":true`)
+	worker, err := kgo.NewClient(kgo.SeedBrokers(b.d.Addresses()[0].String()), kgo.ShareGroup("workers"),
+		kgo.ConsumeTopics("jobs"), kgo.ClientID("worker"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer worker.Close()
+	jobs := worker.PollFetches(t.Context()).Records()
+	if len(jobs) != 5 {
+		t.Fatalf("the worker got %d jobs, want 5", len(jobs))
+	}
+	worker.MarkAcks(kgo.AckAccept, jobs[0], jobs[2], jobs[3])
+	if err := worker.FlushAcks(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	b.until("GET /v1/groups/workers", `"type":"share","state":"Stable","members":1,"topics":["jobs"],"lag":2`)
+	b.want("GET /v1/groups/workers", "", `"client":"worker"`, `"committed":"1"`)
+}

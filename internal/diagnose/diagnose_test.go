@@ -151,3 +151,14 @@ func TestAdvice(t *testing.T) {
 		check(t, &advice[i], []string{want})
 	}
 }
+
+func TestLagOfShareGroup(t *testing.T) {
+	s := healthy()
+	g := &s.Groups[0]
+	g.Type, g.Positions = "share", g.Positions[:1]
+	p := &g.Positions[0]
+	p.Member, p.Lag, p.Waiting, p.Written = nil, 900, 5*time.Minute, 8
+	check(t, s.Lag(g), []string{"2 workers finish 5 records/s, and 8 are written", "more workers than partitions"})
+	p.Stalled = 5 * time.Minute
+	check(t, s.Lag(g), []string{"No worker has finished offset 990 in partition 0 of payments", "/topics/payments/0/990"})
+}

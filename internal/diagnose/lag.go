@@ -47,8 +47,8 @@ func (s *Snapshot) Lag(g *Group) *Problem {
 		l.Severity = Info
 	}
 	l.history()
-	for _, explains := range []func() bool{l.noMembers, l.noLeader, l.heldByTransaction, l.rebalancing, l.stuck,
-		l.catchingUp, l.onePartition, l.tooSlow} {
+	for _, explains := range []func() bool{l.noMembers, l.noLeader, l.heldByTransaction, l.queue, l.rebalancing,
+		l.stuck, l.catchingUp, l.onePartition, l.tooSlow} {
 		if explains() {
 			return l.Problem
 		}
@@ -131,8 +131,36 @@ func (l *lag) heldByTransaction() bool {
 	return false
 }
 
+// queue explains the lag of a share group. Its members do not own partitions, so more of them always help.
+func (l *lag) queue() bool {
+	w, members := l.worst, len(l.group.Members)
+	switch {
+	case l.group.Type != "share":
+		return false
+	case l.stalled():
+		l.Cause = fmt.Sprintf("No worker has finished offset %d in %s for %s. The group can get only "+
+			"share.partition.max.record.locks records ahead of it.", w.Committed+w.Lost, l.partition(), Duration(w.Stalled))
+		l.remedy(Remedy{Text: "Check the workers' logs. They may be releasing this record, or renewing its lock.",
+			Label: "See the record", Link: fmt.Sprintf("/topics/%s/%d/%d", w.Topic, w.Partition, w.Committed+w.Lost)})
+	case l.catchingUp():
+	case l.total.Read < 0:
+		return false
+	default:
+		l.Cause = fmt.Sprintf("%s %s %s records/s, and %s are written.", Count(members, "worker"),
+			Verb(members, "finishes", "finish"), Rate(l.total.Read), Rate(l.total.Written))
+		l.remedy(Remedy{Text: "Start more workers. A share group can have more workers than partitions."})
+	}
+	return true
+}
+
+// stalled reports whether the group has not moved in its worst partition for as long as it has been behind.
+func (l *lag) stalled() bool {
+	w := l.worst
+	return w.Stalled > 0 && w.Stalled >= min(l.s.LagLimit, w.Waiting*9/10)
+}
+
 func (l *lag) rebalancing() bool {
-	if l.group.Departures < 3 {
+	if l.group.Departures < 3 || l.group.Type == "share" {
 		return false
 	}
 	l.Cause = fmt.Sprintf("Members have left %d times in the last 10 min, and each rebalance interrupts reading.",
@@ -144,7 +172,7 @@ func (l *lag) rebalancing() bool {
 
 func (l *lag) stuck() bool {
 	w := l.worst
-	if w.Member == nil || w.Stalled < min(l.s.LagLimit, w.Waiting*9/10) || w.Stalled == 0 {
+	if w.Member == nil || !l.stalled() {
 		return false
 	}
 	if w.Committed < 0 {

@@ -118,6 +118,9 @@ type Position struct {
 	Waiting        time.Duration // how long the oldest unread record has been waiting
 	Stalled        time.Duration // how long Committed has been seen unchanged while there was lag
 	Written, Read  float64       // records per second
+	// Unfinished is the lag that the brokers report for a share group, and not positive for other groups. Such a group
+	// can finish records that come after Committed, which is its oldest unfinished record.
+	Unfinished int64
 	// HotKey is the most frequent key among the newest records, and HotShare is its share of them, from 0 to 1.
 	HotKey   string
 	HotShare float64

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
@@ -18,8 +19,9 @@ const groupsPerRequest = 200
 // groupParts is a group that is being put together from several responses.
 type groupParts struct {
 	diagnose.Group
-	owners    map[diagnose.PartitionID]string // member ids
-	committed map[diagnose.PartitionID]int64  // nil until the coordinator has answered
+	owners     map[diagnose.PartitionID]string // member ids
+	committed  map[diagnose.PartitionID]int64  // nil until the coordinator has answered
+	unfinished map[diagnose.PartitionID]int64  // see diagnose.Position.Unfinished
 }
 
 // groups finds the groups that a node coordinates.
@@ -30,22 +32,28 @@ func (c *collection) groups(ctx context.Context, n *diagnose.Node) {
 	}
 	for chunk := range slices.Chunk(listed.Groups, groupsPerRequest) {
 		parts := map[string]*groupParts{}
-		var classic, consumer []string
+		var classic, consumer, streams, share []string
 		for _, l := range chunk {
 			g := &groupParts{Group: diagnose.Group{Name: l.Group, State: l.GroupState, Type: typeOf(l), Coordinator: n.ID},
 				owners: map[diagnose.PartitionID]string{}}
 			switch parts[l.Group] = g; {
+			case g.Type == admin.ShareType:
+				share = append(share, l.Group)
 			case g.State == "Empty":
+			case g.Type == "streams":
+				streams = append(streams, l.Group)
 			case g.Type == "consumer":
 				consumer = append(consumer, l.Group)
 			default:
 				classic = append(classic, l.Group)
 			}
 		}
-		if !c.classicMembers(ctx, n.ID, classic, parts) || !c.consumerMembers(ctx, n.ID, consumer, parts) {
+		if !c.classicMembers(ctx, n.ID, classic, parts) || !c.consumerMembers(ctx, n.ID, consumer, parts) ||
+			!c.streamsMembers(ctx, n.ID, streams, parts) || !c.shareMembers(ctx, n.ID, share, parts) {
 			return
 		}
 		c.commits(ctx, n.ID, parts)
+		c.shareOffsets(ctx, n.ID, share, parts)
 		c.mu.Lock()
 		for _, g := range parts {
 			if g.committed != nil && g.Name != connectGroup {
@@ -143,13 +151,105 @@ func (c *collection) consumerMembers(ctx context.Context, node int32, names []st
 	return true
 }
 
+// streamsMembers treats the source partitions of a member's active tasks as its partitions.
+func (c *collection) streamsMembers(ctx context.Context, node int32, names []string,
+	parts map[string]*groupParts) bool {
+	if len(names) == 0 {
+		return true
+	}
+	request := &kmsg.StreamsGroupDescribeRequest{Groups: names}
+	response := ask[*kmsg.StreamsGroupDescribeResponse](ctx, c.client, node, request)
+	if response == nil {
+		return false
+	}
+	for _, d := range response.Groups {
+		g, sources := parts[d.Group], map[string][]string{}
+		if g == nil || d.ErrorCode != 0 {
+			continue
+		}
+		for _, s := range cmp.Or(d.Topology, &kmsg.StreamsGroupDescribeResponseGroupTopology{}).Subtopologies {
+			for _, t := range s.RepartitionSourceTopics {
+				s.SourceTopics = append(s.SourceTopics, t.Topic)
+			}
+			sources[s.SubtopologyID] = s.SourceTopics
+		}
+		g.State = d.State
+		for _, m := range d.Members {
+			g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+			for _, tasks := range m.Assignment.ActiveTasks {
+				for _, topic := range sources[tasks.SubtopologyID] {
+					c.assign(g, m.MemberID, topic, tasks.Partitions)
+				}
+			}
+		}
+	}
+	return true
+}
+
+// shareMembers gives no partition an owner, because several members can read it.
+func (c *collection) shareMembers(ctx context.Context, node int32, names []string, parts map[string]*groupParts) bool {
+	if len(names) == 0 {
+		return true
+	}
+	response := ask[*kmsg.ShareGroupDescribeResponse](ctx, c.client, node, &kmsg.ShareGroupDescribeRequest{GroupIDs: names})
+	if response == nil {
+		return false
+	}
+	for _, d := range response.Groups {
+		if g := parts[d.GroupID]; g != nil && d.ErrorCode == 0 {
+			g.State = d.GroupState
+			for i, m := range d.Members {
+				g.addMember(m.MemberID, nil, m.ClientID, m.ClientHost)
+				for _, t := range m.Assignment.TopicPartitions {
+					g.Members[i].Partitions += len(t.Partitions)
+				}
+			}
+		}
+	}
+	return true
+}
+
+// shareOffsets finds the start offsets of share groups, which take the place of committed offsets.
+func (c *collection) shareOffsets(ctx context.Context, node int32, names []string, parts map[string]*groupParts) {
+	if len(names) == 0 {
+		return
+	}
+	request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
+	for _, name := range names {
+		request.Groups = append(request.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
+	}
+	response := ask[*kmsg.DescribeShareGroupOffsetsResponse](ctx, c.client, node, request)
+	if response == nil {
+		return
+	}
+	for _, answer := range response.Groups {
+		g := parts[answer.GroupID]
+		if g == nil || answer.ErrorCode != 0 {
+			continue
+		}
+		g.committed, g.unfinished = map[diagnose.PartitionID]int64{}, map[diagnose.PartitionID]int64{}
+		for _, t := range answer.Topics {
+			for _, p := range t.Partitions {
+				if id := (diagnose.PartitionID{Topic: t.Topic, Partition: p.Partition}); p.ErrorCode == 0 && p.StartOffset >= 0 {
+					g.committed[id], g.unfinished[id] = p.StartOffset, p.Lag
+				}
+			}
+		}
+	}
+}
+
 // commits finds the committed offsets. It needs Kafka 3.0 or later, which answers for many groups at once (KIP-709).
 func (c *collection) commits(ctx context.Context, node int32, parts map[string]*groupParts) {
 	request := kmsg.NewPtrOffsetFetchRequest()
-	for name := range parts {
-		one := kmsg.NewOffsetFetchRequestGroup()
-		one.Group = name
-		request.Groups = append(request.Groups, one)
+	for name, g := range parts {
+		if g.Type != admin.ShareType {
+			one := kmsg.NewOffsetFetchRequestGroup()
+			one.Group = name
+			request.Groups = append(request.Groups, one)
+		}
+	}
+	if len(request.Groups) == 0 {
+		return
 	}
 	response := ask[*kmsg.OffsetFetchResponse](ctx, c.client, node, request)
 	if response == nil {
@@ -196,7 +296,8 @@ func (g *groupParts) assemble(s *diagnose.Snapshot) diagnose.Group {
 	g.Positions = make([]diagnose.Position, 0, len(g.committed))
 	for id, offset := range g.committed {
 		if s.Partition(id.Topic, id.Partition) != nil {
-			p := diagnose.Position{Topic: id.Topic, Partition: id.Partition, Committed: offset, Member: members[g.owners[id]]}
+			p := diagnose.Position{Topic: id.Topic, Partition: id.Partition, Committed: offset,
+				Member: members[g.owners[id]], Unfinished: g.unfinished[id]}
 			if g.Positions = append(g.Positions, p); p.Member != nil {
 				p.Member.Partitions++
 			}

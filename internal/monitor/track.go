@@ -275,7 +275,9 @@ func (t *tracker) lag(ctx context.Context, v *View) {
 	}
 	t.probe(ctx, v, unsure, all)
 	for _, one := range all {
-		one.track.applyProbe(one.Position, v.Time, v.LagLimit)
+		if one.track.applyProbe(one.Position, v.Time, v.LagLimit); one.Unfinished > 0 {
+			one.Lag = min(one.Lag, one.Unfinished)
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import { Groups, groupsQuery } from './pages/groups'
 import { MessagePage } from './pages/message'
 import { NodePage, NodesPage } from './pages/nodes'
 import { Overview, overviewPaths } from './pages/overview'
+import { QuotasPage } from './pages/quotas'
 import { SchemaPage, versionsPath } from './pages/schema'
 import { Schemas, subjectsPath } from './pages/schemas'
 import { TopicPage } from './pages/topic'
@@ -46,6 +47,7 @@ const routes: Route[] = [
   },
   { path: '/consumers', page: () => <Groups />, load: (search) => listed('/v1/groups', groupsQuery(search)) },
   { path: '/consumers/:group', page: (g) => <GroupPage name={g} />, load: (_, g) => fetched(path`/v1/groups/${g}`) },
+  { path: '/consumers/:group/config', page: (g) => <GroupPage name={g} config /> },
   { path: '/schemas', page: () => <Schemas />, load: () => fetched(subjectsPath) },
   { path: '/schemas/:subject', page: (s) => <SchemaPage subject={s} />, load: loadSchema },
   { path: '/schemas/:subject/changes', page: (s) => <SchemaPage subject={s} changes />, load: loadSchema },
@@ -71,6 +73,7 @@ const routes: Route[] = [
   { path: '/transactions', page: () => <Transactions />, load: () => listed('/v1/transactions') },
   { path: '/access', page: () => <Access /> },
   { path: '/access/:user', page: (u) => <UserPage name={u} />, load: (_, u) => fetched(path`/v1/users/${u}`) },
+  { path: '/quotas', page: () => <QuotasPage />, crumbs: () => ['Quotas'], load: () => listed('/v1/quotas') },
   { path: '/audit', page: () => <Audit />, crumbs: () => ['Audit log'] },
 ]
 

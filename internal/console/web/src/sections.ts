@@ -14,7 +14,7 @@ export interface Section {
   /** The feature that the cluster has to offer. */
   feature?: string
   /** Other paths that belong to the section. */
-  also?: string
+  also?: string[]
   startsGroup?: boolean
   count?: (c: Cluster) => [text: string, tone?: string]
 }
@@ -29,7 +29,7 @@ export const sections: Section[] = [
     icon: Layers,
     key: 't',
     kind: 'topic',
-    also: '/create/topic',
+    also: ['/create/topic'],
     startsGroup: true,
     count: (c) => plain(c.topics),
   },
@@ -58,7 +58,7 @@ export const sections: Section[] = [
     key: 'k',
     kind: 'connector',
     feature: 'connectors',
-    also: '/create/connector',
+    also: ['/create/connector'],
     count: (c) => (c.connectors_failed ? [`${c.connectors_failed} failed`, 'bad'] : plain(c.connectors)),
   },
   {
@@ -77,10 +77,19 @@ export const sections: Section[] = [
     startsGroup: true,
     count: (c) => (c.nodes_up < c.nodes ? [`${c.nodes - c.nodes_up} down`, 'bad'] : plain(c.nodes)),
   },
-  { to: '/access', label: 'Access', icon: Shield, key: 'a', kind: 'user', feature: 'access', also: '/audit' },
+  {
+    to: '/access',
+    label: 'Access',
+    icon: Shield,
+    key: 'a',
+    kind: 'user',
+    feature: 'access',
+    also: ['/audit', '/quotas'],
+  },
 ]
 
-export const sectionOf = (path: string) => sections.find((s) => s.also === path || s.to === `/${path.split('/')[1]}`)
+export const sectionOf = (path: string) =>
+  sections.find((s) => s.also?.includes(path) || s.to === `/${path.split('/')[1]}`)
 
 /** pageOf returns the page that shows a topic, a group or another subject. */
 export function pageOf({ kind, name }: { kind: string; name: string }) {

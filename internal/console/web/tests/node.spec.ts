@@ -103,3 +103,18 @@ test('a node that dies is one problem, which can be hidden', async ({ page }, in
   await page.getByRole('menuitem', { name: 'Hide for an hour' }).click()
   await expect(button(page, 'Show 1 hidden')).toBeVisible()
 })
+
+test('a quota is set, changed and removed', async ({ page }) => {
+  await processes.node(port)
+  await page.goto(`${url}/quotas`)
+  await button(page, 'New quota').click()
+  await page.getByRole('textbox', { name: 'Name' }).fill('backfill')
+  await page.getByLabel('Produce').fill('10 MB/s')
+  await expect(page.getByRole('dialog')).toContainText('gregor quota set client-id=backfill --produce')
+  await button(page, 'Set the quotas').click()
+  await button(page, 'Edit client-id=backfill').click()
+  expect(client('quota', 'list', '-o', 'json')).toContain('10000000')
+  await page.getByLabel('Produce').fill('')
+  await button(page, 'Set the quotas').click()
+  await expect(page.getByText('No client is limited')).toBeVisible()
+})

@@ -26,6 +26,8 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
   ['groups', '/consumers', 'analytics-loader'],
   ['group', '/consumers/payments-settlement', 'furthest behind first'],
   ['offsets', '/consumers/fraud-detector?do=offsets', 'gregor group reset fraud-detector'],
+  ['share group', '/consumers/packers', 'gregor group redrive packers'],
+  ['share group configuration', '/consumers/packers/config', 'Set for this group'],
   ['schemas', '/schemas', 'payments-value'],
   ['schema', '/schemas/payments-value/changes', 'Producers first would break v1'],
   ['new schema', '/schemas/payments-value?do=new', 'Compatible (backward)'],
@@ -38,6 +40,8 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
   ['transactions', '/transactions', 'read_committed'],
   ['access', '/access', 'May do everything'],
   ['user', '/access/ann', 'read=orders'],
+  ['quotas', '/quotas', 'user=ann'],
+  ['new quota', '/quotas?do=quota', 'New or deleted partitions'],
   ['audit', '/audit', 'What happened'],
 ]
 

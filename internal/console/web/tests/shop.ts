@@ -111,6 +111,10 @@ function startPrograms(shop: Processes) {
     'value.converter=AvroConverter',
   ])
   breakConnector('orders-to-archive')
+  gregor(['topic', 'create', 'dlq.packers', '-c', 'errors.deadletterqueue.group.enable=true'])
+  gregor(['config', 'set', '--group', 'packers', 'errors.deadletterqueue.topic.name=dlq.packers'])
+  gregor(['group', 'reset', 'packers', '--create', '--share', '--topic', 'orders', '--to', 'earliest'])
+  gregor(['quota', 'set', 'user=ann', '--consume', '20MB', '--cpu', '50'])
   const producer = shop.start([
     'produce',
     'payments',

@@ -388,6 +388,11 @@ export interface QuorumMember {
   behind: number
 }
 
+export interface Quotas {
+  entity: string[]
+  limits: { [key: string]: string }
+}
+
 export interface Reader {
   group: string
   state: string

@@ -21,7 +21,11 @@ export function Access() {
   const title = 'Every program that can connect may do everything'
   return (
     <>
-      <Head title={title} text="This cluster does not check permissions." />
+      <Head title={title} text="This cluster does not check permissions.">
+        <Link className="button" to="/quotas">
+          Quotas
+        </Link>
+      </Head>
       <div className="narrow stack">
         <Section title="Secure this cluster">
           <p className="muted" style={{ marginBottom: 8 }}>
@@ -75,6 +79,11 @@ function Secured() {
         title={users.data && !q ? f.plural(users.data.total, 'user') : 'Access'}
         text="A user may do only what a rule or a role allows: in programs, and in this console."
       >
+        {session.may.includes('describe_configs') && (
+          <Link className="button" to="/quotas">
+            Quotas
+          </Link>
+        )}
         {session.has('audit') && (
           <Link className="button" to="/audit">
             Audit log

@@ -1,22 +1,24 @@
 import { Trash2 } from 'lucide-react'
 import { useState } from 'react'
 import { useLive, useSession } from '../api/client'
-import type { GroupDetail, GroupOffset, Member } from '../api/types'
+import type { GroupDetail, GroupOffset, List, Member, Setting } from '../api/types'
 import * as f from '../lib/format'
-import { go, Link, path, useParam } from '../lib/router'
+import { go, Link, path, useParam, withParams } from '../lib/router'
 import { Chart, Legend, Range, useSeries } from '../parts/chart'
+import { Command } from '../parts/command'
 import { ChangeDialog, Opener, openDialog } from '../parts/dialog'
 import { Menu } from '../parts/menu'
-import { Figure, Head, Meter, Section } from '../parts/page'
+import { Figure, Head, Meter, Section, Tabs } from '../parts/page'
 import { Events, Why } from '../parts/problem'
 import { Await } from '../parts/state'
 import { RowButton, Table } from '../parts/table'
 import { MoveOffsets } from './group-offsets'
+import { Settings } from './topic-config'
 
-export function GroupPage({ name }: { name: string }) {
+export function GroupPage({ name, config }: { name: string; config?: boolean }) {
   return (
     <Await page query={useLive<GroupDetail>(path`/v1/groups/${name}`)}>
-      {(group) => <Loaded group={group} />}
+      {(group) => <Loaded group={group} config={config} />}
     </Await>
   )
 }
@@ -29,10 +31,11 @@ function Description({ group: g }: { group: GroupDetail }) {
     </span>
   ))
   const readers = g.members
-    ? `${f.plural(g.members, 'member')} ${g.members === 1 ? 'reads' : 'read'}`
+    ? `${f.plural(g.members, isQueue(g) ? 'worker' : 'member')} ${g.members === 1 ? 'reads' : 'read'}`
     : 'No members. The group has offsets in'
   return (
     <>
+      {isQueue(g) && 'A share group. '}
       {readers} {topics.length ? topics : 'no topic'}
       {g.topics.length > 3 && ` and ${g.topics.length - 3} more`}. Coordinated by node {g.coordinator}
       {g.assignor && `, ${g.assignor}`}.
@@ -40,7 +43,7 @@ function Description({ group: g }: { group: GroupDetail }) {
   )
 }
 
-function Loaded({ group }: { group: GroupDetail }) {
+function Loaded({ group, config }: { group: GroupDetail; config?: boolean }) {
   const session = useSession()
   const dialog = useParam('do')
   const page = path`/consumers/${group.name}`
@@ -56,16 +59,15 @@ function Loaded({ group }: { group: GroupDetail }) {
           ]}
         />
       </Head>
-      <Figures group={group} />
-      {group.diagnosis && <Why problem={group.diagnosis} here={page} />}
-      <Charts group={group} />
-      {group.offsets.length > 0 && <Offsets group={group} />}
-      {group.member_list.length > 0 && <Members group={group} />}
-      {group.events.length > 0 && (
-        <Section title="What changed">
-          <Events label="Changes of the group" events={group.events.slice(0, 10)} />
-        </Section>
+      {hasSettings(group) && (
+        <Tabs
+          tabs={[
+            { to: page, label: 'Progress' },
+            { to: `${page}/config`, label: 'Configuration' },
+          ]}
+        />
       )}
+      {config ? <Settings kind="group" name={group.name} may={group.may} /> : <Progress group={group} />}
       {dialog === 'offsets' && movable && <MoveOffsets group={group} />}
       {dialog === 'delete' && (
         <ChangeDialog
@@ -79,6 +81,54 @@ function Loaded({ group }: { group: GroupDetail }) {
         />
       )}
     </>
+  )
+}
+
+const isQueue = (g: GroupDetail) => g.type === 'share'
+const hasSettings = (g: GroupDetail) => isQueue(g) && g.may.includes('describe_configs')
+
+function Progress({ group }: { group: GroupDetail }) {
+  return (
+    <>
+      <Figures group={group} />
+      {group.diagnosis && <Why problem={group.diagnosis} here={path`/consumers/${group.name}`} />}
+      <Charts group={group} />
+      {group.offsets.length > 0 && <Offsets group={group} />}
+      {hasSettings(group) && <DeadLetters group={group} />}
+      {group.member_list.length > 0 && <Members group={group} />}
+      {group.events.length > 0 && (
+        <Section title="What changed">
+          <Events label="Changes of the group" events={group.events.slice(0, 10)} />
+        </Section>
+      )}
+    </>
+  )
+}
+
+function DeadLetters({ group }: { group: GroupDetail }) {
+  const settings = useLive<List<Setting>>(path`/v1/groups/${group.name}/config`, { every: false }).data?.items
+  const value = (key: string) => settings?.find((s) => s.key === key)?.value
+  const topic = value('errors.deadletterqueue.topic.name')
+  const failed = `A record that is rejected, or that fails ${value('share.delivery.count.limit')} times,`
+  const q = `headers["__dlq.errors.group"] == ${JSON.stringify(group.name)}`
+  if (!settings) return null
+  return (
+    <Section title="Dead letters">
+      {topic ? (
+        <div className="narrow">
+          <p className="muted" style={{ marginBottom: 8 }}>
+            {failed} goes to <Link to={withParams(path`/topics/${topic}`, { q })}>{topic}</Link>. This command returns
+            such records to their topic:
+          </p>
+          <Command text={f.shell('gregor', 'group', 'redrive', group.name)} />
+        </div>
+      ) : (
+        <p className="muted">
+          {failed} is skipped. To keep such records,{' '}
+          <Link to={path`/consumers/${group.name}/config?q=deadletter`}>name a topic for them</Link>.
+        </p>
+      )}
+    </Section>
   )
 }
 
@@ -154,12 +204,12 @@ function Offsets({ group }: { group: GroupDetail }) {
         columns={[
           group.topics.length > 1 && { title: 'Topic', className: 'name', cell: (o) => o.topic },
           { title: 'Partition', className: 'num', width: 62, cell: (o) => o.partition },
-          {
+          !isQueue(group) && {
             title: 'Member',
             className: 'short',
             cell: (o) => (o.member ? <span className="strong">{o.member}</span> : <span className="faint">none</span>),
           },
-          { title: 'Host', className: 'muted', cell: (o) => o.host },
+          !isQueue(group) && { title: 'Host', className: 'muted', cell: (o) => o.host },
           { title: 'Written/s', className: 'num', cell: (o) => f.known(o.written, f.rate) },
           {
             title: 'Read/s',
@@ -167,7 +217,7 @@ function Offsets({ group }: { group: GroupDetail }) {
             cell: (o) => <span className={hot(o) ? 'strong warn' : ''}>{f.known(o.read, f.rate)}</span>,
           },
           {
-            title: 'Committed',
+            title: isQueue(group) ? 'Oldest unfinished' : 'Committed',
             className: 'num muted',
             cell: (o) =>
               o.committed !== null && o.lag > 0 ? (
@@ -198,7 +248,7 @@ function Offsets({ group }: { group: GroupDetail }) {
 
 function Members({ group }: { group: GroupDetail }) {
   const [removing, setRemoving] = useState<Member>()
-  const removable = useSession().can('read', group.may)
+  const removable = useSession().can('read', group.may) && !isQueue(group)
   return (
     <Section title="Members" beside={f.exact(group.members)}>
       <Table

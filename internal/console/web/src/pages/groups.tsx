@@ -30,9 +30,12 @@ export const groupColumns = {
     title: 'Consumer group',
     className: 'name',
     cell: (g) => (
-      <Link data-row to={path`/consumers/${g.name}`}>
-        {g.name}
-      </Link>
+      <>
+        <Link data-row to={path`/consumers/${g.name}`}>
+          {g.name}
+        </Link>{' '}
+        {(g.type === 'share' || g.type === 'streams') && <span className="tag">{g.type}</span>}
+      </>
     ),
   },
   trend: { title: 'Last hour', cell: (g) => <Spark values={g.trend} colour={g.behind ? 'warn-mark' : 'ink-3'} /> },

@@ -8,11 +8,20 @@ import { Filter, Input, Labelled, matches, Select } from '../parts/form'
 import { Section } from '../parts/page'
 import { Await, NothingFound } from '../parts/state'
 
-const subjects = ['Set for this topic', 'Retention', 'Compaction', 'Durability', 'Messages', 'Segments', 'Other']
-const subjectOf = (s: Setting) => (s.set ? subjects[0] : subjects.includes(s.subject) ? s.subject : 'Other')
+const allSubjects = [
+  'Retention',
+  'Compaction',
+  'Durability',
+  'Messages',
+  'Segments',
+  'Delivery',
+  'Dead letters',
+  'Other',
+]
 
 const sources: Record<string, string> = {
   topic: 'this topic',
+  group: 'this group',
   broker: 'the node',
   'broker-defaults': 'the cluster',
   start: 'the node, at its start',
@@ -24,10 +33,17 @@ interface Edit {
 }
 
 export function Configuration({ topic }: { topic: TopicDetail }) {
-  const to = path`/v1/topics/${topic.name}/config`
+  return <Settings kind="topic" name={topic.name} may={topic.may} />
+}
+
+/** Settings lists the configs of a topic or a group, and lets the user change them. */
+export function Settings({ kind, name, may }: { kind: 'topic' | 'group'; name: string; may: string[] }) {
+  const to = path`/v1/${`${kind}s`}/${name}/config`
+  const subjects = [`Set for this ${kind}`, ...allSubjects]
+  const subjectOf = (s: Setting) => (s.set ? subjects[0] : subjects.includes(s.subject) ? s.subject : 'Other')
   const filter = useParam('q')
   const [edit, setEdit] = useState<Edit>()
-  const editable = useSession().can('alter_configs', topic.may)
+  const editable = useSession().can('alter_configs', may)
   return (
     <Await query={useLive<List<Setting>>(to)}>
       {({ items }) => {

@@ -3,6 +3,7 @@
 import {
   CircleHelp,
   FileText,
+  Gauge,
   History,
   type LucideIcon,
   Moon,
@@ -40,6 +41,7 @@ function commands(s: Session): Result[] {
     ...sections
       .filter((section) => !section.feature || s.has(section.feature))
       .map(({ label, icon, to, key }) => ({ heading: 'Go to', label, icon, to, keys: `G ${key.toUpperCase()}` })),
+    s.may.includes('describe_configs') && { heading: 'Go to', label: 'Quotas', icon: Gauge, to: '/quotas' },
     s.has('audit') && { heading: 'Go to', label: 'Audit log', icon: ScrollText, to: '/audit' },
     !s.read_only && act('New topic', Plus, '/create/topic'),
     !s.read_only && s.has('schemas') && act('New schema', Plus, '/schemas?do=new'),

@@ -1,0 +1,153 @@
+package console
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/monitor"
+)
+
+// configSubjects sorts configs into subjects. The first word that a key contains decides.
+var configSubjects = []struct {
+	subject string
+	words   []string
+}{
+	{"Compaction", []string{"compaction", "cleanable", "delete.retention"}},
+	{"Other", []string{"local.", "remote."}},
+	{"Retention", []string{"retention", "cleanup"}},
+	{"Durability", []string{"insync", "unclean", "durability", "flush"}},
+	{"Messages", []string{"message", "compression", "confluent"}},
+	{"Segments", []string{"segment", "index", "preallocate", "file."}},
+}
+
+func subjectOfConfig(key string) string {
+	for _, s := range configSubjects {
+		if slices.ContainsFunc(s.words, func(word string) bool { return strings.Contains(key, word) }) {
+			return s.subject
+		}
+	}
+	return "Other"
+}
+
+func (c *call) config() (List[Setting], error) {
+	name := c.r.PathValue("topic")
+	if err := c.need(auth.DescribeConfigs, auth.Topic, name); err != nil {
+		return List[Setting]{}, err
+	}
+	return c.settings(admin.TopicResource(name), config.TopicKey)
+}
+
+// groupConfig leaves out the configs that apply only to other types of groups.
+func (c *call) groupConfig() (List[Setting], error) {
+	name := c.r.PathValue("group")
+	if err := c.need(auth.DescribeConfigs, auth.Group, name); err != nil {
+		return List[Setting]{}, err
+	}
+	all, err := c.settings(admin.GroupResource(name), config.GroupKey)
+	return whole(keep(all.Items, func(s *Setting) bool {
+		s.Subject = "Delivery"
+		if strings.HasPrefix(s.Key, "errors.") {
+			s.Subject = "Dead letters"
+		}
+		return strings.HasPrefix(s.Key, "share.") || strings.HasPrefix(s.Key, "errors.")
+	})), err
+}
+
+func (c *call) settings(of admin.Resource, lookUp func(string) *config.Key) (List[Setting], error) {
+	brokers, err := c.connect()
+	if err != nil {
+		return List[Setting]{}, err
+	}
+	configs, err := brokers.Configs(c.ctx, of)
+	return whole(convert(configs, func(e *admin.Config) Setting {
+		s := Setting{Key: e.Key, Value: e.Value, Default: e.Default, Set: e.Source == "topic" || e.Source == "group",
+			Source: e.Source, Type: e.Type, Subject: subjectOfConfig(e.Key), Doc: e.Doc, ReadOnly: e.ReadOnly}
+		if e.Value != nil {
+			s.Text = monitor.ConfigText(e.Key, *e.Value)
+		}
+		if key := lookUp(e.Key); key != nil && (c.Host != nil || !strings.Contains(key.Doc, "Gregor")) {
+			s.Doc = key.Doc // shorter than Apache Kafka's, and without HTML
+		}
+		return s
+	})), err
+}
+
+func (c *call) changeConfig(change *ConfigChange) (Change, error) {
+	_, t, err := c.viewTopic()
+	if err == nil {
+		err = c.need(auth.AlterConfigs, auth.Topic, t.Name)
+	}
+	if err != nil {
+		return Change{}, err
+	}
+	result, err := c.changeSettings(admin.TopicResource(t.Name), change)
+	command := []string{"topic", "alter", t.Name}
+	for _, key := range slices.Sorted(maps.Keys(change.Config)) {
+		if value := change.Config[key]; value == nil {
+			command = append(command, "--unset", key)
+		} else if command = append(command, "-c", key+"="+*value); deletesMore(t, key, value) {
+			result.warn("Records beyond the new %s are deleted within minutes.", key)
+		}
+	}
+	if result.Command = diagnose.Command(command...); err == nil {
+		c.settle(nil)
+	}
+	return result, err
+}
+
+func (c *call) changeGroupConfig(change *ConfigChange) (Change, error) {
+	name := c.r.PathValue("group")
+	if err := c.need(auth.AlterConfigs, auth.Group, name); err != nil {
+		return Change{}, err
+	}
+	result, err := c.changeSettings(admin.GroupResource(name), change)
+	set, unset := []string{"config", "set", "--group", name}, []string{"config", "unset", "--group", name}
+	for _, key := range slices.Sorted(maps.Keys(change.Config)) {
+		if value := change.Config[key]; value == nil {
+			unset = append(unset, key)
+		} else {
+			set = append(set, key+"="+*value)
+		}
+	}
+	commands := slices.DeleteFunc([][]string{set, unset}, func(words []string) bool { return len(words) == 4 })
+	result.Command = strings.Join(convert(commands, func(words *[]string) string { return diagnose.Command(*words...) }), " && ")
+	return result, err
+}
+
+// changeSettings changes configs, or only lets the brokers check them in a dry run. The result has no command.
+func (c *call) changeSettings(of admin.Resource, change *ConfigChange) (Change, error) {
+	if len(change.Config) == 0 {
+		return Change{}, invalid("config", "missing config: give at least one key")
+	}
+	var changes []admin.ConfigChange
+	result := c.change("", "")
+	for _, key := range slices.Sorted(maps.Keys(change.Config)) {
+		value, effect := change.Config[key], " goes back to its default. "
+		if changes = append(changes, admin.ConfigChange{Key: key, Value: value}); value != nil {
+			effect = " becomes " + monitor.ConfigText(key, *value) + ". "
+		}
+		result.Effect = diagnose.Clip(result.Effect+key+effect, maxMessage)
+	}
+	result.Effect = strings.TrimSpace(result.Effect)
+	brokers, err := c.connect()
+	if err != nil {
+		return result, err
+	}
+	return result, brokers.AlterConfigs(c.ctx, of, changes, c.dryRun)
+}
+
+// deletesMore reports whether a new value lowers a limit on retention.
+func deletesMore(t *diagnose.Topic, key string, value *string) bool {
+	if value == nil || !strings.HasPrefix(key, "retention.") || summarize(t).Records == 0 {
+		return false
+	}
+	before, _ := strconv.ParseInt(t.Config[key], 10, 64)
+	after, err := strconv.ParseInt(*value, 10, 64)
+	return err == nil && after >= 0 && (before <= 0 || after < before)
+}
