@@ -18,9 +18,6 @@ import (
 const (
 	// sinkBatch is the maximum number of records in one call to Put. It is the default batch.size of the JDBC sink.
 	sinkBatch = 3000
-	// batchesPerPoll is how many batches a task takes from its consumer at once. It converts each batch while the sink
-	// writes the one before.
-	batchesPerPoll = 4
 	// minRetryPause and maxRetryPause bound the exponential backoff between retries of Put.
 	minRetryPause, maxRetryPause = 100 * time.Millisecond, 10 * time.Second
 )
@@ -123,7 +120,7 @@ func (s *sinkRun) copy(ctx context.Context) error {
 	keeper, _ := s.sink.(connect.Keeper)
 	for ctx.Err() == nil {
 		wait, cancel := context.WithDeadline(ctx, due)
-		fetches := s.client.PollRecords(wait, batchesPerPoll*sinkBatch)
+		fetches := s.client.PollRecords(wait, sinkBatch)
 		cancel()
 		for _, e := range fetches.Errors() {
 			if errors.Is(e.Err, kerr.FencedInstanceID) { // another worker has started this task
@@ -133,14 +130,10 @@ func (s *sinkRun) copy(ctx context.Context) error {
 				s.logger.Warn("cannot read records", "topic", e.Topic, "partition", e.Partition, "error", e.Err)
 			}
 		}
-		var converted []*connect.Record
-		for rest := fetches.Records(); len(rest) > 0 && ctx.Err() == nil; {
-			n := min(len(rest), sinkBatch)
-			var err error
-			if converted, err = s.put(ctx, rest[:n], converted, rest[n:min(len(rest), n+sinkBatch)]); err != nil {
+		if records := fetches.Records(); len(records) > 0 && ctx.Err() == nil {
+			if err := s.put(ctx, records); err != nil {
 				return err
 			}
-			rest = rest[n:]
 		}
 		if time.Now().After(due) || keeper != nil && keeper.Full() {
 			if err := s.commit(ctx); err != nil {
@@ -159,20 +152,20 @@ func (s *sinkRun) copy(ctx context.Context) error {
 	return nil
 }
 
-// put converts records and passes them to the sink. converted contains the results for the first records, if they are
-// already known. While the sink writes, put converts the next records, and returns those results.
-func (s *sinkRun) put(ctx context.Context, records []*kgo.Record, converted []*connect.Record, next []*kgo.Record) (ahead []*connect.Record, err error) {
+// put converts records and passes them to the sink.
+func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
 	s.activity.read(len(records))
 	accepted := false
-	batch, originals, err := s.convert(ctx, records, converted)
+	defer func() { s.finish(records, accepted) }() // also after a panic
+	batch, originals, err := s.convert(ctx, records)
 	if err == nil {
-		var converting sync.WaitGroup
-		if len(next) > 0 {
-			converting.Go(func() { ahead = s.convertAhead(next) })
-		}
 		accepted, err = s.deliver(ctx, batch, originals)
-		converting.Wait()
 	}
+	return err
+}
+
+// finish updates the offsets to commit after the sink has accepted a batch, or has failed to.
+func (s *sinkRun) finish(records []*kgo.Record, accepted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !accepted {
@@ -182,7 +175,7 @@ func (s *sinkRun) put(ctx context.Context, records []*kgo.Record, converted []*c
 			// with different boundaries instead of writing the same file again.
 			clear(s.last)
 		}
-		return nil, err
+		return
 	}
 	for i, r := range records {
 		if i+1 < len(records) && records[i+1].Partition == r.Partition && records[i+1].Topic == r.Topic {
@@ -193,37 +186,21 @@ func (s *sinkRun) put(ctx context.Context, records []*kgo.Record, converted []*c
 		}
 		s.last[r.Topic][r.Partition] = r
 	}
-	return ahead, nil
-}
-
-// convertAhead converts records up to the first error. It leaves that error to convert, which handles errors in order.
-func (s *sinkRun) convertAhead(records []*kgo.Record) []*connect.Record {
-	converted := make([]*connect.Record, 0, len(records))
-	for _, r := range records {
-		c, err := s.pipeline.fromKafka(r)
-		if err != nil {
-			break
-		}
-		converted = append(converted, c)
-	}
-	return converted
 }
 
 // convert returns the batch for the sink, and the original of each record in it. It leaves out records that a
 // transformation has dropped, and invalid records that the task may skip.
-func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record, converted []*connect.Record) (batch []*connect.Record, originals []*kgo.Record, err error) {
+func (s *sinkRun) convert(ctx context.Context, records []*kgo.Record) (batch []*connect.Record, originals []*kgo.Record, err error) {
 	batch, originals = make([]*connect.Record, 0, len(records)), make([]*kgo.Record, 0, len(records))
-	for i, r := range records {
+	for _, r := range records {
 		if !s.topics[r.Topic] {
 			if err := s.track(r.Topic); err != nil {
 				return nil, nil, err
 			}
 			s.topics[r.Topic] = true
 		}
-		var c *connect.Record
-		if i < len(converted) {
-			c = converted[i]
-		} else if c, err = s.pipeline.fromKafka(r); err != nil {
+		c, err := s.pipeline.fromKafka(r)
+		if err != nil {
 			if err := s.reject(ctx, r, err); err != nil {
 				return nil, nil, err
 			}
