@@ -27,6 +27,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/file"
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/workertest"
 	"github.com/gregorhq/gregor/internal/registry"
 )
 
@@ -38,44 +39,23 @@ type testWorker struct {
 }
 
 // startWorker starts a worker in the "workers" group.
-func startWorker(t *testing.T, brokers ...string) *testWorker {
+func startWorker(t *testing.T, broker string) *testWorker {
 	t.Helper()
-	return startWorkerWith(t, func(*worker.Options) {}, brokers...)
+	return startWorkerWith(t, func(*worker.Options) {}, broker)
 }
 
 // startWorkerWith starts a worker after passing its options to the edit callback.
-func startWorkerWith(t *testing.T, edit func(*worker.Options), brokers ...string) *testWorker {
+func startWorkerWith(t *testing.T, edit func(*worker.Options), broker string) *testWorker {
 	t.Helper()
-	var handler http.Handler
-	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) { handler.ServeHTTP(rw, r) }))
-	options := worker.Options{
-		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Plugins: file.Plugins("4.4.0"), Version: "4.4.0", URL: server.URL, Files: "/",
-		Client: func(options ...kgo.Opt) (*kgo.Client, error) {
-			return kgo.NewClient(append(options, kgo.SeedBrokers(brokers...), kgo.MetadataMinAge(50*time.Millisecond))...)
-		},
-		Group: "workers", ConfigTopic: "connect-configs", OffsetTopic: "connect-offsets", StatusTopic: "connect-status",
-		OffsetPartitions: 5, StatusPartitions: 2, ExactlyOnce: true, CommitInterval: 100 * time.Millisecond, RebalanceDelay: time.Second, SessionTimeout: 10 * time.Second, HeartbeatInterval: 100 * time.Millisecond,
-		Providers: map[string]func(string, string) (string, error){"vault": func(_, key string) (string, error) { return "hidden-" + key, nil }},
-		Defaults:  map[string]string{"key.converter": "StringConverter", "value.converter": "StringConverter", "header.converter": "SimpleHeaderConverter"},
-	}
-	edit(&options)
-	w, err := worker.New(t.Context(), options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	handler = w
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if err := w.Run(ctx); err != nil {
-			t.Error(err)
-		}
-		w.Close()
-	}()
-	stop := func() { cancel(); <-done; server.Close() }
-	t.Cleanup(stop)
-	return &testWorker{t, server.URL, stop}
+	url, stop := workertest.StartWith(t, broker, func(o *worker.Options) {
+		o.Plugins, o.Version, o.Files, o.Group = file.Plugins("4.4.0"), "4.4.0", "/", "workers"
+		o.OffsetPartitions, o.StatusPartitions = 5, 2
+		o.CommitInterval, o.RebalanceDelay = 100*time.Millisecond, time.Second
+		o.Providers["vault"] = func(_, key string) (string, error) { return "hidden-" + key, nil }
+		o.Defaults["key.converter"], o.Defaults["value.converter"] = "StringConverter", "StringConverter"
+		edit(o)
+	})
+	return &testWorker{t, url, stop}
 }
 
 // call sends a request, and returns the response's status and body.
