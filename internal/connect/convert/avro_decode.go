@@ -1,0 +1,221 @@
+package convert
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"reflect"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/schema"
+)
+
+func (c *avroCoder) decode(data []byte) (any, error) {
+	if c.root.Kind() == "bytes" {
+		return logical(c.connect, data)
+	}
+	r := &avroReader{b: data, spent: costOf(data)}
+	value, err := c.read(r, c.root, c.connect)
+	if err == nil && len(r.b) > 0 {
+		err = fmt.Errorf("%d trailing bytes after the value", len(r.b))
+	}
+	return value, err
+}
+
+var errTruncated = errors.New("the value is corrupt or does not match its schema")
+
+// avroReader reads primitive values.
+type avroReader struct {
+	b     []byte
+	spent cost
+}
+
+func (r *avroReader) take(n int64) ([]byte, error) {
+	if n < 0 || n > int64(len(r.b)) {
+		return nil, errTruncated
+	}
+	taken := r.b[:n:n]
+	r.b = r.b[n:]
+	return taken, nil
+}
+
+func (r *avroReader) long() (int64, error) {
+	v, n := binary.Varint(r.b)
+	if n <= 0 {
+		return 0, errTruncated
+	}
+	r.b = r.b[n:]
+	return v, nil
+}
+
+func (r *avroReader) bytes() ([]byte, error) {
+	n, err := r.long()
+	if err != nil {
+		return nil, err
+	}
+	return r.take(n)
+}
+
+// blocks calls item for each element of an array or a map.
+func (r *avroReader) blocks(item func() error) error {
+	for {
+		n, err := r.long()
+		if err == nil && n < 0 { // the size of the block follows
+			n = -n
+			_, err = r.long()
+		}
+		if err != nil || n == 0 {
+			return err
+		}
+		for ; n != 0; n-- {
+			if err := r.spent.add(fieldCost); err != nil { // the data size does not bound n: some types take zero bytes
+				return err
+			}
+			if err := item(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// read reads a value. The schema is the one that schemaOf returns for the type.
+func (c *avroCoder) read(r *avroReader, t *schema.AvroType, s *connect.Schema) (value any, err error) {
+	switch t.Kind() {
+	case "null":
+		return nil, nil
+	case "boolean":
+		b, err := r.take(1)
+		return err == nil && b[0] != 0, err
+	case "int", "long":
+		n, err := r.long()
+		if err != nil {
+			return nil, err
+		}
+		switch s.Type {
+		case connect.TypeInt8:
+			return int8(n), nil
+		case connect.TypeInt16:
+			return int16(n), nil
+		case connect.TypeInt32:
+			return logical(s, int32(n))
+		}
+		return logical(s, n)
+	case "float":
+		b, err := r.take(4)
+		if err != nil {
+			return nil, err
+		}
+		return math.Float32frombits(binary.LittleEndian.Uint32(b)), nil
+	case "double":
+		b, err := r.take(8)
+		if err != nil {
+			return nil, err
+		}
+		return math.Float64frombits(binary.LittleEndian.Uint64(b)), nil
+	case "string":
+		b, err := r.bytes()
+		return string(b), err
+	case "enum":
+		i, err := r.long()
+		if err != nil || i < 0 || i >= int64(len(t.Symbols())) {
+			return nil, errTruncated
+		}
+		return t.Symbols()[i], nil
+	case "bytes", "fixed":
+		var b []byte
+		if t.Kind() == "fixed" {
+			b, err = r.take(int64(t.Size()))
+		} else {
+			b, err = r.bytes()
+		}
+		if err != nil {
+			return nil, err
+		}
+		return logical(s, b)
+	case "record":
+		if err := r.spent.add(fieldCost * (1 + len(s.Fields))); err != nil {
+			return nil, err
+		}
+		result := connect.NewStruct(s)
+		for i, f := range t.Fields() {
+			if result.Values[i], err = c.read(r, f.Type(), s.Fields[i].Schema); err != nil {
+				return nil, fmt.Errorf("%s: %w", f.Name(), err)
+			}
+		}
+		return result, nil
+	case "union":
+		return c.readBranch(r, t, s)
+	}
+	return c.readItems(r, t, s)
+}
+
+func (c *avroCoder) readBranch(r *avroReader, t *schema.AvroType, s *connect.Schema) (any, error) {
+	i, err := r.long()
+	if err != nil || i < 0 || i >= int64(len(t.Types())) {
+		return nil, errTruncated
+	}
+	branch := t.Types()[i]
+	if branch.Kind() == "null" {
+		return nil, nil
+	}
+	field, others := 0, 0 // the branch's index among the non-null branches, and how many of those there are
+	for j, other := range t.Types() {
+		if other.Kind() != "null" {
+			others++
+			if j < int(i) {
+				field++
+			}
+		}
+	}
+	if others == 1 && len(t.Types()) == 2 {
+		return c.read(r, branch, s)
+	}
+	if err := r.spent.add(fieldCost * others); err != nil {
+		return nil, err
+	}
+	result := connect.NewStruct(s)
+	result.Values[field], err = c.read(r, branch, s.Fields[field].Schema)
+	return result, err
+}
+
+// readItems reads an array or a map.
+func (c *avroCoder) readItems(r *avroReader, t *schema.AvroType, s *connect.Schema) (any, error) {
+	items := t.Types()[0]
+	if s.Type == connect.TypeArray {
+		list := []any{}
+		err := r.blocks(func() error {
+			item, err := c.read(r, items, s.Items)
+			list = append(list, item)
+			return err
+		})
+		return list, err
+	}
+	entries := map[any]any{}
+	err := r.blocks(func() (err error) {
+		key, values := any(nil), items
+		if t.Kind() == "map" {
+			var name []byte
+			name, err = r.bytes()
+			key = string(name)
+		} else {
+			values = items.Fields()[1].Type()
+			key, err = c.read(r, items.Fields()[0].Type(), s.Keys)
+		}
+		if err == nil && (key == nil || !reflect.TypeOf(key).Comparable()) {
+			err = fmt.Errorf("a key of type %T is not supported", key)
+		}
+		if err == nil {
+			entries[key], err = c.read(r, values, s.Items)
+		}
+		return err
+	})
+	if err != nil || s.Keys.Type != connect.TypeString {
+		return entries, err
+	}
+	object := make(map[string]any, len(entries))
+	for key, value := range entries {
+		object[key.(string)] = value
+	}
+	return object, nil
+}

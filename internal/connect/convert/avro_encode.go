@@ -1,0 +1,215 @@
+package convert
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math"
+	"reflect"
+	"slices"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/schema"
+)
+
+func (c *avroCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, error) {
+	if c.root.Kind() == "bytes" { // Confluent's serializers write top-level bytes without a length prefix
+		content, err := plain(s, value)
+		if data, ok := content.([]byte); ok && err == nil {
+			return append(b, data...), nil
+		}
+	}
+	return c.append(b, c.root, s, value)
+}
+
+func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, value any) (_ []byte, err error) {
+	if value == nil && s != nil {
+		value = s.Default
+	}
+	if t.Kind() == "union" {
+		return c.appendBranch(b, t, s, value)
+	}
+	if value == nil {
+		if t.Kind() == "null" {
+			return b, nil
+		}
+		return nil, errNull
+	}
+	if value, err = plain(s, value); err != nil {
+		return nil, err
+	}
+	switch v := value.(type) {
+	case bool:
+		if t.Kind() == "boolean" {
+			if v {
+				return append(b, 1), nil
+			}
+			return append(b, 0), nil
+		}
+	case int8, int16, int32, int64:
+		n := reflect.ValueOf(v).Int()
+		switch {
+		case t.Kind() == "int" && n != int64(int32(n)):
+			return nil, fmt.Errorf("the number %d is out of range for the Avro type int", n)
+		case t.Kind() == "int" || t.Kind() == "long":
+			return binary.AppendVarint(b, n), nil
+		}
+	case float32:
+		switch t.Kind() {
+		case "float":
+			return binary.LittleEndian.AppendUint32(b, math.Float32bits(v)), nil
+		case "double":
+			return binary.LittleEndian.AppendUint64(b, math.Float64bits(float64(v))), nil
+		}
+	case float64:
+		if t.Kind() == "double" {
+			return binary.LittleEndian.AppendUint64(b, math.Float64bits(v)), nil
+		}
+	case string:
+		switch t.Kind() {
+		case "string":
+			return append(binary.AppendVarint(b, int64(len(v))), v...), nil
+		case "enum":
+			i := slices.Index(t.Symbols(), v)
+			if i < 0 {
+				return nil, fmt.Errorf("%q is not a value of the enum %s", v, t.Name())
+			}
+			return binary.AppendVarint(b, int64(i)), nil
+		}
+	case []byte:
+		switch t.Kind() {
+		case "bytes":
+			return append(binary.AppendVarint(b, int64(len(v))), v...), nil
+		case "fixed":
+			return appendFixed(b, t, s, v)
+		}
+	case []any:
+		if t.Kind() == "array" {
+			return appendBlock(b, len(v), func(b []byte, i int) ([]byte, error) { return c.append(b, t.Types()[0], itemsOf(s), v[i]) })
+		}
+	case map[string]any, map[any]any:
+		return c.appendMap(b, t, s, v)
+	case *connect.Struct:
+		if t.Kind() == "record" {
+			return c.appendRecord(b, t, v)
+		}
+	}
+	return nil, fmt.Errorf("a value of type %T does not match the Avro type %s", value, cmp.Or(t.Name(), t.Kind()))
+}
+
+// appendFixed appends bytes, or a decimal number. It sign-extends a number that is shorter than the fixed size.
+func appendFixed(b []byte, t *schema.AvroType, s *connect.Schema, v []byte) ([]byte, error) {
+	size := t.Size()
+	if s != nil && s.Name == connect.DecimalName && len(v) < size {
+		fill := byte(0)
+		if v[0] >= 0x80 {
+			fill = 0xff
+		}
+		for range size - len(v) {
+			b = append(b, fill)
+		}
+	} else if len(v) != size {
+		return nil, fmt.Errorf("the type %s needs %d bytes, but the value has %d", t.Name(), size, len(v))
+	}
+	return append(b, v...), nil
+}
+
+// appendBlock appends the elements of an array or a map.
+func appendBlock(b []byte, n int, item func(b []byte, i int) ([]byte, error)) (_ []byte, err error) {
+	if n > 0 {
+		b = binary.AppendVarint(b, int64(n))
+		for i := range n {
+			if b, err = item(b, i); err != nil {
+				return nil, fmt.Errorf("[%d]: %w", i, err)
+			}
+		}
+	}
+	return append(b, 0), nil
+}
+
+// appendMap appends a map value. Depending on t, it writes an Avro map, an array of entries, or an Avro record whose
+// fields are the entries. It sorts the entries so that equal maps have equal encodings. Otherwise, Kafka records with
+// the same map as their key could go to different partitions.
+func (c *avroCoder) appendMap(b []byte, t *schema.AvroType, s *connect.Schema, value any) ([]byte, error) {
+	object, isObject := value.(map[string]any)
+	switch {
+	case t.Kind() == "record" && isObject:
+		for _, f := range t.Fields() {
+			var err error
+			if b, err = c.append(b, f.Type(), itemsOf(s), object[f.Name()]); err != nil {
+				return nil, fmt.Errorf("%s: %w", f.Name(), err)
+			}
+		}
+		return b, nil
+	case t.Kind() == "map" && isObject:
+		keys := slices.Sorted(maps.Keys(object))
+		return appendBlock(b, len(keys), func(b []byte, i int) ([]byte, error) {
+			b = append(binary.AppendVarint(b, int64(len(keys[i]))), keys[i]...)
+			return c.append(b, t.Types()[0], itemsOf(s), object[keys[i]])
+		})
+	case t.Kind() != "array" || !isAvroEntry(t.Types()[0]):
+		return nil, mismatch(&connect.Schema{Type: connect.TypeMap}, value)
+	}
+	fields := t.Types()[0].Fields()
+	var keySchema *connect.Schema
+	if s != nil {
+		keySchema = s.Keys
+	}
+	var entries []string
+	for _, key := range reflect.ValueOf(value).MapKeys() {
+		entry, err := c.append(nil, fields[0].Type(), keySchema, key.Interface())
+		if err == nil {
+			entry, err = c.append(entry, fields[1].Type(), itemsOf(s), reflect.ValueOf(value).MapIndex(key).Interface())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%v: %w", key, err)
+		}
+		entries = append(entries, string(entry))
+	}
+	slices.Sort(entries)
+	return appendBlock(b, len(entries), func(b []byte, i int) ([]byte, error) { return append(b, entries[i]...), nil })
+}
+
+func (c *avroCoder) appendRecord(b []byte, t *schema.AvroType, v *connect.Struct) (_ []byte, err error) {
+	own := v.Schema.Fields
+	for i, f := range t.Fields() {
+		if i >= len(own) || c.valid(own[i].Name) != f.Name() { // the Avro type was not derived from this schema
+			i = slices.IndexFunc(own, func(one connect.Field) bool { return c.valid(one.Name) == f.Name() })
+		}
+		if i < 0 {
+			b, err = c.append(b, f.Type(), nil, nil)
+		} else {
+			b, err = c.append(b, f.Type(), own[i].Schema, v.Values[i])
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Name(), err)
+		}
+	}
+	return b, nil
+}
+
+// appendBranch appends a union value. It uses the first type that accepts the value.
+func (c *avroCoder) appendBranch(b []byte, t *schema.AvroType, s *connect.Schema, value any) ([]byte, error) {
+	wanted := ""
+	if u, ok := value.(*connect.Struct); ok && u.Schema.Name == avroUnion {
+		value = nil
+		for i, f := range u.Schema.Fields {
+			if u.Values[i] != nil {
+				wanted, s, value = f.Name, f.Schema, u.Values[i]
+			}
+		}
+	}
+	failure := errNull
+	for i, branch := range t.Types() {
+		if (value == nil) != (branch.Kind() == "null") || wanted != "" && wanted != c.branchName(branch) {
+			continue
+		}
+		result, err := c.append(binary.AppendVarint(b, int64(i)), branch, s, value)
+		if err == nil {
+			return result, nil
+		}
+		failure = err
+	}
+	return nil, failure
+}

@@ -1,0 +1,250 @@
+package convert
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/schema"
+)
+
+func (a avro) open(s *schema.Schema, kept *cost) (coder, error) {
+	c := &avroCoder{avro: a, root: s.Avro()}
+	var err error
+	c.connect, err = c.schemaOf(c.root, nil)
+	*kept += c.spent
+	return c, err
+}
+
+// avroCoder implements coder.
+type avroCoder struct {
+	avro
+	root    *schema.AvroType
+	connect *connect.Schema
+	spent   cost // the estimated memory use of the schema
+
+	defaults jsonConverter // converts defaults, and adds up their estimated memory use
+}
+
+func (c *avroCoder) record() string          { return c.root.Name() }
+func (c *avroCoder) schema() *connect.Schema { return c.connect }
+
+// property reads a property of a type or field, and reports whether it exists.
+func (c *avroCoder) property(of interface{ Property(string, any) int }, name string, into any) bool {
+	size := of.Property(name, into)
+	c.spent += cost(10 * size) // the value may need ten times as much memory as its text
+	return size > 0
+}
+
+// schemaOf returns the schema for the values of a type. The enclosing types are in outer.
+func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *connect.Schema, err error) {
+	if slices.Contains(outer, t) {
+		return nil, fmt.Errorf("the type %s contains itself, which connectors do not support", t.Name())
+	}
+	if len(outer) > maxNesting {
+		return nil, errNesting
+	}
+	if err := c.spent.add(partCost * (1 + len(t.Symbols()))); err != nil {
+		return nil, err
+	}
+	outer = append(outer[:len(outer):len(outer)], t)
+	s = &connect.Schema{Parameters: map[string]string{}}
+	logicalType := ""
+	c.property(t, "logicalType", &logicalType)
+	switch t.Kind() {
+	case "null":
+		return nil, errors.New("a type whose values are all null is not supported")
+	case "boolean":
+		s.Type = connect.TypeBoolean
+	case "int":
+		s.Type = connect.TypeInt32
+		small := ""
+		c.property(t, "connect.type", &small)
+		switch {
+		case logicalType == "date":
+			s = connect.DateSchema()
+		case logicalType == "time-millis":
+			s = connect.TimeSchema()
+		case small == "int8":
+			s.Type = connect.TypeInt8
+		case small == "int16":
+			s.Type = connect.TypeInt16
+		}
+	case "long":
+		s.Type = connect.TypeInt64
+		if logicalType == "timestamp-millis" {
+			s = connect.TimestampSchema()
+		}
+	case "float":
+		s.Type = connect.TypeFloat32
+	case "double":
+		s.Type = connect.TypeFloat64
+	case "string":
+		s.Type = connect.TypeString
+	case "enum":
+		s.Type, s.Name = connect.TypeString, t.Name()
+		s.Parameters[avroEnum] = t.Name()
+		for _, symbol := range t.Symbols() {
+			s.Parameters[avroEnum+"."+symbol] = symbol
+		}
+	case "bytes", "fixed":
+		s.Type = connect.TypeBytes
+		if scale, precision := 0, defaultPrecision; logicalType == "decimal" {
+			c.property(t, "scale", &scale)
+			if s = connect.DecimalSchema(scale); c.property(t, "precision", &precision) && precision != defaultPrecision {
+				s.Parameters[precisionParameter] = strconv.Itoa(precision)
+			}
+		}
+	case "array":
+		items := t.Types()[0]
+		if isAvroEntry(items) {
+			s.Type = connect.TypeMap
+			if s.Keys, err = c.schemaOf(items.Fields()[0].Type(), outer); err == nil {
+				s.Items, err = c.schemaOf(items.Fields()[1].Type(), outer)
+			}
+		} else {
+			s.Type = connect.TypeArray
+			s.Items, err = c.schemaOf(items, outer)
+		}
+	case "map":
+		s.Type, s.Keys = connect.TypeMap, &connect.Schema{Type: connect.TypeString}
+		s.Items, err = c.schemaOf(t.Types()[0], outer)
+	case "record":
+		s.Type = connect.TypeStruct
+		if s.Name = t.Name(); s.Name == avroSpace+"."+avroStruct {
+			s.Name = ""
+		}
+		err = c.fieldsOf(t, s, outer)
+	case "union":
+		return c.unionOf(t, outer)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.readAnnotations(t, s)
+	if len(s.Parameters) == 0 {
+		s.Parameters = nil
+	}
+	return s, nil
+}
+
+func isAvroEntry(t *schema.AvroType) bool {
+	internal := ""
+	t.Property("connect.internal.type", &internal)
+	return t.Kind() == "record" && (t.Name() == avroSpace+"."+avroEntry || internal == avroEntry) && len(t.Fields()) == 2
+}
+
+func (c *avroCoder) fieldsOf(t *schema.AvroType, s *connect.Schema, outer []*schema.AvroType) error {
+	doc := ""
+	if c.metadata && c.property(t, "doc", &doc) {
+		s.Parameters[avroSpace+".record.doc"] = doc
+	}
+	s.Fields = []connect.Field{}
+	for _, f := range t.Fields() {
+		inner, err := c.schemaOf(f.Type(), outer)
+		if err != nil {
+			return fmt.Errorf("%s: %w", f.Name(), err)
+		}
+		if c.metadata && c.property(f, "doc", &doc) {
+			s.Parameters[avroSpace+".field.doc."+f.Name()] = doc
+		}
+		var value any
+		if f.Type().Kind() != "union" && c.property(f, "default", &value) {
+			annotated := inner.Default != nil
+			if inner.Default = c.defaultOf(inner, value); !annotated && inner.Default != nil {
+				if inner.Parameters == nil {
+					inner.Parameters = map[string]string{}
+				}
+				inner.Parameters[avroDefault] = "true"
+			}
+		}
+		s.Fields = append(s.Fields, connect.Field{Name: f.Name(), Schema: inner})
+	}
+	return nil
+}
+
+// unionOf returns an optional schema for a union of null and another type. Any other union becomes a struct with an optional
+// field for each type.
+func (c *avroCoder) unionOf(t *schema.AvroType, outer []*schema.AvroType) (*connect.Schema, error) {
+	s := &connect.Schema{Type: connect.TypeStruct, Name: avroUnion, Fields: []connect.Field{}}
+	for _, branch := range t.Types() {
+		if branch.Kind() == "null" {
+			s.Optional = true
+			continue
+		}
+		inner, err := c.schemaOf(branch, outer)
+		if err != nil {
+			return nil, err
+		}
+		inner.Optional = true
+		s.Fields = append(s.Fields, connect.Field{Name: c.branchName(branch), Schema: inner})
+	}
+	if s.Optional && len(s.Fields) == 1 {
+		return s.Fields[0].Schema, nil
+	}
+	return s, nil
+}
+
+// branchName returns the name of the field for a union branch.
+func (c *avroCoder) branchName(t *schema.AvroType) string {
+	_, short := splitName(t.Name())
+	switch {
+	case t.Kind() != "record" && t.Kind() != "enum":
+		return t.Kind()
+	case c.enhanced:
+		return t.Name()
+	}
+	return short
+}
+
+func (c *avroCoder) readAnnotations(t *schema.AvroType, s *connect.Schema) {
+	c.property(t, "connect.version", &s.Version)
+	c.property(t, "connect.name", &s.Name)
+	if !c.metadata {
+		return
+	}
+	c.property(t, "connect.doc", &s.Doc)
+	parameters := map[string]string{}
+	if c.property(t, "connect.parameters", &parameters) {
+		if s.Parameters == nil {
+			s.Parameters = map[string]string{}
+		}
+		maps.Copy(s.Parameters, parameters)
+	}
+	var value any
+	if c.property(t, "connect.default", &value) {
+		s.Default = c.defaultOf(s, value)
+	}
+}
+
+// defaultOf converts a default value from an Avro schema. It returns nil for defaults that it does not understand.
+func (c *avroCoder) defaultOf(s *connect.Schema, value any) any {
+	if text, ok := value.(string); ok && s.Type == connect.TypeBytes {
+		b := []byte{}
+		for _, r := range text {
+			b = append(b, byte(r))
+		}
+		result, err := logical(s, b)
+		if err != nil {
+			return nil
+		}
+		return result
+	}
+	text, err := json.Marshal(value)
+	if err != nil {
+		return nil
+	}
+	parsed, err := parseJSON(text)
+	if err != nil {
+		return nil
+	}
+	result, err := c.defaults.valueOf(s, parsed)
+	if err != nil {
+		return nil
+	}
+	return result
+}

@@ -1,0 +1,222 @@
+package convert
+
+import (
+	"encoding/binary"
+	"fmt"
+	"strconv"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/gregorhq/gregor/connect"
+)
+
+func (c *protobufCoder) decode(data []byte) (any, error) {
+	m, data, err := c.messageOf(data)
+	if err != nil {
+		return nil, err
+	}
+	if c.connect, err = c.schemaOfMain(m); err != nil {
+		return nil, err
+	}
+	message := dynamicpb.NewMessage(m)
+	if err := proto.Unmarshal(data, message); err != nil {
+		return nil, err
+	}
+	r := &protobufReader{costOf(data)}
+	return r.message(message, c.connect)
+}
+
+// messageOf returns the type of a value, and the rest of the data. The data begins with the path to the message type:
+// the length of the path, the index of the outermost message in the file, and the index of each nested message in its
+// parent. A single 0 stands for the first message in the file.
+func (c *protobufCoder) messageOf(data []byte) (m protoreflect.MessageDescriptor, rest []byte, err error) {
+	next := func() int64 {
+		n, size := binary.Varint(data)
+		if size <= 0 {
+			err = errTruncated
+			return 0
+		}
+		data = data[size:]
+		return n
+	}
+	levels := next()
+	position := int64(0)
+	if levels != 0 {
+		position = next()
+	}
+	for messages := c.file.Messages(); ; messages = m.Messages() {
+		if err != nil || levels < 0 || position < 0 || position >= int64(messages.Len()) {
+			return nil, nil, errTruncated
+		}
+		m = messages.Get(int(position))
+		if levels--; levels <= 0 {
+			return m, data, nil
+		}
+		position = next()
+	}
+}
+
+// protobufReader converts messages to structs.
+type protobufReader struct{ spent cost }
+
+// message returns a struct for a message. The struct's fields are in the order that schemaOf gives them: first the
+// oneofs, then the other fields.
+func (r *protobufReader) message(message protoreflect.Message, s *connect.Schema) (any, error) {
+	if err := r.spent.add(fieldCost * (1 + len(s.Fields))); err != nil {
+		return nil, err
+	}
+	result := connect.NewStruct(s)
+	m := message.Descriptor()
+	next := 0
+	for i := range m.Oneofs().Len() {
+		if m.Oneofs().Get(i).IsSynthetic() {
+			continue
+		}
+		var err error
+		if result.Values[next], err = r.union(message, m.Oneofs().Get(i), s.Fields[next].Schema); err != nil {
+			return nil, err
+		}
+		next++
+	}
+	for i := range m.Fields().Len() {
+		f := m.Fields().Get(i)
+		if realOneof(f) != nil {
+			continue
+		}
+		if !f.HasPresence() || message.Has(f) {
+			value, err := r.field(f, message.Get(f), s.Fields[next].Schema)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", f.Name(), err)
+			}
+			result.Values[next] = value
+		}
+		next++
+	}
+	return result, nil
+}
+
+// union returns a struct that holds whichever union field is set, or nil if none is.
+func (r *protobufReader) union(message protoreflect.Message, union protoreflect.OneofDescriptor, s *connect.Schema) (any, error) {
+	set := message.WhichOneof(union)
+	if set == nil {
+		return nil, nil
+	}
+	if err := r.spent.add(fieldCost * (1 + len(s.Fields))); err != nil {
+		return nil, err
+	}
+	result := connect.NewStruct(s)
+	for i := range union.Fields().Len() {
+		if union.Fields().Get(i) != set {
+			continue
+		}
+		value, err := r.field(set, message.Get(set), s.Fields[i].Schema)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", set.Name(), err)
+		}
+		result.Values[i] = value
+	}
+	return result, nil
+}
+
+func (r *protobufReader) field(f protoreflect.FieldDescriptor, v protoreflect.Value, s *connect.Schema) (any, error) {
+	switch {
+	case f.IsList():
+		list := make([]any, v.List().Len())
+		for i := range list {
+			var err error
+			if list[i], err = r.single(f, v.List().Get(i), s.Items); err != nil {
+				return nil, fmt.Errorf("[%d]: %w", i, err)
+			}
+		}
+		return list, nil
+	case f.IsMap():
+		object, entries := map[string]any{}, map[any]any{}
+		var failure error
+		v.Map().Range(func(k protoreflect.MapKey, item protoreflect.Value) bool {
+			key, err := r.single(f.MapKey(), k.Value(), s.Keys)
+			var value any
+			if err == nil {
+				value, err = r.single(f.MapValue(), item, s.Items)
+			}
+			if name, ok := key.(string); ok {
+				object[name] = value
+			} else {
+				entries[key] = value
+			}
+			failure = err
+			return err == nil
+		})
+		if s.Keys.Type == connect.TypeString {
+			return object, failure
+		}
+		return entries, failure
+	}
+	return r.single(f, v, s)
+}
+
+// single converts the value of a singular field, or one element of a repeated field.
+func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.Value, s *connect.Schema) (any, error) {
+	switch value := v.Interface().(type) {
+	case int32:
+		switch s.Type {
+		case connect.TypeInt8:
+			return int8(value), nil
+		case connect.TypeInt16:
+			return int16(value), nil
+		}
+		return value, nil
+	case uint32:
+		return int64(value), nil
+	case uint64:
+		return int64(value), nil
+	case protoreflect.EnumNumber:
+		if symbol := f.Enum().Values().ByNumber(value); symbol != nil {
+			return string(symbol.Name()), nil
+		}
+		return strconv.Itoa(int(value)), nil // the enum has more values in a newer schema
+	case protoreflect.Message:
+		if _, isLogical := messageTypes[s.Name]; isLogical && s.Type != connect.TypeStruct {
+			return fromLogicalMessage(value, s)
+		}
+		return r.message(value, s)
+	default: // bool, int64, float32, float64, string and []byte
+		return value, nil
+	}
+}
+
+func fromLogicalMessage(message protoreflect.Message, s *connect.Schema) (any, error) {
+	numbers := map[string]int{}
+	var unscaled []byte
+	message.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		switch value := v.Interface().(type) {
+		case int32:
+			numbers[string(f.Name())] = int(value)
+		case int64:
+			numbers[string(f.Name())] = int(value)
+		case []byte:
+			unscaled = value
+		}
+		return true
+	})
+	switch s.Name {
+	case connect.DecimalName:
+		d := DecimalOf(unscaled, numbers["scale"])
+		scale, err := scaleOf(s)
+		if err != nil {
+			return nil, err
+		}
+		result, ok := Rescale(d, scale)
+		if !ok {
+			return nil, fmt.Errorf("the decimal number %s has more than %d decimal places, which is the scale in the schema", d, scale)
+		}
+		return result, nil
+	case connect.DateName:
+		return time.Date(numbers["year"], time.Month(numbers["month"]), numbers["day"], 0, 0, 0, 0, time.UTC), nil
+	case connect.TimeName:
+		return time.Date(1970, 1, 1, numbers["hours"], numbers["minutes"], numbers["seconds"], numbers["nanos"], time.UTC), nil
+	}
+	return time.Unix(int64(numbers["seconds"]), int64(numbers["nanos"])).UTC(), nil
+}
