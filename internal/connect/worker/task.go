@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,6 +42,17 @@ type kafkaError struct{ err error }
 
 func (e *kafkaError) Error() string { return e.err.Error() }
 func (e *kafkaError) Unwrap() error { return e.err }
+
+// guard calls f and turns a panic into an error. Connectors run in the node's process, so a record that makes one of
+// them panic would otherwise crash each node that takes over the task.
+func guard(f func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the connector panicked: %v\n%s", p, debug.Stack())
+		}
+	}()
+	return f()
+}
 
 // run runs the task until it fails or the context is canceled.
 func (t *task) run(ctx context.Context) error {

@@ -392,7 +392,7 @@ func (w *Worker) start(id taskID, c *connector) {
 	go func() {
 		defer w.wake()
 		defer close(r.done)
-		err := t.run(ctx)
+		err := guard(func() error { return t.run(ctx) })
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if err == nil || ctx.Err() != nil {
