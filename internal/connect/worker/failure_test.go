@@ -3,7 +3,11 @@ package worker_test
 import (
 	"context"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
@@ -31,4 +35,33 @@ func TestPanicOnlyFailsTheConnector(t *testing.T) {
 	w.until("POST", "/connectors", connector("source", "BadSource"), "201")
 	w.until("GET", "/connectors/sink/status", "", "the connector panicked: bad record")
 	w.until("GET", "/connectors/source/status", "", "the connector panicked: bad plan")
+}
+
+// TestPlanStartsOverAfterLostLeadership removes the leader from its group while it plans a connector's tasks.
+func TestPlanStartsOverAfterLostLeadership(t *testing.T) {
+	broker := gregortest.Start(t).Addr()
+	var calls atomic.Int32
+	w := startWorkerWith(t, func(o *worker.Options) {
+		o.Plugins[0].Tasks = func(ctx context.Context, _ connect.Config, _ int) ([]connect.Config, error) {
+			if calls.Add(1) == 1 {
+				<-ctx.Done()
+			}
+			return []connect.Config{nil}, nil
+		}
+	}, broker)
+	in := filepath.Join(t.TempDir(), "in")
+	w.until("POST", "/connectors", connector("in", "FileStreamSource", "file", in, "topic", "lines"), "201")
+	eventually(t, func() bool { return calls.Load() == 1 }, func() string { return "the leader did not plan tasks" })
+	client := newClient(t, broker)
+	groups, err := kadm.NewClient(client).DescribeGroups(t.Context(), "workers")
+	if err != nil {
+		t.Fatal(err)
+	}
+	leave := kmsg.NewPtrLeaveGroupRequest()
+	leave.Group = "workers"
+	leave.Members = []kmsg.LeaveGroupRequestMember{{MemberID: groups["workers"].Members[0].MemberID}}
+	if _, err := leave.RequestWith(t.Context(), client); err != nil {
+		t.Fatal(err)
+	}
+	w.until("GET", "/connectors/in/status", "", `"tasks":[{"id":0,"state":"RUNNING"`)
 }

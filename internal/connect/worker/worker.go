@@ -353,6 +353,11 @@ func (w *Worker) reconcile() {
 	}
 	if w.leading && w.state.live {
 		w.lead()
+		return
+	}
+	for name, p := range w.plans { // a plan that was interrupted must start over if this worker leads again
+		p.cancel()
+		delete(w.plans, name)
 	}
 }
 
