@@ -42,6 +42,8 @@ type state struct {
 	positions  map[string]map[string]sourcePosition // by connector and canonical(source)
 	restarts   []restart                            // restart commands that have not been carried out yet
 	live       bool                                 // caught up with the topics; until then, commands are ignored
+	// commits counts the commit records of all connectors, so that a recreated connector never repeats a generation.
+	commits int
 }
 
 // connector is the desired state of a connector.
@@ -151,7 +153,8 @@ func (s *state) applyConfig(key string, value []byte) error {
 		}
 		s.connector(name[:dash]).written[task] = v.Properties
 	case "commit-":
-		s.connector(name).commit(v.Tasks)
+		s.commits++
+		s.connector(name).commit(v.Tasks, s.commits)
 	case "restart-connector-":
 		r := restart{Connector: name}
 		if value == nil || !s.live {
@@ -180,8 +183,9 @@ func (s *state) connector(name string) *connector {
 	return c
 }
 
-// commit puts the first n task configurations into effect, if c.written contains all of them.
-func (c *connector) commit(n int) {
+// commit puts the first n task configurations into effect, if c.written contains all of them. If the
+// tasks have changed, they get the given generation.
+func (c *connector) commit(n, generation int) {
 	tasks := make([]map[string]string, n)
 	for i := range tasks {
 		if c.written[i] == nil { // compaction removed this configuration after an interrupted commit
@@ -191,7 +195,7 @@ func (c *connector) commit(n int) {
 		tasks[i] = c.written[i]
 	}
 	if !reflect.DeepEqual(tasks, c.tasks) || !maps.Equal(c.config, c.applied) {
-		c.generation++
+		c.generation = generation
 	}
 	c.tasks, c.applied, c.planned = tasks, c.config, true
 }
