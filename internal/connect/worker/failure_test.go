@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
@@ -64,4 +65,26 @@ func TestPlanStartsOverAfterLostLeadership(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.until("GET", "/connectors/in/status", "", `"tasks":[{"id":0,"state":"RUNNING"`)
+}
+
+// TestResetFencesOldTasks resets the offsets of a stopped source while one of its tasks still has an open transaction.
+func TestResetFencesOldTasks(t *testing.T) {
+	broker, in := gregortest.Start(t).Addr(), filepath.Join(t.TempDir(), "in")
+	w := startWorker(t, broker)
+	appendTo(t, in, lines(0, 1))
+	w.until("POST", "/connectors", connector("in", "FileStreamSource", "file", in, "topic", "lines"), "201")
+	w.until("GET", "/connectors/in/offsets", "", "position")
+	w.until("PUT", "/connectors/in/stop", "", "204")
+	task := newClient(t, broker, kgo.TransactionalID("workers-in-0"))
+	if err := task.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	position := &kgo.Record{Topic: "connect-offsets", Key: []byte(`["in",{}]`), Value: []byte(`{"position":9}`)}
+	if err := task.ProduceSync(t.Context(), position).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	w.until("DELETE", "/connectors/in/offsets", "", "200")
+	if task.EndTransaction(t.Context(), kgo.TryCommit) == nil {
+		t.Error("the old task committed a position after the reset")
+	}
 }

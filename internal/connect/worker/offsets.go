@@ -50,18 +50,30 @@ func (w *Worker) getOffsets(r *http.Request) (answer, error) {
 	return ok(map[string]any{"offsets": entries})
 }
 
-// stoppedKind returns the kind of a stopped connector: "source" or "sink". If the connector is not stopped, its offsets
-// cannot be changed, and stoppedKind returns an error.
-func (w *Worker) stoppedKind(r *http.Request) (kind string, err error) {
+// prepareChange prepares a change to a connector's offsets, and returns the connector's kind: "source" or "sink". It
+// returns an error if the connector is not stopped.
+//
+// A worker that has not read the stop command yet may still commit positions, and so undo the change. prepareChange
+// therefore fences a source's tasks, and reads what they have committed.
+func (w *Worker) prepareChange(r *http.Request) (kind string, err error) {
+	tasks := 0
 	_, err = w.read(r, func(name string, c *connector) (answer, error) {
 		if c.target != stopped {
 			return answer{}, refuse(http.StatusBadRequest, "Connectors must be in the STOPPED state before their offsets can be modified. "+
 				"This can be done for the specified connector by issuing a 'PUT' request to the '/connectors/%s/stop' endpoint", name)
 		}
-		kind = w.kind(c.config)
+		kind, tasks = w.kind(c.config), len(c.written)
 		return answer{}, nil
 	})
-	return kind, err
+	if err != nil || kind == "sink" {
+		return kind, err
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
+	defer cancel()
+	if err := w.fence(ctx, r.PathValue("name"), tasks); err != nil {
+		return kind, err
+	}
+	return kind, w.topics.Sync(ctx)
 }
 
 func (w *Worker) patchOffsets(r *http.Request) (answer, error) {
@@ -79,10 +91,18 @@ func (w *Worker) patchOffsets(r *http.Request) (answer, error) {
 		e.Partition, _ = convert.Integers(e.Partition).(map[string]any)
 		e.Offset, _ = convert.Integers(e.Offset).(map[string]any)
 	}
-	return w.changeOffsets(r, request.Offsets, "The offsets for this connector have been altered successfully")
+	kind, err := w.prepareChange(r)
+	if err != nil {
+		return answer{}, err
+	}
+	return w.changeOffsets(r, kind, request.Offsets, "The offsets for this connector have been altered successfully")
 }
 
 func (w *Worker) deleteOffsets(r *http.Request) (answer, error) {
+	kind, err := w.prepareChange(r)
+	if err != nil {
+		return answer{}, err
+	}
 	current, err := w.getOffsets(r)
 	if err != nil {
 		return answer{}, err
@@ -91,14 +111,10 @@ func (w *Worker) deleteOffsets(r *http.Request) (answer, error) {
 	for i := range entries {
 		entries[i].Offset = nil
 	}
-	return w.changeOffsets(r, entries, "The offsets for this connector have been reset successfully")
+	return w.changeOffsets(r, kind, entries, "The offsets for this connector have been reset successfully")
 }
 
-func (w *Worker) changeOffsets(r *http.Request, entries []offsetEntry, message string) (answer, error) {
-	kind, err := w.stoppedKind(r)
-	if err != nil {
-		return answer{}, err
-	}
+func (w *Worker) changeOffsets(r *http.Request, kind string, entries []offsetEntry, message string) (_ answer, err error) {
 	ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
 	defer cancel()
 	if kind == "sink" {
