@@ -199,6 +199,10 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 	if plugin != nil && plugin.Sink != nil && (config["topics"] == "") == (config["topics.regex"] == "") {
 		invalid("topics", "a sink needs either topics or topics.regex")
 	}
+	if topic := config["errors.deadletterqueue.topic.name"]; topic != "" && plugin != nil && plugin.Sink != nil &&
+		(slices.Contains(config.List("topics"), topic) || matchesAny([]string{config["topics.regex"]}, topic)) {
+		invalid("errors.deadletterqueue.topic.name", "the sink would read its own dead letters; use another topic")
+	}
 	if plugin != nil && plugin.Source != nil && config["exactly.once.support"] == "required" && !w.options.ExactlyOnce {
 		found.add("exactly.once.support", "required", "this worker does not use transactions; start it with exactly.once.source.support=enabled")
 	}

@@ -3,6 +3,7 @@ package worker_test
 import (
 	"context"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -86,5 +87,16 @@ func TestResetFencesOldTasks(t *testing.T) {
 	w.until("DELETE", "/connectors/in/offsets", "", "200")
 	if task.EndTransaction(t.Context(), kgo.TryCommit) == nil {
 		t.Error("the old task committed a position after the reset")
+	}
+}
+
+func TestSinkMayNotReadItsDeadLetters(t *testing.T) {
+	w := startWorker(t, gregortest.Start(t).Addr())
+	for option, value := range map[string]string{"topics": "orders,orders-failed", "topics.regex": "orders.*"} {
+		status, text := w.call("POST", "/connectors", connector("out", "FileStreamSink", "file", "out", option, value,
+			"errors.deadletterqueue.topic.name", "orders-failed"))
+		if status != 400 || !strings.Contains(text, "its own dead letters") {
+			t.Errorf("%s=%s: got %d %s", option, value, status, text)
+		}
 	}
 }
