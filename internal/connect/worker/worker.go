@@ -108,9 +108,13 @@ type Worker struct {
 	leaderURL string
 	running   map[taskID]*run
 	plans     map[string]*plan
-	assigned  []taskID              // on the leader: all tasks as of the last rebalance
-	reported  map[string]status     // the latest status that this worker has written, by key
-	statuses  map[int32]*kgo.Record // the last status record that this worker wrote to each partition
+	assigned  []taskID          // on the leader: all tasks as of the last rebalance
+	reported  map[string]status // the latest status that this worker has written, by key
+
+	// statusMu guards statuses. It is separate from mu because Produce, which callers invoke with mu held, waits for
+	// earlier callbacks when the client's buffer is full.
+	statusMu sync.Mutex
+	statuses map[int32]*kgo.Record // the last status record that this worker wrote to each partition
 }
 
 // run is a task that was started. It stays in Worker.running after it has failed, so that it does not restart
@@ -312,9 +316,9 @@ func (w *Worker) reconcileUntil(ctx context.Context) {
 	flush, cancel := context.WithTimeout(context.Background(), brokerTimeout)
 	defer cancel()
 	_ = w.client.Flush(flush) // sends the pending status records
-	w.mu.Lock()
+	w.statusMu.Lock()
 	last := slices.Collect(maps.Values(w.statuses))
-	w.mu.Unlock()
+	w.statusMu.Unlock()
 	_ = w.topics.AwaitRecords(flush, last)
 }
 
@@ -446,8 +450,8 @@ func (w *Worker) produceStatus(key string, value []byte) {
 			w.logger.Warn("cannot write connector status", "key", key, "error", err)
 			return
 		}
-		w.mu.Lock()
-		defer w.mu.Unlock()
+		w.statusMu.Lock()
+		defer w.statusMu.Unlock()
 		w.statuses[r.Partition] = r
 	})
 }
