@@ -41,11 +41,15 @@ const pollPause = 200 * time.Millisecond
 // maxLine is the maximum line length. It is below the brokers' default maximum record size.
 const maxLine = 1_000_000
 
+// maxBatch is the size, in bytes, at which a batch is full.
+const maxBatch = 8 << 20
+
 var errLongLine = errors.New("the file has a line longer than 1,000,000 bytes")
 
 // source reads lines. Its position is the number of bytes before the next line.
 type source struct {
 	name, topic string
+	id          map[string]any // the source partition
 	batch       int
 	position    int64
 	file        *os.File // nil while the file does not exist
@@ -56,11 +60,10 @@ var lineSchema = &connect.Schema{Type: connect.TypeString}
 
 func newSource(_ context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{name: config["file"], topic: config["topic"], batch: max(config.Int("batch.size"), 1)}
-	s.position, _ = positions(s.id())["position"].(int64)
+	s.id, s.reader = map[string]any{"filename": s.name}, bufio.NewReaderSize(nil, maxLine+1)
+	s.position, _ = positions(s.id)["position"].(int64)
 	return s, nil
 }
-
-func (s *source) id() map[string]any { return map[string]any{"filename": s.name} }
 
 func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	for {
@@ -76,7 +79,8 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	}
 }
 
-// read returns the complete lines after the position.
+// read returns the next lines. If another file has taken the name, read first finishes the old file, and then continues
+// with the beginning of the new one.
 func (s *source) read() (records []connect.SourceRecord, err error) {
 	if s.file == nil {
 		if s.file, err = os.Open(s.name); errors.Is(err, fs.ErrNotExist) {
@@ -84,20 +88,32 @@ func (s *source) read() (records []connect.SourceRecord, err error) {
 		} else if err != nil {
 			return nil, err
 		}
-		s.reader = bufio.NewReaderSize(s.file, maxLine+1)
 	}
-	info, err := s.file.Stat()
+	opened, err := s.file.Stat()
 	if err != nil {
 		return nil, err
 	}
-	if info.Size() < s.position { // the file was truncated or replaced
+	if opened.Size() < s.position { // the file was truncated
 		s.position = 0
 	}
+	named, err := os.Stat(s.name)
+	replaced := err == nil && !os.SameFile(opened, named)
+	if records, err = s.lines(); len(records) > 0 || err != nil || !replaced {
+		return records, err
+	}
+	err = s.file.Close()
+	s.file, s.position = nil, 0
+	// Store the position now, so that the next task does not apply the old file's position to the new file.
+	return []connect.SourceRecord{{Source: s.id, Position: map[string]any{"position": s.position}}}, err
+}
+
+// lines returns a batch of the complete lines after the position.
+func (s *source) lines() (records []connect.SourceRecord, err error) {
 	if _, err := s.file.Seek(s.position, io.SeekStart); err != nil {
 		return nil, err
 	}
 	s.reader.Reset(s.file)
-	for len(records) < s.batch {
+	for start := s.position; len(records) < s.batch && s.position-start < maxBatch; {
 		line, err := s.reader.ReadSlice('\n')
 		if err == io.EOF { // the line is not complete yet
 			break
@@ -110,7 +126,7 @@ func (s *source) read() (records []connect.SourceRecord, err error) {
 		text := string(bytes.TrimSuffix(line[:len(line)-1], []byte("\r")))
 		records = append(records, connect.SourceRecord{
 			Record: connect.Record{Topic: s.topic, ValueSchema: lineSchema, Value: text},
-			Source: s.id(), Position: map[string]any{"position": s.position},
+			Source: s.id, Position: map[string]any{"position": s.position},
 		})
 	}
 	return records, nil
