@@ -111,23 +111,28 @@ const connectorRetry = 300 * time.Millisecond
 // call sends a request to a path under /connectors and decodes the response into the last argument, unless that is nil.
 // Workers respond with status 409 during a rebalance, in which case call retries.
 func (s *connectorSession) call(method, path string, body, into any) error {
+	_, err := s.request(method, path, body, into)
+	return err
+}
+
+// request is like call, but also returns the status of a successful response.
+func (s *connectorSession) request(method, path string, body, into any) (status int, err error) {
 	text := []byte(nil)
 	if body != nil {
-		var err error
 		if text, err = json.Marshal(body); err != nil {
-			return err
+			return 0, err
 		}
 	}
 	for {
 		status, response, err := s.send(method, s.to.url+"/connectors"+path, text)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		if status < 300 {
 			if into == nil {
-				return nil
+				return status, nil
 			}
-			return json.Unmarshal(response, into)
+			return status, json.Unmarshal(response, into)
 		}
 		var refusal struct {
 			Message string `json:"message"`
@@ -138,11 +143,11 @@ func (s *connectorSession) call(method, path string, body, into any) error {
 		}
 		refused := errors.New(refusal.Message)
 		if status != http.StatusConflict || strings.Contains(refusal.Message, "already exists") {
-			return refused
+			return 0, refused
 		}
 		select {
 		case <-s.ctx.Done():
-			return refused
+			return 0, refused
 		case <-time.After(connectorRetry):
 		}
 	}
@@ -337,8 +342,9 @@ JSON fields: name, config.`,
 			Name   string            `json:"name"`
 			Config map[string]string `json:"config"`
 		}{}
+		status := http.StatusCreated
 		if replace {
-			err = s.call(http.MethodPut, "/"+url.PathEscape(sent["name"])+"/config", sent, &created)
+			status, err = s.request(http.MethodPut, "/"+url.PathEscape(sent["name"])+"/config", sent, &created)
 		} else {
 			err = s.call(http.MethodPost, "", map[string]any{"name": sent["name"], "config": sent}, &created)
 		}
@@ -346,7 +352,11 @@ JSON fields: name, config.`,
 			return err
 		}
 		return printResult(s.cmd, s.flags.output, created, func(w *strings.Builder) error {
-			fmt.Fprintf(w, "created connector %s; see \"gregor connector status %[1]s\"\n", created.Name)
+			done := "replaced"
+			if status == http.StatusCreated {
+				done = "created"
+			}
+			fmt.Fprintf(w, "%s connector %s; see \"gregor connector status %[2]s\"\n", done, created.Name)
 			return nil
 		})
 	})
