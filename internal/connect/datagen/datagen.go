@@ -23,7 +23,7 @@ func Plugin(version string) *connect.Plugin {
 		Class: "io.confluent.kafka.connect.datagen.DatagenConnector", Version: version, Source: newSource, Tasks: worker.Numbered,
 		Options: []connect.Option{
 			{Name: "kafka.topic", Required: true, Importance: "HIGH", Doc: "The topic for the records."},
-			{Name: "quickstart", Required: true, Allowed: slices.Sorted(maps.Keys(kinds)), Importance: "HIGH", Doc: "The kind of records to generate."},
+			{Name: "quickstart", Default: "orders", Allowed: slices.Sorted(maps.Keys(kinds)), Importance: "HIGH", Doc: "The kind of records to generate."},
 			{Name: "max.interval", Type: connect.LongOption, Default: "500", Importance: "HIGH", Doc: "The longest pause between a task's records, in milliseconds. The average pause is half as long. With 0, a task writes as fast as it can.", Check: notNegative},
 			{Name: "iterations", Type: connect.LongOption, Default: "-1", Importance: "HIGH", Doc: "The number of records that each task writes; -1 means no limit."},
 			{Name: "random.seed", Type: connect.LongOption, Default: "0", Importance: "LOW", Doc: "Connectors with the same seed generate the same records."},

@@ -61,3 +61,12 @@ func TestSourceResumesAfterRestart(t *testing.T) {
 		t.Error("two tasks write the same records")
 	}
 }
+
+// TestOnlyTheTopicIsRequired covers the examples in the documentation and in "gregor connector create --help".
+func TestOnlyTheTopicIsRequired(t *testing.T) {
+	for _, option := range datagen.Plugin("1").Options {
+		if option.Name != "kafka.topic" && option.Default == "" {
+			t.Errorf("%s has no default", option.Name)
+		}
+	}
+}
