@@ -430,3 +430,27 @@ func BenchmarkParquet(b *testing.B) {
 		}
 	}
 }
+
+func TestDamagedFileIsNotTakenAsComplete(t *testing.T) {
+	var b bytes.Buffer
+	if _, err := newAvro(&b, structOf(), connect.Config{"avro.codec": "null"}, false); err != nil {
+		t.Fatal(err)
+	}
+	b.WriteByte(2) // the file ends after the record count of its first block
+	truncated, err := openAvro(&b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	converter, err := convert.New("JsonConverter", map[string]string{"schemas.enable": "false"}, convert.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	blankLine := newLines(strings.NewReader("1\n \n2\n"), "\n", converter.Decode)
+	for _, d := range []decoder{truncated, blankLine} {
+		s := &source{config: connect.Config{"record.batch.max.size": "10", "behavior.on.error": "fail"},
+			done: map[string]progress{}, open: &openFile{found: found{series: &series{}}, body: &body{}, decoder: d}}
+		if records, err := s.Poll(t.Context()); err == nil {
+			t.Errorf("%T: got %d records and no error", d, len(records))
+		}
+	}
+}

@@ -137,9 +137,10 @@ func (s *source) Poll(ctx context.Context) (records []connect.SourceRecord, err 
 			continue
 		case f.failed != nil:
 			return nil, f.failed
-		case !errors.Is(err, io.EOF) && s.config["behavior.on.error"] == "fail":
+		// A wrapped io.EOF is not the regular end of the file: it means that a record or a block is incomplete.
+		case err != io.EOF && s.config["behavior.on.error"] == "fail":
 			return nil, fmt.Errorf("read %s after %d records: %w; repair or remove the file, or set behavior.on.error=ignore", f.name(), f.records, err)
-		case !errors.Is(err, io.EOF):
+		case err != io.EOF:
 			s.host.Logger.Error("ignoring the rest of a file", "file", f.name(), "records", f.records, "error", err)
 		}
 		records = append(records, s.advance(f, true))
