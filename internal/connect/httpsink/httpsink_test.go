@@ -1,6 +1,7 @@
 package httpsink_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -175,5 +176,32 @@ func TestKeyWithControlCharacters(t *testing.T) {
 	defer server.Close()
 	if err := put(t, server.URL, "a\x00b\r\nc\x7fd", map[string]string{"http.headers.additional": "X-Key:${key}"}); err != nil || got != "a b  c d" {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+// TestRoutedRecordsKeepTheirIdentity writes records from two topics that a transformation has routed to one topic.
+func TestRoutedRecordsKeepTheirIdentity(t *testing.T) {
+	ids := make(chan string, 10)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ids <- r.Header.Get("Idempotency-Key")
+	}))
+	defer server.Close()
+	plugin, config := httpsink.Plugins("1")[0], connect.Config{"http.url": server.URL}
+	for _, o := range plugin.Options {
+		config[o.Name] = cmp.Or(config[o.Name], o.Default)
+	}
+	sink, err := plugin.Sink(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer sink.Close()
+	for _, origin := range []string{"eu", "us"} {
+		r := &connect.Record{Topic: "all", Origin: origin, Partition: new(int32), Offset: new(int64), Value: map[string]any{}}
+		if err := sink.Put(t.Context(), []*connect.Record{r}); err != nil {
+			t.Fatal(err)
+		}
+		if id := <-ids; !strings.Contains(id, origin+"-0-0") {
+			t.Errorf("the record from %s was sent as %s", origin, id)
+		}
 	}
 }

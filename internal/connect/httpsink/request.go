@@ -2,6 +2,7 @@ package httpsink
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -85,7 +86,8 @@ func (s *sink) send(ctx context.Context, items []item) (*http.Response, []byte, 
 	}
 	request.Header.Set("Content-Type", "application/json")
 	if len(items) == 1 { // lets the server recognize records that are resent after a crash
-		request.Header.Set("Idempotency-Key", fmt.Sprintf("%s-%d-%d", r.Topic, *r.Partition, *r.Offset))
+		id := fmt.Sprintf("%s-%d-%d", cmp.Or(r.Origin, r.Topic), *r.Partition, *r.Offset)
+		request.Header.Set("Idempotency-Key", id)
 	}
 	for _, h := range s.headers {
 		request.Header.Set(h[0], fill(h[1], withoutControls))

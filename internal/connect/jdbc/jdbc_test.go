@@ -425,3 +425,38 @@ func TestAddresses(t *testing.T) {
 		}
 	}
 }
+
+// putAndCount writes records to a new SQLite database, and counts the rows of table t that meet a condition.
+func putAndCount(t *testing.T, options map[string]string, condition string, records ...*connect.Record) (count int) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "test.db")
+	options["auto.create"] = "true"
+	if err := openSink(t, system{url: "jdbc:sqlite:" + file}, options).Put(t.Context(), records); err != nil {
+		t.Fatal(err)
+	}
+	db, err := sql.Open("sqlite", file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	if err := db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM t WHERE "+condition).Scan(&count); err != nil {
+		t.Fatal(err)
+	}
+	return count
+}
+
+// nullStatus returns a record for table t. Its only field is null, and has a default.
+func nullStatus(origin string) *connect.Record {
+	status := &connect.Schema{Type: connect.TypeString, Optional: true, Default: "new"}
+	schema := &connect.Schema{Type: connect.TypeStruct, Fields: []connect.Field{{Name: "status", Schema: status}}}
+	return &connect.Record{Topic: "t", Origin: origin, Partition: new(int32), Offset: new(int64),
+		ValueSchema: schema, Value: connect.NewStruct(schema)}
+}
+
+// TestRoutedRecordsKeepTheirIdentity writes records from two topics that a transformation has routed to one topic.
+func TestRoutedRecordsKeepTheirIdentity(t *testing.T) {
+	options := map[string]string{"pk.mode": "kafka", "insert.mode": "upsert"}
+	if n := putAndCount(t, options, "TRUE", nullStatus("eu"), nullStatus("us")); n != 2 {
+		t.Errorf("got %d rows, want 2", n)
+	}
+}

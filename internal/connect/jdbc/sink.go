@@ -1,6 +1,7 @@
 package jdbc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -248,7 +249,7 @@ func (s *sink) key(r *connect.Record, value any) ([]cell, error) {
 		return nil, nil
 	case "kafka":
 		return []cell{
-			{s.keys[0], &connect.Schema{Type: connect.TypeString}, r.Topic},
+			{s.keys[0], &connect.Schema{Type: connect.TypeString}, cmp.Or(r.Origin, r.Topic)},
 			{s.keys[1], &connect.Schema{Type: connect.TypeInt32}, *r.Partition},
 			{s.keys[2], &connect.Schema{Type: connect.TypeInt64}, *r.Offset},
 		}, nil

@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ func (s *sink) action(r *connect.Record) (*action, error) {
 	}
 	single := s.config.Bool("key.ignore") || stream != "none"
 	if single {
-		meta["_id"] = fmt.Sprintf("%s+%d+%d", r.Topic, *r.Partition, *r.Offset)
+		meta["_id"] = fmt.Sprintf("%s+%d+%d", cmp.Or(r.Origin, r.Topic), *r.Partition, *r.Offset)
 	} else {
 		id, err := convert.KeyText(r.Key)
 		if err != nil {

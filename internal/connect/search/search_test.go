@@ -1,9 +1,12 @@
 package search_test
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/gregorhq/gregor/connect"
@@ -35,5 +38,36 @@ func TestMissingPermissionStopsTask(t *testing.T) {
 	err = sink.Put(t.Context(), []*connect.Record{{Topic: "t", Partition: &partition, Offset: &offset, Key: "k", Value: map[string]any{"n": 1}}})
 	if _, rejected := err.(connect.Rejected); err == nil || rejected {
 		t.Errorf("got %v", err)
+	}
+}
+
+// TestRoutedRecordsKeepTheirIdentity writes records from two topics that a transformation has routed to one topic.
+func TestRoutedRecordsKeepTheirIdentity(t *testing.T) {
+	ids := make(chan string, 10)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/_bulk" {
+			body, _ := io.ReadAll(r.Body)
+			ids <- string(body)
+			fmt.Fprint(w, `{"items":[{"index":{"status":201}}]}`)
+		}
+	}))
+	defer server.Close()
+	plugin, config := search.Plugins("1")[0], connect.Config{"connection.url": server.URL, "key.ignore": "true"}
+	for _, o := range plugin.Options {
+		config[o.Name] = cmp.Or(config[o.Name], o.Default)
+	}
+	sink, err := plugin.Sink(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer sink.Close()
+	for _, origin := range []string{"eu", "us"} {
+		r := &connect.Record{Topic: "all", Origin: origin, Partition: new(int32), Offset: new(int64), Value: map[string]any{}}
+		if err := sink.Put(t.Context(), []*connect.Record{r}); err != nil {
+			t.Fatal(err)
+		}
+		if id := <-ids; !strings.Contains(id, origin+"+0+0") {
+			t.Errorf("the record from %s was sent as %s", origin, id)
+		}
 	}
 }
