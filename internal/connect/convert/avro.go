@@ -41,6 +41,7 @@ type avro struct {
 	enhanced bool // enums are preserved, and union fields are named after the full names of their types
 	metadata bool // what Avro cannot express is stored in schema properties
 	scrub    bool // invalid names are sanitized
+	keepNull bool // null stays null in optional fields that have a default
 }
 
 func newAvro(config map[string]string) (format, error) {
@@ -50,6 +51,9 @@ func newAvro(config map[string]string) (format, error) {
 		return nil, err
 	}
 	if a.metadata, err = boolOption(config, "connect.meta.data", true); err != nil {
+		return nil, err
+	}
+	if a.keepNull, err = boolOption(config, "ignore.default.for.nullables", false); err != nil {
 		return nil, err
 	}
 	a.scrub, err = boolOption(config, "scrub.invalid.names", false)

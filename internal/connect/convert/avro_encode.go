@@ -24,7 +24,7 @@ func (c *avroCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, erro
 }
 
 func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, value any) (_ []byte, err error) {
-	if value == nil && s != nil {
+	if value == nil && s != nil && !(c.keepNull && s.Optional) {
 		value = s.Default
 	}
 	if t.Kind() == "union" {

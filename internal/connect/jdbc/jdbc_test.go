@@ -460,3 +460,11 @@ func TestRoutedRecordsKeepTheirIdentity(t *testing.T) {
 		t.Errorf("got %d rows, want 2", n)
 	}
 }
+
+func TestNullCanStayNull(t *testing.T) {
+	for replace, condition := range map[string]string{"true": "status = 'new'", "false": "status IS NULL"} {
+		if putAndCount(t, map[string]string{"replace.null.with.default": replace}, condition, nullStatus("t")) != 1 {
+			t.Errorf("replace.null.with.default=%s: no row with %s", replace, condition)
+		}
+	}
+}

@@ -21,6 +21,8 @@ func sinkPlugin(version string) *connect.Plugin {
 			{Name: "insert.mode", Default: "insert", Allowed: []string{"insert", "upsert", "update"}, Importance: "HIGH", Group: writes, Doc: "Whether to insert rows, insert or replace them, or only update existing ones."},
 			{Name: "delete.enabled", Type: connect.BoolOption, Default: "false", Group: writes, Doc: "Whether a record without a value deletes the row with its key. Requires pk.mode=record_key."},
 			{Name: "batch.size", Type: connect.IntOption, Default: "3000", Group: writes, Doc: "The maximum number of rows in a transaction.", Check: atLeastOne},
+			{Name: "replace.null.with.default", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: writes,
+				Doc: "Whether a null field is written as the field's default, if it has one."},
 			{Name: "table.name.format", Default: "${topic}", Group: tables, Doc: "The table for a record. ${topic} stands for the topic."},
 			{Name: "pk.mode", Default: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"},
 				Importance: "HIGH", Group: tables,
@@ -87,7 +89,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	if s.db, err = open(ctx, config); err != nil {
 		return nil, err
 	}
-	s.values = &values{s.db.zone, convert.NewPlain()}
+	s.values = &values{s.db.zone, convert.NewPlain(), !config.Bool("replace.null.with.default")}
 	return s, nil
 }
 

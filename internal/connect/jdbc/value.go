@@ -20,14 +20,15 @@ const (
 
 // values converts record values to types that all databases accept: nil, int64, float64, bool, string and []byte.
 type values struct {
-	zone    *time.Location
-	objects convert.Plain
+	zone     *time.Location
+	objects  convert.Plain
+	keepNull bool // null stays null in optional fields that have a default
 }
 
 // convert converts a value for a column of the given type. A list becomes a PostgreSQL array literal if the column has
 // an array type, and JSON otherwise.
 func (c *values) convert(schema *connect.Schema, value any, dataType string) (any, error) {
-	if value == nil && schema != nil {
+	if value == nil && schema != nil && !(c.keepNull && schema.Optional) {
 		value = schema.Default
 	}
 	if kind := debezium.Logical(schema); value != nil && kind != "" {
