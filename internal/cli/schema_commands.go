@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -208,7 +209,9 @@ JSON fields: subject, version, id, type, references, schema.`,
 
 // problem matches a registry message that describes an incompatibility. The other messages only repeat the old schema,
 // so the text output omits them.
-var problem = regexp.MustCompile(`(?s)^\{errorType:.*?, description:'(.*)', additionalInfo:`)
+var problem = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?s)^\{errorType:.*?, description:'(.*)', additionalInfo:`)
+})
 
 // compatibility is the result of "schema check".
 type compatibility struct {
@@ -243,7 +246,7 @@ JSON fields: compatible, problems.`,
 				fmt.Fprintf(w, "the schema is compatible with %s\n", args[0])
 			}
 			for _, message := range result.Messages {
-				if m := problem.FindStringSubmatch(message); m != nil {
+				if m := problem().FindStringSubmatch(message); m != nil {
 					fmt.Fprintln(w, m[1])
 				}
 			}

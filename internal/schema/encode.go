@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -30,7 +31,9 @@ func parseData(text []byte) (*value, error) {
 }
 
 // position matches the prefix of protojson error messages, whose white space varies at random.
-var position = regexp.MustCompile(`^proto:[ \x{a0}]*(\(line \d+:\d+\): )?`)
+var position = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^proto:[ \x{a0}]*(\(line \d+:\d+\): )?`)
+})
 
 // encode encodes the data as the file's first message type. The data begins with the index of that type, 0, which
 // serializers write as a single zero byte.
@@ -40,7 +43,7 @@ func (f *protobufFile) encode(text []byte) ([]byte, error) {
 	}
 	message := dynamicpb.NewMessage(f.Messages().Get(0))
 	if err := (protojson.UnmarshalOptions{RecursionLimit: maxDepth}).Unmarshal(text, message); err != nil {
-		return nil, errors.New(position.ReplaceAllString(err.Error(), ""))
+		return nil, errors.New(position().ReplaceAllString(err.Error(), ""))
 	}
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte{0}, message)
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -282,7 +283,9 @@ func splitName(full string) (space, name string) {
 	return full[:max(i, 0)], full[i+1:]
 }
 
-var invalidInNames = regexp.MustCompile(`[^A-Za-z0-9_]`)
+var invalidInNames = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`[^A-Za-z0-9_]`)
+})
 
 // valid returns name, sanitized for Avro and Protobuf if the scrub.invalid.names option is set.
 func (a avro) valid(name string) string {
@@ -298,7 +301,7 @@ func scrubbed(name string) string {
 	if name == "" || !(name[0] >= 'A' && name[0] <= 'Z' || name[0] >= 'a' && name[0] <= 'z') {
 		name = "x" + name
 	}
-	return invalidInNames.ReplaceAllString(name, "_")
+	return invalidInNames().ReplaceAllString(name, "_")
 }
 
 func (w *avroWriter) fullName(s *connect.Schema) string {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -154,9 +155,15 @@ func (p *textParser) token(t string) bool {
 }
 
 var (
-	scalarPattern = regexp.MustCompile(`^[^\s,:\[\]{}"]+`)
-	numberPattern = regexp.MustCompile(`^[+-]?[0-9]+(\.[0-9]*)?([eE][+-]?[0-9]+)?$`)
-	quotedPattern = regexp.MustCompile(`^"([^"\\]|\\.)*"`)
+	scalarPattern = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[^\s,:\[\]{}"]+`)
+	})
+	numberPattern = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[+-]?[0-9]+(\.[0-9]*)?([eE][+-]?[0-9]+)?$`)
+	})
+	quotedPattern = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^"([^"\\]|\\.)*"`)
+	})
 )
 
 func (p *textParser) value(depth int) (*connect.Schema, any, bool) {
@@ -169,7 +176,7 @@ func (p *textParser) value(depth int) (*connect.Schema, any, bool) {
 		return p.object(depth)
 	}
 	p.text = strings.TrimSpace(p.text)
-	if quoted := quotedPattern.FindString(p.text); quoted != "" {
+	if quoted := quotedPattern().FindString(p.text); quoted != "" {
 		p.text = p.text[len(quoted):]
 		var s string
 		if json.Unmarshal([]byte(quoted), &s) != nil {
@@ -180,7 +187,7 @@ func (p *textParser) value(depth int) (*connect.Schema, any, bool) {
 		}
 		return &connect.Schema{Type: connect.TypeString}, s, true
 	}
-	word := scalarPattern.FindString(p.text)
+	word := scalarPattern().FindString(p.text)
 	p.text = p.text[len(word):]
 	switch word {
 	case "null":
@@ -188,7 +195,7 @@ func (p *textParser) value(depth int) (*connect.Schema, any, bool) {
 	case "true", "false":
 		return &connect.Schema{Type: connect.TypeBoolean}, word == "true", true
 	}
-	if !numberPattern.MatchString(word) {
+	if !numberPattern().MatchString(word) {
 		return nil, nil, false
 	}
 	schema, value := parseNumber(word)

@@ -128,7 +128,7 @@ func (c *Changes) Heartbeat(position map[string]any) []connect.SourceRecord {
 	}
 	c.heartbeat.last = time.Now()
 	r := connect.SourceRecord{Source: c.Source, Position: position}
-	r.Topic, r.KeySchema, r.ValueSchema = invalidTopic.ReplaceAllString("__debezium-heartbeat."+c.prefix, "_"), heartbeatKey, heartbeatValue
+	r.Topic, r.KeySchema, r.ValueSchema = invalidTopic().ReplaceAllString("__debezium-heartbeat."+c.prefix, "_"), heartbeatKey, heartbeatValue
 	r.Key = connect.NewStruct(heartbeatKey).Set("serverName", c.prefix)
 	r.Value = connect.NewStruct(heartbeatValue).Set("ts_ms", c.heartbeat.last.UnixMilli())
 	return []connect.SourceRecord{r}

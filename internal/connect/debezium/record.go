@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -86,11 +87,13 @@ type Table struct {
 }
 
 // invalidTopic matches characters that are not allowed in topic names.
-var invalidTopic = regexp.MustCompile(`[^a-zA-Z0-9._-]`)
+var invalidTopic = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`[^a-zA-Z0-9._-]`)
+})
 
 // NewTable returns the description of a table with the given columns and primary key.
 func (c *Changes) NewTable(container, name string, columns []connect.Field, key []string) (*Table, error) {
-	t := &Table{Topic: invalidTopic.ReplaceAllString(c.prefix+"."+container+"."+name, "_")}
+	t := &Table{Topic: invalidTopic().ReplaceAllString(c.prefix+"."+container+"."+name, "_")}
 	t.Row = &connect.Schema{Type: connect.TypeStruct, Optional: true, Name: t.Topic + ".Value", Fields: columns}
 	if len(key) > 0 {
 		t.key = &connect.Schema{Type: connect.TypeStruct, Name: t.Topic + ".Key"}

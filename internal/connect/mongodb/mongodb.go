@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -46,10 +47,12 @@ var commonOptions = []connect.Option{
 }
 
 // uri matches a connection string. The submatches are the scheme and the hosts.
-var uri = regexp.MustCompile(`^(mongodb(?:\+srv)?://)(?:[^/@]*@)?([^/?@]+)`)
+var uri = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(mongodb(?:\+srv)?://)(?:[^/@]*@)?([^/?@]+)`)
+})
 
 func checkURI(text string) error {
-	if !uri.MatchString(text) {
+	if !uri().MatchString(text) {
 		return errors.New("use an address such as mongodb://localhost:27017")
 	}
 	_, query, _ := strings.Cut(text, "?")
@@ -68,7 +71,7 @@ const timeout = time.Minute
 // open returns a client for the cluster. The client connects on first use. If DNS is unavailable, open returns a
 // *connect.RetryError.
 func open(config connect.Config) (*mongo.Client, error) {
-	if parts := uri.FindStringSubmatch(config["connection.uri"]); parts != nil && parts[1] == "mongodb+srv://" {
+	if parts := uri().FindStringSubmatch(config["connection.uri"]); parts != nil && parts[1] == "mongodb+srv://" {
 		// If DNS is unavailable, the driver reports only that the address is invalid.
 		var failed *net.DNSError
 		if _, _, err := net.LookupSRV("mongodb", "tcp", parts[2]); errors.As(err, &failed) && !failed.IsNotFound {

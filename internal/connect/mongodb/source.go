@@ -122,7 +122,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 func partition(config connect.Config) map[string]any {
 	name := config["offset.partition.name"]
 	if name == "" {
-		parts := uri.FindStringSubmatch(config["connection.uri"])
+		parts := uri().FindStringSubmatch(config["connection.uri"])
 		name = parts[1] + parts[2] + "/" + config["database"]
 		if config["collection"] != "" {
 			name += "." + config["collection"]

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
@@ -165,7 +166,9 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 }
 
 // number matches a numeric default.
-var number = regexp.MustCompile(`^-?[0-9][0-9.eE+-]*$`)
+var number = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^-?[0-9][0-9.eE+-]*$`)
+})
 
 // constant returns a column's default as a string, and reports whether it is a constant rather than an expression.
 func (c *catalog) constant(ifUnset, extra string) (text string, isConstant bool) {
@@ -175,7 +178,7 @@ func (c *catalog) constant(ifUnset, extra string) (text string, isConstant bool)
 	if inner, ok := strings.CutPrefix(ifUnset, "'"); ok {
 		return strings.NewReplacer("''", "'", `\\`, `\`).Replace(strings.TrimSuffix(inner, "'")), true
 	}
-	return ifUnset, number.MatchString(ifUnset) || strings.HasPrefix(ifUnset, "b'")
+	return ifUnset, number().MatchString(ifUnset) || strings.HasPrefix(ifUnset, "b'")
 }
 
 // table converts the rows of a table.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
@@ -26,7 +27,9 @@ type definition struct {
 }
 
 // label matches a value in the definition of an enumeration.
-var label = regexp.MustCompile(`'((?:[^']|'')*)'`)
+var label = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`'((?:[^']|'')*)'`)
+})
 
 // newDefinition returns the definition of a column from the values in information_schema.columns. full is the complete
 // type, including its size and other attributes.
@@ -40,7 +43,7 @@ func newDefinition(name, kind, full string, size, scale int, charset string) def
 	case "time", "datetime", "timestamp", "bit", "binary":
 		d.size = size
 	case "enum", "set":
-		for _, m := range label.FindAllStringSubmatch(full, -1) {
+		for _, m := range label().FindAllStringSubmatch(full, -1) {
 			d.labels = append(d.labels, strings.ReplaceAll(m[1], "''", "'"))
 		}
 	case "float":

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
@@ -179,10 +180,10 @@ func (s *stream) describe(ctx context.Context, e *replication.TableMapEvent, eve
 }
 
 // change matches a statement that modifies a table's rows, and captures the table name.
-var change = func() *regexp.Regexp {
+var change = sync.OnceValue(func() *regexp.Regexp {
 	const name = "(`(?:[^`]|``)+`|[^\\s.;(`]+)"
 	return regexp.MustCompile(`(?is)^(?:\s|/\*.*?\*/)*(TRUNCATE(?:\s+TABLE)?|(?:INSERT|REPLACE|UPDATE|DELETE)(?:\s+(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|QUICK|IGNORE|INTO|FROM))*)\s+(?:` + name + `\s*\.\s*)?` + name)
-}()
+})
 
 // query processes a statement. With binlog_format=ROW, the only statements in the binary log are those that change no
 // rows and those that truncate a table. If any other statement changed a table that the connector follows, query
@@ -208,7 +209,7 @@ func (s *stream) query(ctx context.Context, h *replication.EventHeader, e *repli
 		return nil
 	}
 	clear(s.known)
-	parts := change.FindStringSubmatch(statement)
+	parts := change().FindStringSubmatch(statement)
 	if parts == nil {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -143,12 +144,14 @@ func (s *source) newTable(ctx context.Context, schema, name string, definitions 
 }
 
 // constant matches a default that is the same for all rows: a number or a quoted string, with an optional cast.
-var constant = regexp.MustCompile(`^\(?(?:'((?:[^']|'')*)'|(-?[0-9.]+)|(true|false))\)?(?:::[a-z0-9 ()",\[\]]+)?$`)
+var constant = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^\(?(?:'((?:[^']|'')*)'|(-?[0-9.]+)|(true|false))\)?(?:::[a-z0-9 ()",\[\]]+)?$`)
+})
 
 // defaultOf returns a column's default if it is a constant. For any other expression, it returns a zero value if the
 // column is NOT NULL, as Debezium does, and nil otherwise.
 func defaultOf(d definition, t dataType) any {
-	parts := constant.FindStringSubmatch(d.ifUnset)
+	parts := constant().FindStringSubmatch(d.ifUnset)
 	switch {
 	case d.ifUnset == "" || strings.HasPrefix(d.ifUnset, "NULL"):
 		return nil

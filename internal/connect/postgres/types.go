@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -245,11 +246,13 @@ func decodeZonedTime(s string) (any, error) {
 }
 
 // intervalPattern matches an interval in ISO 8601 format, the format that the connector asks the server to use.
-var intervalPattern = regexp.MustCompile(`^P(?:(-?\d+)Y)?(?:(-?\d+)M)?(?:(-?\d+)D)?(?:T(?:(-?\d+)H)?(?:(-?\d+)M)?(?:(-?[\d.]+)S)?)?$`)
+var intervalPattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^P(?:(-?\d+)Y)?(?:(-?\d+)M)?(?:(-?\d+)D)?(?:T(?:(-?\d+)H)?(?:(-?\d+)M)?(?:(-?[\d.]+)S)?)?$`)
+})
 
 // decodeInterval returns microseconds. Like Debezium, it counts a month as a twelfth of 365.25 days.
 func decodeInterval(s string) (any, error) {
-	parts := intervalPattern.FindStringSubmatch(s)
+	parts := intervalPattern().FindStringSubmatch(s)
 	if parts == nil {
 		return nil, fmt.Errorf("invalid interval %q", s)
 	}
@@ -293,17 +296,21 @@ func decodePoint(s string) (any, error) {
 }
 
 // hstorePair matches a pair such as "key"=>"value" or "key"=>NULL.
-var hstorePair = regexp.MustCompile(`"((?:[^"\\]|\\.)*)"=>(?:NULL|"((?:[^"\\]|\\.)*)")`)
+var hstorePair = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`"((?:[^"\\]|\\.)*)"=>(?:NULL|"((?:[^"\\]|\\.)*)")`)
+})
 
-var unescape = regexp.MustCompile(`\\(.)`)
+var unescape = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\\(.)`)
+})
 
 func decodeHstore(s string) (any, error) {
 	pairs := map[string]*string{}
-	for _, m := range hstorePair.FindAllStringSubmatchIndex(s, -1) {
-		key := unescape.ReplaceAllString(s[m[2]:m[3]], "$1")
+	for _, m := range hstorePair().FindAllStringSubmatchIndex(s, -1) {
+		key := unescape().ReplaceAllString(s[m[2]:m[3]], "$1")
 		pairs[key] = nil
 		if m[4] >= 0 {
-			value := unescape.ReplaceAllString(s[m[4]:m[5]], "$1")
+			value := unescape().ReplaceAllString(s[m[4]:m[5]], "$1")
 			pairs[key] = &value
 		}
 	}

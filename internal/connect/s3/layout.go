@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -155,13 +156,15 @@ type pathPart struct {
 }
 
 // pathToken matches quoted text, a run of one pattern letter, or any other character.
-var pathToken = regexp.MustCompile(`'((?:[^']|'')*)'|y+|Y+|M+|d+|D+|H+|m+|s+|[^a-zA-Z']`)
+var pathToken = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`'((?:[^']|'')*)'|y+|Y+|M+|d+|D+|H+|m+|s+|[^a-zA-Z']`)
+})
 
 // parsePath parses a pattern such as 'year'=YYYY/'month'=MM. As in Joda-Time, YYYY and yyyy are the same.
 func parsePath(pattern string) ([]pathPart, error) {
 	var parts []pathPart
 	for rest := pattern; rest != ""; {
-		found := pathToken.FindStringSubmatchIndex(rest)
+		found := pathToken().FindStringSubmatchIndex(rest)
 		if found == nil || found[0] != 0 {
 			return nil, fmt.Errorf("%q is not supported in a path; use y, M, d, D, H, m and s, and put literal text in single quotes", rest)
 		}

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 	"unicode/utf8"
 )
@@ -25,7 +26,9 @@ type datePart struct {
 const dateLetters = "yMdHkKhmsSaEDuwzZX"
 
 // quotedText matches literal text in single quotes. Within it, two single quotes stand for one.
-var quotedText = regexp.MustCompile(`^'([^']|'')*'`)
+var quotedText = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^'([^']|'')*'`)
+})
 
 func parseDateFormat(pattern string) (*dateFormat, error) {
 	f := &dateFormat{pattern: pattern}
@@ -43,7 +46,7 @@ func parseDateFormat(pattern string) (*dateFormat, error) {
 			literal("'")
 			i += 2
 		case letter == '\'':
-			quoted := quotedText.FindString(pattern[i:])
+			quoted := quotedText().FindString(pattern[i:])
 			if quoted == "" {
 				return nil, fmt.Errorf("unclosed quotation mark")
 			}
@@ -115,7 +118,9 @@ func week(t time.Time) int {
 	return (t.YearDay()-1+int(first.Weekday()))/7 + 1
 }
 
-var zonePattern = regexp.MustCompile(`^(?:(?:GMT)?([+-])(\d\d):?(\d\d)?|UTC|GMT|Z)`)
+var zonePattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(?:(?:GMT)?([+-])(\d\d):?(\d\d)?|UTC|GMT|Z)`)
+})
 
 // parsedDate collects the parts of a time.
 type parsedDate struct {
@@ -234,7 +239,7 @@ func (p datePart) parseText(s string, d *parsedDate) (rest string, ok bool) {
 			}
 		}
 	default:
-		zone := zonePattern.FindStringSubmatch(s)
+		zone := zonePattern().FindStringSubmatch(s)
 		if zone == nil {
 			return s, false
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dlclark/regexp2"
@@ -116,13 +117,15 @@ func newRegexRouter(o *options) function {
 
 // references matches the special sequences in a Java replacement string: \x stands for the character x, and $1 and
 // ${name} stand for groups.
-var references = regexp.MustCompile(`\\(.)|\$\{(\w+)\}|\$(\d+)|[\\$]`)
+var references = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\\(.)|\$\{(\w+)\}|\$(\d+)|[\\$]`)
+})
 
 // expand returns the replacement string with its group references expanded from match.
 func expand(match *regexp2.Match, replacement string) (string, error) {
 	var err error
-	result := references.ReplaceAllStringFunc(replacement, func(reference string) string {
-		parts := references.FindStringSubmatch(reference)
+	result := references().ReplaceAllStringFunc(replacement, func(reference string) string {
+		parts := references().FindStringSubmatch(reference)
 		var group *regexp2.Group
 		rest := ""
 		switch {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/gregorhq/gregor/connect"
 	properties "github.com/gregorhq/gregor/internal/config"
@@ -326,12 +327,14 @@ func (w *Worker) resolve(ctx context.Context, raw map[string]string) (context.Co
 }
 
 // placeholder matches ${provider:path:key} and ${provider:key}.
-var placeholder = regexp.MustCompile(`\$\{([^}:]+):(?:([^}]*):)?([^}:]*)\}`)
+var placeholder = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\$\{([^}:]+):(?:([^}]*):)?([^}:]*)\}`)
+})
 
 // provide replaces the placeholders in a value. secrets contains the resolved values.
 func (w *Worker) provide(value string) (result string, secrets []string, failure error) {
-	result = placeholder.ReplaceAllStringFunc(value, func(match string) string {
-		parts := placeholder.FindStringSubmatch(match)
+	result = placeholder().ReplaceAllStringFunc(value, func(match string) string {
+		parts := placeholder().FindStringSubmatch(match)
 		provider := w.options.Providers[parts[1]]
 		if provider == nil {
 			return match
