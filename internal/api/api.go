@@ -61,6 +61,8 @@ type Options struct {
 	ShareStates *sharestate.Service
 	// Verifier makes sure that this node's partitions belong to the transactions that write to them.
 	Verifier *txn.Verifier
+	// Send sends a request to a node, which may be this one, and calls answered once, later.
+	Send func(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
 	// Layers returns the configs that apply to a topic, or to this broker for "".
 	Layers func(image *metadata.Image, topic string) config.Layers
 	// Advertised returns this node's advertised address for the listener that peer is connected to.

@@ -33,6 +33,8 @@ type produceRequest struct {
 	confirmed   bool // see mustConfirm
 	// transactional is set if a transactional batch targets a topic that the client may not write to.
 	transactional bool
+	letters       []deadLetters // that have not been sent yet
+	letterBytes   int           // see maxLetterBytes
 }
 
 type producedTopic struct {
@@ -67,7 +69,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, throttle int32) error
 	r := newProduceRequest()
 	r.api, r.session, r.slot, r.version, r.correlation = s.api, s, slot, h.Version, h.Correlation
 	r.topics, r.endpoints, r.confirmed = r.topics[:0], r.endpoints[:0], false
-	r.transactional, r.throttle = false, throttle
+	r.transactional, r.throttle, r.letterBytes = false, throttle, 0
 	r.Begin(parsed.Acks, parsed.TimeoutMs, parsed.Partitions)
 	if parsed.TransactionalID != nil {
 		r.Transaction = replica.Transaction{ID: s.intern(parsed.TransactionalID), Add: h.Version >= 12, Abortable: h.Version >= 11}
@@ -197,6 +199,9 @@ func (r *produceRequest) stagePartition(place int, topic *replica.Topic, number 
 		r.Refuse(place, number, kafka.InvalidTopicException, "")
 	default:
 		r.session.records.Stage(&r.Produce, place, r.topics[place].TopicRef, p, record.Batch(records), now)
+		if r.Batches[len(r.Batches)-1].Err == kafka.InvalidRecord {
+			r.divert(p, record.Batch(records), now)
+		}
 	}
 }
 
@@ -251,6 +256,10 @@ func (r *produceRequest) confirm(upToDate bool) {
 
 // answer is called once every batch in the request has a result.
 func (r *produceRequest) answer() {
+	if len(r.letters) > 0 {
+		r.sendLetters()
+		return
+	}
 	if r.Acks == 0 {
 		r.answerNothing()
 		return

@@ -2,9 +2,11 @@ package daemon
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -62,5 +64,59 @@ func TestTopicsAcceptOnlyTheirSchemas(t *testing.T) {
 	register("orders-value", `\"double\"`)
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("\x00\x00\x00\x00\x0412345678")}).FirstErr(); err != nil {
 		t.Errorf("a new schema: %v", err)
+	}
+}
+
+func TestInvalidRecordsBecomeDeadLetters(t *testing.T) {
+	b := startConsole(t)
+	const validated = `"confluent.value.schema.validation":"true","schema.validation.on.error":"dead-letter"`
+	for _, topic := range []string{`"orders"`, `"strict"`} {
+		b.want("POST /v1/topics", `{"name":`+topic+`,"partitions":1,"config":{`+validated+`}}`, "200 ")
+	}
+	b.want("POST /v1/topics", `{"name":"strict.dlq"}`, "200 ")
+	b.want("POST /registry/subjects/orders-value/versions", `{"schema":"\"long\""}`, "200 ")
+	connect := func(options ...kgo.Opt) *kgo.Client {
+		client, err := kgo.NewClient(append(options, kgo.SeedBrokers(b.d.Addresses()[0].String()),
+			kgo.MetadataMinAge(10*time.Millisecond))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(client.Close)
+		return client
+	}
+
+	// The producer is idempotent, so a hole in its sequence numbers would fail the next batch.
+	const valid = "\x00\x00\x00\x00\x01\x0e"
+	producer := connect(kgo.DefaultProduceTopic("orders"), kgo.ProducerLinger(50*time.Millisecond))
+	for _, values := range [][]string{{"bad 0", valid, "bad 2"}, {"bad 3"}, {valid}} {
+		var batch []*kgo.Record
+		for _, value := range values {
+			batch = append(batch, kgo.StringRecord(value))
+		}
+		if err := producer.ProduceSync(t.Context(), batch...).FirstErr(); err != nil {
+			t.Fatalf("%q: %v", values, err)
+		}
+	}
+	read := func(topic string, n int) (records []*kgo.Record) {
+		for consumer := connect(kgo.ConsumeTopics(topic)); len(records) < n; {
+			records = append(records, consumer.PollFetches(t.Context()).Records()...)
+		}
+		return records
+	}
+	if kept := read("orders", 2); len(kept) != 2 || kept[0].Offset != 1 || kept[1].Offset != 4 {
+		t.Errorf("the topic has %d records, the first at offset %d", len(kept), kept[0].Offset)
+	}
+	var letters string
+	for _, r := range read("orders.dlq", 3) {
+		letters += fmt.Sprintf("%s from %s: %.24s\n", r.Value, r.Headers[0].Value, r.Headers[3].Value)
+	}
+	const why = " from orders: the value does not begin\n"
+	if want := "bad 0" + why + "bad 2" + why + "bad 3" + why; letters != want {
+		t.Errorf("got dead letters\n%swant\n%s", letters, want)
+	}
+
+	err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "strict", Value: []byte("bad")}).FirstErr()
+	if !errors.Is(err, kerr.InvalidRecord) {
+		t.Errorf("a topic whose dead letter topic has not agreed: %v", err)
 	}
 }

@@ -1,0 +1,122 @@
+package api
+
+import (
+	"fmt"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/replica"
+)
+
+// With schema.validation.on.error=dead-letter, the records that fail schema validation go to the topic TOPIC.dlq
+// instead of failing their batch. The partition gets the rest of the batch. Once that is acknowledged, the node writes
+// the dead letters, and only then answers the producer. If they cannot be written, the producer gets a retriable error.
+// Its retry is a duplicate for the partition, but writes the dead letters again, so none is lost.
+
+const (
+	letterSuffix = ".dlq"
+	// acceptsLetters is the config with which a topic agrees to get dead letters. Without it, permission to configure one
+	// topic would be enough to write to another.
+	acceptsLetters = "errors.deadletterqueue.group.enable"
+	// maxLetterBytes limits the dead letters of one request before compression. Tiny records get much larger headers.
+	maxLetterBytes = 8 << 20
+	// letterTimeout is how long the leader of the dead letter topic waits for its followers, in milliseconds.
+	letterTimeout = 10_000
+)
+
+// deadLetters are the records that were removed from one batch of a request.
+type deadLetters struct {
+	batch   int // the index in Batches
+	leader  kafka.NodeID
+	request *kmsg.ProduceRequest
+}
+
+// divert sets aside the invalid records in the request's last batch, which has just been refused, if the topic asks
+// for that. Otherwise, or if it is impossible, the refusal stands.
+func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now int64) {
+	image, name, index := r.api.Image(), p.Topic+letterSuffix, len(r.Batches)-1
+	s, own, target := &r.Batches[index], r.api.Layers(image, p.Topic), r.api.Layers(image, name)
+	// A dead letter topic has no dead letters itself: they would wait behind the request that caused them.
+	if p.Settings().Limits.Check == nil || own.TopicString("schema.validation.on.error") != "dead-letter" ||
+		own.TopicBool(acceptsLetters) {
+		return
+	}
+	topic := image.Topic(name)
+	if topic != nil && !target.TopicBool(acceptsLetters) || kafka.CheckTopicName(name) != nil {
+		s.Message += fmt.Sprintf("; they cannot become dead letters unless %s has %s=true", name, acceptsLetters)
+		return
+	}
+	builder, stage := r.setAside(s, p, batch, now)
+	if stage == nil {
+		return
+	}
+	if topic == nil {
+		r.api.AutoCreate(name, kmsg.CreateTopicsRequestTopicConfig{Name: acceptsLetters, Value: new("true")})
+		stage(true)
+		return
+	}
+	letters, to := builder.Build(), topic.Partition(s.Number%int32(len(topic.Partitions)))
+	if int64(len(letters)) > target.TopicInt("max.message.bytes") || !r.slot.Reserve(int64(len(letters)+len(batch))) {
+		s.Message += "; their dead letters are too large for one batch"
+		return
+	}
+	if stage(to.Leader == kafka.NoNode); letters.Count() > 0 {
+		r.letters = append(r.letters, deadLetters{index, to.Leader, &kmsg.ProduceRequest{Version: 12, Acks: -1,
+			TimeoutMillis: letterTimeout, Topics: []kmsg.ProduceRequestTopic{{Topic: name,
+				Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Number, Records: letters}}}}}})
+	}
+}
+
+// setAside returns the dead letters of a batch, and the result of Staged.Divert. The headers are those of Kafka
+// Connect's dead letters, so the same tools can send the records again.
+func (r *produceRequest) setAside(s *replica.Staged, p *replica.Partition, batch record.Batch, now int64) (*record.Builder, func(later bool)) {
+	options := record.DefaultBatchOptions()
+	options.Codec = record.Zstd
+	builder := record.NewBuilder(options)
+	stage := s.Divert(p, batch, now, func(invalid record.Record, reason string) bool {
+		const headerBytes = 48 // of a decoded header
+		if r.letterBytes+builder.Size()+len(invalid.Key)+len(invalid.Value)+len(invalid.EncodedHeaders())+
+			invalid.HeaderCount()*headerBytes > maxLetterBytes {
+			return false
+		}
+		builder.Add(now, invalid.Key, invalid.Value, append(invalid.Headers(),
+			record.Header{Key: "__connect.errors.topic", Value: []byte(p.Topic)},
+			record.Header{Key: "__connect.errors.partition", Value: strconv.AppendInt(nil, int64(s.Number), 10)},
+			record.Header{Key: "__connect.errors.stage", Value: []byte("KAFKA_PRODUCE")},
+			record.Header{Key: "__connect.errors.exception.message", Value: []byte(reason)})...)
+		return true
+	})
+	r.letterBytes += builder.Size()
+	return builder, stage
+}
+
+// sendLetters writes the dead letters of the batches that have succeeded, and then resumes the response.
+func (r *produceRequest) sendLetters() {
+	all := r.letters
+	r.letters = nil
+	var left atomic.Int32
+	left.Store(int32(len(all)))
+	for _, l := range all {
+		done := func() {
+			if left.Add(-1) == 0 {
+				r.answer()
+			}
+		}
+		s := &r.Batches[l.batch]
+		if s.Err != kafka.None {
+			done()
+			continue
+		}
+		r.api.Send(l.leader, l.request, func(response kmsg.Response, _ error) {
+			if resp, ok := response.(*kmsg.ProduceResponse); !ok || len(resp.Topics) != 1 ||
+				len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+				s.Err, s.Message = kafka.RequestTimedOut, "the dead letters could not be written to "+l.request.Topics[0].Topic
+			}
+			done()
+		})
+	}
+}

@@ -1,0 +1,20 @@
+package replica
+
+import (
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/record"
+)
+
+// Divert validates a batch that Stage has refused with INVALID_RECORD again, as record.Divert does. It returns a
+// function that stages what is left of the batch, or nil if the refusal stands. If that function is called with later
+// set, the producer has to send the batch again.
+func (s *Staged) Divert(p *Partition, batch record.Batch, nowMs int64, take func(record.Record, string) bool) (stage func(later bool)) {
+	verdict := record.Divert(batch, &p.settings.Load().Limits, p.manager.directory.Decompression(), nowMs, take)
+	if verdict.Code != kafka.None {
+		return nil
+	}
+	return func(later bool) {
+		*s = Staged{Topic: s.Topic, Number: s.Number, request: s.request, partition: p, undecided: later || verdict.Undecided}
+		s.Batch = verdict.Batch
+	}
+}
