@@ -107,6 +107,9 @@ func New(config map[string]string) (Chain, error) {
 
 // create returns the transformation that a class name refers to, or nil if there is no such class.
 func create(class string, o *options) function {
+	if class == newStateClass || class == "ExtractNewRecordState" {
+		return newExtractNewRecordState(o)
+	}
 	name, partName, hasPart := strings.Cut(strings.TrimPrefix(class, javaPackage), "$")
 	if newFunction := functions[name]; newFunction != nil && !hasPart {
 		return newFunction(o)
@@ -128,7 +131,7 @@ func Classes() []string {
 		names[i] = javaPackage + names[i]
 	}
 	slices.Sort(names)
-	return names
+	return append(names, newStateClass)
 }
 
 // Apply returns the changed record, or nil if a transformation dropped it. It does not modify its argument. All errors

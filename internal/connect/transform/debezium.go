@@ -1,0 +1,148 @@
+package transform
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/connect"
+)
+
+// newStateClass is Debezium's transformation that replaces a change event with the row itself.
+const newStateClass = "io.debezium.transforms.ExtractNewRecordState"
+
+// newState is an instance of newStateClass.
+type newState struct {
+	deletes         string // delete.tombstone.handling.mode
+	fields, headers []eventField
+	routeBy         string
+	schemas         derived // by the schema of the event
+}
+
+// eventField is a field of a change event that is copied to the row or to a header.
+type eventField struct {
+	parent, name string // parent is empty for a field of the event itself
+	as           string
+}
+
+func newExtractNewRecordState(o *options) function {
+	n := &newState{
+		deletes: o.oneOf("delete.tombstone.handling.mode", "tombstone", "drop", "rewrite", "rewrite-with-tombstone", "delete-to-tombstone"),
+		fields:  eventFields(o, "add.fields"), headers: eventFields(o, "add.headers"),
+		routeBy: o.config["route.by.field"], schemas: derived{},
+	}
+	for _, name := range []string{"drop.fields.header.name", "delete.handling.mode", "drop.tombstones"} {
+		if value := o.config[name]; value != "" {
+			o.invalid(name, value, "this option is not supported; for deleted rows, use delete.tombstone.handling.mode")
+		}
+	}
+	return n.apply
+}
+
+// eventFields parses a list such as op,table,source.ts_ms:changed.
+func eventFields(o *options, option string) (list []eventField) {
+	for _, item := range splitList(o.config[option]) {
+		path, alias, _ := strings.Cut(item, ":")
+		f := eventField{name: path, as: o.text(option+".prefix", "__") + cmp.Or(alias, strings.ReplaceAll(path, ".", "_"))}
+		if parent, name, nested := strings.Cut(path, "."); nested {
+			f.parent, f.name = parent, name
+		} else if slices.Contains([]string{"id", "data_collection_order", "total_order"}, path) {
+			f.parent = "transaction"
+		} else if !slices.Contains([]string{"op", "ts_ms", "ts_us", "ts_ns"}, path) {
+			f.parent = "source"
+		}
+		list = append(list, f)
+	}
+	return list
+}
+
+// get returns the field's value in an event, and an optional schema for it.
+func (f eventField) get(event *connect.Struct) (*connect.Schema, any, error) {
+	schema, value := event.Schema, any(event)
+	for _, name := range []string{f.parent, f.name} {
+		if name == "" {
+			continue
+		}
+		i := schema.Field(name)
+		if i < 0 {
+			return nil, nil, unknownField(name)
+		}
+		s, _ := value.(*connect.Struct)
+		if schema, value = schema.Fields[i].Schema, nil; s != nil {
+			value = s.Values[i]
+		}
+	}
+	optional := *schema
+	optional.Optional = true
+	return &optional, value, nil
+}
+
+func (n *newState) rewrites() bool { return strings.HasPrefix(n.deletes, "rewrite") }
+
+func (n *newState) apply(r *connect.Record) (*connect.Record, error) {
+	event, ok := r.Value.(*connect.Struct)
+	switch {
+	case r.Value == nil && n.deletes != "rewrite-with-tombstone":
+		return nil, nil // the event before it stands for the deletion
+	case !ok || r.ValueSchema == nil || !strings.HasSuffix(r.ValueSchema.Name, ".Envelope") || event.Schema.Field("op") < 0 ||
+		event.Schema.Field("before") < 0 || event.Schema.Field("after") < 0:
+		return r, nil // a heartbeat, for example
+	}
+	deleted, side := event.Get("op") == "d", "after"
+	if deleted {
+		side = "before"
+	}
+	row, _ := event.Get(side).(*connect.Struct)
+	if deleted && n.deletes == "drop" || !deleted && row == nil { // truncations have no row
+		return nil, nil
+	}
+	changed := part(false).set(r, nil, nil)
+	for _, f := range n.headers {
+		schema, value, err := f.get(event)
+		if err != nil {
+			return nil, err
+		}
+		changed.Headers = append(slices.Clip(changed.Headers), connect.Header{Name: f.as, Schema: schema, Value: value})
+	}
+	if n.routeBy != "" && row != nil {
+		if row.Schema.Field(n.routeBy) < 0 || row.Get(n.routeBy) == nil {
+			return nil, fmt.Errorf("the row has no value for route.by.field %q", n.routeBy)
+		}
+		changed.Topic = fmt.Sprint(row.Get(n.routeBy))
+	}
+	if row == nil || deleted && !n.rewrites() {
+		return changed, nil
+	}
+	flat, err := n.extend(row, event, deleted)
+	if err != nil {
+		return nil, err
+	}
+	changed.ValueSchema, changed.Value = flat.Schema, flat
+	return changed, nil
+}
+
+// extend returns a row with the fields that the options add.
+func (n *newState) extend(row, event *connect.Struct, deleted bool) (*connect.Struct, error) {
+	var added []connect.Field
+	values := slices.Clip(row.Values)
+	if n.rewrites() {
+		added = append(added, connect.Field{Name: "__deleted", Schema: &connect.Schema{Type: connect.TypeString, Optional: true}})
+		values = append(values, fmt.Sprint(deleted))
+	}
+	for _, f := range n.fields {
+		schema, value, err := f.get(event)
+		if err != nil {
+			return nil, err
+		}
+		added, values = append(added, connect.Field{Name: f.as, Schema: schema}), append(values, value)
+	}
+	schema, err := n.schemas.get(event.Schema, func(*connect.Schema) (*connect.Schema, error) {
+		schema, err := withFields(row.Schema, slices.Concat(row.Schema.Fields, added))
+		if err == nil {
+			schema.Optional = false
+		}
+		return schema, err
+	})
+	return &connect.Struct{Schema: schema, Values: values}, err
+}
