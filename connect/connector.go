@@ -46,6 +46,13 @@ type Committer interface {
 	Commit(ctx context.Context) error
 }
 
+// Reporter is a Source that tells people how far it has got with a long job, such as a snapshot. The worker calls
+// Progress between calls to Poll, and shows the text in the task's status. The text is empty if there is no such job.
+// Reporter has no effect in plugins.
+type Reporter interface {
+	Progress() string
+}
+
 // SourceRecord is a record with its position in the external system. If it has no topic, the worker only stores the
 // position. In each batch that Poll returns, only the last record from each source needs a position.
 type SourceRecord struct {

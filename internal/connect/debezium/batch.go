@@ -1,6 +1,7 @@
 package debezium
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -45,6 +46,29 @@ type Copy struct {
 	held         *connect.SourceRecord
 	any, inTable bool // whether a row has been seen in any table, and in the current table
 	ended        bool
+
+	// For Progress.
+	table          string
+	tables, left   int   // those that have been started, and those that have not
+	rows, estimate int64 // in the current table
+}
+
+// StartTable starts a table with about the given number of rows, which is not positive if it is unknown. left is the
+// number of tables that come after it.
+func (c *Copy) StartTable(name string, estimate int64, left int) {
+	c.table, c.tables, c.left, c.rows, c.estimate = name, c.tables+1, left, 0, estimate
+}
+
+// Progress implements connect.Reporter.
+func (c *Copy) Progress() string {
+	if c.ended || c.tables == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("snapshot: table %d of %d (%s), %d rows", c.tables, c.tables+c.left, c.table, c.rows)
+	if c.estimate > c.rows {
+		text += fmt.Sprintf(" of about %d (%d%%)", c.estimate, 100*c.rows/c.estimate)
+	}
+	return text
 }
 
 // Mark returns the value of "snapshot" for the next row of the current table.
@@ -65,6 +89,7 @@ func (c *Copy) Next(r connect.SourceRecord) (previous []connect.SourceRecord) {
 	if c.held != nil {
 		previous = []connect.SourceRecord{*c.held}
 	}
+	c.rows++
 	r.Provisional = true
 	c.held = &r
 	return previous

@@ -153,6 +153,14 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	return s.stream.read(ctx)
 }
 
+// Progress implements connect.Reporter.
+func (s *source) Progress() string {
+	if s.snapshot == nil {
+		return ""
+	}
+	return s.snapshot.copy.Progress()
+}
+
 func (s *source) Close() error {
 	if s.stream != nil {
 		s.stream.close()

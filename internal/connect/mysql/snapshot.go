@@ -154,6 +154,10 @@ func (n *snapshot) open(ctx context.Context) error {
 	if n.table, err = n.source.newTable(ctx, name, definitions, key); err != nil {
 		return err
 	}
+	var estimate sql.NullInt64 // the snapshot does not depend on it
+	_ = n.conn.QueryRowContext(ctx, "SELECT table_rows FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
+		name.database, name.name).Scan(&estimate)
+	n.copy.StartTable(name.database+"."+name.name, estimate.Int64, len(n.tables)-1)
 	columns := []string{"1"} // SELECT needs a column even if the filter excludes all of them
 	for i := range n.table.columns {
 		n.table.columns[i].index = i + 1

@@ -299,6 +299,14 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	return records, explain(err)
 }
 
+// Progress implements connect.Reporter.
+func (s *source) Progress() string {
+	if s.snapshot == nil {
+		return ""
+	}
+	return s.snapshot.copy.Progress()
+}
+
 func (s *source) Close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()

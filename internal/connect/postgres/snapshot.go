@@ -63,12 +63,9 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	for !s.batch.Full() && n.current < len(n.tables) {
 		t := n.tables[n.current]
 		if n.rows == nil {
-			names := make([]string, len(t.columns))
-			for i, c := range t.columns {
-				names[i] = identifier(c.name)
+			if err := n.open(ctx, t); err != nil {
+				return nil, restart(err)
 			}
-			n.rows = s.catalog.conn.Exec(ctx, fmt.Sprintf("SELECT %s FROM %s.%s", strings.Join(names, ", "), identifier(t.schema), identifier(t.name)))
-			n.rows.NextResult()
 		}
 		reader := n.rows.ResultReader()
 		if reader == nil || !reader.NextRow() {
@@ -98,6 +95,27 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		s.batch.Add(0, n.copy.End(s.changes.Source, n.position(true))...)
 	}
 	return s.batch.Take(), nil
+}
+
+// open starts reading a table.
+func (n *snapshot) open(ctx context.Context, t *table) error {
+	conn, from := n.source.catalog.conn, identifier(t.schema)+"."+identifier(t.name)
+	estimate, err := query(ctx, conn, "SELECT greatest(reltuples, 0)::bigint FROM pg_class WHERE oid = "+literal(from)+"::regclass")
+	if err != nil {
+		return err
+	}
+	rows := int64(0)
+	if len(estimate) > 0 { // the name may belong to a table that is newer than the snapshot
+		rows = int64(number(estimate[0][0]))
+	}
+	n.copy.StartTable(t.schema+"."+t.name, rows, len(n.tables)-n.current-1)
+	names := make([]string, len(t.columns))
+	for i, c := range t.columns {
+		names[i] = identifier(c.name)
+	}
+	n.rows = conn.Exec(ctx, fmt.Sprintf("SELECT %s FROM %s", strings.Join(names, ", "), from))
+	n.rows.NextResult()
+	return nil
 }
 
 // restart returns a *connect.RetryError if a table or a column no longer exists. It was dropped or renamed after the

@@ -119,10 +119,11 @@ type reportedStatus struct {
 	WorkerID string `json:"worker_id"`
 	Version  string `json:"version,omitempty"`
 	Trace    string `json:"trace,omitempty"`
+	Progress string `json:"progress,omitempty"`
 }
 
 func (s status) reported(id *int) reportedStatus {
-	r := reportedStatus{ID: id, State: s.State, WorkerID: s.WorkerID, Version: s.Version}
+	r := reportedStatus{ID: id, State: s.State, WorkerID: s.WorkerID, Version: s.Version, Progress: s.Progress}
 	if s.Trace != nil {
 		r.Trace = *s.Trace
 	}

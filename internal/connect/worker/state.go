@@ -66,6 +66,7 @@ type status struct {
 	WorkerID   string  `json:"worker_id"`
 	Generation int     `json:"generation"`
 	Version    string  `json:"version,omitempty"`
+	Progress   string  `json:"progress,omitempty"` // only Gregor has this field; see connect.Reporter
 }
 
 // sourcePosition is what Kafka Connect calls a source offset, together with its source partition (see

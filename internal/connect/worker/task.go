@@ -35,6 +35,7 @@ type task struct {
 	limits   sync.Map        // by topic: max.message.bytes, as an int32
 
 	transaction transaction
+	progressAt  time.Time // when the task last reported its progress
 }
 
 // kafkaError is an error that may go away when the task restarts.
@@ -98,6 +99,24 @@ func (t *task) running() {
 	t.worker.mu.Lock()
 	defer t.worker.mu.Unlock()
 	t.worker.report(t.id.statusKey(), running, nil)
+}
+
+// progressInterval is the minimum time between two reports of progress, each of which is a record in the status topic.
+const progressInterval = time.Second
+
+// reportProgress adds a source's progress to the task's status. The end of the job is reported without delay.
+func (t *task) reportProgress(source connect.Source) {
+	reporter, ok := source.(connect.Reporter)
+	if !ok {
+		return
+	}
+	text, w, key := reporter.Progress(), t.worker, t.id.statusKey()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if s := w.reported[key]; s.State == running && s.Progress != text && (text == "" || time.Since(t.progressAt) >= progressInterval) {
+		s.Progress, t.progressAt = text, time.Now()
+		w.writeStatus(key, s)
+	}
 }
 
 // track records that the connector uses a topic, so that the REST API lists it among the connector's topics.
@@ -217,6 +236,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 	}()
 	t.running()
 	for ctx.Err() == nil {
+		t.reportProgress(source)
 		started := time.Now()
 		polled, err := source.Poll(ctx)
 		if err != nil {

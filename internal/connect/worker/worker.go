@@ -425,6 +425,10 @@ func (w *Worker) report(key, state string, err error) {
 	if ok && last.State == s.State && (last.Trace == nil) == (s.Trace == nil) && (last.Trace == nil || *last.Trace == *s.Trace) {
 		return
 	}
+	w.writeStatus(key, s)
+}
+
+func (w *Worker) writeStatus(key string, s status) {
 	w.reported[key] = s
 	value, _ := marshal(s)
 	w.produceStatus("status-"+key, value)
@@ -434,8 +438,7 @@ func (w *Worker) report(key, state string, err error) {
 func (w *Worker) correctStatus(key string) {
 	own, ok := w.reported[key]
 	if latest := w.state.statuses[key]; ok && latest.State == unassigned && latest.WorkerID != own.WorkerID {
-		value, _ := marshal(own)
-		w.produceStatus("status-"+key, value)
+		w.writeStatus(key, own)
 	}
 }
 
