@@ -53,6 +53,7 @@ var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"streams/diskstore"},
 	"go.etcd.io/raft/v3":                {"raft"},
 	"golang.org/x/sys":                  {"vfs", "memory", "server", "daemon", "cli"},
+	"golang.org/x/term":                 {"cli"},
 	"github.com/spf13/cobra":            {"cli"},
 	"github.com/prometheus/":            {"metrics", "daemon", "streams/streamsprom"},
 	"github.com/klauspost/compress":     {"record", "internal/connect/s3", "internal/connect/mysql"},

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -79,8 +80,6 @@ func (f *connectorFlags) command(c *cobra.Command, run func(s *connectorSession,
 			return err
 		}
 		return interruptible(cmd, func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, f.timeout)
-			defer cancel()
 			s, err := f.session(ctx, cmd)
 			if err != nil {
 				return err
@@ -111,12 +110,14 @@ const connectorRetry = 300 * time.Millisecond
 // call sends a request to a path under /connectors and decodes the response into the last argument, unless that is nil.
 // Workers respond with status 409 during a rebalance, in which case call retries.
 func (s *connectorSession) call(method, path string, body, into any) error {
-	_, err := s.request(method, path, body, into)
+	_, err := s.request(method, "/connectors"+path, body, into)
 	return err
 }
 
-// request is like call, but also returns the status of a successful response.
+// request is like call, but takes a whole path, and also returns the status of a successful response.
 func (s *connectorSession) request(method, path string, body, into any) (status int, err error) {
+	ctx, cancel := context.WithTimeout(s.ctx, s.flags.timeout)
+	defer cancel()
 	text := []byte(nil)
 	if body != nil {
 		if text, err = json.Marshal(body); err != nil {
@@ -124,7 +125,7 @@ func (s *connectorSession) request(method, path string, body, into any) (status 
 		}
 	}
 	for {
-		status, response, err := s.send(method, s.to.url+"/connectors"+path, text)
+		status, response, err := s.send(ctx, method, s.to.url+path, text)
 		if err != nil {
 			return 0, err
 		}
@@ -146,15 +147,15 @@ func (s *connectorSession) request(method, path string, body, into any) (status 
 			return 0, refused
 		}
 		select {
-		case <-s.ctx.Done():
+		case <-ctx.Done():
 			return 0, refused
 		case <-time.After(connectorRetry):
 		}
 	}
 }
 
-func (s *connectorSession) send(method, address string, body []byte) (status int, response []byte, err error) {
-	request, err := http.NewRequestWithContext(s.ctx, method, address, bytes.NewReader(body))
+func (s *connectorSession) send(ctx context.Context, method, address string, body []byte) (status int, response []byte, err error) {
+	request, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(body))
 	if err != nil {
 		return 0, nil, usageError{err}
 	}
@@ -183,10 +184,11 @@ type connectorState struct {
 }
 
 type taskState struct {
-	Task   int    `json:"task"`
-	State  string `json:"state"`
-	Worker string `json:"worker"`
-	Error  string `json:"error"`
+	Task     int    `json:"task"`
+	State    string `json:"state"`
+	Worker   string `json:"worker"`
+	Error    string `json:"error"`
+	Progress string `json:"progress"`
 }
 
 // reportedState is the state of a connector as the REST API reports it.
@@ -194,16 +196,16 @@ type reportedState struct {
 	Name, Type string
 	Connector  struct{ State, Trace string }
 	Tasks      []struct {
-		ID           int
-		State, Trace string
-		Worker       string `json:"worker_id"`
+		ID                     int
+		State, Trace, Progress string
+		Worker                 string `json:"worker_id"`
 	}
 }
 
 func (r reportedState) state() connectorState {
 	c := connectorState{r.Name, r.Type, strings.ToLower(r.Connector.State), r.Connector.Trace, []taskState{}}
 	for _, t := range r.Tasks {
-		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace})
+		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace, t.Progress})
 	}
 	return c
 }
@@ -235,7 +237,7 @@ func connectorList(f *connectorFlags) *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List connectors and their states",
-		Long:    `JSON fields of each item: name, type, state, error, tasks (task, state, worker, error).`,
+		Long:    `JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress).`,
 		Example: `  gregor connector list
   gregor connector list -o json`,
 		Args:              noArguments,
@@ -267,8 +269,8 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 	return f.command(&cobra.Command{
 		Use:     "status CONNECTOR",
 		Aliases: []string{"describe"},
-		Short:   "Show the state of a connector and its tasks, including any errors",
-		Long:    `JSON fields: name, type, state, error, tasks (task, state, worker, error).`,
+		Short:   "Show the state of a connector and its tasks, with errors and progress",
+		Long:    `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress).`,
 		Example: `  gregor connector status orders`,
 		Args:    exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
@@ -294,8 +296,8 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 				return err
 			}
 			for _, one := range c.Tasks {
-				if one.Error != "" {
-					fmt.Fprintf(w, "\ntask %d: %s\n", one.Task, one.Error)
+				if text := cmp.Or(one.Error, one.Progress); text != "" {
+					fmt.Fprintf(w, "\ntask %d: %s\n", one.Task, text)
 				}
 			}
 			return nil
@@ -307,33 +309,23 @@ func connectorCreate(f *connectorFlags) *cobra.Command {
 	replace := false
 	c := f.command(&cobra.Command{
 		Use:   "create [FILE] [KEY=VALUE…]",
-		Short: "Create a connector from a configuration file or KEY=VALUE arguments",
+		Short: "Create a connector from a file or arguments, or by answering questions",
 		Long: `The configuration must include the connector's name. FILE contains JSON or Java properties; use - for
-standard input.
+standard input. Without arguments, the command asks for the most important options.
 
 JSON fields: name, config.`,
-		Example: `  gregor connector create name=t connector.class=DatagenConnector kafka.topic=t
+		Example: `  gregor connector create
+  gregor connector create name=t connector.class=DatagenConnector kafka.topic=t
   gregor connector create orders.json
   gregor connector create orders.properties kafka.topic=test --replace`,
-		Args: atLeast(1, "FILE or KEY=VALUE"),
+		Args: cobra.ArbitraryArgs,
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return []string{"json", "properties"}, cobra.ShellCompDirectiveFilterFileExt
 		},
 	}, func(s *connectorSession, args []string) error {
-		sent := map[string]string{}
-		if !strings.Contains(args[0], "=") {
-			var err error
-			if sent, err = readConnector(s.cmd.InOrStdin(), args[0]); err != nil {
-				return err
-			}
-			args = args[1:]
-		}
-		settings, _, err := parseSettings(args)
+		sent, err := s.configuration(args)
 		if err != nil {
 			return err
-		}
-		for key, value := range settings {
-			sent[key] = *value
 		}
 		if sent["name"] == "" {
 			return errors.New("the configuration does not name the connector: add the key \"name\"")
@@ -344,7 +336,7 @@ JSON fields: name, config.`,
 		}{}
 		status := http.StatusCreated
 		if replace {
-			status, err = s.request(http.MethodPut, "/"+url.PathEscape(sent["name"])+"/config", sent, &created)
+			status, err = s.request(http.MethodPut, "/connectors/"+url.PathEscape(sent["name"])+"/config", sent, &created)
 		} else {
 			err = s.call(http.MethodPost, "", map[string]any{"name": sent["name"], "config": sent}, &created)
 		}
@@ -362,6 +354,24 @@ JSON fields: name, config.`,
 	})
 	c.Flags().BoolVar(&replace, "replace", false, "update the configuration if the connector exists")
 	return c
+}
+
+// configuration returns the configuration that the arguments of "connector create" describe.
+func (s *connectorSession) configuration(args []string) (sent map[string]string, err error) {
+	if len(args) == 0 {
+		return s.askForConnector()
+	}
+	if sent = map[string]string{}; !strings.Contains(args[0], "=") {
+		if sent, err = readConnector(s.cmd.InOrStdin(), args[0]); err != nil {
+			return nil, err
+		}
+		args = args[1:]
+	}
+	settings, _, err := parseSettings(args)
+	for key, value := range settings {
+		sent[key] = *value
+	}
+	return sent, err
 }
 
 // readConnector reads a connector configuration from a file. In a JSON file, the configuration may be nested in a

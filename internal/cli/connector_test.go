@@ -64,6 +64,8 @@ func TestConnectorCommands(t *testing.T) {
 		{"", "create " + filepath.Join(dir, "b.properties") + " name=copy file=" + dir + "/copy", "created connector copy", 0},
 		{"", "create connector.class=FileStreamSink topics=t", `add the key "name"`, 1},
 		{"", "create name=x topics", `invalid config "topics": use key=value`, 2},
+		{"nonsense\nFileStreamSinkConnector\nasked\n\nt\n\n/etc/x\n" + dir + "/asked\n", "create", "created connector asked", 0},
+		{"1\n", "create", "the input ended before the last question", 1},
 		{"", "status nothing", "No status found for connector nothing", 1},
 		{"", "pause nothing", "Unknown connector nothing", 1},
 		{"", "offsets read --reset", "must be in the STOPPED state", 1},
@@ -89,7 +91,7 @@ func TestConnectorCommands(t *testing.T) {
 	if r := run("", "__complete", "connector", "delete", ""); !slices.Contains(strings.Split(r.stdout, "\n"), "write") {
 		t.Error(r.text())
 	}
-	for _, name := range []string{"read", "write", "broken", "short", "copy"} {
+	for _, name := range []string{"read", "write", "broken", "short", "copy", "asked"} {
 		if r := run("", "connector", "delete", name); r.status != 0 {
 			t.Error(r.text())
 		}

@@ -132,7 +132,7 @@ Exit status: 0 on success, 1 on failure, 2 for a usage error.`,
 		SilenceErrors: true,
 	},
 		startCommand(), statusCommand(), healthCommand(), topicCommand(), partitionCommand(), produceCommand(), consumeCommand(), groupCommand(), txnCommand(), schemaCommand(), connectorCommand(), connectCommand(),
-		consoleCommand(), doctorCommand(), supportCommand(),
+		registryCommand(), consoleCommand(), doctorCommand(), supportCommand(),
 		configCommand(), clusterCommand(), userCommand(), roleCommand(), quotaCommand(), contextCommand(), benchCommand(), dumpCommand(), versionCommand())
 	root.Flags().BoolP("version", "v", false, "print the version")
 	showHelp := root.RunE

@@ -73,7 +73,7 @@ func (u *user) expect(got, want string) {
 	}
 }
 
-// TestTableBecomesParquetFiles follows the example in docs/integration.md, and does the same with PostgresConnector.
+// TestTableBecomesParquetFiles follows the example in docs/integration.md, and does the same with JdbcSourceConnector.
 func TestTableBecomesParquetFiles(t *testing.T) {
 	u := start(t)
 	db := connecttest.StartPostgres(t)
@@ -86,7 +86,8 @@ func TestTableBecomesParquetFiles(t *testing.T) {
 	u.run(fmt.Sprintf("connector create name=shop connector.class=JdbcSourceConnector topic.prefix=shop. connection.url=jdbc:postgresql://127.0.0.1:%d/postgres "+
 		"connection.user=postgres table.whitelist=orders mode=incrementing incrementing.column.name=id value.converter=Avro poll.interval.ms=500", db.Port))
 	u.run(fmt.Sprintf("connector create name=changes connector.class=PostgresConnector topic.prefix=changes database.hostname=127.0.0.1 database.port=%d "+
-		"database.user=postgres database.dbname=postgres value.converter=Avro", db.Port))
+		"database.user=postgres database.dbname=postgres value.converter=Avro transforms=row transforms.row.type=ExtractNewRecordState "+
+		"transforms.row.add.fields=op transforms.row.delete.tombstone.handling.mode=rewrite", db.Port))
 	for _, topic := range []string{"shop.orders", "changes.public.orders"} {
 		connecttest.AwaitRecords(t, u.node.Address, topic, 2)
 	}
@@ -95,8 +96,9 @@ func TestTableBecomesParquetFiles(t *testing.T) {
 	db.Run("ALTER TABLE orders ADD COLUMN note text;\nINSERT INTO orders (product, price, note) VALUES ('lamp', 19.95, 'a gift')")
 
 	dir := t.TempDir()
-	for topic, row := range map[string]string{"shop.orders": "", "changes.public.orders": "after."} {
-		query := fmt.Sprintf("SELECT %[1]sid, %[1]sproduct, %[1]sprice::text, %[1]snote FROM read_parquet('%s/topics/%s/**/*.parquet', union_by_name=true) ORDER BY 1", row, dir, topic)
+	for _, topic := range []string{"shop.orders", "changes.public.orders"} {
+		files := fmt.Sprintf(" FROM read_parquet('%s/topics/%s/**/*.parquet', union_by_name=true) ORDER BY 1", dir, topic)
+		query := "SELECT id, product, price::text, note" + files
 		var out []byte
 		connecttest.Eventually(t, func() bool {
 			for found := range store.ListObjects(t.Context(), "lake", minio.ListObjectsOptions{Recursive: true}) {
@@ -107,9 +109,25 @@ func TestTableBecomesParquetFiles(t *testing.T) {
 			time.Sleep(500 * time.Millisecond)
 			return strings.Contains(string(out), "lamp")
 		}, "DuckDB did not find the last row of "+topic)
-		t.Logf("DuckDB read from the files for %s: %s", topic, out)
+		table, _ := exec.Command(os.Getenv("GREGOR_PYTHON"), "-c", "import duckdb, sys; print(duckdb.sql(sys.argv[1]))", "SELECT *"+files).Output()
+		t.Logf("DuckDB read from the files for %s:\n%s", topic, table)
 		u.expect(string(out), "[(1, 'chair', '49.90', None), (2, 'table', '249.00', None), (3, 'lamp', '19.95', 'a gift')]")
 	}
+}
+
+func TestSnapshotShowsProgress(t *testing.T) {
+	u := start(t)
+	db := connecttest.StartPostgres(t)
+	db.Run("CREATE TABLE orders AS SELECT id FROM generate_series(1, 1000000) id;\nANALYZE orders")
+	// With such small batches, the snapshot cannot finish before the test does.
+	u.run(fmt.Sprintf("connector create name=shop connector.class=PostgresConnector topic.prefix=shop database.hostname=127.0.0.1 database.port=%d "+
+		"database.user=postgres database.dbname=postgres max.batch.size=2", db.Port))
+	var status string
+	connecttest.Eventually(t, func() bool {
+		status, _ = u.try("connector status shop")
+		return strings.Contains(status, "snapshot: table 1 of 1 (public.orders), ")
+	}, "the status shows no progress")
+	u.expect(status, " rows of about 1000000 (")
 }
 
 // TestConnectorInGo builds the example, and kills the node while the connector is running.
@@ -170,6 +188,9 @@ func TestRecordWithoutSchemaIsRefused(t *testing.T) {
 	if got := u.run("consume orders --decode schema -e"); got != `{"id":7}`+"\n" {
 		t.Errorf("the topic contains %q", got)
 	}
+	u.run("topic alter orders --config schema.validation.on.error=dead-letter")
+	connecttest.Eventually(t, func() bool { _, err := u.try(`produce orders {"id":9}`); return err == nil }, "the record is still refused")
+	u.expect(u.run("consume orders.dlq -e"), `{"id":9}`)
 }
 
 func TestTopicIsTailedOverHTTP(t *testing.T) {
