@@ -27,7 +27,7 @@ type Record struct {
 	// Transaction is Aborted or Open if consumers that read only committed records do not see this one.
 	Transaction string
 
-	headers []batch.Header // if the record comes from a kgo.Record
+	headers []batch.Header // if the record comes from a kgo.Record, or a Mask has changed its headers
 }
 
 // Values of Record.Transaction.

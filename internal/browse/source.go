@@ -29,6 +29,8 @@ const (
 type Source struct {
 	// Fetched is called after the records of each response have been visited. It may be nil. An error ends the scan.
 	Fetched func() error
+	// Mask changes each record before it is visited, so filters cannot reveal what it hides. It may be nil.
+	Mask *Mask
 	// Read counts the offsets that Scan has passed, and Bytes counts the bytes of keys and values that it has visited.
 	Read, Bytes int64
 
@@ -163,8 +165,13 @@ func (s *Source) visitBatches(ctx context.Context, p *fetched, from, to int64, v
 		if one.Offset < from || one.Offset >= to {
 			return nil
 		}
-		r.Record = one
+		r.Record, r.headers = one, nil
 		s.Bytes += int64(len(one.Key) + len(one.Value))
+		if s.Mask != nil {
+			if err := s.Mask.apply(ctx, &r); err != nil {
+				return err
+			}
+		}
 		if err := visit(&r); err != nil {
 			return err
 		}

@@ -107,7 +107,7 @@ func (s *site) serve(w http.ResponseWriter, r *http.Request) {
 	default:
 		header.Set("Content-Type", "text/html; charset=utf-8")
 		header.Set("Cache-Control", "no-store")
-		_, _ = w.Write([]byte(strings.Replace(s.index, `<base href="/"`, `<base href="`+basePath(r)+`"`, 1)))
+		_, _ = w.Write([]byte(strings.Replace(s.index, `<base href="/"`, `<base href="`+BasePath(r)+`"`, 1)))
 	}
 }
 
@@ -147,9 +147,9 @@ func acceptsGzip(r *http.Request) bool {
 	return false
 }
 
-// basePath returns the path under which the browser sees the console, with a slash at each end. A reverse proxy names
+// BasePath returns the path under which the browser sees the console, with a slash at each end. A reverse proxy names
 // it in X-Forwarded-Prefix. A prefix that could name another host or end the HTML attribute is ignored.
-func basePath(r *http.Request) string {
+func BasePath(r *http.Request) string {
 	prefix := path.Clean("/" + r.Header.Get("X-Forwarded-Prefix"))
 	unsafe := func(c rune) bool {
 		return !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.ContainsRune("/-_.~:", c))

@@ -28,6 +28,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/internal/schema"
 	"github.com/gregorhq/gregor/internal/server"
@@ -89,6 +90,7 @@ type Options struct {
 	Name, Version string // of the cluster and of Gregor
 	ReadOnly      bool
 	HideMessages  bool
+	Masks         []browse.MaskRule // apply to the users that lack the role unmasked
 }
 
 // Console answers requests. It is safe for concurrent use.

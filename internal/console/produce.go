@@ -153,6 +153,8 @@ func (c *call) replay() (err error) {
 		return invalid("rate", "the rate must be at least 0.01 (got %v)", r.Rate)
 	} else if r.selection, err = c.selectRecords(r.Q, r.From, r.Until, r.Partitions); err != nil {
 		return err
+	} else if c.mask(r.name) != nil {
+		return conflict("masked", "ask an administrator for the role unmasked", "the records of %s have masked fields", r.name)
 	}
 	if err = c.enter(c.searches, nil); err == nil {
 		err = c.open(r.selection)

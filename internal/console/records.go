@@ -94,8 +94,18 @@ func (c *call) open(s *selection) (err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
 	s.source = browse.NewSource(c.kafka, s.topic, timeout)
+	s.source.Mask = c.mask(s.name)
 	s.ranges, err = admin.New(c.kafka, timeout).Ranges(ctx, s.partitions, s.from, s.until, false)
 	return err
+}
+
+// mask returns nil if the user may see all fields of a topic's records.
+func (c *call) mask(topic string) *browse.Mask {
+	m := browse.NewMask(c.Masks, topic, c.schemas())
+	if m != nil && c.Host != nil && slices.Contains(c.Host.Roles(c.Principal), "unmasked") {
+		return nil
+	}
+	return m
 }
 
 // stream is a response that is sent while it is being made.

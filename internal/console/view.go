@@ -70,7 +70,7 @@ func keep[T any](list []T, f func(*T) bool) []T {
 
 // visible removes from a snapshot what the brokers would not tell the user.
 func (c *call) visible(all *monitor.View) *monitor.View {
-	if !c.offers("acls") && !c.HideMessages {
+	if !c.offers("acls") && !c.HideMessages && c.Masks == nil {
 		return all
 	}
 	v := *all
@@ -85,7 +85,7 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 			return false
 		}
 		g.Positions = keep(g.Positions, func(p *diagnose.Position) bool {
-			if p.HotKey != "" && (c.HideMessages || !c.may(auth.Read, auth.Topic, p.Topic)) {
+			if p.HotKey != "" && (c.HideMessages || c.mask(p.Topic) != nil || !c.may(auth.Read, auth.Topic, p.Topic)) {
 				p.HotKey, p.HotShare = "", 0
 			}
 			return v.Topic(p.Topic) != nil

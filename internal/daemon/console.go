@@ -60,7 +60,7 @@ func (d *Daemon) newConsole(l config.Layers, endpoints []metadata.Endpoint) *web
 	c.monitor = monitor.New(monitor.Options{Connect: c.connect, Stats: c.statsOf, Connectors: c.connectorStates,
 		Subjects: c.subjects, LagLimit: time.Duration(l.Int("console.lag.warning.ms")) * time.Millisecond})
 	c.options = console.Options{Monitor: c.monitor, Host: c, Name: c.name, Version: d.stats.version,
-		ReadOnly: l.String("console") == "read-only", HideMessages: l.String("console.messages") == "off",
+		ReadOnly: l.String("console") == "read-only", HideMessages: l.String("console.messages") == "off", Masks: d.masks,
 		Connect: func(client console.Client) admin.Connect {
 			return admin.Clients(peer.Address{Host: own.Host, Port: own.Port}.String(), d.dialAs(gatewayClient(client)))
 		}}

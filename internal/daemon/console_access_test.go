@@ -4,7 +4,12 @@ import (
 	"bufio"
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -79,13 +84,13 @@ func TestSessions(t *testing.T) {
 		"another user": encode([]byte(AdminUser)) + "." + parts[1] + "." + parts[2],
 		"a later end":  parts[0] + ".9" + parts[1] + "." + parts[2], "no signature": parts[0] + "." + parts[1] + ".",
 		"an unknown user": encode([]byte("eve")) + "." + parts[1] + ".", "nothing": "",
-		"a past end": access.sign("ann", time.Now().Unix()-1),
+		"a past end": access.sign("ann", time.Now().Unix()-1, byPassword),
 	} {
 		if got := stranger.with("Cookie", name+"="+forged).text("GET /v1/session", ""); !strings.HasPrefix(got, "401") {
 			t.Errorf("a cookie with %s: %s", what, got)
 		}
 	}
-	old := stranger.with("Cookie", name+"="+access.sign("ann", time.Now().Unix()+60))
+	old := stranger.with("Cookie", name+"="+access.sign("ann", time.Now().Unix()+60, byPassword))
 	if cookies := old.open("GET /v1/session", "").Cookies(); len(cookies) != 1 || cookies[0].MaxAge < 3600 {
 		t.Errorf("an old session was not renewed: %v", cookies)
 	}
@@ -156,4 +161,65 @@ func TestConsoleFollowsACLs(t *testing.T) {
 	if !fetch[console.UserDetail](admin, "GET /v1/users/admin", "").Super {
 		t.Error("the admin is not shown as a super user")
 	}
+}
+
+func TestLoginThroughProvider(t *testing.T) {
+	p, c, secret := startProvider(t), secure(t, ""), filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte("hush\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	settings := p.settings()
+	delete(settings, "listeners")
+	maps.Copy(c.Static, settings)
+	c.Static["console.oidc.client.id"], c.Static["console.oidc.client.secret.file"] = "console", secret
+	d := startHTTP(t, c)
+	newBrowser := func() *browser {
+		b := &browser{t: t, d: d, web: webClient(t, d)}
+		b.web.Jar, _ = cookiejar.New(nil)
+		return b
+	}
+	alice := newBrowser()
+	alice.want("GET /v1/session", "", "401")
+	if page := alice.open("GET /login/start?page=/topics%3Fq=a", "").Request.URL.RequestURI(); page != "/topics?q=a" {
+		t.Errorf("the login ended at %s", page)
+	}
+	alice.want("GET /v1/session", "", `"user":"alice"`, `"can_log_out":true`, `"may":[]`)
+	alice.want("DELETE /v1/session", "", "204")
+	alice.want("GET /v1/session", "", "401")
+
+	// An attacker must not be able to finish a login in another browser, or with a code of another login.
+	attacker, victim := newBrowser(), newBrowser()
+	attacker.web.CheckRedirect = func(r *http.Request, _ []*http.Request) error {
+		if r.URL.Path == "/login/callback" {
+			return http.ErrUseLastResponse
+		}
+		return nil
+	}
+	callback := "GET " + strings.TrimPrefix(attacker.open("GET /login/start", "").Header.Get("Location"), d.HTTPURL())
+	victim.want(callback, "", "400", "log in again")
+	attacker.want(strings.Replace(callback, "code=", "code=x", 1), "", "403")
+	attacker.want("GET /v1/session", "", "401")
+
+	victim.with("Authorization", "Bearer "+p.token(t, "kafka", time.Minute)).want("GET /v1/session", "", `"user":"alice"`)
+	victim.with("Authorization", "Bearer "+p.token(t, "console", time.Minute)).want("GET /v1/session", "", "401")
+}
+
+func TestMaskedFieldsStayHidden(t *testing.T) {
+	b := startConsole(t, "console.mask=payments:value.card,*:headers.token")
+	b.want("POST /v1/topics", `{"name":"payments","partitions":1}`, "200")
+	b.want("POST /registry/subjects/payments-value/versions",
+		`{"schema":"{\"type\":\"record\",\"name\":\"P\",\"fields\":[{\"name\":\"card\",\"type\":\"string\"}]}"}`, "200")
+	for _, format := range []string{"json", "schema"} {
+		b.want("POST /v1/topics/payments/records", `{"value":{"format":"`+format+`","text":"{\"card\":\"secret\"}"},`+
+			`"headers":[{"key":"token","value":"secret"}]}`, "200")
+	}
+	for _, path := range []string{"records?columns=value.card,headers.token", "records/0/1", "records/0/0/value", "download", "download?format=csv"} {
+		if got := b.want("GET /v1/topics/payments/"+path, "", "•••"); strings.Contains(got, "secret") {
+			t.Errorf("%s: %s", path, got)
+		}
+	}
+	for _, q := range []string{"secret", `value.card.startsWith("s")`, `headers["token"]=="secret"`} {
+		b.want("GET /v1/topics/payments/records?q="+url.QueryEscape(q), "", `"matches":0`, `"done":"end"`)
+	}
+	b.want("POST /v1/topics/payments/replay", `{}`, "409", "unmasked")
 }

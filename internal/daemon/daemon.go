@@ -23,6 +23,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/api"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/gateway"
@@ -37,18 +38,20 @@ import (
 
 // Daemon is a running node.
 type Daemon struct {
-	node         *node.Node
-	peers        *peer.Sockets
-	link         *peerLink // secures the connections to other nodes
-	server       *server.Server
-	http         *httpHost
-	alone        []*httpHost // each serves one API, such as the schema registry, on the port where tools expect it
-	registry     *registry.Registry
-	gateway      *gateway.Gateway
-	connectors   *connectors // nil if this node runs none
-	console      *webConsole
-	hasConsole   bool     // the HTTP port serves the console
-	consoleHosts []string // console.hosts
+	node          *node.Node
+	peers         *peer.Sockets
+	link          *peerLink // secures the connections to other nodes
+	server        *server.Server
+	http          *httpHost
+	alone         []*httpHost // each serves one API, such as the schema registry, on the port where tools expect it
+	registry      *registry.Registry
+	gateway       *gateway.Gateway
+	connectors    *connectors // nil if this node runs none
+	console       *webConsole
+	hasConsole    bool              // the HTTP port serves the console
+	consoleHosts  []string          // console.hosts
+	masks         []browse.MaskRule // console.mask
+	providerLogin *providerLogin    // nil unless browsers can log in through an OAuth provider
 	// consoleExposed is set if other machines could use the console without a login, although they cannot use the
 	// Kafka ports that way. The console then answers only this machine.
 	consoleExposed bool
@@ -135,6 +138,9 @@ func Start(ctx context.Context, c Config) (*Daemon, error) {
 	if err := checkWebhook(layers); err != nil {
 		return nil, err
 	}
+	if d.masks, err = browse.ParseMaskRules(layers.List("console.mask")); err != nil {
+		return nil, fmt.Errorf("console.mask: %w", err)
+	}
 	if d.advertised, err = advertised(layers); err != nil {
 		return nil, err
 	}
@@ -161,7 +167,7 @@ func Start(ctx context.Context, c Config) (*Daemon, error) {
 		if len(c.Connectors) > 0 && c.HTTP != "off" {
 			d.connectors = d.newConnectors(c.Connectors, layers.String(worker.FilesSetting), layers.String("plugin.path"))
 		}
-		err = d.serveHTTP(c.HTTP, listens)
+		err = d.serveHTTP(c.HTTP, layers, listens)
 	}
 	if err == nil {
 		err = d.openNode(ctx, c, layers, listens)

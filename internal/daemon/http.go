@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/server"
 )
@@ -126,7 +127,7 @@ func (h *httpHost) close() {
 // serveHTTP opens the HTTP port, unless the address is "off". The port serves the console, metrics, health and
 // profiles, and the APIs for schemas, records and connectors. It is protected in the same way as the first TLS listener
 // that authenticates its clients. If there is no such listener, the port requires no login.
-func (d *Daemon) serveHTTP(address string, listens []listener) error {
+func (d *Daemon) serveHTTP(address string, layers config.Layers, listens []listener) (err error) {
 	if i := slices.IndexFunc(listens, func(l listener) bool { return usesTLS(l.protocol) && d.authenticates(l) }); i >= 0 {
 		d.http.access = &httpAccess{d, listens[i]}
 	}
@@ -140,6 +141,11 @@ func (d *Daemon) serveHTTP(address string, listens []listener) error {
 	d.http.handle("GET /readyz", 0, d.readyz)
 	if address == "off" {
 		return nil
+	}
+	if d.providerLogin, err = newProviderLogin(d.http.access, layers); err != nil {
+		return err
+	} else if d.providerLogin != nil {
+		d.providerLogin.register(d.http)
 	}
 	if err := d.http.listen(address); err != nil {
 		return err

@@ -55,6 +55,7 @@ type httpConn struct {
 
 	login         *api.Login // the last successful login; nil for none
 	authorization string     // the Authorization header used for that login
+	tokenEnd      time.Time  // when the last request's OAuth token expires
 }
 
 func (c *httpConn) Read(b []byte) (int, error) {
@@ -110,8 +111,8 @@ func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer
 	}
 	client := c.peer
 	if usesSASL(a.like.protocol) && client.Type == "" {
-		if client.User, _ = a.session(r); client.User == "" {
-			if client.User = a.basicLogin(w, r, c); client.User == "" {
+		if client.User, _, _ = a.session(r); client.User == "" {
+			if client.User = a.headerLogin(w, r, c); client.User == "" {
 				return nil, false
 			}
 		}
@@ -121,8 +122,18 @@ func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer
 	return &client, true
 }
 
-// basicLogin returns the user in the Authorization header. If it returns "", it has written an error response.
-func (a *httpAccess) basicLogin(w http.ResponseWriter, r *http.Request, c *httpConn) string {
+// issuer returns the OAuth provider whose tokens the port accepts, or nil.
+func (a *httpAccess) issuer() *tokenIssuer { return a.daemon.sasl[a.like.name].issuer }
+
+// headerLogin returns the user in the Authorization header. If it returns "", it has written an error response.
+func (a *httpAccess) headerLogin(w http.ResponseWriter, r *http.Request, c *httpConn) string {
+	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok && a.issuer() != nil {
+		user, end, err := a.issuer().check(token)
+		if c.login, c.tokenEnd = nil, end; err != nil {
+			a.refuseLogin(w, r, c, err)
+		}
+		return user
+	}
 	user, password, given := r.BasicAuth()
 	if !given {
 		askForLogin(w, r, "log in with a user name and a password")

@@ -20,52 +20,68 @@ import (
 // sessionLifetime is how long a session lasts after its last use, roughly.
 const sessionLifetime = 12 * time.Hour
 
+// origin is how a session began.
+type origin int
+
+const (
+	byPassword origin = iota
+	// The node does not learn when a provider removes a user, so a session that began there is never extended.
+	byProvider
+)
+
 // cookieName includes a part of the cluster's id, because browsers send a cookie to all ports of a host.
 func (a *httpAccess) cookieName() string {
 	return fmt.Sprintf("__Host-gregor-%x", sha256.Sum256([]byte(a.daemon.node.ClusterID())))[:22]
 }
 
-// sign returns the value of a session cookie, or "" if the user has no password.
-func (a *httpAccess) sign(user string, end int64) string {
+// sign returns the value of a session cookie, or "" if the user cannot log in that way.
+func (a *httpAccess) sign(user string, end int64, o origin) string {
 	image := a.daemon.node.Image()
-	credentials := image.Credentials(user)
-	if len(credentials) == 0 {
+	var secrets []string
+	if p := a.daemon.providerLogin; o == byProvider && p != nil {
+		secrets = []string{"provider", p.secret}
+	} else if o == byPassword {
+		for _, c := range image.Credentials(user) {
+			secrets = append(secrets, string(c.ServerKey))
+		}
+	}
+	if secrets == nil {
 		return ""
 	}
 	// In a secure cluster, the token secret keeps a copy of the metadata from being enough to forge a cookie.
 	code := hmac.New(sha256.New, append([]byte(image.LoginSecret()), a.daemon.node.API.TokenSecret...))
 	claim := base64.RawURLEncoding.EncodeToString([]byte(user)) + "." + strconv.FormatInt(end, 10)
 	code.Write([]byte("console session " + claim))
-	for _, c := range credentials {
-		code.Write([]byte(c.ServerKey))
-	}
+	code.Write([]byte(strings.Join(secrets, "")))
 	return claim + "." + base64.RawURLEncoding.EncodeToString(code.Sum(nil))
 }
 
 // session returns the user of a request's cookie, or "" if it has no valid one. An Authorization header takes
 // precedence over the cookie.
-func (a *httpAccess) session(r *http.Request) (user string, end time.Time) {
+func (a *httpAccess) session(r *http.Request) (user string, end time.Time, o origin) {
 	cookie, err := r.Cookie(a.cookieName())
 	if err != nil || r.Header.Get("Authorization") != "" {
-		return "", end
+		return "", end, o
 	}
 	encoded, rest, _ := strings.Cut(cookie.Value, ".")
 	expiry, _, _ := strings.Cut(rest, ".")
 	name, _ := base64.RawURLEncoding.DecodeString(encoded) // after an error, the signature does not match
 	seconds, _ := strconv.ParseInt(expiry, 10, 64)
-	if want := a.sign(string(name), seconds); want == "" || seconds <= time.Now().Unix() ||
-		!hmac.Equal([]byte(want), []byte(cookie.Value)) {
-		return "", end
+	for _, o := range []origin{byPassword, byProvider} {
+		want := a.sign(string(name), seconds, o)
+		if want != "" && seconds > time.Now().Unix() && hmac.Equal([]byte(want), []byte(cookie.Value)) {
+			return string(name), time.Unix(seconds, 0), o
+		}
 	}
-	return string(name), time.Unix(seconds, 0)
+	return "", end, o
 }
 
 // setCookie starts a session, or ends it if user is empty.
-func (a *httpAccess) setCookie(w http.ResponseWriter, user string) *http.Cookie {
+func (a *httpAccess) setCookie(w http.ResponseWriter, user string, o origin) *http.Cookie {
 	cookie := &http.Cookie{Name: a.cookieName(), Path: "/", MaxAge: -1, Secure: true, HttpOnly: true,
 		SameSite: http.SameSiteLaxMode}
 	if user != "" {
-		cookie.Value, cookie.MaxAge = a.sign(user, time.Now().Add(sessionLifetime).Unix()), int(sessionLifetime.Seconds())
+		cookie.Value, cookie.MaxAge = a.sign(user, time.Now().Add(sessionLifetime).Unix(), o), int(sessionLifetime.Seconds())
 	}
 	http.SetCookie(w, cookie)
 	return cookie
@@ -73,9 +89,9 @@ func (a *httpAccess) setCookie(w http.ResponseWriter, user string) *http.Cookie 
 
 // renewSession extends a session that is an hour old. It reports whether the request has a session.
 func (a *httpAccess) renewSession(w http.ResponseWriter, r *http.Request) bool {
-	user, end := a.session(r)
-	if user != "" && time.Until(end) < sessionLifetime-time.Hour {
-		a.setCookie(w, user)
+	user, end, o := a.session(r)
+	if user != "" && o == byPassword && time.Until(end) < sessionLifetime-time.Hour {
+		a.setCookie(w, user, o)
 	}
 	return user != ""
 }
@@ -87,7 +103,7 @@ func (a *httpAccess) changeSession(w http.ResponseWriter, r *http.Request) (*htt
 	switch {
 	case r.URL.Path != apiPath+"session" || !secure || !usesSASL(a.like.protocol):
 	case r.Method == http.MethodDelete:
-		a.setCookie(w, "")
+		a.setCookie(w, "", byPassword)
 		w.WriteHeader(http.StatusNoContent)
 		return nil, false
 	case r.Method == http.MethodPost:
@@ -101,7 +117,7 @@ func (a *httpAccess) changeSession(w http.ResponseWriter, r *http.Request) (*htt
 		r = r.Clone(r.Context())
 		r.Header.Del("Authorization")
 		r.Header.Del("Cookie")
-		r.AddCookie(a.setCookie(w, login.User))
+		r.AddCookie(a.setCookie(w, login.User, byPassword))
 	}
 	return r, true
 }
@@ -118,7 +134,10 @@ func (a *httpAccess) stillValid(r *http.Request) func() bool {
 	case !usesSASL(a.like.protocol) || c.peer.Type != "":
 		return func() bool { return true }
 	case r.Header.Get("Authorization") == "":
-		return func() bool { user, _ := a.session(r); return user != "" }
+		return func() bool { user, _, _ := a.session(r); return user != "" }
+	case c.login == nil: // the request has a token
+		end := c.tokenEnd
+		return func() bool { return time.Now().Before(end) }
 	}
 	login := c.login // a later request may replace it
 	return func() bool { return !login.Revoked() }

@@ -91,13 +91,17 @@ func checkProviderURL(text string) error {
 
 // check verifies a token, as described for api.LoginOptions.CheckToken.
 func (t *tokenIssuer) check(token string) (user string, end time.Time, err error) {
+	return t.checkWith(&t.rules, token)
+}
+
+func (t *tokenIssuer) checkWith(rules *auth.TokenRules, token string) (user string, end time.Time, err error) {
 	timeout := time.NewTimer(maxKeyWait)
 	defer timeout.Stop()
 	for {
 		t.mu.Lock()
 		keys, fetched := t.keys, t.fetched
 		t.mu.Unlock()
-		user, end, err = t.rules.Verify(token, keys, time.Now())
+		user, end, err = rules.Verify(token, keys, time.Now())
 		if !errors.Is(err, auth.ErrTokenKey) {
 			return user, end, err
 		}
@@ -190,21 +194,9 @@ func (t *tokenIssuer) fetch(ctx context.Context) (keys auth.TokenKeys, err error
 	}
 	keysURL := t.keysURL
 	if keysURL == "" {
-		// OpenID Connect Discovery defines this path.
-		page := strings.TrimSuffix(t.rules.Issuer, "/") + "/.well-known/openid-configuration"
-		text, err := download(ctx, page)
+		provider, err := t.discover(ctx)
 		if err != nil {
 			return keys, err
-		}
-		var provider struct {
-			Issuer  string `json:"issuer"`
-			KeysURL string `json:"jwks_uri"`
-		}
-		if err := json.Unmarshal(text, &provider); err != nil {
-			return keys, fmt.Errorf("%s: %w", page, err)
-		}
-		if provider.Issuer != t.rules.Issuer {
-			return keys, fmt.Errorf("%s reports issuer %q: set sasl.oauthbearer.expected.issuer to that value", page, provider.Issuer)
 		}
 		keysURL = provider.KeysURL
 	}
@@ -218,6 +210,30 @@ func (t *tokenIssuer) fetch(ctx context.Context) (keys auth.TokenKeys, err error
 	return keys, err
 }
 
+// providerURLs is what a provider publishes about itself.
+type providerURLs struct {
+	Issuer       string `json:"issuer"`
+	KeysURL      string `json:"jwks_uri"`
+	AuthorizeURL string `json:"authorization_endpoint"`
+	TokenURL     string `json:"token_endpoint"`
+}
+
+func (t *tokenIssuer) discover(ctx context.Context) (provider providerURLs, err error) {
+	// OpenID Connect Discovery defines this path.
+	page := strings.TrimSuffix(t.rules.Issuer, "/") + "/.well-known/openid-configuration"
+	text, err := download(ctx, page)
+	if err != nil {
+		return provider, err
+	}
+	if err := json.Unmarshal(text, &provider); err != nil {
+		return provider, fmt.Errorf("%s: %w", page, err)
+	}
+	if provider.Issuer != t.rules.Issuer {
+		return provider, fmt.Errorf("%s reports issuer %q: set sasl.oauthbearer.expected.issuer to that value", page, provider.Issuer)
+	}
+	return provider, nil
+}
+
 // providerClient sends requests to OAuth providers.
 var providerClient = http.Client{Timeout: fetchTimeout, CheckRedirect: func(r *http.Request, before []*http.Request) error {
 	if len(before) > 3 {
@@ -227,11 +243,17 @@ var providerClient = http.Client{Timeout: fetchTimeout, CheckRedirect: func(r *h
 }}
 
 func download(ctx context.Context, from string) ([]byte, error) {
-	if err := checkProviderURL(from); err != nil {
-		return nil, err
-	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, from, nil)
 	if err != nil {
+		return nil, err
+	}
+	return askProvider(request)
+}
+
+// askProvider returns the body of a successful response.
+func askProvider(request *http.Request) ([]byte, error) {
+	from := request.URL.String()
+	if err := checkProviderURL(from); err != nil {
 		return nil, err
 	}
 	response, err := providerClient.Do(request)

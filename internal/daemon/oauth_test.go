@@ -38,7 +38,19 @@ func startProvider(t *testing.T) *provider {
 	p.rotate("first")
 	mux := http.NewServeMux()
 	mux.HandleFunc("/.well-known/openid-configuration", func(w http.ResponseWriter, r *http.Request) {
-		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.URL, "jwks_uri": p.URL + "/keys"})
+		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.URL, "jwks_uri": p.URL + "/keys",
+			"authorization_endpoint": p.URL + "/authorize", "token_endpoint": p.URL + "/token"})
+	})
+	// The provider logs alice in without a form. Its code is the PKCE challenge, so it has to remember nothing.
+	mux.HandleFunc("/authorize", func(w http.ResponseWriter, r *http.Request) {
+		http.Redirect(w, r, r.FormValue("redirect_uri")+"?code="+r.FormValue("code_challenge")+"&state="+r.FormValue("state"), http.StatusFound)
+	})
+	mux.HandleFunc("POST /token", func(w http.ResponseWriter, r *http.Request) {
+		if client, secret, _ := r.BasicAuth(); secret != "hush" || r.FormValue("code") != digest(r.FormValue("code_verifier")) {
+			w.WriteHeader(http.StatusBadRequest)
+		} else {
+			_ = json.NewEncoder(w).Encode(map[string]string{"id_token": p.token(t, client, time.Minute)})
+		}
 	})
 	mux.HandleFunc("/keys", func(w http.ResponseWriter, r *http.Request) {
 		p.mu.Lock()

@@ -1,6 +1,7 @@
 import { useMutation } from '@tanstack/react-query'
 import { type SyntheticEvent, useEffect, useState } from 'react'
-import { queries, send, sessionPath } from '../api/client'
+import { queries, send, sessionPath, useLive } from '../api/client'
+import { address, href, withParams } from '../lib/router'
 import { Beetle } from '../parts/beetle'
 import { Input, Labelled } from '../parts/form'
 import { ErrorNote } from '../parts/state'
@@ -12,6 +13,8 @@ export function Login() {
     mutationFn: () => send('POST', sessionPath, { user, password }),
     onSuccess: () => queries.resetQueries(), // another user may have used this tab
   })
+  const provider = useLive<{ issuer: string }>('/login/provider', { every: false }).data
+  const { path, search } = address.get()
   const submit = (e: SyntheticEvent) => {
     e.preventDefault()
     login.mutate()
@@ -40,6 +43,14 @@ export function Login() {
         <button type="submit" className="button primary" disabled={login.isPending}>
           Log in
         </button>
+        {provider && (
+          <a
+            className="button"
+            href={href(withParams('/login/start', { page: search.size ? `${path}?${search}` : path }))}
+          >
+            Log in with {new URL(provider.issuer).host}
+          </a>
+        )}
       </form>
     </main>
   )

@@ -1,0 +1,132 @@
+package browse
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	batch "github.com/gregorhq/gregor/internal/record"
+)
+
+// masked replaces what a Mask hides.
+const masked = "•••"
+
+// MaskRule hides a field in the records of some topics.
+type MaskRule struct {
+	topics string   // a pattern for path.Match
+	field  []string // key, value or headers, and then names; * stands for any name
+}
+
+// ParseMaskRules parses rules of the form TOPIC:FIELD, such as payments:value.card.* and *:headers.token.
+func ParseMaskRules(list []string) (rules []MaskRule, err error) {
+	for _, text := range list {
+		topics, field, _ := strings.Cut(text, ":")
+		r := MaskRule{topics, strings.Split(field, ".")}
+		if r.field[0] == "headers" {
+			r.field = strings.SplitN(field, ".", 2) // the names of headers contain dots
+		}
+		if _, err := path.Match(topics, ""); err != nil || topics == "" || slices.Contains(r.field, "") ||
+			!slices.Contains([]string{"key", "value", "headers"}, r.field[0]) {
+			return nil, fmt.Errorf("invalid rule %q: use TOPIC:FIELD, such as payments:value.card.number", text)
+		}
+		rules = append(rules, r)
+	}
+	return rules, nil
+}
+
+// Mask hides fields of a topic's records. It is not safe for concurrent use.
+type Mask struct {
+	fields  fields
+	decoder Decoder
+}
+
+// NewMask returns nil if no rule applies to the topic. schemas may be nil.
+func NewMask(rules []MaskRule, topic string, schemas Schemas) *Mask {
+	m := &Mask{}
+	for _, r := range rules {
+		if matches, _ := path.Match(r.topics, topic); matches {
+			m.fields = append(m.fields, r.field)
+		}
+	}
+	if m.fields == nil {
+		return nil
+	} else if schemas != nil {
+		m.decoder = Decoder{Format: Schema, Schemas: schemas}
+	}
+	return m
+}
+
+// fields are the paths to hide, relative to some part of a record.
+type fields [][]string
+
+// under returns the paths relative to one of the part's members.
+func (f fields) under(name string) (rest fields) {
+	for _, path := range f {
+		if len(path) == 0 {
+			rest = append(rest, path)
+		} else if path[0] == name || path[0] == "*" {
+			rest = append(rest, path[1:])
+		}
+	}
+	return rest
+}
+
+// all reports whether the whole part is hidden.
+func (f fields) all() bool {
+	return slices.ContainsFunc(f, func(path []string) bool { return len(path) == 0 })
+}
+
+// apply changes a record, but not the bytes that it refers to. A key or value with a schema becomes JSON.
+func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
+	if f := m.fields.under("headers"); f != nil {
+		headers := append([]batch.Header{}, r.Headers()...)
+		for i, h := range headers {
+			if f.under(h.Key) != nil {
+				headers[i].Value = []byte(masked)
+			}
+		}
+		r.headers = headers
+	}
+	if r.Key, err = m.hide(ctx, r.Key, m.fields.under("key")); err == nil {
+		r.Value, err = m.hide(ctx, r.Value, m.fields.under("value"))
+	}
+	return err
+}
+
+// hide hides all of the data if it is not a JSON object or array, because the fields could be anywhere in it.
+func (m *Mask) hide(ctx context.Context, data []byte, f fields) ([]byte, error) {
+	if f == nil || data == nil {
+		return data, nil
+	}
+	text, _, err := m.decoder.Decode(ctx, data)
+	if text = skipSpace(text); err != nil || f.all() || !json.Valid(text) || text[0] != '{' && text[0] != '[' {
+		return []byte(masked), err
+	}
+	return appendMasked(nil, text, f, 0), nil
+}
+
+// appendMasked appends valid JSON text. A path applies to each element of an array.
+func appendMasked(out, text []byte, f fields, depth int) []byte {
+	switch {
+	case f != nil && (f.all() || depth > maxDepth):
+		return append(out, `"`+masked+`"`...)
+	case f == nil || text[0] != '{' && text[0] != '[':
+		return append(out, text...)
+	}
+	out = append(out, text[0])
+	for part, rest := cutValue(skipSpace(text[1:])); len(part) > 0; part, rest = cutValue(rest) {
+		inner := f
+		if text[0] == '{' {
+			name, _ := unquote(part)
+			out, inner = append(append(out, part...), ':'), f.under(string(name))
+			part, rest = cutValue(rest)
+		}
+		out = append(appendMasked(out, part, inner, depth+1), ',')
+	}
+	const toClosing = '}' - '{' // the same for ] and [
+	return append(bytes.TrimSuffix(out, []byte(",")), text[0]+toClosing)
+}
