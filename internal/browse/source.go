@@ -20,6 +20,8 @@ const (
 	minFetch, maxFetch = 8 << 10, 1 << 20
 	// maxBatch limits the size of a decompressed batch.
 	maxBatch = 32 << 20
+	// yieldInterval is the number of records between two calls to yield. They take about 0.1 ms.
+	yieldInterval = 256
 	// A fetch that fails for a temporary reason, such as a new leader, is retried after retryPause.
 	retryPause = 100 * time.Millisecond
 )
@@ -165,7 +167,9 @@ func (s *Source) visitBatches(ctx context.Context, p *fetched, from, to int64, v
 		if one.Offset < from || one.Offset >= to {
 			return nil
 		}
-		r.Record, r.headers = one, nil
+		if r.Record, r.headers = one, nil; one.Offset%yieldInterval == 0 {
+			yield()
+		}
 		s.Bytes += int64(len(one.Key) + len(one.Value))
 		if s.Mask != nil {
 			if err := s.Mask.apply(ctx, &r); err != nil {

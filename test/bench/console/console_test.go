@@ -290,7 +290,7 @@ func (b *bench) open(page []string) float64 {
 func (b *bench) large() {
 	const size = "1,000 topics, 10,000 partitions and 1,000 groups"
 	b.populate()
-	time.Sleep(5 * time.Second)
+	time.Sleep(time.Minute) // until the node has finished the work that new partitions cause
 	cpu := func(during func()) float64 {
 		before, began := cputime.Seconds(b.node.PID()), time.Now()
 		for range 30 {

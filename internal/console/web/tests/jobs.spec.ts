@@ -33,6 +33,7 @@ test('see what a topic contains now', async ({ page, user }) => {
   const [, partition, offset] = await messages(page).nth(1).locator('td').allTextContents()
   await page.reload() // the address has the chosen message
   await expect(detail(page)).toContainText(`Partition ${partition}, offset ${offset}`)
+  await expect(page.getByText('The newest 100 messages')).toBeVisible() // the list may arrive after the message
   await page.locator('.list').evaluate((list) => list.scrollTo(0, list.scrollHeight))
   await expect(page.getByText('The newest 200 messages')).toBeVisible()
 })
