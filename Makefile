@@ -11,7 +11,7 @@ export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-quotas cross clean
+.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-quotas bench-timed cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -65,9 +65,10 @@ lint: ## gofmt, vet and staticcheck
 fuzz: ## run every fuzz target for SECONDS_EACH seconds (60)
 	scripts/fuzz $(SECONDS_EACH)
 
-simulate: ## simulate N (1000) clusters with fault injection, and N/4 with a share group
+simulate: ## simulate N (1000) clusters with fault injection, and N/4 each with a share group and with delayed records
 	$(GO) run ./test/simulate -n $(N)
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -shares
+	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -timed
 
 simulate-mutants: ## check that the simulation finds planted bugs
 	$(GO) run ./test/simulate -mutants
@@ -118,6 +119,9 @@ bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAG
 
 bench-quotas: build ## measure how closely client quotas hold; takes two minutes
 	$(GO) test -count=1 -tags integration -v ./test/bench/quotas
+
+bench-timed: build ## measure how late 1 million delayed records are delivered; takes 90 seconds
+	$(GO) test -count=1 -tags integration -v ./test/bench/timed
 
 TARGETS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARCHITECTURE selects one

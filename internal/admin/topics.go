@@ -195,6 +195,7 @@ func (c *Client) Sizes(ctx context.Context, topic Topic) map[int32]int64 {
 type RecordRules struct {
 	MaxBytes    int  // maximum batch size; 0 if the cluster does not report it
 	KeyRequired bool // the topic is compacted
+	Timed       bool // the topic has timed delivery
 }
 
 // RecordRules returns a topic's requirements for its records.
@@ -208,6 +209,8 @@ func (c *Client) RecordRules(ctx context.Context, topic string) RecordRules {
 		switch e.Key {
 		case "max.message.bytes":
 			rules.MaxBytes, _ = strconv.Atoi(*e.Value)
+		case "timed.delivery.enable":
+			rules.Timed = strings.EqualFold(*e.Value, "true")
 		case "cleanup.policy":
 			rules.KeyRequired = strings.Contains(*e.Value, "compact")
 		}

@@ -63,7 +63,7 @@ func (r *request) listOffset(req *kmsg.ListOffsetsRequest, topic string, want *k
 // knownTimestamp reports whether the given request version supports the timestamp. Special timestamps are negative.
 func knownTimestamp(version int16, timestamp int64) bool {
 	switch timestamp {
-	case replica.LatestTimestamp, replica.EarliestTimestamp:
+	case replica.LatestTimestamp, replica.EarliestTimestamp, kafka.PendingTimestamp:
 		return true
 	case replica.MaxTimestamp:
 		return version >= 7

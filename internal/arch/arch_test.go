@@ -21,7 +21,7 @@ var layers = [][]string{
 	{"kafka", "must", "loop", "vfs", "memory", "pattern"},
 	{"wire", "record", "config", "auth", "quota", "assign", "placement", "schema", "telemetry"},
 	{"storage", "metadata", "statemachine", "server", "peer"},
-	{"liveness", "sim", "diagnose"},
+	{"liveness", "delay", "sim", "diagnose"},
 	{"raft", "group", "txn", "sharestate", "tier"},
 	{"replica", "controller"},
 	{"share"},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/browse"
+	"github.com/gregorhq/gregor/internal/config"
 )
 
 // produceOptions holds the options of the produce command.
@@ -26,6 +27,7 @@ type produceOptions struct {
 	partition                        int32
 	keyGiven, nullGiven, formatGiven bool
 	keySchema, valueSchema, registry string
+	delay, expires                   deadline
 }
 
 func produceCommand() *cobra.Command {
@@ -51,6 +53,9 @@ With --value-schema, each value is read as JSON and encoded with an Avro, Protob
 file, which is registered under the subject TOPIC-value, or a SUBJECT, whose latest schema is used. --key-schema does
 the same for keys.
 
+--delay and --expires need a topic with timed.delivery.enable=true. Each takes a duration from now, such as 10m, or a
+time, such as 2030-01-02T15:04:05Z.
+
 The command exits once all records are acknowledged. If it fails, it reports how many records were acknowledged.`,
 		Example: `  gregor produce words hello world
   gregor produce words < /usr/share/dict/words
@@ -59,6 +64,7 @@ The command exits once all records are acknowledged. If it fails, it reports how
   gregor produce images --file cat.png --file dog.png --whole
   gregor consume old -e -o json | gregor produce new --json
   gregor produce orders '{"id":7}' --value-schema order.avsc
+  gregor produce reminders 'call Ann' --delay 10m --expires 1h
   gregor produce people -k ann -Z ''   # deletes ann from a compacted topic`,
 		Args: atLeast(1, "topic name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -81,6 +87,8 @@ The command exits once all records are acknowledged. If it fails, it reports how
 	hideDefaults(f, "partition")
 	f.BoolVarP(&o.tombstones, "tombstones", "Z", false, "send an empty value as null, which deletes the key in a compacted topic")
 	f.StringVar(&o.null, "null-value", "", "send null for a key or value equal to this `TEXT`")
+	f.Var(&o.delay, "delay", "deliver the records after a `DURATION|TIME`")
+	f.Var(&o.expires, "expires", "do not deliver the records after a `DURATION|TIME`")
 	f.BoolVar(&o.create, "create", false, "create the topic if it does not exist")
 	f.StringVar(&o.keySchema, "key-schema", "", "`FILE|SUBJECT` with the key schema")
 	f.StringVar(&o.valueSchema, "value-schema", "", "`FILE|SUBJECT` with the value schema")
@@ -277,7 +285,11 @@ func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic 
 	defer cancel()
 	s := &session{ctx, cmd, &o.connection, admin.New(client, o.timeout), client}
 	if o.create {
-		created, err := s.createTopic(admin.NewTopic{Name: topic, Partitions: -1, Replication: -1}, nil, true)
+		wanted := admin.NewTopic{Name: topic, Partitions: -1, Replication: -1}
+		if o.timed() {
+			wanted.Configs = map[string]*string{config.TimedDelivery: new("true")}
+		}
+		created, err := s.createTopic(wanted, nil, true)
 		if err != nil {
 			return rules, o.explain(err)
 		}
@@ -293,6 +305,9 @@ func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic 
 		return rules, browse.NoPartition(topics[0], o.partition)
 	}
 	rules = s.admin.RecordRules(ctx, topic)
+	if known := rules.MaxBytes != 0; known && o.timed() && !rules.Timed {
+		return rules, errNotTimed(topic)
+	}
 	if rules.MaxBytes == 0 {
 		rules.MaxBytes = defaultMaxBatch
 	}

@@ -173,6 +173,7 @@ func (p *production) complete(r *kgo.Record, headers []kgo.RecordHeader) {
 	if len(headers) > 0 {
 		r.Headers = append(slices.Clip(r.Headers), headers...)
 	}
+	p.o.addTimes(r)
 }
 
 // encode encodes the key and the value, each with its schema if it has one.

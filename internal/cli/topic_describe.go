@@ -3,10 +3,12 @@ package cli
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/config"
 )
 
 type describedTopic struct {
@@ -14,6 +16,7 @@ type describedTopic struct {
 	Size       *int64               `json:"size"` // nil if no broker reports it
 	Configs    []admin.Config       `json:"configs"`
 	Partitions []describedPartition `json:"partition_list"`
+	timed      bool
 }
 
 type describedPartition struct {
@@ -21,6 +24,8 @@ type describedPartition struct {
 	Start *int64 `json:"start"`
 	End   *int64 `json:"end"`
 	Size  *int64 `json:"size"`
+	// Delayed is nil unless the topic has timed delivery.
+	Delayed *admin.Delayed `json:"delayed,omitempty"`
 }
 
 func topicDescribe(c *connection) *cobra.Command {
@@ -28,9 +33,9 @@ func topicDescribe(c *connection) *cobra.Command {
 		Use:   "describe TOPIC…",
 		Short: "Show partitions, replicas, offsets, sizes and changed configs of topics",
 		Long: `START is the offset of the first record, and END is the offset after the last record. SIZE is the total
-disk space used by all replicas.
+disk space used by all replicas. For a topic with timed delivery, DELAYED is the number of records that are not due yet.
 
-JSON fields of each item: topic, id, internal, partitions, replication, size, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, error).`,
+JSON fields of each item: topic, id, internal, partitions, replication, size, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, delayed, error).`,
 		Example: `  gregor topic describe orders
   gregor topic describe orders -o json | jq '.[0].partition_list[].end'`,
 		Args:              atLeast(1, "topic name"),
@@ -81,8 +86,20 @@ func (s *session) describeTopic(topic admin.Topic) describedTopic {
 		if e.Source == "topic" {
 			d.Configs = append(d.Configs, e)
 		}
+		if e.Key == config.TimedDelivery && strings.EqualFold(configText(e), "true") {
+			d.addDelayed(s.admin.Delayed(s.ctx, topic))
+		}
 	}
 	return d
+}
+
+func (d *describedTopic) addDelayed(delayed map[int32]admin.Delayed) {
+	d.timed = true
+	for i, p := range d.Partitions {
+		if one, ok := delayed[p.Partition.Partition]; ok {
+			d.Partitions[i].Delayed = &one
+		}
+	}
 }
 
 func (d describedTopic) write(w *strings.Builder) error {
@@ -94,13 +111,24 @@ func (d describedTopic) write(w *strings.Builder) error {
 		fmt.Fprintf(w, "%-13s%s=%s\n", map[bool]string{true: "configs"}[i == 0], e.Key, configText(e))
 	}
 	w.WriteString("\n")
-	t := newTable("PARTITION", "LEADER", "REPLICAS", "ISR", "START", "END", "SIZE")
+	columns := []string{"PARTITION", "LEADER", "REPLICAS", "ISR", "START", "END", "SIZE"}
+	if d.timed {
+		columns = append(columns, "DELAYED", "NEXT DUE")
+	}
+	t := newTable(columns...)
 	for _, p := range d.Partitions {
 		size := "-"
 		if p.Size != nil {
 			size = bytesText(*p.Size)
 		}
-		t.add(p.Partition.Partition, leaderText(p.Partition), p.Replicas, p.ISR, p.Start, p.End, size)
+		var pending, due any = "-", "-"
+		if p.Delayed != nil {
+			if pending = p.Delayed.Pending; p.Delayed.NextDue != nil {
+				due = p.Delayed.NextDue.Format(time.RFC3339)
+			}
+		}
+		row := []any{p.Partition.Partition, leaderText(p.Partition), p.Replicas, p.ISR, p.Start, p.End, size, pending, due}
+		t.add(row[:len(columns)]...)
 	}
 	return t.write(w)
 }

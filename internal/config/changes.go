@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -118,4 +119,22 @@ func (k *Key) holdsSecret() bool {
 		}
 	}
 	return false
+}
+
+// TimedDelivery is the topic config that enables the deliver-at and expires-at headers.
+const TimedDelivery = "timed.delivery.enable"
+
+// CheckTopicConfigs checks the rules that involve more than one value, when a topic's own configs change from before to
+// after.
+func CheckTopicConfigs(before, after Layer) error {
+	timed := func(l Layer) bool { return Layers{Topic: l}.TopicBool(TimedDelivery) }
+	policy, _ := after("cleanup.policy")
+	switch {
+	case timed(before) && !timed(after):
+		return errors.New(TimedDelivery + " cannot be turned off, because consumers would get the delayed records " +
+			"again, or early: create a new topic")
+	case timed(after) && strings.Contains(policy, "compact"):
+		return errors.New("a topic with " + TimedDelivery + "=true cannot be compacted: use cleanup.policy=delete")
+	}
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
 )
@@ -184,7 +185,28 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *apiError) {
 	if added > 0 && set.Len()+added > maxConfigs {
 		return nil, errorf(kafka.PolicyViolation, "%q would have more than %d configs", r.name, maxConfigs)
 	}
+	if apiErr := checkTogether(set, records); apiErr != nil {
+		return nil, apiErr
+	}
 	return records, nil
+}
+
+// checkTogether returns an error if a resource's configs would contradict each other after the changes in records.
+func checkTogether(before *metadata.Configs, records []metadata.Record) *apiError {
+	err := config.CheckTopicConfigs(before.Get, func(key string) (string, bool) {
+		for _, r := range records {
+			if c := r.(*metadata.ConfigRecord); c.Key == key && c.Value == nil {
+				return "", false
+			} else if c.Key == key {
+				return *c.Value, true
+			}
+		}
+		return before.Get(key)
+	})
+	if err != nil {
+		return errorFrom(kafka.InvalidConfig, err)
+	}
+	return nil
 }
 
 // checkOperation returns an error if the operation is not valid for the key.

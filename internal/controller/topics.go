@@ -225,7 +225,11 @@ func (m *machine) checkNewConfigs(t *kmsg.CreateTopicsRequestTopic) (*metadata.C
 		}
 		entries = append(entries, metadata.ConfigEntry{Key: c.Name, Value: *c.Value})
 	}
-	return metadata.NewConfigs(entries), nil
+	set := metadata.NewConfigs(entries)
+	if apiErr := checkTogether(set, nil); apiErr != nil {
+		return nil, apiErr
+	}
+	return set, nil
 }
 
 // newAssignment returns the replicas of a new topic's partitions, as assigned by the client or by placeNewPartitions.

@@ -258,9 +258,10 @@ func (n *Node) connect(static config.Layers) {
 	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
 		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers})
 	n.Replicas = replica.New(replica.Options{Runtime: rt, Node: n.id, Directory: n.directory, Logger: n.logger,
-		Pool:    n.o.Memory.Connections,
-		Openers: int(static.Int("num.recovery.threads.per.data.dir")),
-		Network: n.o.Peers, Address: n.peers.address, Liveness: n.liveness,
+		Pool:        n.o.Memory.Connections,
+		Openers:     int(static.Int("num.recovery.threads.per.data.dir")),
+		TimedMemory: static.Int("timed.delivery.memory.bytes"),
+		Network:     n.o.Peers, Address: n.peers.address, Liveness: n.liveness,
 		AlterPartition:    typedCall[*kmsg.AlterPartitionRequest, *kmsg.AlterPartitionResponse](n.activeController),
 		AssignDirectories: typedCall[*kmsg.AssignReplicasToDirsRequest, *kmsg.AssignReplicasToDirsResponse](n.activeController),
 		ConfirmMetadata:   n.activeController.Barrier,

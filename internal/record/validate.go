@@ -26,6 +26,9 @@ type Limits struct {
 	Levels      CompressionLevels
 	// Check checks each record. It is nil for most topics, which have no rules for record contents.
 	Check Check
+	// Timed is timed.delivery.enable, and MaxDelayMs is timed.delivery.max.delay.ms.
+	Timed      bool
+	MaxDelayMs int64
 }
 
 // Check decides whether a topic accepts a record. If not, it returns the reason. If it cannot tell yet, undecided is
@@ -91,7 +94,8 @@ func Validate(b Batch, limits *Limits, gate *memory.Gate, now int64) ValidationR
 	}
 	c := validation{batch: b, limits: limits, now: now}
 	recompress := limits.Compression != KeepCodec && limits.Compression != b.Codec()
-	read := b.Codec() == Uncompressed || recompress || limits.Compacted || limits.MaxRecordBytes > 0 || limits.Check != nil
+	read := b.Codec() == Uncompressed || recompress || limits.Compacted || limits.MaxRecordBytes > 0 ||
+		limits.Check != nil || limits.Timed
 	// If nothing else requires reading the records, it is enough to check the timestamps in the header. If those are
 	// invalid, the records are read after all, so that the error can list the invalid ones.
 	if !read && c.validHeaderTimestamps() {
@@ -149,6 +153,7 @@ type validation struct {
 	badTime   bool   // a timestamp is out of bounds
 	badRecord string // the first record error that is not about a timestamp
 	undecided bool   // see Check
+	timed     bool   // a record has a deliver-at or expires-at header
 	errors    []RecordError
 }
 
@@ -177,7 +182,9 @@ func (c *validation) validateRecords(payload []byte, recompress bool) Validation
 	switch {
 	case !c.ordered:
 		batch = c.renumber(payload, c.targetCodec())
-	case recompress:
+	case c.timed && batch.Codec() != Uncompressed:
+		batch = batch.recompress(Uncompressed, 0, payload)
+	case recompress && !c.timed:
 		batch = batch.recompress(c.limits.Compression, c.limits.Levels.For(c.limits.Compression), payload)
 	}
 	if len(batch) > c.limits.MaxBytes {
@@ -187,7 +194,10 @@ func (c *validation) validateRecords(payload []byte, recompress bool) Validation
 }
 
 func (c *validation) targetCodec() Codec {
-	if c.limits.Compression == KeepCodec {
+	switch {
+	case c.timed:
+		return Uncompressed
+	case c.limits.Compression == KeepCodec:
 		return c.batch.Codec()
 	}
 	return c.limits.Compression
@@ -203,6 +213,11 @@ func (c *validation) walk(payload []byte) bool {
 		if !ok || check != nil { // parseShort leaves out the value
 			if rest, ok = f.parse(payload); !ok {
 				return false
+			}
+			if c.limits.Timed {
+				if reason := c.checkTimes(f.headers); reason != "" {
+					c.reject(i, reason)
+				}
 			}
 		}
 		payload = rest
@@ -284,6 +299,9 @@ func (c *validation) accept(batch Batch) ValidationResult {
 		return reject(kafka.RecordListTooLarge, fmt.Sprintf("the batch is %d bytes, but segment.bytes is %d", len(batch), c.limits.SegmentBytes))
 	}
 	attributes := batch.Attributes()
+	if c.limits.Timed {
+		attributes = c.markTimed(attributes)
+	}
 	if c.limits.LogAppendTime {
 		c.maxTime = c.now
 		attributes |= attributeLogAppendTime

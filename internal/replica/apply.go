@@ -197,6 +197,7 @@ func (m *Manager) deleteReplica(p *Partition) {
 	m.reopening.Lock() // so that reopen does not open the log after its deletion
 	p.mu.Lock()
 	p.deleted, p.leading, p.lead = true, false, nil
+	p.schedule()
 	p.failAll(kafka.UnknownTopicOrPartition, &done)
 	log := p.log.Load()
 	p.mu.Unlock()
@@ -248,6 +249,7 @@ func (p *Partition) configure(settings *Settings) {
 		p.manager.directory.Flush(log) // a stricter durability setting applies to existing records too
 		p.advance(log, &done)
 	}
+	p.schedule()
 	p.mu.Unlock()
 	done.run()
 }

@@ -68,6 +68,7 @@ type FetchRequest struct {
 	stopTimer func()
 	signals   atomic.Int64 // see wake
 	timedOut  atomic.Bool
+	copied    int  // bytes that readVisible has read into memory
 	throttled bool // a follower has to wait for its quota, although there are records
 	// beyondEnd is set when a consumer seems to have read records that are not in this node's log: it asks for an offset
 	// after the end, or the leader epoch of its last record does not match. This node may have been cut off from the
@@ -189,7 +190,7 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 // read reads every partition, and reports whether the response should be sent without waiting for more.
 func (r *FetchRequest) read() (complete bool) {
 	r.dropResults()
-	r.throttled, r.beyondEnd = false, false
+	r.throttled, r.beyondEnd, r.copied = false, false, 0
 	if len(r.reading) == 0 {
 		return true
 	}
@@ -212,7 +213,7 @@ func (r *FetchRequest) read() (complete bool) {
 			left -= n
 		}
 	}
-	return complete || total >= int(r.MinBytes)
+	return complete || total >= int(r.MinBytes) || r.copied > 0 // a waiting request must not hold memory
 }
 
 func (r *FetchRequest) dropResults() {
@@ -431,6 +432,10 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		return
 	}
 	if want.Offset >= limit || maxBytes == 0 && !atLeastOne {
+		return
+	}
+	if p.settings.Load().Limits.Timed {
+		p.readVisible(r, log, want, result, maxBytes, limit, atLeastOne)
 		return
 	}
 	p.readRange(log, want, result, maxBytes, limit, atLeastOne)

@@ -17,7 +17,14 @@ type machineLog struct{ p *Partition }
 func (p *Partition) MachineLog() statemachine.Log { return machineLog{p} }
 
 func (l machineLog) Append(epoch int32, batch []byte) (next int64, err error) {
-	p := l.p
+	if len(batch) > l.p.settings.Load().Limits.MaxBytes {
+		return 0, kafka.RecordListTooLarge
+	}
+	return l.p.appendOwn(epoch, batch)
+}
+
+// appendOwn appends a batch that this node has built as the leader in the given epoch. It returns the offset after it.
+func (p *Partition) appendOwn(epoch int32, batch []byte) (next int64, err error) {
 	done := completionsPool.Get().(*completions)
 	defer func() {
 		done.run()
@@ -33,9 +40,6 @@ func (l machineLog) Append(epoch int32, batch []byte) (next int64, err error) {
 		return 0, code
 	}
 	log := p.log.Load()
-	if len(batch) > p.settings.Load().Limits.MaxBytes {
-		return 0, kafka.RecordListTooLarge
-	}
 	one := storage.Append{Batch: batch, Coordinator: true}
 	if err := log.AppendAsLeader(epoch, p.manager.now(), []*storage.Append{&one}); err != nil {
 		return 0, err

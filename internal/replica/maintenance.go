@@ -17,7 +17,7 @@ func (m *Manager) Retain() {
 			// Continue: on a full disk, deleting expired segments frees space.
 			m.logger.Warn("cannot roll segment", "partition", p.TopicPartition.String(), "error", err)
 		}
-		n, err := log.DeleteExpired(now, p.watermark.Load())
+		n, err := log.DeleteExpired(now, p.retentionLimit())
 		if err != nil {
 			m.logger.Warn("cannot delete old segments", "partition", p.TopicPartition.String(), "error", err)
 		} else if n > 0 {
@@ -92,6 +92,7 @@ func (m *Manager) Close() {
 		var done completions
 		p.mu.Lock()
 		p.leading, p.lead = false, nil
+		p.schedule()
 		p.failAll(kafka.NotLeaderOrFollower, &done)
 		p.mu.Unlock()
 		done.run()

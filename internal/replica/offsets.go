@@ -54,6 +54,8 @@ func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool
 		return FoundOffset{start, -1, log.EpochAt(start)}, kafka.None
 	case LatestTieredTimestamp, EarliestPendingTimestamp:
 		return nothingFound, kafka.None // there is no tiered storage
+	case kafka.PendingTimestamp:
+		return p.pending()
 	case MaxTimestamp:
 		if lags {
 			return nothingFound, kafka.OffsetNotAvailable

@@ -50,6 +50,8 @@ type Partition struct {
 	// committed reports a new high watermark to the state machine that uses this log. It is nil if no state machine
 	// uses the log.
 	committed func(offset int64)
+	// scheduler is nil unless this node leads the partition and the topic has timed delivery.
+	scheduler *scheduler
 }
 
 // State is the replica's role in the most recently applied metadata.
@@ -144,6 +146,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	if leading && p.underMinInSync() {
 		p.waiting.fail(kafka.NotEnoughReplicasAfterAppend, done)
 	}
+	p.schedule()
 	p.propose(done)
 }
 

@@ -26,6 +26,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/delay"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/liveness"
 	"github.com/gregorhq/gregor/internal/loop"
@@ -64,6 +65,8 @@ type Options struct {
 	// Openers is how many logs are opened at the same time (num.recovery.threads.per.data.dir), but at least
 	// minOpeners.
 	Openers int
+	// TimedMemory is timed.delivery.memory.bytes.
+	TimedMemory int64
 
 	// The fields below are for clusters.
 
@@ -126,6 +129,7 @@ type Manager struct {
 	// would stall all other disk writes.
 	creator   loop.Loop
 	deadlines deadlines
+	timed     *delay.Service
 
 	network           peer.Network
 	addressOf         func(*metadata.Broker) (peer.Address, bool)
@@ -204,6 +208,7 @@ func New(o Options) *Manager {
 	for range max(o.Openers, minOpeners) {
 		m.openers = append(m.openers, o.Runtime.Loop("open"))
 	}
+	m.timed = delay.NewService(m.rt, o.TimedMemory, m.logger)
 	m.deadlines.init(m.rt, m.delayed)
 	m.sessions = newFetchSessions(o.Runtime, defaultSessions, o.Pool)
 	return m

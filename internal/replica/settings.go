@@ -44,7 +44,10 @@ func SettingsFrom(l config.Layers) Settings {
 	if l.TopicString("flush.ms") == "" {
 		o.FlushMs = math.MaxInt64
 	}
+	timed := l.TopicBool(config.TimedDelivery)
+	o.Compact = o.Compact && !timed // a hidden record must not replace a visible one
 	limits := limitsOf(o)
+	limits.Timed, limits.MaxDelayMs = timed, l.TopicInt("timed.delivery.max.delay.ms")
 	if v := l.TopicInt("max.decompressed.message.bytes"); v < unlimitedRecordBytes {
 		limits.MaxRecordBytes = int(v)
 	}

@@ -1,6 +1,9 @@
 package server
 
-import "github.com/gregorhq/gregor/internal/wire"
+import (
+	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/wire"
+)
 
 // maxSlotBuffer is the largest buffer that a slot keeps for its next response.
 const maxSlotBuffer = 8 << 10
@@ -41,7 +44,7 @@ func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 	c := s.conn
 	c.mu.Lock()
 	s.state, s.frame, s.splices = state, frame, splices
-	c.queued += len(frame)
+	c.queued += s.size()
 	c.holdPending()
 	if cap(frame) > cap(s.own) && cap(frame) <= maxSlotBuffer {
 		s.own = frame[:0]
@@ -56,6 +59,17 @@ func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 	if write {
 		go c.write()
 	}
+}
+
+// size returns the memory that the response uses.
+func (s *slot) size() int {
+	size := len(s.frame)
+	for i := range s.splices {
+		if _, ok := s.splices[i].File.(*vfs.Buffer); ok {
+			size += s.splices[i].Size
+		}
+	}
+	return size
 }
 
 // newSlot appends a slot for the next request.
@@ -128,7 +142,7 @@ func (c *conn) recycle(first *slot) {
 		for i := range s.splices {
 			s.splices[i].Release()
 		}
-		c.queued -= len(s.frame)
+		c.queued -= s.size()
 		c.retained -= s.retains
 		s.state, s.frame, s.splices, s.retains = slotPending, nil, nil, 0
 		if c.spare += cap(s.own); c.spare > maxSpare {

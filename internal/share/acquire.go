@@ -3,9 +3,11 @@ package share
 import (
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/delay"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/storage"
+	"github.com/gregorhq/gregor/internal/vfs"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -16,6 +18,8 @@ const (
 	maxBatchesRead = 2 * maxWindow
 	// smallWindow replaces share.partition.max.record.locks while memory is short.
 	smallWindow = 50
+	// maxTimedBytes limits one read from a topic with timed delivery, whose batches have to be copied.
+	maxTimedBytes = 128 << 10
 )
 
 // budget is what a fetch may still acquire.
@@ -125,12 +129,19 @@ func (a *acquisition) wantsMore() bool {
 // need, and adds the range of the log up to there to the result.
 func (a *acquisition) read() (err error) {
 	var found storage.Range
-	var aborted abortedTransactions
+	var aborted storage.AbortedTransactions
 	log, from, maxBytes := a.p.replica.Log(), a.runs[0].first, max(a.budget.bytes, 0)
+	timed := a.p.replica.Settings().Limits.Timed
+	if timed {
+		maxBytes = min(maxBytes, maxTimedBytes)
+	}
 	if a.settings.ReadCommitted {
 		found, aborted, err = log.ReadCommitted(from, maxBytes, a.p.readLimit(), a.budget.empty)
 	} else {
 		found, err = log.Read(from, maxBytes, a.p.readLimit(), a.budget.empty)
+	}
+	if err == nil && timed {
+		found, err = delay.Visible(log, found, a.p.g.m.Runtime.Now().UnixMilli())
 	}
 	if err != nil || found.File == nil {
 		a.done = true
@@ -140,9 +151,9 @@ func (a *acquisition) read() (err error) {
 	err = found.Headers(func(position int64, b record.Batch) bool {
 		a.batches++
 		a.skipTo(b.BaseOffset()) // compaction has removed the offsets in between
-		if aborted.contain(b) || b.Control() || b.Count() == 0 {
+		if aborted.Contain(b) || b.Control() || b.Count() == 0 {
 			a.skipTo(b.LastOffset() + 1)
-		} else if a.takeFrom(b) {
+		} else if a.takeVisible(found.File, position, b) {
 			if sent.Size == 0 {
 				sent.Position = position
 			}
@@ -157,6 +168,9 @@ func (a *acquisition) read() (err error) {
 		return err
 	}
 	a.budget.bytes, a.budget.empty = a.budget.bytes-sent.Size, false
+	if buffer, ok := sent.File.(*vfs.Buffer); ok { // the response must not keep the rest of the buffer in memory
+		sent.File, sent.Position = vfs.NewBuffer(slices.Clone(buffer.Bytes()[sent.Position:][:sent.Size])), 0
+	}
 	a.result.Records = append(a.result.Records, sent)
 	return err
 }
@@ -180,11 +194,31 @@ func (a *acquisition) dropTo(offset int64) {
 	}
 }
 
-// takeFrom acquires the candidates in a batch, and reports whether there were any.
-func (a *acquisition) takeFrom(b record.Batch) (took bool) {
-	for !a.done && len(a.runs) > 0 && a.runs[0].first <= b.LastOffset() {
+// takeVisible acquires the candidates in a batch, and reports whether there were any. It archives the offsets of the
+// delayed and expired records that delay.Visible has removed, so that they cannot become dead letters.
+func (a *acquisition) takeVisible(file vfs.File, position int64, header record.Batch) (took bool) {
+	buffer, ok := file.(*vfs.Buffer)
+	if !ok || header.Count() > header.LastOffsetDelta() || header.Codec() != record.Uncompressed {
+		return a.takeTo(header.LastOffset(), false)
+	}
+	// Visible has parsed the records, so they are well formed.
+	_ = record.Batch(buffer.Bytes()[position:][:header.Size()]).Encoded(func(r record.Record, _ int, _ []byte) bool {
+		a.skipTo(r.Offset)
+		took = a.takeTo(r.Offset, took)
+		return !a.done
+	})
+	if !a.done {
+		a.skipTo(header.LastOffset() + 1)
+	}
+	return took
+}
+
+// takeTo acquires the candidates of a batch up to offset last. took reports whether any records of the batch have been
+// acquired, before the call and after it.
+func (a *acquisition) takeTo(last int64, took bool) bool {
+	for !a.done && len(a.runs) > 0 && a.runs[0].first <= last {
 		r := a.runs[0]
-		n := min(r.last, b.LastOffset()) - r.first + 1
+		n := min(r.last, last) - r.first + 1
 		if a.budget.strict && r.count == 0 {
 			n = min(n, a.soft-r.first)
 		}
@@ -235,22 +269,4 @@ func (a *acquisition) take(first, last int64, count int16, newBatch bool) {
 		}
 	}
 	a.result.Acquired = append(a.result.Acquired, wire.AcquiredRecords{First: first, Last: last, Count: count})
-}
-
-// abortedTransactions lists the aborted transactions whose markers a reader has not passed yet, in the order of their
-// markers.
-type abortedTransactions []storage.AbortedTransaction
-
-// contain reports whether a batch belongs to an aborted transaction. It must be called for each batch, in order.
-func (all *abortedTransactions) contain(b record.Batch) bool {
-	if !b.Transactional() {
-		return false
-	}
-	i := slices.IndexFunc(*all, func(t storage.AbortedTransaction) bool {
-		return t.Producer == b.Producer().ID && t.FirstOffset <= b.BaseOffset()
-	})
-	if i >= 0 && b.Control() {
-		*all = slices.Delete(*all, i, i+1)
-	}
-	return i >= 0
 }

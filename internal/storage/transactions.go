@@ -338,3 +338,21 @@ func (s *segment) trimAborted(end int64) error {
 	}
 	return s.truncateAborted(file, kept)
 }
+
+// AbortedTransactions lists the aborted transactions whose markers a reader has not passed yet, in the order of their
+// markers.
+type AbortedTransactions []AbortedTransaction
+
+// Contain reports whether a batch belongs to an aborted transaction. It must be called for each batch, in order.
+func (all *AbortedTransactions) Contain(b record.Batch) bool {
+	if !b.Transactional() {
+		return false
+	}
+	i := slices.IndexFunc(*all, func(t AbortedTransaction) bool {
+		return t.Producer == b.Producer().ID && t.FirstOffset <= b.BaseOffset()
+	})
+	if i >= 0 && b.Control() {
+		*all = slices.Delete(*all, i, i+1)
+	}
+	return i >= 0
+}

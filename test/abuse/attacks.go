@@ -49,6 +49,8 @@ var attacks = []attack{
 	{name: "invalid-names", about: "group ids with invalid UTF-8; /metrics must still work", clients: invalidNames},
 	{name: "consumer-members", about: "as many members as possible in one group of the consumer protocol", clients: consumerMembers},
 	{name: "share-groups", about: "new share groups that each read 500 partitions and split their records into single offsets", clients: shareGroups},
+	{name: "delayed-records", about: "12 million delayed records that become due in random order", clients: delayedRecords},
+	{name: "unread-expiring", about: "clients that fetch expiring records, which the node has to copy, and never read them", clients: unreadExpiring},
 	{name: "share-sessions", about: "share sessions with 20,000 unknown partitions each", clients: shareSessions},
 	{name: "consumer-patterns", about: "new groups that subscribe with expensive regular expressions", clients: consumerPatterns},
 	{name: "transactional-ids", about: "as many long transactional ids as possible, and requests that list them", clients: transactionalIDs},

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
@@ -36,6 +37,8 @@ type Mutant struct {
 	// Shares is set if the run needs a share group. Acknowledge changes a request from one of its members.
 	Shares      bool
 	Acknowledge func(*kmsg.ShareAcknowledgeRequest)
+	// Timed is set if the run needs a topic with timed delivery.
+	Timed bool
 }
 
 // Mutants lists all planted bugs.
@@ -81,6 +84,19 @@ var Mutants = []Mutant{
 		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 1, Seeds: 100,
 		Nodes: 3, Shares: true,
 		NodeRequest: removeStateBatches,
+	},
+	{
+		Name: "delay-rounded", Doc: "due times are rounded down to 100 ms", First: 1, Seeds: 20, Nodes: 1, Timed: true,
+		ClientRequest: editDueTimes(func(digits []byte) { copy(digits[11:], "00") }),
+	},
+	{
+		Name: "delay-forgotten", Doc: "one in a hundred delayed records is not released", First: 1, Seeds: 20, Nodes: 1,
+		Timed: true,
+		ClientRequest: editDueTimes(func(digits []byte) {
+			if string(digits[11:]) == "00" {
+				digits[3] = '8' // nine days later
+			}
+		}),
 	},
 	{
 		Name: "read-uncommitted", Doc: "records count as committed before they are on disk", First: 2, Seeds: 20, Nodes: 1,
@@ -297,6 +313,27 @@ func removeLastFetchedEpoch(request kmsg.Request) {
 
 // removeProducerID removes the producer id, epoch and sequence number from all batches.
 func removeProducerID(frame []byte) []byte {
+	return editBatches(frame, func(batch []byte) {
+		const producerID, sequenceEnd = 43, 57 // offsets in a batch
+		for i := producerID; i < sequenceEnd; i++ {
+			batch[i] = 0xff
+		}
+	})
+}
+
+// editDueTimes returns a function that changes the 13 digits of each deliver-at header in a request.
+func editDueTimes(edit func(digits []byte)) func(frame []byte) []byte {
+	return func(frame []byte) []byte {
+		return editBatches(frame, func(batch []byte) {
+			for _, rest := range bytes.Split(batch, []byte(kafka.DeliverAt))[1:] {
+				edit(rest[1:14])
+			}
+		})
+	}
+}
+
+// editBatches changes the batches of a produce request in place.
+func editBatches(frame []byte, edit func(batch []byte)) []byte {
 	h, body := produceBody(frame)
 	if body == 0 {
 		return frame
@@ -314,10 +351,7 @@ func removeProducerID(frame []byte) []byte {
 			if !ok {
 				break
 			}
-			const producerID, sequenceEnd = 43, 57 // offsets in a batch
-			for i := producerID; i < sequenceEnd; i++ {
-				records[i] = 0xff
-			}
+			edit(records)
 			record.Batch(records).UpdateCRC()
 		}
 	}

@@ -33,6 +33,8 @@ type Options struct {
 	// Shares adds a share group to the clients. It is an option, so that a seed without it keeps producing the same
 	// run.
 	Shares bool
+	// Timed adds a client of a topic with timed delivery, and is an option for the same reason.
+	Timed bool
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
 	// Log receives the run's log, line by line. It may be nil.
@@ -131,6 +133,9 @@ func (s *simulation) randomScenario() {
 	s.addWorkloads()
 	if m := s.options.Mutant; s.options.Shares || m != nil && m.Shares {
 		s.addQueue()
+	}
+	if m := s.options.Mutant; s.options.Timed || m != nil && m.Timed {
+		s.addTimed()
 	}
 	s.startCluster()
 	for _, w := range s.workloads {

@@ -46,6 +46,14 @@ func TestShareGroupsKeepGuaranteesUnderFaults(t *testing.T) {
 	}
 }
 
+func TestTimedDeliveryKeepsGuaranteesUnderFaults(t *testing.T) {
+	for seed := uint64(1); seed <= 2*rounds; seed++ {
+		if r := runSeed(seed, Options{Faults: -1, Timed: true}); r.Failure != "" {
+			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -timed -seed %d -v", seed, r.Failure, seed)
+		}
+	}
+}
+
 func TestSameSeedProducesSameRun(t *testing.T) {
 	for seed := uint64(1); seed <= rounds; seed++ {
 		first, second := runSeed(seed, Options{Faults: -1}), runSeed(seed, Options{Faults: -1})

@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestDelayedAndExpiredRecordsAreHidden(t *testing.T) {
+	b := start(t)
+	fails := func(text string, args ...string) {
+		t.Helper()
+		if r := run("", args...); r.status == 0 || !strings.Contains(r.text(), text) {
+			t.Fatalf("%v: %q is missing in:\n%s", args, text, r.text())
+		}
+	}
+	must(t, "", "topic", "create", "jobs", "--partitions", "1")
+	fails("timed.delivery.enable=true", "produce", "jobs", "x", "--delay", "1h")
+	must(t, "", "produce", "jobs", "before", "-H", "deliver-at=2999-01-01T00:00:00Z")
+	must(t, "", "topic", "alter", "jobs", "-c", "timed.delivery.enable=true")
+	fails("cannot be turned off", "topic", "alter", "jobs", "-c", "timed.delivery.enable=false")
+	fails("cannot be compacted", "topic", "alter", "jobs", "-c", "cleanup.policy=compact")
+	fails("use a duration", "produce", "jobs", "x", "--delay", "soon")
+	fails("Unix milliseconds", "produce", "jobs", "x", "-H", "deliver-at=soon")
+
+	due := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
+	must(t, "", "produce", "jobs", "later", "later", "--delay", due, "-z", "zstd")
+	must(t, "", "produce", "jobs", "expired", "--expires", "0s")
+	must(t, `{"value":"hidden","headers":{"expires-at":"2020-01-01T00:00:00Z"}}`+"\n"+`{"value":"now"}`, "produce", "jobs", "--json")
+	must(t, "", "produce", "jobs", "soon", "--delay", "30ms", "--expires", "1h")
+	must(t, "", "config", "set", "--group", "workers", "share.auto.offset.reset=earliest")
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for _, group := range []kgo.Opt{kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.ShareGroup("workers")} {
+		client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ConsumeTopics("jobs"), group,
+			kgo.FetchMaxWait(20*time.Millisecond))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for ctx.Err() == nil && !slices.Contains(got, "soon") {
+			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
+		}
+		if client.Close(); strings.Join(got, " ") != "before now soon" {
+			t.Fatalf("the client got %q", got)
+		}
+	}
+	if out := strings.Join(strings.Fields(must(t, "", "topic", "describe", "jobs")), " "); !strings.Contains(out,
+		"DELAYED NEXT DUE") || !strings.HasSuffix(out, " 2 "+due) {
+		t.Fatalf("the pending records are missing in: %s", out)
+	}
+	must(t, "", "produce", "jobs", "last", "--delay", "1h")
+	if out := must(t, "", "consume", "jobs", "--from-beginning", "--until", "end"); out != "before\nnow\nsoon\n" {
+		t.Fatalf("consume printed %q", out)
+	}
+}

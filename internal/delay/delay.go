@@ -1,0 +1,86 @@
+// Package delay implements timed delivery: records that consumers get only after their deliver-at header, and not
+// after their expires-at header. docs/decisions/0072 explains the design.
+//
+// Visible removes delayed and expired records from what a consumer reads. A Scheduler runs on the leader of a
+// partition, and releases each delayed record when it is due: it appends a copy that Visible does not remove.
+//
+// Each committed delayed record is released once and never early, no matter how often the leader changes. The memory
+// of all schedulers has a fixed limit, however many records are pending.
+//
+// Package replica starts and stops the schedulers.
+package delay
+
+import (
+	"io"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/storage"
+	"github.com/gregorhq/gregor/internal/vfs"
+)
+
+// MaxVisibleBytes limits the range that a caller should pass to Visible, unless the range is a single batch.
+const MaxVisibleBytes = 1 << 20
+
+// Visible returns a range of a log as consumers may see it at the given time. It takes over the caller's reference.
+// The result is the same range, or a vfs.Buffer that covers the same offsets.
+func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, error) {
+	timed := false
+	if found.File == nil {
+		return found, nil
+	}
+	err := found.Headers(func(_ int64, b record.Batch) bool {
+		timed = b.Timed()
+		return !timed
+	})
+	if err == nil && !timed {
+		return found, nil
+	}
+	defer found.Release() // the receiver is evaluated here, before found.File is replaced
+	if gate := log.Directory().Decompression(); gate != nil {
+		held := min(2*int64(found.Size), gate.Max())
+		gate.Acquire(held)
+		defer gate.Release(held)
+	}
+	data := make([]byte, found.Size)
+	visible, next := data[:0], found.FirstOffset
+	if err = readFull(found, data, 0); err == nil {
+		err = record.Split(data, func(b record.Batch) (err error) {
+			last := b.LastOffset() // AppendVisible overwrites b
+			if visible, err = record.AppendVisible(visible, b, now); err == nil {
+				next = last + 1
+			}
+			return err
+		})
+	}
+	if err != nil {
+		return storage.Range{}, unreadable(log, next)
+	}
+	if len(visible) < len(data)*7/8 { // a connection is charged only for the bytes that it sends
+		visible = slices.Clone(visible)
+	}
+	found.File, found.Position, found.Size = vfs.NewBuffer(visible), 0, len(visible)
+	return found, nil
+}
+
+// readFull fills p with the bytes at a position in a range.
+func readFull(r storage.Range, p []byte, at int64) error {
+	n, err := r.ReadAt(p, at)
+	switch {
+	case n == len(p):
+		return nil
+	case err == nil:
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+// unreadable returns the error for a batch that could not be read. If the batch is damaged, the log goes offline, so
+// that another replica can lead.
+func unreadable(log *storage.Log, offset int64) error {
+	if err := log.VerifyBatch(offset); err != nil {
+		return err
+	}
+	return kafka.KafkaStorageError
+}
