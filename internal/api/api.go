@@ -15,6 +15,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -96,6 +97,8 @@ type Options struct {
 	Quotas *quota.Ledger
 	// Telemetry stores the metrics that clients push. It is nil if the node does not export metrics.
 	Telemetry *telemetry.Store
+	// LogLevel is the level of the node's logger. It is nil if clients cannot change it.
+	LogLevel *slog.LevelVar
 	// Observe counts requests; it may be nil.
 	Observe Observer
 }
@@ -366,7 +369,7 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 		r.reply(refusal(body, kafka.DelegationTokenRequestNotAllowed))
 		return nil
 	}
-	if row.controller {
+	if row.controller && !altersLoggers(body) {
 		r.frame, r.token = bytes.Clone(frame), s.token
 		s.api.passToController(r, row)
 		return nil

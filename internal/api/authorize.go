@@ -223,6 +223,9 @@ func refusal(body kmsg.Request, code kafka.ErrorCode) kmsg.Response {
 		return resp
 	case *kmsg.AlterClientQuotasRequest:
 		return controller.QuotaResults(req, func(_ int, c *int16, t **string) { *c, *t = code.Code(), text })
+	case *kmsg.AlterReplicaLogDirsRequest:
+		refused, _ := moveResults(req, code)
+		return refused
 	case *kmsg.ElectLeadersRequest:
 		refuseElections(req, resp.(*kmsg.ElectLeadersResponse), code, text)
 	case *kmsg.AlterPartitionAssignmentsRequest:

@@ -294,11 +294,11 @@ func (d *describer) loggers() (describedConfigs, kafka.ErrorCode, string) {
 	if why := d.checkNode(); why != "" {
 		return nil, kafka.InvalidRequest, why
 	}
-	if !d.wants("root") {
+	if !d.wants(rootLogger) {
 		return nil, kafka.None, ""
 	}
 	root := kmsg.NewDescribeConfigsResponseResourceConfig()
-	root.Name, root.Value, root.ReadOnly = "root", kmsg.StringPtr("INFO"), true
+	root.Name, root.Value, root.ReadOnly = rootLogger, new(d.api.levelName()), d.api.LogLevel == nil
 	root.Source, root.ConfigType = kmsg.ConfigSource(config.FromBrokerLogger), kmsg.ConfigType(config.String)
 	return describedConfigs{root}, kafka.None, ""
 }

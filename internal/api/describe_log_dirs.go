@@ -13,35 +13,46 @@ import (
 func handleDescribeLogDirs(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeLogDirsRequest)
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
-	directory := a.Replicas.Directory()
-	dir := kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir, dir.TotalBytes, dir.UsableBytes = directory.Path(), -1, -1
-	if directory.Failed() != nil {
-		dir.ErrorCode = kafka.KafkaStorageError.Code()
+	directories := a.Replicas.Directories()
+	for _, d := range directories.All() {
+		dir := kmsg.DescribeLogDirsResponseDir{Dir: d.Path(), TotalBytes: -1, UsableBytes: -1}
+		if d.Failed() != nil {
+			dir.ErrorCode = kafka.KafkaStorageError.Code()
+		} else if total, free, err := d.Usage(); err == nil {
+			dir.TotalBytes, dir.UsableBytes = total, free
+		}
 		resp.Dirs = append(resp.Dirs, dir)
-		r.reply(resp)
-		return
 	}
-	if total, free, err := directory.Usage(); err == nil {
-		dir.TotalBytes, dir.UsableBytes = total, free
+	for _, u := range directories.Unopened() {
+		resp.Dirs = append(resp.Dirs, kmsg.DescribeLogDirsResponseDir{Dir: u.Path, TotalBytes: -1, UsableBytes: -1,
+			ErrorCode: kafka.KafkaStorageError.Code()})
 	}
 	a.Replicas.Partitions(func(p *replica.Partition) {
-		log := p.Log()
+		move, log := p.Moving(), p.Log()
 		if log == nil || !wantsLog(req, p.TopicPartition) {
 			return
 		}
-		if n := len(dir.Topics); n == 0 || dir.Topics[n-1].Topic != p.Topic {
-			topic := kmsg.NewDescribeLogDirsResponseDirTopic()
-			topic.Topic = p.Topic
-			dir.Topics = append(dir.Topics, topic)
+		part := kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: p.TopicPartition.Partition, Size: log.Size()}
+		addLog(&resp.Dirs[slices.Index(directories.All(), log.Directory())], p.Topic, part)
+		if move != nil && move.Source() == log {
+			size, end := move.Progress()
+			part.Size, part.OffsetLag, part.IsFuture = size, max(log.End()-end, 0), true
+			addLog(&resp.Dirs[slices.Index(directories.All(), move.Target())], p.Topic, part)
 		}
-		topic := &dir.Topics[len(dir.Topics)-1]
-		part := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
-		part.Partition, part.Size, part.OffsetLag = p.TopicPartition.Partition, log.Size(), 0
-		topic.Partitions = append(topic.Partitions, part)
 	})
-	resp.Dirs = append(resp.Dirs, dir)
 	r.reply(resp)
+}
+
+// addLog adds a log to the description of its directory, unless the directory has failed.
+func addLog(dir *kmsg.DescribeLogDirsResponseDir, topic string, part kmsg.DescribeLogDirsResponseDirTopicPartition) {
+	if dir.ErrorCode != 0 {
+		return
+	}
+	if n := len(dir.Topics); n == 0 || dir.Topics[n-1].Topic != topic {
+		dir.Topics = append(dir.Topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: topic})
+	}
+	last := &dir.Topics[len(dir.Topics)-1]
+	last.Partitions = append(last.Partitions, part)
 }
 
 func wantsLog(req *kmsg.DescribeLogDirsRequest, tp kafka.TopicPartition) bool {

@@ -9,6 +9,10 @@ import (
 // handleIncrementalAlterConfigs changes individual configs of a resource (KIP-339).
 func handleIncrementalAlterConfigs(a *API, r *request) {
 	req := *r.body.(*kmsg.IncrementalAlterConfigsRequest)
+	if altersLoggers(&req) {
+		a.alterLoggers(r, &req)
+		return
+	}
 	var refused []kmsg.IncrementalAlterConfigsResponseResource
 	repeated := repeats(a, req.Resources, func(c *kmsg.IncrementalAlterConfigsRequestResource) configResource {
 		return configResource{c.ResourceType, c.ResourceName}

@@ -112,6 +112,7 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.IncrementalAlterConfigs, what: "topics", needs: "AlterConfigs Topic", edit: func(r kmsg.Request) { configsOf(r, kmsg.ConfigResourceTypeTopic, "t") }},
 	{key: kmsg.IncrementalAlterConfigs, what: "groups", needs: "AlterConfigs Group", edit: func(r kmsg.Request) { configsOf(r, kmsg.ConfigResourceTypeGroupConfig, "g") }},
 	{key: kmsg.IncrementalAlterConfigs, what: "brokers, loggers and client metrics", needs: "AlterConfigs Cluster", edit: func(r kmsg.Request) { configsOf(r, kmsg.ConfigResourceTypeBroker, "") }},
+	{key: kmsg.AlterReplicaLogDirs, needs: "Alter Cluster"},
 	{key: kmsg.DescribeLogDirs, what: "before version 3", needs: "Describe Cluster", lists: "Dirs", edit: func(r kmsg.Request) { r.SetVersion(min(r.GetVersion(), 2)) }},
 	{key: kmsg.DescribeLogDirs, what: "since version 3", needs: "Describe Cluster", edit: func(r kmsg.Request) { r.SetVersion(max(r.GetVersion(), 3)) }},
 	{key: kmsg.CreatePartitions, needs: "Alter Topic"},

@@ -91,6 +91,7 @@ var table = []row{
 	{key: kmsg.DeleteACLs, min: 1, max: 3, handle: handleDeleteACLs, controller: true, cluster: auth.Alter},
 	{key: kmsg.DescribeConfigs, min: 1, max: 4, handle: handleDescribeConfigs},
 	{key: kmsg.AlterConfigs, min: 0, max: 2, handle: handleAlterConfigs, controller: true},
+	{key: kmsg.AlterReplicaLogDirs, min: 1, max: 2, handle: handleAlterReplicaLogDirs, cluster: auth.Alter, changes: true},
 	{key: kmsg.DescribeLogDirs, min: 1, max: 5, handle: handleDescribeLogDirs, cluster: auth.Describe},
 	{key: kmsg.SASLAuthenticate, min: 0, max: 2, handle: handleSaslAuthenticate},
 	{key: kmsg.CreatePartitions, min: 0, max: 3, handle: handleCreatePartitions, controller: true, quota: quota.Mutations},

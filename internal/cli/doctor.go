@@ -153,7 +153,8 @@ func (d *doctor) checkSettings() {
 	for _, notice := range notices {
 		d.add("settings", "warning", "%s", notice)
 	}
-	if d.dataDir = cmp.Or(d.dataDir, static["log.dirs"]); len(static) > 0 && len(notices) == 0 {
+	first, _, _ := strings.Cut(static["log.dirs"], ",")
+	if d.dataDir = cmp.Or(d.dataDir, first); len(static) > 0 && len(notices) == 0 {
 		d.add("settings", "ok", "%s, all valid", plural(len(static), "setting"))
 	}
 }

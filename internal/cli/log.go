@@ -12,7 +12,10 @@ import (
 )
 
 // logOptions holds a node's logging flags.
-type logOptions struct{ level, format string }
+type logOptions struct {
+	level, format string
+	current       slog.LevelVar // the level of the logger
+}
 
 func (o *logOptions) flags(f *pflag.FlagSet) {
 	f.StringVar(&o.level, "log-level", "", "log `LEVEL`: debug, info, warn or error (default info,\nwarn on a terminal)")
@@ -32,10 +35,11 @@ func (o *logOptions) logger(out io.Writer) (*slog.Logger, error) {
 			return nil, fmt.Errorf("invalid --log-level %q: use debug, info, warn or error", o.level)
 		}
 	}
-	options := &slog.HandlerOptions{Level: level}
+	o.current.Set(level)
+	options := &slog.HandlerOptions{Level: &o.current}
 	switch {
 	case o.forPeople(out):
-		return slog.New(&terminalHandler{out: out, mu: new(sync.Mutex), level: level}), nil
+		return slog.New(&terminalHandler{out: out, mu: new(sync.Mutex), level: &o.current}), nil
 	case o.format == "" || o.format == "text":
 		return slog.New(slog.NewTextHandler(out, options)), nil
 	case o.format == "json":
@@ -48,12 +52,14 @@ func (o *logOptions) logger(out io.Writer) (*slog.Logger, error) {
 type terminalHandler struct {
 	out   io.Writer
 	mu    *sync.Mutex // guards out
-	level slog.Level
+	level slog.Leveler
 	attrs string // the formatted attributes from WithAttrs
 	group string // prefix of attribute names
 }
 
-func (h *terminalHandler) Enabled(_ context.Context, level slog.Level) bool { return level >= h.level }
+func (h *terminalHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= h.level.Level()
+}
 
 func (h *terminalHandler) Handle(_ context.Context, r slog.Record) error {
 	var line strings.Builder

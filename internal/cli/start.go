@@ -56,6 +56,7 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 				return usageError{err}
 			}
 			o.Connectors, o.Version = connectors(kafka.Level+".0"), softwareVersion()
+			o.LogLevel = &log.current
 			var started func(*daemon.Daemon, string)
 			if log.forPeople(cmd.ErrOrStderr()) {
 				started = func(d *daemon.Daemon, dir string) { welcome(cmd.ErrOrStderr(), d, dir) }
@@ -65,6 +66,8 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 	}
 	f := c.Flags()
 	f.StringVar(&o.DataDir, "data-dir", "", "directory for all data (default: in your home directory)")
+	f.StringArrayVar(&o.LogDirs, "extra-data-dir", nil,
+		"also store partitions in `DIR`, such as another disk;\ncan be repeated")
 	f.StringArrayVar(&o.Listen, "listen", nil, "listen on `HOST:PORT` (default 127.0.0.1:9092)")
 	f.StringArrayVar(&o.Advertise, "advertise", nil,
 		"advertise `HOST:PORT` to clients (default: the address\nthey connected to)")

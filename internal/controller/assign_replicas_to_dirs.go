@@ -11,8 +11,8 @@ import (
 
 // AssignReplicasToDirs handles brokers' reports of which log directories hold their replicas (KIP-858).
 //
-// A Gregor broker has only one log directory. It uses this request to report replicas that have lost records from disk:
-// it assigns those replicas to DirectoryLost. The controller removes such a replica from the ISR and the ELR (the
+// A Gregor broker keeps track of that itself. It uses this request to report replicas that are damaged or in a failed
+// directory: it assigns them to DirectoryLost. The controller removes such a replica from the ISR and the ELR (the
 // eligible leader replicas) and starts a new leader epoch, so that the leader no longer relies on the replica's earlier
 // progress. If no other replica has all committed records, and no unclean election is possible, the response is
 // ELIGIBLE_LEADERS_NOT_AVAILABLE and nothing changes.
@@ -92,7 +92,7 @@ func (m *machine) removeLostReplica(
 	if m.hasOnlyCopy(p, id) && o.leader == kafka.NoNode {
 		return nil, kafka.EligibleLeadersNotAvailable
 	}
-	m.options.Log.Warn("replica has lost records that were on disk", "topic", t.Name, "partition", p.Number, "broker", id,
+	m.options.Log.Warn("replica is damaged or offline", "topic", t.Name, "partition", p.Number, "broker", id,
 		"leader", o.leader, "isr", o.isr)
 	c := changeTo(t.ID, p, o)
 	if c == nil {

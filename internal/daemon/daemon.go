@@ -82,12 +82,14 @@ type Daemon struct {
 
 // Config configures Start.
 type Config struct {
-	Static  config.Static
-	FS      vfs.FS // nil for the real disk
-	Dir     string // the data directory; "" for the one in Static
-	HTTP    string // as in Options
-	Logger  *slog.Logger
-	Version string // of Gregor, as the console shows it
+	Static config.Static
+	FS     vfs.FS // nil for the real disk
+	Dir    string // the data directory; "" for the one in Static
+	HTTP   string // as in Options
+	Logger *slog.Logger
+	// LogLevel is the level of Logger, if clients may change it (KIP-412). It may be nil.
+	LogLevel *slog.LevelVar
+	Version  string // of Gregor, as the console shows it
 	// Connectors lists the connector plugins that the node can run. If it is empty or HTTP is off, the node does not
 	// run any of the cluster's connectors.
 	Connectors []*connect.Plugin
@@ -256,7 +258,10 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 	o := node.Options{
 		Runtime: loop.Real(), FS: c.FS, Dir: c.Dir, Config: c.Static, Logger: d.logger, Peers: d.peers,
 		Endpoints: d.endpoints(layers, listens), OwnAddress: d.ownAddress, Advertised: d.advertise, Failed: d.fail, UsersChanged: d.usersChanged, Observe: &d.requests, Telemetry: newTelemetry(c.HTTP), Memory: d.memory, Admit: d.admit,
-		TokenSecret: d.tokenSecret(layers),
+		TokenSecret: d.tokenSecret(layers), LogLevel: c.LogLevel,
+	}
+	if o.MoreDirs, err = moreDirs(layers); err != nil {
+		return err
 	}
 	if o.Seeds, err = seeds(layers, o.Endpoints); err != nil {
 		return err
@@ -741,7 +746,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		return err
 	}
 	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors,
-		Secure: o.Secure, Insecure: o.Insecure,
+		Secure: o.Secure, Insecure: o.Insecure, LogLevel: o.LogLevel,
 		Version: o.Version})
 	if err != nil {
 		if err == ctx.Err() {

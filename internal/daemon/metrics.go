@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/quota"
 	"github.com/gregorhq/gregor/internal/replica"
+	"github.com/gregorhq/gregor/internal/storage"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -57,6 +58,7 @@ var (
 	descPartitions  = describe("partitions", "Partitions in the cluster.")
 	descDiskFree    = describe("log_dir_free_bytes", "Free bytes on a log directory's disk.", "directory")
 	descDiskFull    = describe("log_dir_full", "1 if a log directory's disk is full, 0 otherwise.", "directory")
+	descDiskOffline = describe("log_dir_offline", "1 if a log directory has failed or is missing, 0 otherwise.", "directory")
 	descJournalSize = describe("journal_size_bytes", "Size of a log directory's journal.", "directory")
 	descJournalUsed = describe("journal_used_bytes", "Journal bytes not yet synced to their logs.", "directory")
 	descOffline     = describe("offline_partitions", "Partitions on this node that cannot be served.")
@@ -137,7 +139,20 @@ func (c *collector) memory(gauge gaugeFunc) {
 }
 
 func (c *collector) disk(gauge gaugeFunc) {
-	directory := c.d.node.Directory()
+	for _, u := range c.d.node.Directories().Unopened() {
+		gauge(descDiskOffline, 1, u.Path)
+	}
+	for _, d := range c.d.node.Directories().All() {
+		if d.Failed() != nil {
+			gauge(descDiskOffline, 1, d.Path())
+		} else {
+			logDirectory(gauge, d)
+		}
+	}
+}
+
+func logDirectory(gauge gaugeFunc, directory *storage.Directory) {
+	gauge(descDiskOffline, 0, directory.Path())
 	size, used := directory.Journal()
 	gauge(descJournalSize, size, directory.Path())
 	gauge(descJournalUsed, used, directory.Path())

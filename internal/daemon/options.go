@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"os"
@@ -27,6 +28,8 @@ const DefaultHTTP = "127.0.0.1:9464"
 // fields for individual keys (such as DataDir), then Environ, then File.
 type Options struct {
 	DataDir    string
+	LogDirs    []string          // further entries of log.dirs
+	LogLevel   *slog.LevelVar    // as in Config
 	Listen     []string          // HOST:PORT or NAME://HOST:PORT
 	Advertise  []string          // HOST:PORT for all listeners, or NAME://HOST:PORT
 	HTTP       string            // HOST:PORT; "" for the default, "off" for none
@@ -131,6 +134,9 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 			return nil, nil, err
 		}
 	}
+	if err := addLogDirs(static, o.LogDirs); err != nil {
+		return nil, nil, err
+	}
 	more, err := static.Check()
 	if err != nil {
 		err = locateError(static, from, err)
@@ -148,14 +154,39 @@ func locateError(static config.Static, from map[string]string, invalid error) er
 	return invalid
 }
 
+// addLogDirs adds entries to log.dirs, after the data directory.
+func addLogDirs(static config.Static, more []string) error {
+	if len(more) == 0 {
+		return nil
+	}
+	l := config.Layers{Static: static.Layer()}
+	first, err := dataDir(l)
+	if err != nil {
+		return err
+	}
+	others, err := moreDirs(l)
+	static["log.dirs"] = strings.Join(slices.Concat([]string{first}, others, more), ",")
+	return err
+}
+
+// moreDirs returns the entries of log.dirs after the first one, which is the data directory.
+func moreDirs(l config.Layers) (dirs []string, err error) {
+	for _, dir := range l.List("log.dirs") {
+		if dir, err = filepath.Abs(dir); err != nil {
+			return nil, err
+		}
+		if slices.Contains(dirs, dir) {
+			return nil, fmt.Errorf("log.dirs lists %s twice", dir)
+		}
+		dirs = append(dirs, dir)
+	}
+	return dirs[min(1, len(dirs)):], nil
+}
+
 // dataDir returns the configured data directory, or the default one.
 func dataDir(l config.Layers) (string, error) {
-	switch dirs := l.List("log.dirs"); len(dirs) {
-	case 0:
-	case 1:
+	if dirs := l.List("log.dirs"); len(dirs) > 0 {
 		return filepath.Abs(dirs[0])
-	default:
-		return "", fmt.Errorf("log.dirs has %d directories, but only one is supported", len(dirs))
 	}
 	if base := os.Getenv("XDG_DATA_HOME"); base != "" {
 		return filepath.Join(base, "gregor"), nil

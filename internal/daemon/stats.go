@@ -108,8 +108,10 @@ func (d *Daemon) measure() *monitor.Stats {
 	d.stats.mu.Lock()
 	s.AckP50, s.AckP99 = d.stats.p50, d.stats.p99
 	d.stats.mu.Unlock()
-	if total, free, err := d.node.Directory().Usage(); err == nil && total > 0 {
-		s.DiskUsed = 1 - float64(free)/float64(total)
+	for _, directory := range d.node.Directories().Online() { // the fullest one counts
+		if total, free, err := directory.Usage(); err == nil && total > 0 {
+			s.DiskUsed = max(s.DiskUsed, 1-float64(free)/float64(total))
+		}
 	}
 	for _, identity := range d.tls { // any order
 		if end := expiry(identity.current.Load()); s.CertificateExpires.IsZero() || end.Before(s.CertificateExpires) {

@@ -208,7 +208,7 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 	switch {
 	case n.DiskError != "":
 		p = s.nodeProblem("disk_failed", Critical, n, "has a", "failed disk", "")
-		p.Cause = "It serves no partitions until it is restarted: " + sentence(n.DiskError)
+		p.Cause = "It does not serve the partitions on that disk until it is restarted: " + sentence(n.DiskError)
 		p.remedy(Remedy{Text: "Repair or replace the disk, and restart the node. It copies what it lacks from the others."})
 		return p
 	case n.DiskTotal <= 0 || n.DiskFree < 0:

@@ -25,6 +25,9 @@ type task struct {
 // followerCheckInterval is how often a leader looks for followers that have fallen behind.
 const followerCheckInterval = 500 * time.Millisecond
 
+// probeInterval is how often a node with several log directories checks that they are still there.
+const probeInterval = 500 * time.Millisecond
+
 // The task that removes deleted files runs every log.segment.delete.delay.ms, within these bounds. Space on a full disk
 // is freed only when this task runs.
 const (
@@ -53,6 +56,9 @@ func newBackgroundTasks(n *Node, l config.Layers) *backgroundTasks {
 			n.Replicas.CheckReplicas()
 		}
 	})
+	if len(n.o.MoreDirs) > 0 {
+		b.add("probe", probeInterval, n.directories.Probe)
+	}
 	if l.Bool("log.cleaner.enable") {
 		b.add("compaction", ms(l.Int("log.cleaner.backoff.ms")), n.Replicas.Clean)
 	}

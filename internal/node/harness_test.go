@@ -26,14 +26,15 @@ import (
 
 // cluster is a simulated cluster.
 type cluster struct {
-	t       *testing.T
-	world   *sim.World
-	network *sim.Network
-	rand    *rand.Rand
-	hosts   []*host
-	client  *sim.Process
-	slow    *host         // messages to this host take longer; may be nil
-	config  config.Static // shared by all nodes
+	t        *testing.T
+	world    *sim.World
+	network  *sim.Network
+	rand     *rand.Rand
+	hosts    []*host
+	client   *sim.Process
+	slow     *host         // messages to this host take longer; may be nil
+	config   config.Static // shared by all nodes
+	moreDirs []string      // of all nodes
 }
 
 // host has an address, a disk, and a process that runs a node.
@@ -160,7 +161,7 @@ func (h *host) openNode(admission *node.Admission, static config.Static) {
 		}
 	}
 	h.faulty = vfs.NewFaulty(h.disk)
-	n, err := node.Open(node.Options{Runtime: p, FS: h.faulty, Dir: "/gregor", Config: all, Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.seeds,
+	n, err := node.Open(node.Options{Runtime: p, FS: h.faulty, Dir: "/gregor", MoreDirs: c.moreDirs, Config: all, Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.seeds,
 		Endpoints:  []metadata.Endpoint{{Listener: "PLAINTEXT", Host: address.Host, Port: address.Port}},
 		Advertised: func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
 		Failed:     func(err error) { p.failure = err }})

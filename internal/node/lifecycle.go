@@ -76,7 +76,7 @@ func (l *lifecycle) start() {
 }
 
 func (l *lifecycle) register() {
-	meta := l.node.directory.Meta()
+	meta := l.node.Directory().Meta()
 	broker := metadata.Broker{ID: l.node.id, BootSequence: uint64(meta.BootSeq), Incarnation: l.incarnation, Endpoints: l.node.o.Endpoints,
 		Rack: l.node.layers.of(metadata.Empty(), "").String("broker.rack"), Directories: []metadata.DirectoryID{metadata.DirectoryID(meta.DirectoryID)},
 		Features: api.SupportedFeatures(), RaftID: l.node.quorum.ID()}
@@ -138,10 +138,13 @@ func (l *lifecycle) heartbeat() {
 	request.BrokerID, request.BrokerEpoch = int32(l.node.id), l.epoch
 	request.CurrentMetadataOffset = l.node.publisher.Image().Offset()
 	request.WantShutdown = l.shuttingDown != nil
-	if d := l.node.directory; d.Full() {
-		// Kafka uses OfflineLogDirs for failed directories (KIP-858). Gregor also reports a full directory in it, until
+	for _, d := range l.node.directories.All() {
+		if !d.Full() || d.Failed() != nil {
+			continue
+		}
+		// Kafka uses OfflineLogDirs for failed directories (KIP-858). Gregor reports a full directory in it instead, until
 		// the directory has space again.
-		request.Version, request.OfflineLogDirs = 1, [][16]byte{d.Meta().DirectoryID}
+		request.Version, request.OfflineLogDirs = 1, append(request.OfflineLogDirs, d.Meta().DirectoryID)
 	}
 	l.node.activeController.Call(request, func(response kmsg.Response, err error) {
 		l.loop.Do(func() { l.heartbeatAnswered(response, err) })

@@ -55,8 +55,12 @@ type Options struct {
 	Runtime loop.Runtime
 	FS      vfs.FS
 	Dir     string // the data directory
-	Config  config.Static
-	Logger  *slog.Logger
+	// MoreDirs are the other entries of log.dirs. Like Dir, each has a log directory, but nothing else.
+	MoreDirs []string
+	Config   config.Static
+	Logger   *slog.Logger
+	// LogLevel is passed to api.Options.
+	LogLevel *slog.LevelVar
 	// Endpoints are the addresses of this node, one for each listener. Other nodes use the listener named by
 	// inter.broker.listener.name, or else the first one.
 	Endpoints []metadata.Endpoint
@@ -122,7 +126,7 @@ type Node struct {
 	follower         *metadata.Follower
 	peers            *peerDirectory
 	quorum           *raft.Node
-	directory        *storage.Directory
+	directories      *storage.Directories
 	liveness         *liveness.Detector
 	activeController *controller.Client
 	publisher        *publisher
@@ -177,6 +181,12 @@ func (o *Options) checkMetadata() error {
 	meta, logs, err := storage.ReadMeta(o.FS, path.Join(o.Dir, "logs"))
 	if err != nil {
 		return nil // Open reports this error later, when it reads the same files
+	}
+	for _, dir := range o.logDirs()[1:] {
+		if other, ok, _ := storage.ReadMeta(o.FS, dir); ok && !logs {
+			return fmt.Errorf("%s belongs to node %d of cluster %s, but the first entry of log.dirs, %s, is empty: "+
+				"mount its disk, or use --join and --node-id %[2]d", dir, other.NodeID, other.ClusterID, o.Dir)
+		}
 	}
 	if _, err := vfs.ReadFile(o.FS, path.Join(o.Dir, peersFile), maxPeersFile); err != nil && !logs {
 		return nil
@@ -236,8 +246,16 @@ func (n *Node) openQuorum(static config.Layers) (err error) {
 	return err
 }
 
+// logDirs returns the paths of the log directories.
+func (o *Options) logDirs() (paths []string) {
+	for _, dir := range append([]string{o.Dir}, o.MoreDirs...) {
+		paths = append(paths, path.Join(dir, "logs"))
+	}
+	return paths
+}
+
 func (n *Node) openDirectory(static config.Layers) (err error) {
-	n.directory, err = storage.OpenDirectory(n.o.Runtime, n.o.FS, path.Join(n.o.Dir, "logs"), storage.DirectoryConfig{
+	n.directories, err = storage.OpenDirectories(n.o.Runtime, n.o.FS, n.o.logDirs(), storage.DirectoryConfig{
 		ClusterID: n.quorum.ClusterID(), NodeID: n.id, Logger: n.logger, OnFailed: n.directoryFailed,
 		Decompression: n.o.Memory.Decompression, Indexes: n.o.Memory.Indexes, Producers: n.o.Memory.Producers,
 	})
@@ -257,7 +275,7 @@ func (n *Node) connect(static config.Layers) {
 	n.liveness.Subscribe(n.Controller.Suspect)
 	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
 		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers})
-	n.Replicas = replica.New(replica.Options{Runtime: rt, Node: n.id, Directory: n.directory, Logger: n.logger,
+	n.Replicas = replica.New(replica.Options{Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
 		Pool:        n.o.Memory.Connections,
 		Openers:     int(static.Int("num.recovery.threads.per.data.dir")),
 		TimedMemory: static.Int("timed.delivery.memory.bytes"),
@@ -294,6 +312,7 @@ func (n *Node) connect(static config.Layers) {
 		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serving.Load, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,
 		RackAware: static.String("replica.selector.class") == rackAwareSelector, Telemetry: n.o.Telemetry,
+		LogLevel: n.o.LogLevel,
 		Quotas: quota.NewLedger(time.Duration(static.Int("quota.window.size.seconds"))*time.Second,
 			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
 	})
@@ -367,12 +386,12 @@ func (n *Node) Stop(done func(error)) { n.Leave(func() { n.peers.stop(func() { n
 func (n *Node) stop(done func(error)) {
 	n.background.stop()
 	n.lifecycle.stop()
-	n.directory.StopRecovery()
+	n.directories.StopRecovery()
 	n.publisher.stop(func() {
 		n.publisher.resignAll("")
 		n.Replicas.Close()
 		n.Controller.Resign()
-		err := n.directory.Close()
+		err := n.directories.Close()
 		n.quorum.Close(func(closing error) { done(errors.Join(err, closing)) })
 	})
 }
@@ -386,8 +405,11 @@ func (n *Node) ID() kafka.NodeID { return n.id }
 // Image returns the metadata that this node has applied.
 func (n *Node) Image() *metadata.Image { return n.publisher.Image() }
 
-// Directory returns the node's log directory.
-func (n *Node) Directory() *storage.Directory { return n.directory }
+// Directory returns the node's first log directory.
+func (n *Node) Directory() *storage.Directory { return n.directories.First() }
+
+// Directories returns all log directories.
+func (n *Node) Directories() *storage.Directories { return n.directories }
 
 func (n *Node) onLeader(epoch int32, leads bool) {
 	if leads {
@@ -398,11 +420,13 @@ func (n *Node) onLeader(epoch int32, leads bool) {
 	}
 }
 
-// directoryFailed is called when the disk that holds the logs has failed. The node can no longer serve any data from
-// it.
-func (n *Node) directoryFailed(err error) {
+// directoryFailed is called when a log directory has failed. The node can continue without any but the first one, whose
+// disk also holds the metadata.
+func (n *Node) directoryFailed(error) {
 	n.Replicas.DirectoryFailed()
-	n.fail(fmt.Errorf("the data directory %s has failed: %w", n.directory.Path(), err))
+	if err := n.Directory().Failed(); err != nil {
+		n.fail(fmt.Errorf("the data directory %s has failed: %w", n.Directory().Path(), err))
+	}
 }
 
 func (n *Node) fail(err error) {

@@ -64,7 +64,7 @@ func (m *Manager) register(image *metadata.Image) (first bool) {
 		return false
 	}
 	b := image.Broker(m.node)
-	if b == nil || b.BootSequence != uint64(m.directory.Meta().BootSeq) {
+	if b == nil || b.BootSequence != uint64(m.Directory().Meta().BootSeq) {
 		return false
 	}
 	m.registered.Store(true)
@@ -201,15 +201,21 @@ func (m *Manager) deleteReplica(p *Partition) {
 	p.failAll(kafka.UnknownTopicOrPartition, &done)
 	log := p.log.Load()
 	p.mu.Unlock()
+	p.cancelMove()
 	m.reopening.Unlock()
 	m.follow(p)
 	done.run()
-	if log == nil {
-		return
-	}
-	if err := m.directory.DeleteLog(log); err != nil {
+	if err := m.deleteLog(p, log); err != nil {
 		m.logger.Error("cannot delete log", "partition", p.TopicPartition.String(), "error", err)
 	}
+}
+
+// deleteLog deletes a partition's log. If the log could not be opened, it is nil, and only its placement is deleted.
+func (m *Manager) deleteLog(p *Partition, log *storage.Log) error {
+	if log == nil {
+		return m.directories.Forget(p.TopicID, p.TopicPartition.Partition)
+	}
+	return m.directories.DeleteLog(log)
 }
 
 func (m *Manager) applyConfigs(delta *metadata.Delta, configs Configs) {
@@ -246,7 +252,7 @@ func (p *Partition) configure(settings *Settings) {
 	p.settings.Store(settings)
 	if log := p.log.Load(); log != nil {
 		log.SetOptions(settings.Storage)
-		p.manager.directory.Flush(log) // a stricter durability setting applies to existing records too
+		log.Directory().Flush(log) // a stricter durability setting applies to existing records too
 		p.advance(log, &done)
 	}
 	p.schedule()
@@ -254,36 +260,45 @@ func (p *Partition) configure(settings *Settings) {
 	done.run()
 }
 
-// RemoveStrays deletes the logs of partitions that were deleted, or reassigned to other nodes. The node may have
-// stopped before it could delete them.
+// RemoveStrays deletes the logs of partitions that were deleted, reassigned to other nodes, or moved to other
+// directories. The node may have stopped before it could delete them. RemoveStrays then resumes unfinished moves.
 func (m *Manager) RemoveStrays(image *metadata.Image) error {
-	found, err := m.directory.Partitions()
-	if err != nil {
-		return err
+	assigned := func(id kafka.TopicID, number int32) bool {
+		p := image.TopicByID(id).Partition(number)
+		return p != nil && slices.Contains(p.Replicas, m.node)
 	}
-	var failures []error
-	for _, f := range found {
-		t := image.TopicByID(f.TopicID)
-		if p := t.Partition(f.Partition); p != nil && t.Name == f.Topic && slices.Contains(p.Replicas, m.node) {
-			continue
-		}
-		m.logger.Info("removing log of deleted or reassigned partition", "partition", f.TopicPartition.String(), "topic_id", f.TopicID.String())
-		if err := m.removeStray(f); err != nil {
-			failures = append(failures, fmt.Errorf("%s: %w", f.TopicPartition, err))
+	defer m.resumeMoves()
+	m.reopening.Lock() // a log that is being moved must not look like a stray
+	defer m.reopening.Unlock()
+	failures := []error{m.directories.ForgetOthers(assigned)}
+	for _, d := range m.directories.Online() {
+		found, err := d.Partitions()
+		failures = append(failures, err)
+		for _, f := range found {
+			if assigned(f.TopicID, f.Partition) && image.TopicByID(f.TopicID).Name == f.Topic && !m.isElsewhere(f, d) {
+				continue
+			}
+			m.logger.Info("removing log of deleted or reassigned partition", "partition", f.TopicPartition.String(),
+				"topic_id", f.TopicID.String(), "directory", d.Path())
+			if err := d.RemoveStray(f.TopicPartition); err != nil {
+				failures = append(failures, fmt.Errorf("%s: %w", f.TopicPartition, err))
+			}
 		}
 	}
 	return errors.Join(failures...)
 }
 
-func (m *Manager) removeStray(f storage.StoredPartition) error {
-	log, _, err := m.directory.OpenLog(f.TopicPartition, f.TopicID, storage.DefaultOptions())
-	if err != nil {
-		return err
-	}
-	return m.directory.DeleteLog(log)
+// isElsewhere reports whether a partition has a working log in a directory other than d.
+func (m *Manager) isElsewhere(f storage.StoredPartition, d *storage.Directory) bool {
+	p := m.TopicByID(f.TopicID).Partition(f.Partition)
+	return p != nil && p.Log() != nil && !p.Log().Offline() && p.Log().Directory() != d
 }
 
-// DirectoryFailed fails all pending requests, because the disk has failed.
+// DirectoryFailed fails the pending requests for the partitions in failed directories, and asks the controller to
+// elect other leaders for them.
 func (m *Manager) DirectoryFailed() {
-	m.Partitions((*Partition).offline)
+	m.Partitions((*Partition).failIfOffline)
+	if m.Directory().Failed() == nil { // otherwise, the node is about to stop
+		m.checkDamage()
+	}
 }

@@ -179,8 +179,7 @@ func (b *broker) address() peer.Address {
 func (b *broker) start() {
 	c := b.cluster
 	p := &process{Process: c.network.Start(b.address()), broker: b, epoch: -1, image: metadata.Empty()}
-	var err error
-	p.directory, err = storage.OpenDirectory(c.world, b.disk, "data/logs", storage.DirectoryConfig{ClusterID: "c", NodeID: kafka.NodeID(b.id), Logger: c.logger,
+	directories, err := storage.OpenDirectories(c.world, b.disk, []string{"data/logs"}, storage.DirectoryConfig{ClusterID: "c", NodeID: kafka.NodeID(b.id), Logger: c.logger,
 		OnFailed: func(err error) {
 			if !p.Dead() {
 				c.t.Errorf("broker %d: %v", b.id, err)
@@ -189,7 +188,8 @@ func (b *broker) start() {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	p.replicas = replica.New(replica.Options{Runtime: p, Node: kafka.NodeID(b.id), Directory: p.directory, Logger: c.logger,
+	p.directory = directories.First()
+	p.replicas = replica.New(replica.Options{Runtime: p, Node: kafka.NodeID(b.id), Directories: directories, Logger: c.logger,
 		Network: p, MaxLag: 3 * time.Second, MaxHold: time.Second,
 		Address: func(m *metadata.Broker) (peer.Address, bool) {
 			return c.brokers[m.ID-1].address(), true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/storage"
 )
 
 // A replica with a damaged log, on a disk that otherwise works, is replaced by a new copy from its leader. Deleting the
@@ -22,6 +23,9 @@ import (
 //
 // If no other replica has all committed records, the controller refuses to remove the damaged one. The log then stays
 // as it is until an operator decides what to do.
+//
+// A log that is gone from its directory counts as damaged. A replica in a failed directory is reported in the same
+// way, but not replaced: its files may be intact, and the other directories may not have space for it.
 
 const (
 	// damageReportInterval is the delay before a damaged replica is reported again, if the metadata has not changed.
@@ -75,15 +79,17 @@ func (p *Partition) nextDamageStep(now time.Time) damageStep {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	log, d := p.log.Load(), &p.damage
-	if p.deleted || p.state == nil || log == nil || !log.Damaged() || len(p.state.Replicas) < 2 || d.repairing {
+	damaged := p.absent == storage.ErrLogLost || log != nil && log.Damaged()
+	offline := p.absent == storage.ErrDirectoryOffline || log != nil && log.Directory().Failed() != nil
+	if p.deleted || p.state == nil || !damaged && !offline || len(p.state.Replicas) < 2 || d.repairing {
 		return noDamage
 	}
 	if !d.noticed {
 		d.noticed, d.epoch = true, p.leaderEpoch
 	}
 	if p.isExpendable() {
-		if p.leader == kafka.NoNode {
-			return noDamage // there is no leader to copy from
+		if offline || p.leader == kafka.NoNode {
+			return noDamage // without a leader, there is nothing to copy from
 		}
 		d.repairing = true
 		return repairDamage
@@ -150,7 +156,7 @@ func (p *Partition) damageRefused() {
 	d.refused, d.nextReport = true, p.manager.rt.Now().Add(damageRefusedInterval)
 	p.mu.Unlock()
 	if !logged {
-		p.manager.logger.Error("replica damaged, and no other replica has all committed records: stop this node, and restore the files "+
+		p.manager.logger.Error("replica damaged or offline, and no other replica has all committed records: stop this node, and restore the files "+
 			"or accept the data loss with 'gregor partition elect TOPIC:PARTITION --unclean'", "partition", p.TopicPartition.String())
 	}
 }
@@ -161,15 +167,16 @@ func (m *Manager) replaceDamaged(p *Partition) {
 	defer m.reopening.Unlock()
 	p.mu.Lock()
 	log := p.log.Load()
-	allowed := !p.deleted && p.isExpendable() && log != nil
+	allowed := !p.deleted && p.isExpendable()
 	if !allowed {
 		p.damage.repairing = false
 	}
 	p.mu.Unlock()
-	if !allowed || m.closed || m.directory.Failed() != nil {
+	if !allowed || m.closed || m.Directory().Failed() != nil {
 		return
 	}
-	if err := m.directory.DeleteLog(log); err != nil {
+	p.cancelMove()
+	if err := m.deleteLog(p, log); err != nil {
 		m.logger.Error("cannot delete damaged log", "partition", p.TopicPartition.String(), "error", err)
 		p.mu.Lock()
 		p.damage.repairing, p.damage.nextReport = false, m.rt.Now().Add(damageRefusedInterval)

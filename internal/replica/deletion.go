@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"sync"
@@ -102,22 +103,22 @@ func (d *Deletion) start() {
 
 // deleteCommitted deletes committed records on this node, and then waits for the followers.
 func (m *Manager) deleteCommitted(deletions []*Deletion) {
-	moved := false
+	var moved []*Partition
 	for _, d := range deletions {
 		d.Partition.mu.Lock()
 		d.own, d.code = d.Partition.deleteTo(&d.Offset)
 		d.Partition.mu.Unlock()
-		moved = moved || d.code == kafka.None
-	}
-	saved := kafka.None
-	if moved {
-		if err := m.SaveLogStarts(); err != nil {
-			saved = kafka.AsErrorCode(err)
+		if d.code == kafka.None {
+			moved = append(moved, d.Partition)
 		}
 	}
+	errs := saveLogStarts(moved)
 	for _, d := range deletions {
 		if d.code == kafka.None {
-			d.code = saved
+			if errs[0] != nil {
+				d.code = kafka.AsErrorCode(errs[0])
+			}
+			errs = errs[1:]
 		}
 		if d.code != kafka.None {
 			d.Done(-1, d.code)
@@ -248,11 +249,14 @@ func (s *logStarts) save() {
 	for i, p := range moved {
 		starts[i] = p.log.Load().LogStart()
 	}
-	if err := s.manager.SaveLogStarts(); err != nil {
+	errs := saveLogStarts(moved)
+	if err := cmp.Or(errs...); err != nil {
 		s.manager.logger.Warn("cannot save log start offsets", "error", err)
-		return // the next checkpoint saves them
 	}
 	for i, p := range moved {
+		if errs[i] != nil {
+			continue // the next checkpoint saves it
+		}
 		p.mu.Lock()
 		p.savedStart = max(p.savedStart, starts[i])
 		p.mu.Unlock()

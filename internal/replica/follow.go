@@ -185,7 +185,7 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 		p.manager.logStarts.add(p)
 	}
 	if settings := p.settings.Load(); wrote && (!settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages) {
-		p.manager.directory.FlushAppends(log, 1)
+		log.Directory().FlushAppends(log, 1)
 	}
 	return fetchApplied
 }

@@ -47,7 +47,7 @@ func (p *Partition) appendOwn(epoch int32, batch []byte) (next int64, err error)
 	if one.Err != kafka.None {
 		return 0, one.Err
 	}
-	p.manager.directory.Flush(log)
+	log.Directory().Flush(log)
 	done.fetches = append(done.fetches, p.parkedFollowers...)
 	if p.settings.Load().Memory {
 		p.advance(log, done)

@@ -1,6 +1,9 @@
 package replica
 
-import "github.com/gregorhq/gregor/internal/kafka"
+import (
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/storage"
+)
 
 // Retain rolls the active segment of each log if it is due, and deletes segments that exceed the log's retention time
 // or size. It also drops expired producer state.
@@ -29,8 +32,10 @@ func (m *Manager) Retain() {
 
 // RemoveDeleted removes the files of deleted topics and segments, after file.delete.delay.ms.
 func (m *Manager) RemoveDeleted() {
-	if err := m.directory.RemoveDeleted(m.now()); err != nil {
-		m.logger.Warn("cannot remove deleted files", "error", err)
+	for _, d := range m.directories.Online() {
+		if err := d.RemoveDeleted(m.now()); err != nil {
+			m.logger.Warn("cannot remove deleted files", "directory", d.Path(), "error", err)
+		}
 	}
 }
 
@@ -61,7 +66,7 @@ func (m *Manager) Flush() {
 	m.Partitions(func(p *Partition) {
 		log := p.log.Load()
 		if log != nil && !log.Offline() && log.End() > log.Durable() {
-			m.directory.Flush(log)
+			log.Directory().Flush(log)
 		}
 	})
 }
@@ -69,14 +74,30 @@ func (m *Manager) Flush() {
 // Checkpoint writes the checkpoint files of all logs. Among other offsets, they hold each log's recovery point for the
 // next startup.
 func (m *Manager) Checkpoint() {
-	if err := m.directory.Checkpoint(); err != nil {
-		m.logger.Warn("cannot write checkpoints", "error", err)
+	for _, d := range m.directories.Online() {
+		if err := d.Checkpoint(); err != nil {
+			m.logger.Warn("cannot write checkpoints", "directory", d.Path(), "error", err)
+		}
 	}
 }
 
-// SaveLogStarts writes the same files as Checkpoint, but returns the error. The files hold each log's start offset, so
-// that deleted records do not come back after a crash.
-func (m *Manager) SaveLogStarts() error { return m.directory.Checkpoint() }
+// saveLogStarts makes the partitions' log start offsets durable, so that deleted records do not come back after a
+// crash. It returns the error for each partition.
+func saveLogStarts(partitions []*Partition) []error {
+	// A log that is moved after its directory is noted here has its start saved by the move.
+	directories := make([]*storage.Directory, len(partitions))
+	for i, p := range partitions {
+		directories[i] = p.log.Load().Directory()
+	}
+	saved, errs := map[*storage.Directory]error{}, make([]error, len(partitions))
+	for i, d := range directories {
+		if _, ok := saved[d]; !ok {
+			saved[d] = d.Checkpoint()
+		}
+		errs[i] = saved[d]
+	}
+	return errs
+}
 
 // Close stops all replicas. Pending requests fail with NOT_LEADER_OR_FOLLOWER. The logs stay open until the directory
 // is closed.

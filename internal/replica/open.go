@@ -11,14 +11,14 @@ import (
 // reopenDelay is the delay between attempts to open a log.
 const reopenDelay = time.Second
 
-// open opens the log of a partition. If that fails, the partition is offline. Unless the whole directory has failed,
-// open is retried: the disk may just be full.
+// open opens the log of a partition. If that fails, the partition is offline. Unless the log is gone or its
+// directory has failed, open is retried: the disk may just be full.
 func (m *Manager) open(p *Partition) {
-	log, report, err := m.directory.OpenLog(p.TopicPartition, p.TopicID, p.Settings().Storage)
+	log, report, err := m.directories.OpenLog(p.TopicPartition, p.TopicID, p.Settings().Storage)
 	if err != nil {
 		p.mu.Lock()
 		known := p.failed == err.Error()
-		p.failed = err.Error()
+		p.failed, p.absent = err.Error(), absence(err)
 		p.mu.Unlock()
 		if errors.Is(err, storage.ErrRecoveryStopped) {
 			return
@@ -26,7 +26,9 @@ func (m *Manager) open(p *Partition) {
 		if !known {
 			m.logger.Error("partition offline: cannot open log", "partition", p.TopicPartition.String(), "error", err)
 		}
-		m.after(reopenDelay, func() { m.openers[0].Do(func() { m.reopen(p) }) })
+		if absence(err) == nil {
+			m.after(reopenDelay, func() { m.openers[0].Do(func() { m.reopen(p) }) })
+		}
 		return
 	}
 	if report.Damaged {
@@ -34,10 +36,20 @@ func (m *Manager) open(p *Partition) {
 	}
 	log.OnDurable(p.durable)
 	p.mu.Lock()
-	p.failed, p.savedStart, p.damage = "", log.LogStart(), damage{}
+	p.failed, p.absent, p.savedStart, p.damage = "", nil, log.LogStart(), damage{}
 	p.watermark.Store(min(log.HighWatermark(), log.End()))
 	p.log.Store(log)
 	p.mu.Unlock()
+}
+
+// absence returns the value of Partition.absent after an error from opening the log.
+func absence(err error) error {
+	for _, reason := range []error{storage.ErrLogLost, storage.ErrDirectoryOffline} {
+		if errors.Is(err, reason) {
+			return reason
+		}
+	}
+	return nil
 }
 
 func (p *Partition) openFailed() bool {
@@ -51,7 +63,7 @@ func (p *Partition) openFailed() bool {
 func (m *Manager) reopen(p *Partition) {
 	m.reopening.Lock()
 	defer m.reopening.Unlock()
-	if m.closed || m.directory.Failed() != nil || !p.exists() {
+	if m.closed || m.Directory().Failed() != nil || !p.exists() {
 		return
 	}
 	m.open(p)

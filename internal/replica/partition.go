@@ -17,7 +17,8 @@ type Partition struct {
 
 	manager  *Manager
 	settings atomic.Pointer[Settings]
-	log      atomic.Pointer[storage.Log] // nil until it is open
+	log      atomic.Pointer[storage.Log]  // nil until it is open
+	move     atomic.Pointer[storage.Move] // nil unless the log is being moved; writers hold Manager.reopening
 	// watermark is the high watermark: consumers read below it. Writers hold mu; readers need not.
 	watermark atomic.Int64
 
@@ -30,6 +31,7 @@ type Partition struct {
 	replicas    int         // the number of assigned replicas
 	deleted     bool
 	failed      string              // why the log could not be opened; empty if it could
+	absent      error               // storage.ErrLogLost or storage.ErrDirectoryOffline if that is why; otherwise nil
 	damage      damage              // of the current log
 	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
 	state       *metadata.Partition // from the most recently applied metadata
@@ -157,7 +159,7 @@ func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, do
 		p.manager.logger.Error("cannot save the start of the leader epoch", "partition", p.TopicPartition, "error", err)
 	}
 	// Flush the records from earlier epochs: like new records, they can be committed only once they are on disk.
-	p.manager.directory.Flush(log)
+	log.Directory().Flush(log)
 	p.advance(log, done)
 }
 
@@ -248,11 +250,13 @@ func (p *Partition) failAll(code kafka.ErrorCode, done *completions) {
 	p.wakeFetches(done)
 }
 
-// offline fails all pending requests, because the directory has failed.
-func (p *Partition) offline() {
+// failIfOffline fails all pending requests if the log's directory has failed.
+func (p *Partition) failIfOffline() {
 	var done completions
 	p.mu.Lock()
-	p.failAll(kafka.KafkaStorageError, &done)
+	if log := p.log.Load(); log != nil && log.Directory().Failed() != nil {
+		p.failAll(kafka.KafkaStorageError, &done)
+	}
 	p.mu.Unlock()
 	done.run()
 }
@@ -296,7 +300,7 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 		return
 	}
 	if !settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages {
-		p.manager.directory.FlushAppends(log, wrote)
+		log.Directory().FlushAppends(log, wrote)
 	}
 	done.fetches = append(done.fetches, p.parkedFollowers...)
 	if settings.Memory {
@@ -347,5 +351,5 @@ func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *
 
 // check validates a producer's batch. It needs no lock.
 func (p *Partition) check(batch record.Batch, now int64) record.ValidationResult {
-	return record.Validate(batch, &p.settings.Load().Limits, p.manager.directory.Decompression(), now)
+	return record.Validate(batch, &p.settings.Load().Limits, p.manager.Directory().Decompression(), now)
 }

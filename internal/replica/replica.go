@@ -47,6 +47,8 @@ type Settings struct {
 	// MinInsync is min.insync.replicas.
 	MinInsync int
 	Throttle  Throttle
+	// MoveRate is replica.alter.log.dirs.io.max.bytes.per.second.
+	MoveRate int64
 }
 
 // Configs provides each topic's settings.
@@ -56,10 +58,10 @@ type Configs interface {
 
 // Options configures a Manager.
 type Options struct {
-	Runtime   loop.Runtime
-	Node      kafka.NodeID
-	Directory *storage.Directory
-	Logger    *slog.Logger
+	Runtime     loop.Runtime
+	Node        kafka.NodeID
+	Directories *storage.Directories
+	Logger      *slog.Logger
 	// Pool is the memory for connections and their fetch sessions; nil for no limit.
 	Pool *memory.Pool
 	// Openers is how many logs are opened at the same time (num.recovery.threads.per.data.dir), but at least
@@ -118,13 +120,13 @@ type Stats struct {
 type Manager struct {
 	Stats Stats
 
-	rt        loop.Runtime
-	node      kafka.NodeID
-	directory *storage.Directory
-	logger    *slog.Logger
-	delayed   loop.Loop
-	sessions  *fetchSessions
-	openers   []loop.Loop
+	rt          loop.Runtime
+	node        kafka.NodeID
+	directories *storage.Directories
+	logger      *slog.Logger
+	delayed     loop.Loop
+	sessions    *fetchSessions
+	openers     []loop.Loop
 	// creator creates the logs of new partitions, one at a time. Each log needs several syncs, so creating many at once
 	// would stall all other disk writes.
 	creator   loop.Loop
@@ -140,6 +142,7 @@ type Manager struct {
 	sent, received    *quota // bytes of throttled replicas: sent to followers, and fetched from leaders
 	proposals         *proposals
 	logStarts         *logStarts
+	mover             *mover
 	liveness          *liveness.Detector // may be nil
 	confirmMetadata   func(func(upToDate bool))
 	// confirmTransaction may be nil.
@@ -156,7 +159,7 @@ type Manager struct {
 	linking sync.Mutex
 	links   map[kafka.NodeID]*link
 
-	reopening sync.Mutex // held while a log is reopened or replaced; guards m.closed; acquired before other locks
+	reopening sync.Mutex // held while a log is reopened, replaced or moved; guards m.closed; acquired before other locks
 	closed    bool
 
 	mu     sync.RWMutex
@@ -193,13 +196,14 @@ const minOpeners = 16
 
 // New returns a manager without replicas.
 func New(o Options) *Manager {
-	m := &Manager{rt: o.Runtime, node: o.Node, directory: o.Directory, logger: o.Logger,
+	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger,
 		delayed: o.Runtime.Loop("delayed"), byName: map[string]*Topic{}, byID: map[kafka.TopicID]*Topic{},
 		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
 		fetching: o.Fetching, sent: newQuota(o.Quota), received: newQuota(o.Quota), links: map[kafka.NodeID]*link{}}
 	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
 	m.image.Store(metadata.Empty())
 	m.logStarts = &logStarts{manager: m, loop: o.Runtime.Loop("log starts"), moved: map[*Partition]bool{}}
+	m.mover = &mover{manager: m, loop: o.Runtime.Loop("move")}
 	m.proposals = &proposals{manager: m, loop: o.Runtime.Loop("proposals")}
 	if m.logger == nil {
 		m.logger = slog.New(slog.DiscardHandler)
@@ -282,8 +286,11 @@ func (m *Manager) address(id kafka.NodeID) (peer.Address, bool) {
 	return m.addressOf(b)
 }
 
-// Directory returns the log directory.
-func (m *Manager) Directory() *storage.Directory { return m.directory }
+// Directories returns the log directories.
+func (m *Manager) Directories() *storage.Directories { return m.directories }
+
+// Directory returns the first log directory.
+func (m *Manager) Directory() *storage.Directory { return m.directories.First() }
 
 func (m *Manager) now() int64 { return m.rt.Now().UnixMilli() }
 

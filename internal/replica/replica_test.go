@@ -37,13 +37,13 @@ func newFixture(t *testing.T, partitions int32, replicas []kafka.NodeID, adjust 
 	if adjust != nil {
 		adjust(&s.settings)
 	}
-	var err error
-	s.directory, err = storage.OpenDirectory(s.world, s.disk, "/logs", storage.DirectoryConfig{ClusterID: "c", NodeID: 1,
+	directories, err := storage.OpenDirectories(s.world, s.disk, []string{"/logs"}, storage.DirectoryConfig{ClusterID: "c", NodeID: 1,
 		OnFailed: func(error) { s.manager.DirectoryFailed() }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.manager = New(Options{Runtime: s.world, Node: 1, Directory: s.directory})
+	s.directory = directories.First()
+	s.manager = New(Options{Runtime: s.world, Node: 1, Directories: directories})
 	records := []metadata.Record{
 		&metadata.RegisterBroker{Broker: metadata.Broker{ID: 1, Epoch: -1, BootSequence: uint64(s.directory.Meta().BootSeq)}},
 		&metadata.TopicRecord{Name: "t", ID: topicT},

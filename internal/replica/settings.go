@@ -53,6 +53,7 @@ func SettingsFrom(l config.Layers) Settings {
 	}
 	return Settings{Storage: o, Limits: limits, Memory: l.TopicString("ack.durability") == "memory",
 		MinInsync: int(l.TopicInt("min.insync.replicas")),
+		MoveRate:  l.Int("replica.alter.log.dirs.io.max.bytes.per.second"),
 		Throttle: Throttle{
 			Leader:       ParseReplicaSet(l.TopicList("leader.replication.throttled.replicas")),
 			Follower:     ParseReplicaSet(l.TopicList("follower.replication.throttled.replicas")),

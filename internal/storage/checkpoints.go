@@ -145,6 +145,14 @@ func (c *checkpoints) last(tp kafka.TopicPartition) lastOffsets {
 	}
 }
 
+// expect sets the offsets of a log that was copied into the directory, as if the previous process had written them.
+func (c *checkpoints) expect(tp kafka.TopicPartition, o lastOffsets) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.unopened.recoveryPoints[tp], c.unopened.logStarts[tp] = o.recoveryPoint, o.logStart
+	c.unopened.highWatermarks[tp], c.unopened.cleanerOffsets[tp] = o.highWatermark, o.cleanerOffset
+}
+
 // lists reports whether the files on disk list a partition.
 func (c *checkpoints) lists(tp kafka.TopicPartition) bool {
 	c.mu.Lock()

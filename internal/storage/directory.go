@@ -71,6 +71,8 @@ type Directory struct {
 	indexes     *indexCache  // indexes of sealed segments
 	producers   *memory.Pool // the memory for the producers of all logs; see Log.limitProducers
 
+	futures []Future // does not change after open
+
 	stopping atomic.Bool // no more logs are opened
 
 	mu   sync.Mutex // guards the field below
@@ -180,6 +182,8 @@ func (d *Directory) load() error {
 		if directory, ok := strings.CutSuffix(name, "/"); ok && strings.HasSuffix(directory, deletedSuffix) {
 			d.deletions.add(deletion{name: path.Join(d.path, directory), directory: true})
 			d.checkpoints.forgetDeleted(directory, names)
+		} else if ok && strings.HasSuffix(directory, futureSuffix) {
+			d.loadFuture(directory)
 		}
 	}
 	return nil
@@ -295,18 +299,54 @@ func (d *Directory) DeleteLog(l *Log) error {
 	d.mu.Lock()
 	delete(d.logs, l.tp)
 	d.mu.Unlock()
+	return d.discard(l.tp, l.Options().FileDeleteDelayMs)
+}
+
+// RemoveStray deletes a log without opening it, if it exists. The log must not be open.
+func (d *Directory) RemoveStray(tp kafka.TopicPartition) error {
+	if d.isOpen(tp) {
+		return fmt.Errorf("partition %s is open", tp)
+	}
+	d.checkpoints.forget(tp)
+	if has, err := d.has(tp); !has {
+		return err
+	}
+	return d.discard(tp, 0)
+}
+
+// discard renames the directory of a log that is not open, and schedules its removal.
+func (d *Directory) discard(tp kafka.TopicPartition, delayMs int64) error {
 	if d.Failed() != nil {
 		return kafka.KafkaStorageError
 	}
-	to := path.Join(d.path, fmt.Sprintf("%s.%x%s", l.tp, newUUID(d.runtime.Rand()), deletedSuffix))
-	if err := d.fs.Rename(l.path, to); err != nil {
+	to, shortened := d.uniqueName(tp, deletedSuffix)
+	if shortened { // forgetDeleted will not recognize the name, so the checkpoints must not list the log
+		if err := d.Checkpoint(); err != nil {
+			return err
+		}
+	}
+	if err := d.fs.Rename(path.Join(d.path, tp.String()), to); err != nil {
 		return d.health.diskError(err)
 	}
 	if err := d.fs.SyncDir(d.path); err != nil {
 		return d.health.diskError(err)
 	}
-	d.deletions.add(deletion{name: to, directory: true, dueMs: d.runtime.Now().UnixMilli() + l.Options().FileDeleteDelayMs})
+	d.deletions.add(deletion{name: to, directory: true, dueMs: d.runtime.Now().UnixMilli() + delayMs})
 	return nil
+}
+
+// maxNameBytes is the longest name that file systems allow.
+const maxNameBytes = 255
+
+// uniqueName returns a path such as orders-0.<random>-delete. If the topic's name is too long for that, it is cut and
+// ends with a character that topic names do not have.
+func (d *Directory) uniqueName(tp kafka.TopicPartition, suffix string) (name string, shortened bool) {
+	id := newUUID(d.runtime.Rand())
+	rest := fmt.Sprintf("-%d.%x%s", tp.Partition, id[:], suffix)
+	if shortened = len(tp.Topic)+len(rest) > maxNameBytes; shortened {
+		tp.Topic = tp.Topic[:maxNameBytes-len(rest)-1] + "~"
+	}
+	return path.Join(d.path, tp.Topic+rest), shortened
 }
 
 // StopRecovery interrupts the recovery of logs, which can take minutes, so that the directory can be closed quickly.

@@ -145,7 +145,7 @@ func (r *recovery) open() error {
 	id, err := readTopicID(fs, l.path)
 	switch {
 	case errors.Is(err, vfs.ErrNotExist):
-		if err := l.writeTopicID(); err != nil {
+		if err := writeTopicID(fs, l.path, l.id); err != nil {
 			return err
 		}
 		if err := fs.SyncDir(l.path); err != nil {
@@ -195,7 +195,7 @@ func (r *recovery) tryCreate() error {
 	if err := fs.MkdirAll(l.path); err != nil {
 		return err
 	}
-	if err := l.writeTopicID(); err != nil {
+	if err := writeTopicID(fs, l.path, l.id); err != nil {
 		return err
 	}
 	if err := r.startEmpty(0); err != nil {
@@ -216,9 +216,9 @@ func (r *recovery) rewriteCheckpointsIfListed() error {
 	return d.checkpoint()
 }
 
-func (l *Log) writeTopicID() error {
-	text := fmt.Appendf(nil, "version: 0\ntopic_id: %s\n", l.id)
-	return vfs.ReplaceFile(l.dir.fs, path.Join(l.path, topicIDFile), text, true)
+func writeTopicID(fs vfs.FS, directory string, id kafka.TopicID) error {
+	text := fmt.Appendf(nil, "version: 0\ntopic_id: %s\n", id)
+	return vfs.ReplaceFile(fs, path.Join(directory, topicIDFile), text, true)
 }
 
 // startEmpty creates the first segment of a log that has none. If the previous process reported data as durable,

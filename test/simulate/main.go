@@ -28,6 +28,7 @@ func main() {
 	faults := flag.Int("faults", -1, "inject at most `number` faults; -1 sets no limit")
 	verbose := flag.Bool("v", false, "print the log of each run")
 	nodes := flag.Int("nodes", 0, "run clusters of `number` nodes; 0 picks a random number")
+	directories := flag.Bool("directories", false, "give each node several log directories, and move replicas between them")
 	timed := flag.Bool("timed", false, "add delayed and expiring records to the clients")
 	shares := flag.Bool("shares", false, "add a share group to the clients")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
@@ -40,7 +41,7 @@ func main() {
 	if *seed > 0 {
 		*from, *n = *seed, 1
 	}
-	o := simulation.Options{Faults: *faults, Nodes: *nodes, Shares: *shares, Timed: *timed}
+	o := simulation.Options{Faults: *faults, Nodes: *nodes, Shares: *shares, Timed: *timed, Directories: *directories}
 	if *verbose {
 		o.Log = func(line string) { fmt.Println(line) }
 	}
@@ -108,6 +109,9 @@ func report(r simulation.Result, o simulation.Options) {
 	flags := fmt.Sprintf("-seed %d", r.Seed)
 	if o.Nodes > 0 {
 		flags += fmt.Sprintf(" -nodes %d", o.Nodes)
+	}
+	if o.Directories {
+		flags += " -directories"
 	}
 	if o.Timed {
 		flags += " -timed"

@@ -168,7 +168,8 @@ func (i *injector) slowDisk() {
 // clockJump changes a host's wall clock. The node sees the change the next time it starts.
 func (i *injector) clockJump() {
 	h := i.randomHost()
-	h.clockSkew += i.sim.between(-2*time.Minute, 2*time.Minute)
+	h.clockSkew += i.sim.between(-i.sim.maxJump, i.sim.maxJump)
+	i.sim.maxAhead = max(i.sim.maxAhead, h.clockSkew)
 	i.sim.fault("clock jump", "host %d, now off by %v", h.number, h.clockSkew)
 }
 

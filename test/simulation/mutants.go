@@ -39,6 +39,8 @@ type Mutant struct {
 	Acknowledge func(*kmsg.ShareAcknowledgeRequest)
 	// Timed is set if the run needs a topic with timed delivery.
 	Timed bool
+	// Directories is set if the run needs several log directories.
+	Directories bool
 }
 
 // Mutants lists all planted bugs.
@@ -97,6 +99,11 @@ var Mutants = []Mutant{
 				digits[3] = '8' // nine days later
 			}
 		}),
+	},
+	{
+		Name: "move-before-sync", Doc: "a replica moves to another directory before its copy is synced", First: 1, Seeds: 20,
+		Nodes: 1, Directories: true,
+		Disk: &DiskBug{SkipSync: func(name string) bool { return strings.Contains(name, "-future/0") }},
 	},
 	{
 		Name: "read-uncommitted", Doc: "records count as committed before they are on disk", First: 2, Seeds: 20, Nodes: 1,

@@ -61,6 +61,7 @@ func (p *process) open(admission *node.Admission) {
 		Runtime:       p,
 		FS:            p.fs,
 		Dir:           dataDir,
+		MoreDirs:      s.moreDirs,
 		Config:        h.config,
 		Logger:        p.logger(),
 		Failed:        p.nodeFailed,

@@ -35,6 +35,8 @@ type Options struct {
 	Shares bool
 	// Timed adds a client of a topic with timed delivery, and is an option for the same reason.
 	Timed bool
+	// Directories gives each node three log directories, and moves replicas between them.
+	Directories bool
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
 	// Log receives the run's log, line by line. It may be nil.
@@ -65,6 +67,9 @@ type simulation struct {
 	hosts         []*host
 	processes     int // started so far, on all hosts
 	snapshotBytes int64
+	moreDirs      []string        // see node.Options
+	maxJump       time.Duration   // of a clock
+	maxAhead      time.Duration   // the most that any clock has been ahead
 	latest        *metadata.Image // the newest committed metadata that any node has applied
 
 	workloads []workload
@@ -89,6 +94,7 @@ func newSimulation(seed uint64, o Options) *simulation {
 		options: o,
 		world:   sim.New(seed),
 		rand:    rand.New(rand.NewPCG(seed, 0x74726961)),
+		maxJump: 2 * time.Minute,
 		counts:  map[string]int{},
 		faults:  map[string]int{},
 		delayed: map[[2]string]time.Duration{},
@@ -136,6 +142,9 @@ func (s *simulation) randomScenario() {
 	}
 	if m := s.options.Mutant; s.options.Timed || m != nil && m.Timed {
 		s.addTimed()
+	}
+	if m := s.options.Mutant; s.options.Directories || m != nil && m.Directories {
+		s.addDirectories()
 	}
 	s.startCluster()
 	for _, w := range s.workloads {

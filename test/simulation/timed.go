@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -35,6 +36,7 @@ type timedRecord struct {
 
 // addTimed adds a topic with timed delivery to a run. It must be called before the nodes start.
 func (s *simulation) addTimed() {
+	s.maxJump = 2 * time.Second // a leader whose clock is minutes behind would release its records after the run
 	for _, h := range s.hosts {
 		h.config["timed.delivery.memory.bytes"] = fmt.Sprint(s.rand.IntN(4000))
 	}
@@ -82,6 +84,9 @@ func (c *timedClient) initProducer() {
 func (c *timedClient) now() int64    { return c.sim.world.Now().UnixMilli() }
 func (c *timedClient) leader() *host { return c.sim.leader(kafka.TopicPartition{Topic: timedTopic}) }
 
+// latest returns the time on the clock that has been furthest ahead.
+func (c *timedClient) latest() int64 { return c.sim.world.Now().Add(c.sim.maxAhead).UnixMilli() }
+
 // produce sends a new batch, until the last fault has ended.
 func (c *timedClient) produce() {
 	if c.produced = c.sim.healing; c.produced {
@@ -127,7 +132,7 @@ func (c *timedClient) sendBatch(batch []byte, records []*timedRecord) {
 }
 
 func (c *timedClient) fetch() {
-	want, request, sent := kmsg.NewFetchRequestTopicPartition(), kmsg.NewPtrFetchRequest(), c.now()
+	want, request, sent := kmsg.NewFetchRequestTopicPartition(), kmsg.NewPtrFetchRequest(), c.sim.world.Now()
 	want.FetchOffset, want.PartitionMaxBytes = c.next, int32(1+c.sim.rand.IntN(3000))
 	request.MaxWaitMillis, request.MinBytes, request.SessionEpoch = 300, 1, -1
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: timedTopic, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
@@ -139,7 +144,7 @@ func (c *timedClient) fetch() {
 		}
 		switch p := response.Topics[0].Partitions[0]; kafka.ErrorCode(p.ErrorCode) {
 		case kafka.None:
-			c.read(p.RecordBatches, sent)
+			c.read(p.RecordBatches, sent.Add(c.reader.from.process.clockSkew).UnixMilli())
 			c.sim.after(c.sim.between(0, 20*ms), c.fetch)
 		case kafka.OffsetOutOfRange:
 			c.sim.expect(c.retention, "%s: offset %d is out of range", c.reader.name, c.next)
@@ -161,14 +166,14 @@ func (c *timedClient) skipDeleted() {
 		if response, ok := r.(*kmsg.ListOffsetsResponse); ok && response.Topics[0].Partitions[0].Offset > c.next {
 			c.next = response.Topics[0].Partitions[0].Offset
 			for _, r := range c.records {
-				r.deleted = r.DeliverAt <= c.now()
+				r.deleted = r.DeliverAt <= c.latest()
 			}
 		}
 		c.retry(c.fetch)
 	})
 }
 
-// read checks the records in the response to a request that was sent at the given time.
+// read checks the records in the response to a request that was sent at the given time on the node's clock.
 func (c *timedClient) read(batches []byte, sent int64) {
 	err := record.Split(batches, func(b record.Batch) error {
 		if b.CRC() != b.ComputeCRC() {
@@ -180,7 +185,7 @@ func (c *timedClient) read(batches []byte, sent int64) {
 			i, err := strconv.Atoi(string(got.Value))
 			c.sim.expect(err == nil, "%s: the record at offset %d was not produced", c.reader.name, got.Offset)
 			if r := c.records[i]; got.Offset >= from {
-				c.sim.expect(r.DeliverAt <= c.now(), "timed record %d is %d ms early", i, r.DeliverAt-c.now())
+				c.sim.expect(r.DeliverAt <= c.latest(), "timed record %d is %d ms early", i, r.DeliverAt-c.now())
 				c.sim.expect(!r.Expired(sent), "timed record %d is delivered after it has expired", i)
 				// A log cannot recognize a resent batch once retention has deleted the first copy.
 				c.sim.expect(!r.delivered || r.resent && c.retention, "timed record %d is delivered twice", i)

@@ -1,0 +1,297 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"sync"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/loop"
+	"github.com/gregorhq/gregor/internal/vfs"
+)
+
+// With several log directories, the simple approach is to look for a log in each of them, and to create it if none has
+// it. But a directory can be missing, because its disk is not mounted, or empty, because its disk was replaced. The
+// node would then create an empty log for a replica that the cluster believes to be complete.
+//
+// So the first directory has a placement file for each log that is in another one (placements.go). The node cannot run
+// without its first directory, and the controller notices if that one is replaced. A log is not used before its
+// placement is durable, and only the placement says which copy counts after an interrupted move.
+
+var (
+	// ErrDirectoryOffline means that a log is in a directory that has failed or is missing.
+	ErrDirectoryOffline = errors.New("its log directory is offline")
+	// ErrLogLost means that a log is no longer where it was placed.
+	ErrLogLost = errors.New("its log is gone")
+)
+
+// Directories is the set of a node's log directories. It decides which of them holds each log.
+type Directories struct {
+	all        []*Directory // those that could be opened, in the configured order; they may have failed since
+	unopened   []Unopened
+	placements *placements
+
+	creating sync.Mutex // held while a directory is chosen for a new log, until that log counts
+}
+
+// Unopened is a log directory that could not be opened.
+type Unopened struct {
+	Path string
+	Err  error
+}
+
+// OpenDirectories opens log directories. If one other than the first is missing or broken, it stays offline until the
+// process restarts.
+func OpenDirectories(rt loop.Runtime, fs vfs.FS, paths []string, config DirectoryConfig) (*Directories, error) {
+	first, err := OpenDirectory(rt, fs, paths[0], config)
+	if err != nil {
+		return nil, err
+	}
+	s := &Directories{all: []*Directory{first}}
+	s.placements, err = loadPlacements(first)
+	for _, dir := range paths[1:] {
+		if err == nil {
+			err = s.add(dir, config)
+		}
+	}
+	if err != nil {
+		_ = s.Close()
+		return nil, err
+	}
+	for _, d := range s.all {
+		d.flusher.maxLogs = max(d.flusher.maxLogs/len(s.all), 1)
+	}
+	return s, nil
+}
+
+// add opens another directory. It returns an error only for mistakes in the configuration.
+func (s *Directories) add(dir string, config DirectoryConfig) error {
+	first := s.First()
+	var d *Directory
+	_, err := first.fs.List(dir)
+	if missing := errors.Is(err, vfs.ErrNotExist); missing && s.placements.usePath(dir) {
+		err = fmt.Errorf("%s is missing: mount its disk; if the disk was replaced, create the directory", dir)
+	} else if missing {
+		err = vfs.MkdirAllSync(first.fs, dir)
+	}
+	if err == nil {
+		d, err = OpenDirectory(first.runtime, first.fs, dir, config)
+	}
+	switch {
+	case errors.Is(err, vfs.ErrLocked):
+		return fmt.Errorf("log directory %s is listed twice, or another node uses it", dir)
+	case err != nil:
+		first.logger.Error("log directory offline; check the disk and restart the node", "directory", dir, "error", err)
+		s.unopened = append(s.unopened, Unopened{dir, err})
+		return nil
+	}
+	twin := s.byID(d.Meta().DirectoryID)
+	if s.all = append(s.all, d); twin != nil {
+		return fmt.Errorf("log directory %s is a copy of %s: remove one of them from log.dirs", dir, twin.path)
+	}
+	return nil
+}
+
+// First returns the directory that identifies the node.
+func (s *Directories) First() *Directory { return s.all[0] }
+
+// All returns the directories that were opened. The caller must not change the slice.
+func (s *Directories) All() []*Directory { return s.all }
+
+// Unopened returns the directories that were offline from the start.
+func (s *Directories) Unopened() []Unopened { return s.unopened }
+
+// Online returns the directories that have not failed.
+func (s *Directories) Online() []*Directory {
+	return slices.DeleteFunc(slices.Clone(s.all), func(d *Directory) bool { return d.Failed() != nil })
+}
+
+// Find returns the directory with a path. The error is kafka.LogDirNotFound or kafka.KafkaStorageError.
+func (s *Directories) Find(dir string) (*Directory, error) {
+	dir = path.Clean(dir)
+	i := slices.IndexFunc(s.all, func(d *Directory) bool { return d.path == dir })
+	switch {
+	case i >= 0 && s.all[i].Failed() == nil:
+		return s.all[i], nil
+	case i >= 0 || s.isUnopened(dir):
+		return nil, kafka.KafkaStorageError
+	}
+	return nil, kafka.LogDirNotFound
+}
+
+func (s *Directories) isUnopened(dir string) bool {
+	return slices.ContainsFunc(s.unopened, func(u Unopened) bool { return u.Path == dir })
+}
+
+func (s *Directories) byID(id kafka.TopicID) *Directory {
+	if i := slices.IndexFunc(s.all, func(d *Directory) bool { return d.Meta().DirectoryID == id }); i >= 0 {
+		return s.all[i]
+	}
+	return nil
+}
+
+// OpenLog opens a log in the directory that holds it, or creates it in the directory with the fewest logs. If the log
+// has existed but cannot be reached, the error is ErrDirectoryOffline or ErrLogLost.
+func (s *Directories) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, o Options) (*Log, RecoveryReport, error) {
+	d, err := s.locate(tp, id)
+	switch {
+	case err != nil:
+		return nil, RecoveryReport{}, err
+	case d == nil:
+		return s.createLog(tp, id, o)
+	}
+	l, report, err := d.OpenLog(tp, id, o)
+	if err != nil && d.Failed() != nil {
+		err = fmt.Errorf("%w: %w", ErrDirectoryOffline, err)
+	}
+	return l, report, err
+}
+
+// locate returns the directory that holds a log, or nil if the log is new.
+func (s *Directories) locate(tp kafka.TopicPartition, id kafka.TopicID) (*Directory, error) {
+	name := logName{id, tp.Partition}
+	if at, ok := s.placements.get(name); ok {
+		return s.follow(at, tp, name)
+	}
+	if len(s.all) == 1 {
+		return s.First(), nil
+	}
+	for _, d := range s.all {
+		has, err := d.has(tp)
+		switch {
+		case err != nil && (d == s.First() || d.Failed() == nil):
+			return nil, err
+		case has && d == s.First():
+			return d, nil
+		case has: // the process ended while it created the log, or the first directory was replaced
+			return d, s.adopt(d, tp, name)
+		}
+	}
+	return nil, nil
+}
+
+// adopt writes the placement for a log that a directory already has, unless the log belongs to an earlier topic with
+// the same name.
+func (s *Directories) adopt(d *Directory, tp kafka.TopicPartition, name logName) error {
+	if id, err := readTopicID(d.fs, path.Join(d.path, tp.String())); err == nil && id != name.topic {
+		return fmt.Errorf("%s in %s has topic id %s: %w", tp, d.path, id, ErrTopicIDMismatch)
+	}
+	return s.placements.set(name, d)
+}
+
+// follow returns the directory that a placement names, if it still has the log.
+func (s *Directories) follow(at placement, tp kafka.TopicPartition, name logName) (*Directory, error) {
+	d := s.byID(at.directory)
+	if d == nil && s.isUnopened(at.path) {
+		return nil, fmt.Errorf("%w: %s", ErrDirectoryOffline, at.path)
+	}
+	if d != nil {
+		has, err := d.has(tp)
+		if d.Failed() != nil {
+			return nil, fmt.Errorf("%w: %s", ErrDirectoryOffline, d.path)
+		}
+		if has || err != nil {
+			return d, err
+		}
+	}
+	return nil, fmt.Errorf("%w from %s; unless another node has a replica, restore that directory, "+
+		"or stop the node and remove %s to continue without the records", ErrLogLost, at.path, s.placements.file(name))
+}
+
+// has reports whether the directory has a log that is not open, or should have it according to the checkpoints.
+func (d *Directory) has(tp kafka.TopicPartition) (bool, error) {
+	if d.Failed() != nil {
+		return false, kafka.KafkaStorageError
+	}
+	_, err := d.fs.List(path.Join(d.path, tp.String()))
+	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		return false, d.health.diskError(err)
+	}
+	last := d.checkpoints.last(tp)
+	return err == nil || last.recoveryPoint > 0 || last.highWatermark > 0, nil
+}
+
+// createLog creates a log in the directory with the fewest logs, preferring those that are not full.
+func (s *Directories) createLog(tp kafka.TopicPartition, id kafka.TopicID, o Options) (*Log, RecoveryReport, error) {
+	s.creating.Lock()
+	defer s.creating.Unlock()
+	best := s.First()
+	for _, d := range s.Online() {
+		full, bestFull := d.lowOnSpace(), best.lowOnSpace()
+		if bestFull && !full || full == bestFull && d.logCount() < best.logCount() {
+			best = d
+		}
+	}
+	l, report, err := best.OpenLog(tp, id, o)
+	if err != nil {
+		return nil, report, err
+	}
+	if err := s.placements.set(l.name(), best); err != nil {
+		_ = best.DeleteLog(l) // if it stays, the next attempt adopts it
+		return nil, report, err
+	}
+	return l, report, nil
+}
+
+// logCount returns about how many logs the directory has, including those that are not open yet.
+func (d *Directory) logCount() int {
+	open := d.openLogs()
+	d.checkpoints.mu.Lock()
+	defer d.checkpoints.mu.Unlock()
+	return open + len(d.checkpoints.unopened.recoveryPoints)
+}
+
+// DeleteLog deletes a log and its placement. If the log's directory has failed, the files stay there, and the next
+// process finds them as a stray log.
+func (s *Directories) DeleteLog(l *Log) error {
+	if err := l.dir.DeleteLog(l); err != nil && l.dir.Failed() == nil {
+		return err
+	}
+	return s.Forget(l.id, l.tp.Partition)
+}
+
+// Forget removes the placement of a log that is not open. The next OpenLog may then create an empty log.
+func (s *Directories) Forget(id kafka.TopicID, partition int32) error {
+	return s.placements.set(logName{id, partition}, s.First())
+}
+
+// ForgetOthers removes the placements of all logs that are not wanted.
+func (s *Directories) ForgetOthers(wanted func(id kafka.TopicID, partition int32) bool) error {
+	for _, name := range s.placements.names() {
+		if !wanted(name.topic, name.partition) {
+			if err := s.Forget(name.topic, name.partition); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Probe takes the directories offline that have been removed or unmounted. Writes to their open files would not fail.
+func (s *Directories) Probe() {
+	for _, d := range s.Online() {
+		if _, err := d.fs.Size(path.Join(d.path, metaFile)); err != nil && !d.stopping.Load() {
+			_ = d.health.diskError(err)
+		}
+	}
+}
+
+// StopRecovery calls StopRecovery on each directory.
+func (s *Directories) StopRecovery() {
+	for _, d := range s.all {
+		d.StopRecovery()
+	}
+}
+
+// Close closes all directories. It ignores errors from those that the node was already running without.
+func (s *Directories) Close() (err error) {
+	for _, d := range slices.Backward(s.all) {
+		failed := d.Failed() != nil && d != s.First()
+		if closing := d.Close(); !failed {
+			err = errors.Join(err, closing)
+		}
+	}
+	return err
+}
