@@ -74,7 +74,7 @@ func fetchRequest(req *kmsg.FetchRequest, follower *replica.Follower) *replica.F
 		SessionID: req.SessionID, SessionEpoch: req.SessionEpoch, ByTopicID: req.Version >= 13,
 		MaxWait:  time.Duration(req.MaxWaitMillis) * time.Millisecond,
 		MinBytes: req.MinBytes, MaxBytes: req.MaxBytes, ReadCommitted: req.IsolationLevel == 1,
-		Follower: follower, AnyReplica: req.Version >= 11,
+		Follower: follower, AnyReplica: req.Version >= 11, OldClient: req.Version < 11,
 	}
 	if req.Version < 7 {
 		f.SessionID, f.SessionEpoch = 0, replica.FinalEpoch

@@ -24,7 +24,10 @@ import (
 const MaxVisibleBytes = 1 << 20
 
 // Visible returns a range of a log as consumers may see it at the given time. It takes over the caller's reference.
-// The result is the same range, or a vfs.Buffer that covers the same offsets.
+// The result is the same range or a vfs.Buffer.
+//
+// Visible leaves out the batches that become empty, because kafka-go cannot read an empty batch next to another batch.
+// If all of them become empty, it returns the last one, which moves the consumer past the range.
 func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, error) {
 	timed := false
 	if found.File == nil {
@@ -47,16 +50,20 @@ func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, e
 	visible, next := data[:0], found.FirstOffset
 	if err = readFull(found, data, 0); err == nil {
 		err = record.Split(data, func(b record.Batch) (err error) {
-			last := b.LastOffset() // AppendVisible overwrites b
-			if visible, err = record.AppendVisible(visible, b, now); err == nil {
-				next = last + 1
+			start, end := len(visible), b.LastOffset()+1 // AppendVisible overwrites b
+			if visible, err = record.AppendVisible(visible, b, now); err != nil {
+				return err
 			}
-			return err
+			if next = end; len(visible) == start+record.HeaderSize {
+				visible = visible[:start]
+			}
+			return nil
 		})
 	}
 	if err != nil {
 		return storage.Range{}, unreadable(log, next)
 	}
+	visible = data[:max(len(visible), record.HeaderSize)] // if all batches are empty, data starts with the last one
 	if len(visible) < len(data)*7/8 { // a connection is charged only for the bytes that it sends
 		visible = slices.Clone(visible)
 	}

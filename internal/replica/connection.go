@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/storage"
 )
@@ -24,7 +25,8 @@ type Connection struct {
 	refused refusedBatches[partitionProducer]
 
 	mu      sync.Mutex
-	fetches []*FetchRequest // usually at most one
+	fetches []*FetchRequest                      // usually at most one
+	hidden  map[metadata.PartitionID]hiddenRange // see readVisible
 }
 
 // TopicRef names a topic as a request does: by name or by id.

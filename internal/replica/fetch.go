@@ -56,6 +56,8 @@ type FetchRequest struct {
 	// AnyReplica allows a follower to serve the consumer. Rack is the consumer's rack, or empty (KIP-392).
 	AnyReplica bool
 	Rack       string
+	// OldClient is set for versions before 11, whose clients may not handle a response that has only an empty batch.
+	OldClient bool
 
 	manager *Manager
 	done    func(*FetchResponse)
@@ -435,7 +437,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		return
 	}
 	if p.settings.Load().Limits.Timed {
-		p.readVisible(r, log, want, result, maxBytes, limit, atLeastOne)
+		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
 		return
 	}
 	p.readRange(log, want, result, maxBytes, limit, atLeastOne)

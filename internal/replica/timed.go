@@ -5,6 +5,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/delay"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/storage"
 	"github.com/gregorhq/gregor/internal/wire"
@@ -71,18 +72,67 @@ func (p *Partition) pending() (FoundOffset, kafka.ErrorCode) {
 const maxCopiedBytes = 2 * delay.MaxVisibleBytes
 
 // readVisible is like readRange, but leaves out delayed and expired records.
-func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want *FetchPartition, result *wire.FetchResult,
+//
+// If no record is left, an empty batch moves the consumer past the hidden ones. Old clients cannot handle that: kafka-go
+// returns to the start of the log, and kafka-python 2.0 fails. They get no batch, and keep fetching from the same
+// offset. Their connection remembers how far the records are hidden, so that each fetch continues there.
+func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPartition, result *wire.FetchResult,
 	maxBytes int, limit int64, atLeastOne bool) {
+	id, hidden := metadata.PartitionID{Topic: p.TopicID, Partition: want.Number}, hiddenFrom{want.Offset, log.LatestEpoch()}
+	old := r.OldClient && r.Connection != nil
+	if old {
+		want.Offset = r.Connection.skipHidden(id, hidden)
+	}
 	maxBytes = min(maxBytes, delay.MaxVisibleBytes, max(maxCopiedBytes-r.copied, 0))
-	p.readRange(log, want, result, maxBytes, limit, atLeastOne)
+	next := p.readRange(log, &want, result, maxBytes, limit, atLeastOne)
 	stored := result.Records
 	found, err := delay.Visible(log, storage.Range{File: stored.File, Position: stored.Position, Size: stored.Size,
 		FirstOffset: want.Offset}, p.manager.now())
 	result.Records = wire.Range{File: found.File, Position: found.Position, Size: found.Size}
-	if err != nil {
+	switch {
+	case err != nil:
 		result.Error = kafka.AsErrorCode(err)
 		clearBounds(result)
-	} else if found.File != stored.File {
-		r.copied += stored.Size
+	case found.File != stored.File:
+		if r.copied += stored.Size; old && found.Size == record.HeaderSize {
+			result.Records = wire.Range{}
+			r.Connection.setHidden(id, hiddenRange{hidden, next})
+		}
 	}
+	if old && result.Error == kafka.None && result.Records.Size == 0 && max(next, want.Offset) > hidden.offset {
+		// kafka-go reconnects if a response has no records although the high watermark is above its offset.
+		result.HighWatermark, result.LastStableOffset = hidden.offset, hidden.offset
+	}
+}
+
+// hiddenFrom is a consumer's offset, in the log as of a leader epoch.
+type hiddenFrom struct {
+	offset int64
+	epoch  int32
+}
+
+// hiddenRange is a range of offsets without visible records.
+type hiddenRange struct {
+	hiddenFrom
+	to int64
+}
+
+// skipHidden returns the offset at which to read for a consumer.
+func (c *Connection) skipHidden(id metadata.PartitionID, from hiddenFrom) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if known, ok := c.hidden[id]; ok && known.hiddenFrom == from {
+		return known.to
+	}
+	delete(c.hidden, id)
+	return from.offset
+}
+
+func (c *Connection) setHidden(id metadata.PartitionID, r hiddenRange) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.hidden == nil {
+		c.hidden = map[metadata.PartitionID]hiddenRange{}
+	}
+	c.hidden[id] = r
 }

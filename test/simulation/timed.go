@@ -20,7 +20,8 @@ const timedTopic = "timed"
 type timedClient struct {
 	*client
 	reader    *client
-	retention bool // the topic keeps as little as possible
+	retention bool  // the topic keeps as little as possible
+	version   int16 // of Fetch
 	id        kafka.Producer
 	records   []*timedRecord // a record's value is its index
 	next      int64          // the reader's position
@@ -41,7 +42,7 @@ func (s *simulation) addTimed() {
 		h.config["timed.delivery.memory.bytes"] = fmt.Sprint(s.rand.IntN(4000))
 	}
 	s.workloads = append(s.workloads, &timedClient{client: newClient(s, "timed-producer"),
-		reader: newClient(s, "timed-consumer"), retention: s.rand.IntN(2) == 0})
+		reader: newClient(s, "timed-consumer"), retention: s.rand.IntN(2) == 0, version: int16(10 + s.rand.IntN(3))})
 }
 
 func (c *timedClient) missing() int {
@@ -136,7 +137,7 @@ func (c *timedClient) fetch() {
 	want.FetchOffset, want.PartitionMaxBytes = c.next, int32(1+c.sim.rand.IntN(3000))
 	request.MaxWaitMillis, request.MinBytes, request.SessionEpoch = 300, 1, -1
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: timedTopic, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
-	c.reader.call(c.leader(), request, 12, func(r kmsg.Response) {
+	c.reader.call(c.leader(), request, c.version, func(r kmsg.Response) {
 		response, ok := r.(*kmsg.FetchResponse)
 		if !ok {
 			c.retry(c.fetch)
@@ -179,6 +180,7 @@ func (c *timedClient) read(batches []byte, sent int64) {
 		if b.CRC() != b.ComputeCRC() {
 			return record.ErrCorrupt
 		}
+		c.sim.expect(b.Count() > 0 || c.version >= 11, "%s: an old client gets an empty batch", c.reader.name)
 		from := c.next
 		c.next = b.LastOffset() + 1
 		return b.Records(record.Decompression{}, func(got record.Record) error {
