@@ -26,8 +26,8 @@ const MaxVisibleBytes = 1 << 20
 // Visible returns a range of a log as consumers may see it at the given time. It takes over the caller's reference.
 // The result is the same range or a vfs.Buffer.
 //
-// Visible leaves out the batches that become empty, because kafka-go cannot read an empty batch next to another batch.
-// If all of them become empty, it returns the last one, which moves the consumer past the range.
+// Visible leaves out the batches that become empty, because several clients mishandle empty batches. If no batch is
+// left, it returns a placeholder.
 func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, error) {
 	timed := false
 	if found.File == nil {
@@ -47,10 +47,11 @@ func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, e
 		defer gate.Release(held)
 	}
 	data := make([]byte, found.Size)
-	visible, next := data[:0], found.FirstOffset
+	visible, next, epoch := data[:0], found.FirstOffset, int32(-1)
 	if err = readFull(found, data, 0); err == nil {
 		err = record.Split(data, func(b record.Batch) (err error) {
 			start, end := len(visible), b.LastOffset()+1 // AppendVisible overwrites b
+			epoch = b.LeaderEpoch()
 			if visible, err = record.AppendVisible(visible, b, now); err != nil {
 				return err
 			}
@@ -63,12 +64,27 @@ func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, e
 	if err != nil {
 		return storage.Range{}, unreadable(log, next)
 	}
-	visible = data[:max(len(visible), record.HeaderSize)] // if all batches are empty, data starts with the last one
-	if len(visible) < len(data)*7/8 { // a connection is charged only for the bytes that it sends
+	if len(visible) == 0 {
+		visible = placeholder(next-1, epoch, now)
+	} else if len(visible) < len(data)*7/8 { // a connection is charged only for the bytes that it sends
 		visible = slices.Clone(visible)
 	}
 	found.File, found.Position, found.Size = vfs.NewBuffer(visible), 0, len(visible)
 	return found, nil
+}
+
+// placeholder returns a batch that moves a consumer past an offset. It is a commit marker that belongs to no producer,
+// because all clients that know transactions skip markers. After a few empty batches, librdkafka would report an error.
+func placeholder(offset int64, leaderEpoch int32, now int64) record.Batch {
+	options := record.DefaultBatchOptions()
+	options.BaseOffset, options.LeaderEpoch = offset, leaderEpoch
+	return record.NewMarkerBatch(options, record.Marker{Commit: true}, now)
+}
+
+// IsPlaceholder reports whether Visible has returned a range in which all records were hidden.
+func IsPlaceholder(r storage.Range) bool {
+	buffer, ok := r.File.(*vfs.Buffer)
+	return ok && record.Batch(buffer.Bytes()).Control() && record.Batch(buffer.Bytes()).Producer() == kafka.NoProducer
 }
 
 // readFull fills p with the bytes at a position in a range.

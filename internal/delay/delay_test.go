@@ -128,7 +128,7 @@ func (l *leader) consume() {
 		l.check(readFull(found, data, 0))
 		found.Release()
 		l.check(record.Split(data, func(b record.Batch) error {
-			if b.Timed() || b.CRC() != b.ComputeCRC() || b.Count() == 0 && len(b) < len(data) {
+			if b.Timed() || b.CRC() != b.ComputeCRC() || b.Count() == 0 {
 				l.t.Fatalf("the consumer cannot read the batch at offset %d", b.BaseOffset())
 			}
 			if l.next = b.LastOffset() + 1; aborted.Contain(b) || b.Control() {

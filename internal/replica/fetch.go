@@ -56,7 +56,7 @@ type FetchRequest struct {
 	// AnyReplica allows a follower to serve the consumer. Rack is the consumer's rack, or empty (KIP-392).
 	AnyReplica bool
 	Rack       string
-	// OldClient is set for versions before 11, whose clients may not handle a response that has only an empty batch.
+	// OldClient is set for versions before 11, whose clients may not skip transaction markers.
 	OldClient bool
 
 	manager *Manager
@@ -71,6 +71,7 @@ type FetchRequest struct {
 	signals   atomic.Int64 // see wake
 	timedOut  atomic.Bool
 	copied    int  // bytes that readVisible has read into memory
+	timed     bool // a consumer reads a topic with timed delivery; set before the request is parked
 	throttled bool // a follower has to wait for its quota, although there are records
 	// beyondEnd is set when a consumer seems to have read records that are not in this node's log: it asks for an offset
 	// after the end, or the leader epoch of its last record does not match. This node may have been cut off from the
@@ -173,6 +174,7 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 		if unknown := p.partition == nil && p.unavailable == kafka.UnknownTopicID; r.Access != nil && !unknown && !r.Access.MayRead(p.Topic, p.ID) {
 			p.partition, p.unavailable = nil, kafka.TopicAuthorizationFailed
 		}
+		r.timed = r.timed || r.Follower == nil && p.partition != nil && p.partition.settings.Load().Limits.Timed
 	}
 	if r.session.session == nil {
 		r.reading = dropRepeated(r.reading)
@@ -292,7 +294,10 @@ func (r *FetchRequest) park() {
 // last read began. The count is one when the request arrives, because the goroutine that calls Fetch reads first. After
 // the last read it stays above zero, so later signals have no effect.
 func (r *FetchRequest) wake() {
-	if n := r.signals.Add(1); n == 1 {
+	switch n := r.signals.Add(1); {
+	case n == 1 && r.timed: // the caller may be a flusher, which must not wait while records are filtered
+		r.manager.timedReads.Do(func() { r.readAgain(1) })
+	case n == 1:
 		r.readAgain(n)
 	}
 }

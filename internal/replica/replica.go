@@ -132,6 +132,9 @@ type Manager struct {
 	creator   loop.Loop
 	deadlines deadlines
 	timed     *delay.Service
+	// timedReads reads for the waiting fetch requests that have to filter records. copying is for Manager.visible.
+	timedReads loop.Loop
+	copying    sync.Mutex
 
 	network           peer.Network
 	addressOf         func(*metadata.Broker) (peer.Address, bool)
@@ -213,6 +216,7 @@ func New(o Options) *Manager {
 		m.openers = append(m.openers, o.Runtime.Loop("open"))
 	}
 	m.timed = delay.NewService(m.rt, o.TimedMemory, m.logger)
+	m.timedReads = o.Runtime.Loop("timed reads")
 	m.deadlines.init(m.rt, m.delayed)
 	m.sessions = newFetchSessions(o.Runtime, defaultSessions, o.Pool)
 	return m

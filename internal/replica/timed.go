@@ -73,9 +73,9 @@ const maxCopiedBytes = 2 * delay.MaxVisibleBytes
 
 // readVisible is like readRange, but leaves out delayed and expired records.
 //
-// If no record is left, an empty batch moves the consumer past the hidden ones. Old clients cannot handle that: kafka-go
-// returns to the start of the log, and kafka-python 2.0 fails. They get no batch, and keep fetching from the same
-// offset. Their connection remembers how far the records are hidden, so that each fetch continues there.
+// If no record is left, a placeholder moves the consumer past the hidden ones. Old clients, such as kafka-go and
+// kafka-python 2.0, would deliver the placeholder as a record. They get no batch, and keep fetching from the same offset.
+// Their connection remembers how far the records are hidden, so that each fetch continues there.
 func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPartition, result *wire.FetchResult,
 	maxBytes int, limit int64, atLeastOne bool) {
 	id, hidden := metadata.PartitionID{Topic: p.TopicID, Partition: want.Number}, hiddenFrom{want.Offset, log.LatestEpoch()}
@@ -86,15 +86,14 @@ func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPar
 	maxBytes = min(maxBytes, delay.MaxVisibleBytes, max(maxCopiedBytes-r.copied, 0))
 	next := p.readRange(log, &want, result, maxBytes, limit, atLeastOne)
 	stored := result.Records
-	found, err := delay.Visible(log, storage.Range{File: stored.File, Position: stored.Position, Size: stored.Size,
-		FirstOffset: want.Offset}, p.manager.now())
+	found, err := p.manager.visible(log, stored, want.Offset)
 	result.Records = wire.Range{File: found.File, Position: found.Position, Size: found.Size}
 	switch {
 	case err != nil:
 		result.Error = kafka.AsErrorCode(err)
 		clearBounds(result)
 	case found.File != stored.File:
-		if r.copied += stored.Size; old && found.Size == record.HeaderSize {
+		if r.copied += stored.Size; old && delay.IsPlaceholder(found) {
 			result.Records = wire.Range{}
 			r.Connection.setHidden(id, hiddenRange{hidden, next})
 		}
@@ -103,6 +102,18 @@ func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPar
 		// kafka-go reconnects if a response has no records although the high watermark is above its offset.
 		result.HighWatermark, result.LastStableOffset = hidden.offset, hidden.offset
 	}
+}
+
+// largeCopy is the size above which ranges are filtered one at a time, so that their consumers cannot use all cores.
+const largeCopy = 64 << 10
+
+// visible calls delay.Visible for the records that a fetch has found at an offset.
+func (m *Manager) visible(log *storage.Log, r wire.Range, offset int64) (storage.Range, error) {
+	if r.Size > largeCopy {
+		m.copying.Lock()
+		defer m.copying.Unlock()
+	}
+	return delay.Visible(log, storage.Range{File: r.File, Position: r.Position, Size: r.Size, FirstOffset: offset}, m.now())
 }
 
 // hiddenFrom is a consumer's offset, in the log as of a leader epoch.

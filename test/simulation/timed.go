@@ -180,9 +180,11 @@ func (c *timedClient) read(batches []byte, sent int64) {
 		if b.CRC() != b.ComputeCRC() {
 			return record.ErrCorrupt
 		}
-		c.sim.expect(b.Count() > 0 || c.version >= 11, "%s: an old client gets an empty batch", c.reader.name)
+		c.sim.expect(b.Count() > 0 && (!b.Control() || c.version >= 11), "%s: a batch without records", c.reader.name)
 		from := c.next
-		c.next = b.LastOffset() + 1
+		if c.next = b.LastOffset() + 1; b.Control() {
+			return nil
+		}
 		return b.Records(record.Decompression{}, func(got record.Record) error {
 			i, err := strconv.Atoi(string(got.Value))
 			c.sim.expect(err == nil, "%s: the record at offset %d was not produced", c.reader.name, got.Offset)
