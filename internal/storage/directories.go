@@ -229,7 +229,9 @@ func (s *Directories) createLog(tp kafka.TopicPartition, id kafka.TopicID, o Opt
 		return nil, report, err
 	}
 	if err := s.placements.set(l.name(), best); err != nil {
-		_ = best.DeleteLog(l) // if it stays, the next attempt adopts it
+		if s.First().Failed() == nil { // otherwise, the next process may find the placement
+			_ = best.DeleteLog(l) // if it stays, the next process adopts it
+		}
 		return nil, report, err
 	}
 	return l, report, nil

@@ -176,6 +176,20 @@ func TestMissingDirectoryDoesNotBecomeAnEmptyLog(t *testing.T) {
 	}
 }
 
+func TestNewLogStaysIfItsPlacementMayBeOnDisk(t *testing.T) {
+	rt, fs := newManualRuntime(1), vfs.NewMemory()
+	faulty := vfs.NewFaulty(fs)
+	set := openSet(t, rt, faulty, "/a", "/b")
+	_, _, err := set.OpenLog(kafka.TopicPartition{Topic: "other"}, kafka.TopicID{9}, smallSegments())
+	check(t, err)
+	faulty.Add(vfs.Rule{Op: "syncdir", Name: placementDirectory, Err: errors.New("input/output error")})
+	if _, _, err := set.OpenLog(orders, ordersA, smallSegments()); err == nil {
+		t.Fatal("the log can be used although its placement is not durable")
+	}
+	_, _, err = openSet(t, rt, fs.Clone(), "/a", "/b").OpenLog(orders, ordersA, smallSegments())
+	check(t, err)
+}
+
 func TestTopicWithLongestNameCanBeMovedAndDeleted(t *testing.T) {
 	dir, tp := t.TempDir(), kafka.TopicPartition{Topic: strings.Repeat("t", 249), Partition: 9999}
 	set := openSet(t, newManualRuntime(1), vfs.OS(false), dir+"/a", dir+"/b")
