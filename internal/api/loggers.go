@@ -49,7 +49,8 @@ func (a *API) alterLoggers(r *request, req *kmsg.IncrementalAlterConfigsRequest)
 			code, why = a.alterLogger(c, req.ValidateOnly)
 		}
 		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
-			ResourceType: c.ResourceType, ResourceName: c.ResourceName, ErrorCode: code.Code(), ErrorMessage: message(why)})
+			ResourceType: c.ResourceType, ResourceName: c.ResourceName, ErrorCode: code.Code(),
+			ErrorMessage: message(why)})
 	}
 	r.reply(resp)
 }

@@ -16,7 +16,8 @@ import (
 // eventually repeats a command until its output contains text.
 func eventually(t *testing.T, text string, args ...string) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); !strings.Contains(run("", args...).text(), text); time.Sleep(20 * time.Millisecond) {
+	end := time.Now().Add(time.Minute)
+	for ; !strings.Contains(run("", args...).text(), text); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%v: %q is missing in:\n%s", args, text, run("", args...).text())
 		}
@@ -47,7 +48,8 @@ func startProcess(t *testing.T, args ...string) (client *kgo.Client, kill func()
 
 func TestProcessKeepsServingWhenADirectoryFails(t *testing.T) {
 	dir := t.TempDir()
-	second, args := filepath.Join(dir, "b"), []string{"--data-dir", filepath.Join(dir, "a"), "--extra-data-dir", filepath.Join(dir, "b")}
+	second := filepath.Join(dir, "b")
+	args := []string{"--data-dir", filepath.Join(dir, "a"), "--extra-data-dir", second}
 	client, kill := startProcess(t, args...)
 	must(t, "", "topic", "create", "t", "--partitions", "3")
 	for _, p := range []string{"0", "1", "2"} {

@@ -43,7 +43,8 @@ func (d *deadline) addHeader(r *kgo.Record, key string) {
 	if at.IsZero() {
 		at = time.Now().Add(d.after)
 	}
-	r.Headers = append(slices.Clip(r.Headers), kgo.RecordHeader{Key: key, Value: strconv.AppendInt(nil, at.UnixMilli(), 10)})
+	r.Headers = append(slices.Clip(r.Headers), kgo.RecordHeader{Key: key, Value: strconv.AppendInt(nil, at.UnixMilli(),
+		10)})
 }
 
 // addTimes adds the headers for --delay and --expires.
@@ -56,6 +57,6 @@ func (o *produceOptions) addTimes(r *kgo.Record) {
 func (o *produceOptions) timed() bool { return o.delay.text != "" || o.expires.text != "" }
 
 func errNotTimed(topic string) error {
-	return fmt.Errorf("topic %q would ignore --delay and --expires: run 'gregor topic alter %s -c timed.delivery.enable=true'",
-		topic, topic)
+	return fmt.Errorf("topic %q would ignore --delay and --expires: "+
+		"run 'gregor topic alter %s -c timed.delivery.enable=true'", topic, topic)
 }

@@ -30,7 +30,8 @@ func TestDelayedAndExpiredRecordsAreHidden(t *testing.T) {
 	due := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
 	must(t, "", "produce", "jobs", "later", "later", "--delay", due, "-z", "zstd")
 	must(t, "", "produce", "jobs", "expired", "--expires", "0s")
-	must(t, `{"value":"hidden","headers":[{"key":"expires-at","value":"2020-01-01T00:00:00Z"}]}`+"\n"+`{"value":"now"}`, "produce", "jobs", "--json")
+	must(t, `{"value":"hidden","headers":[{"key":"expires-at","value":"2020-01-01T00:00:00Z"}]}`+"\n"+
+		`{"value":"now"}`, "produce", "jobs", "--json")
 	must(t, "", "produce", "jobs", "soon", "--delay", "30ms", "--expires", "1h")
 	must(t, "", "config", "set", "--group", "workers", "share.auto.offset.reset=earliest")
 

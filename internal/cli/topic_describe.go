@@ -127,7 +127,8 @@ func (d describedTopic) write(w *strings.Builder) error {
 				due = p.Delayed.NextDue.Format(time.RFC3339)
 			}
 		}
-		row := []any{p.Partition.Partition, leaderText(p.Partition), p.Replicas, p.ISR, p.Start, p.End, size, pending, due}
+		row := []any{p.Partition.Partition, leaderText(p.Partition), p.Replicas, p.ISR, p.Start, p.End, size, pending,
+			due}
 		t.add(row[:len(columns)]...)
 	}
 	return t.write(w)

@@ -179,9 +179,9 @@ func (d *Daemon) serveHTTP(address string, layers config.Layers, listens []liste
 	return nil
 }
 
-// healthz fails if the data directory's disk has failed. A full disk is reported but does not fail the check: an orchestrator restarts
-// an unhealthy node, which would interrupt reads without freeing any space. The page requires no login, so it gives no
-// details.
+// healthz fails if the data directory's disk has failed. A full disk is reported but does not fail the check: an
+// orchestrator restarts an unhealthy node, which would interrupt reads without freeing any space. The page requires no
+// login, so it gives no details.
 func (d *Daemon) healthz(w http.ResponseWriter, _ *http.Request) {
 	directory := d.node.Directory()
 	if directory.Failed() != nil {

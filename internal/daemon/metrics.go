@@ -58,7 +58,8 @@ var (
 	descPartitions  = describe("partitions", "Partitions in the cluster.")
 	descDiskFree    = describe("log_dir_free_bytes", "Free bytes on a log directory's disk.", "directory")
 	descDiskFull    = describe("log_dir_full", "1 if a log directory's disk is full, 0 otherwise.", "directory")
-	descDiskOffline = describe("log_dir_offline", "1 if a log directory has failed or is missing, 0 otherwise.", "directory")
+	descDiskOffline = describe("log_dir_offline", "1 if a log directory has failed or is missing, 0 otherwise.",
+		"directory")
 	descJournalSize = describe("journal_size_bytes", "Size of a log directory's journal.", "directory")
 	descJournalUsed = describe("journal_used_bytes", "Journal bytes not yet synced to their logs.", "directory")
 	descOffline     = describe("offline_partitions", "Partitions on this node that cannot be served.")

@@ -35,8 +35,9 @@ func newClusterWithTwoDisks(t *testing.T, nodes int) *cluster {
 func produceOne(partition int32) *kmsg.ProduceRequest {
 	b := record.NewBuilder(record.DefaultBatchOptions())
 	b.Add(1, nil, make([]byte, 2000))
-	return &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 5000, Topics: []kmsg.ProduceRequestTopic{{Topic: "t",
-		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: b.Build()}}}}}
+	return &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 5000,
+		Topics: []kmsg.ProduceRequestTopic{{Topic: "t",
+			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: b.Build()}}}}}
 }
 
 func produceCode(r kmsg.Response) int16 {
@@ -52,7 +53,8 @@ func (c *cluster) produceToAll() {
 // logDirs describes a host's directories, such as "/gregor/logs 0 2, /second/logs offline".
 func (h *host) logDirs() string {
 	var all []string
-	for _, d := range h.cluster.request(h, &kmsg.DescribeLogDirsRequest{Version: 4}).(*kmsg.DescribeLogDirsResponse).Dirs {
+	r := h.cluster.request(h, &kmsg.DescribeLogDirsRequest{Version: 4})
+	for _, d := range r.(*kmsg.DescribeLogDirsResponse).Dirs {
 		text := d.Dir + map[bool]string{true: " offline"}[d.ErrorCode != 0]
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {
@@ -104,7 +106,8 @@ func TestFailedDirectoryTakesOnlyItsPartitionsOffline(t *testing.T) {
 	_ = h.disk.MkdirAll("/second/logs") // the disk has been replaced
 	h.start()
 	h.awaitISRs(0, 1, 2)
-	if h.wantLogDirs("/gregor/logs 0 2, /second/logs 1"); h.node().Replicas.TopicNamed("t").Partition(1).Log().End() != 2 {
+	h.wantLogDirs("/gregor/logs 0 2, /second/logs 1")
+	if h.node().Replicas.TopicNamed("t").Partition(1).Log().End() != 2 {
 		t.Fatal("the new replica lacks records")
 	}
 }
@@ -137,9 +140,11 @@ func TestMoveCanBeCanceledAndResumesAfterPowerCut(t *testing.T) {
 	h := c.hosts[0]
 	move := func(partition int32, dir string, want kafka.ErrorCode) {
 		t.Helper()
-		r := c.request(h, &kmsg.AlterReplicaLogDirsRequest{Version: 2, Dirs: []kmsg.AlterReplicaLogDirsRequestDir{{Dir: dir,
-			Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{partition}}}}}})
-		if got := kafka.ErrorCode(r.(*kmsg.AlterReplicaLogDirsResponse).Topics[0].Partitions[0].ErrorCode); got != want {
+		r := c.request(h, &kmsg.AlterReplicaLogDirsRequest{Version: 2,
+			Dirs: []kmsg.AlterReplicaLogDirsRequestDir{{Dir: dir,
+				Topics: []kmsg.AlterReplicaLogDirsRequestDirTopic{{Topic: "t", Partitions: []int32{partition}}}}}})
+		got := kafka.ErrorCode(r.(*kmsg.AlterReplicaLogDirsResponse).Topics[0].Partitions[0].ErrorCode)
+		if got != want {
 			t.Fatalf("move partition %d to %s: got %v, want %v", partition, dir, got, want)
 		}
 	}

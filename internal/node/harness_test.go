@@ -161,7 +161,8 @@ func (h *host) openNode(admission *node.Admission, static config.Static) {
 		}
 	}
 	h.faulty = vfs.NewFaulty(h.disk)
-	n, err := node.Open(node.Options{Runtime: p, FS: h.faulty, Dir: "/gregor", MoreDirs: c.moreDirs, Config: all, Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.seeds,
+	n, err := node.Open(node.Options{Runtime: p, FS: h.faulty, Dir: "/gregor", MoreDirs: c.moreDirs, Config: all,
+		Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.seeds,
 		Endpoints:  []metadata.Endpoint{{Listener: "PLAINTEXT", Host: address.Host, Port: address.Port}},
 		Advertised: func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
 		Failed:     func(err error) { p.failure = err }})

@@ -142,8 +142,8 @@ func (l *lifecycle) heartbeat() {
 		if !d.Full() || d.Failed() != nil {
 			continue
 		}
-		// Kafka uses OfflineLogDirs for failed directories (KIP-858). Gregor reports a full directory in it instead, until
-		// the directory has space again.
+		// Kafka uses OfflineLogDirs for failed directories (KIP-858). Gregor reports a full directory in it instead,
+		// until the directory has space again.
 		request.Version, request.OfflineLogDirs = 1, append(request.OfflineLogDirs, d.Meta().DirectoryID)
 	}
 	l.node.activeController.Call(request, func(response kmsg.Response, err error) {

@@ -15,7 +15,8 @@ func TestTimedTopicsCheckHeaders(t *testing.T) {
 		want                      Times
 	}{
 		{deliver: "1800000001000", want: Times{DeliverAt: now + 1000}},
-		{deliver: "2027-01-15T08:00:00.0001Z", expires: "2027-01-15T09:00:01.0009+01:00", want: Times{now + 1, now + 1000}},
+		{deliver: "2027-01-15T08:00:00.0001Z", expires: "2027-01-15T09:00:01.0009+01:00", want: Times{now + 1,
+			now + 1000}},
 		{expires: "1700000000000", want: Times{ExpiresAt: 1_700_000_000_000}},
 		{deliver: "1800000001", refusal: "Unix milliseconds"},
 		{expires: "1800000001000000", refusal: "Unix milliseconds"},
@@ -53,7 +54,8 @@ func TestTimedTopicsCheckHeaders(t *testing.T) {
 
 func TestClientsCannotWriteProgressRecords(t *testing.T) {
 	forged := new(ReleaseBuilder).Build([]byte("progress"), 1, false)
-	r := Validate(forged, &Limits{MaxBytes: 1 << 20, SegmentBytes: 1 << 20, Compression: KeepCodec, Timed: true}, nil, 1)
+	r := Validate(forged, &Limits{MaxBytes: 1 << 20, SegmentBytes: 1 << 20, Compression: KeepCodec, Timed: true}, nil,
+		1)
 	if r.Code != kafka.None || r.Batch.Attributes() != 0 || r.Batch.CRC() != r.Batch.ComputeCRC() {
 		t.Fatalf("got %v with attributes %x", r.Code, r.Batch.Attributes())
 	}

@@ -179,17 +179,19 @@ func (b *broker) address() peer.Address {
 func (b *broker) start() {
 	c := b.cluster
 	p := &process{Process: c.network.Start(b.address()), broker: b, epoch: -1, image: metadata.Empty()}
-	directories, err := storage.OpenDirectories(c.world, b.disk, []string{"data/logs"}, storage.DirectoryConfig{ClusterID: "c", NodeID: kafka.NodeID(b.id), Logger: c.logger,
-		OnFailed: func(err error) {
-			if !p.Dead() {
-				c.t.Errorf("broker %d: %v", b.id, err)
-			}
-		}})
+	directories, err := storage.OpenDirectories(c.world, b.disk, []string{"data/logs"},
+		storage.DirectoryConfig{ClusterID: "c", NodeID: kafka.NodeID(b.id), Logger: c.logger,
+			OnFailed: func(err error) {
+				if !p.Dead() {
+					c.t.Errorf("broker %d: %v", b.id, err)
+				}
+			}})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	p.directory = directories.First()
-	p.replicas = replica.New(replica.Options{Runtime: p, Node: kafka.NodeID(b.id), Directories: directories, Logger: c.logger,
+	p.replicas = replica.New(replica.Options{Runtime: p, Node: kafka.NodeID(b.id), Directories: directories,
+		Logger:  c.logger,
 		Network: p, MaxLag: 3 * time.Second, MaxHold: time.Second,
 		Address: func(m *metadata.Broker) (peer.Address, bool) {
 			return c.brokers[m.ID-1].address(), true

@@ -156,8 +156,9 @@ func (p *Partition) damageRefused() {
 	d.refused, d.nextReport = true, p.manager.rt.Now().Add(damageRefusedInterval)
 	p.mu.Unlock()
 	if !logged {
-		p.manager.logger.Error("replica damaged or offline, and no other replica has all committed records: stop this node, and restore the files "+
-			"or accept the data loss with 'gregor partition elect TOPIC:PARTITION --unclean'", "partition", p.TopicPartition.String())
+		p.manager.logger.Error("replica damaged or offline, and no other replica has all committed records: "+
+			"stop this node, and restore the files or accept the data loss with "+
+			"'gregor partition elect TOPIC:PARTITION --unclean'", "partition", p.TopicPartition.String())
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 // function that stages what is left of the batch, or nil if the refusal stands. If that function is called with later
 // set, the producer has to send the batch again.
 func (s *Staged) Divert(p *Partition, batch record.Batch, nowMs int64, take func(record.Record, string) bool) (stage func(later bool)) {
-	verdict := record.Divert(batch, &p.settings.Load().Limits, p.manager.directory.Decompression(), nowMs, take)
+	verdict := record.Divert(batch, &p.settings.Load().Limits, p.manager.Directory().Decompression(), nowMs, take)
 	if verdict.Code != kafka.None {
 		return nil
 	}

@@ -127,7 +127,8 @@ func (p *Partition) finishMove(move *storage.Move) error {
 	m, old := p.manager, move.Source()
 	m.logger.Info("moved replica", "partition", p.TopicPartition.String(), "to", log.Directory().Path())
 	if err := old.Directory().DeleteLog(old); err != nil {
-		m.logger.Warn("cannot delete the old log of a moved replica", "partition", p.TopicPartition.String(), "error", err)
+		m.logger.Warn("cannot delete the old log of a moved replica", "partition", p.TopicPartition.String(), "error",
+			err)
 	}
 	return nil
 }

@@ -162,7 +162,8 @@ type Manager struct {
 	linking sync.Mutex
 	links   map[kafka.NodeID]*link
 
-	reopening sync.Mutex // held while a log is reopened, replaced or moved; guards m.closed; acquired before other locks
+	// reopening is held while a log is reopened, replaced or moved. It guards closed, and is acquired first.
+	reopening sync.Mutex
 	closed    bool
 
 	mu     sync.RWMutex

@@ -37,8 +37,9 @@ func newFixture(t *testing.T, partitions int32, replicas []kafka.NodeID, adjust 
 	if adjust != nil {
 		adjust(&s.settings)
 	}
-	directories, err := storage.OpenDirectories(s.world, s.disk, []string{"/logs"}, storage.DirectoryConfig{ClusterID: "c", NodeID: 1,
-		OnFailed: func(error) { s.manager.DirectoryFailed() }})
+	directories, err := storage.OpenDirectories(s.world, s.disk, []string{"/logs"},
+		storage.DirectoryConfig{ClusterID: "c", NodeID: 1,
+			OnFailed: func(error) { s.manager.DirectoryFailed() }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -74,11 +74,12 @@ const maxCopiedBytes = 2 * delay.MaxVisibleBytes
 // readVisible is like readRange, but leaves out delayed and expired records.
 //
 // If no record is left, a placeholder moves the consumer past the hidden ones. Old clients, such as kafka-go and
-// kafka-python 2.0, would deliver the placeholder as a record. They get no batch, and keep fetching from the same offset.
-// Their connection remembers how far the records are hidden, so that each fetch continues there.
+// kafka-python 2.0, would deliver the placeholder as a record. They get no batch, and keep fetching from the same
+// offset. Their connection remembers how far the records are hidden, so that each fetch continues there.
 func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPartition, result *wire.FetchResult,
 	maxBytes int, limit int64, atLeastOne bool) {
-	id, hidden := metadata.PartitionID{Topic: p.TopicID, Partition: want.Number}, hiddenFrom{want.Offset, log.LatestEpoch()}
+	id := metadata.PartitionID{Topic: p.TopicID, Partition: want.Number}
+	hidden := hiddenFrom{want.Offset, log.LatestEpoch()}
 	old := r.OldClient && r.Connection != nil
 	if old {
 		want.Offset = r.Connection.skipHidden(id, hidden)
@@ -113,7 +114,8 @@ func (m *Manager) visible(log *storage.Log, r wire.Range, offset int64) (storage
 		m.copying.Lock()
 		defer m.copying.Unlock()
 	}
-	return delay.Visible(log, storage.Range{File: r.File, Position: r.Position, Size: r.Size, FirstOffset: offset}, m.now())
+	return delay.Visible(log, storage.Range{File: r.File, Position: r.Position, Size: r.Size, FirstOffset: offset},
+		m.now())
 }
 
 // hiddenFrom is a consumer's offset, in the log as of a leader epoch.

@@ -82,9 +82,11 @@ func TestPowerCutBeforeEveryDiskChangeOfAMove(t *testing.T) {
 		m.Log, _, err = m.set.OpenLog(orders, ordersA, smallSegments())
 		check(t, err)
 		fs.BeforeChange(func(c vfs.Change) {
-			l, report, err := openSet(t, newManualRuntime(seed), fs.Crash(random), paths...).OpenLog(orders, ordersA, smallSegments())
+			after := openSet(t, newManualRuntime(seed), fs.Crash(random), paths...)
+			l, report, err := after.OpenLog(orders, ordersA, smallSegments())
 			if err != nil || report.Damaged || l.End() < m.Durable() || l.LogStart() > m.LogStart() {
-				t.Fatalf("seed %d, before %v: %v, %+v; offsets %d to %d were durable", seed, c, err, report, m.LogStart(), m.Durable())
+				t.Fatalf("seed %d, before %v: %v, %+v; offsets %d to %d were durable", seed, c, err, report,
+					m.LogStart(), m.Durable())
 			}
 			if got := readAll(t, l, 500); !slices.Equal(got, m.written[l.LogStart():l.End()]) {
 				t.Fatalf("seed %d, before %v: the records differ", seed, c)
@@ -156,7 +158,8 @@ func TestMissingDirectoryDoesNotBecomeAnEmptyLog(t *testing.T) {
 		want   error
 	}{
 		{"unmounted", func(fs vfs.FS) error { return fs.RemoveAll("/b") }, []string{"/a", "/b"}, ErrDirectoryOffline},
-		{"emptied", func(fs vfs.FS) error { return errors.Join(fs.RemoveAll("/b"), fs.MkdirAll("/b")) }, []string{"/a", "/b"}, ErrLogLost},
+		{"emptied", func(fs vfs.FS) error { return errors.Join(fs.RemoveAll("/b"), fs.MkdirAll("/b")) }, []string{"/a",
+			"/b"}, ErrLogLost},
 		{"log removed", func(fs vfs.FS) error { return fs.RemoveAll("/b/orders-1") }, []string{"/a", "/b"}, ErrLogLost},
 		{"unlisted", func(vfs.FS) error { return nil }, []string{"/a"}, ErrLogLost},
 		{"mounted elsewhere", func(fs vfs.FS) error { return fs.Rename("/b", "/c") }, []string{"/a", "/c"}, nil},
@@ -165,7 +168,8 @@ func TestMissingDirectoryDoesNotBecomeAnEmptyLog(t *testing.T) {
 		check(t, c.change(disk))
 		for range 2 { // the first start must not hide the loss from the second
 			set := openSet(t, rt, disk, c.paths...)
-			if l, _, err := set.OpenLog(second, ordersA, smallSegments()); !errors.Is(err, c.want) || err == nil && l.End() != 1 {
+			l, _, err := set.OpenLog(second, ordersA, smallSegments())
+			if !errors.Is(err, c.want) || err == nil && l.End() != 1 {
 				t.Errorf("%s: got %v, want %v", c.what, err, c.want)
 			}
 			if l, _, err := set.OpenLog(orders, ordersA, smallSegments()); err != nil || l.End() != 1 {

@@ -42,7 +42,8 @@ func timedBatch(partition int32, header string) *kmsg.ProduceRequest {
 		b.Add(now, nil, nil, record.Header{Key: header, Value: strconv.AppendInt(nil, now+rand.Int64N(200_000), 10)})
 	}
 	return &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{{
-		Topic: timedTopic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: b.Build()}}}}}
+		Topic: timedTopic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition,
+			Records: b.Build()}}}}}
 }
 
 func unreadExpiring(ctx context.Context, t *target) error {

@@ -28,7 +28,8 @@ func main() {
 	faults := flag.Int("faults", -1, "inject at most `number` faults; -1 sets no limit")
 	verbose := flag.Bool("v", false, "print the log of each run")
 	nodes := flag.Int("nodes", 0, "run clusters of `number` nodes; 0 picks a random number")
-	directories := flag.Bool("directories", false, "give each node several log directories, and move replicas between them")
+	directories := flag.Bool("directories", false,
+		"give each node several log directories, and move replicas between them")
 	timed := flag.Bool("timed", false, "add delayed and expiring records to the clients")
 	shares := flag.Bool("shares", false, "add a share group to the clients")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")

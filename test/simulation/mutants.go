@@ -101,7 +101,8 @@ var Mutants = []Mutant{
 		}),
 	},
 	{
-		Name: "move-before-sync", Doc: "a replica moves to another directory before its copy is synced", First: 1, Seeds: 20,
+		Name: "move-before-sync", Doc: "a replica moves to another directory before its copy is synced", First: 1,
+		Seeds: 20,
 		Nodes: 1, Directories: true,
 		Disk: &DiskBug{SkipSync: func(name string) bool { return strings.Contains(name, "-future/0") }},
 	},

@@ -57,7 +57,8 @@ func TestTimedDeliveryKeepsGuaranteesUnderFaults(t *testing.T) {
 func TestSeveralDirectoriesKeepGuaranteesUnderFaults(t *testing.T) {
 	for seed := uint64(1); seed <= 2*rounds; seed++ {
 		if r := runSeed(seed, Options{Faults: -1, Directories: true}); r.Failure != "" {
-			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -directories -seed %d -v", seed, r.Failure, seed)
+			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -directories -seed %d -v", seed, r.Failure,
+				seed)
 		}
 	}
 }
