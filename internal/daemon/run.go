@@ -63,7 +63,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		return err
 	}
 	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors,
-		Secure: o.Secure, Insecure: o.Insecure,
+		Secure: o.Secure, Insecure: o.Insecure, LogLevel: o.LogLevel,
 		Version: o.Version})
 	if err != nil {
 		if err == ctx.Err() {

@@ -26,6 +26,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/delay"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/liveness"
 	"github.com/gregorhq/gregor/internal/loop"
@@ -46,6 +47,8 @@ type Settings struct {
 	// MinInsync is min.insync.replicas.
 	MinInsync int
 	Throttle  Throttle
+	// MoveRate is replica.alter.log.dirs.io.max.bytes.per.second.
+	MoveRate int64
 }
 
 // Configs provides each topic's settings.
@@ -55,15 +58,17 @@ type Configs interface {
 
 // Options configures a Manager.
 type Options struct {
-	Runtime   loop.Runtime
-	Node      kafka.NodeID
-	Directory *storage.Directory
-	Logger    *slog.Logger
+	Runtime     loop.Runtime
+	Node        kafka.NodeID
+	Directories *storage.Directories
+	Logger      *slog.Logger
 	// Pool is the memory for connections and their fetch sessions; nil for no limit.
 	Pool *memory.Pool
 	// Openers is how many logs are opened at the same time (num.recovery.threads.per.data.dir), but at least
 	// minOpeners.
 	Openers int
+	// TimedMemory is timed.delivery.memory.bytes.
+	TimedMemory int64
 
 	// The fields below are for clusters.
 
@@ -115,17 +120,21 @@ type Stats struct {
 type Manager struct {
 	Stats Stats
 
-	rt        loop.Runtime
-	node      kafka.NodeID
-	directory *storage.Directory
-	logger    *slog.Logger
-	delayed   loop.Loop
-	sessions  *fetchSessions
-	openers   []loop.Loop
+	rt          loop.Runtime
+	node        kafka.NodeID
+	directories *storage.Directories
+	logger      *slog.Logger
+	delayed     loop.Loop
+	sessions    *fetchSessions
+	openers     []loop.Loop
 	// creator creates the logs of new partitions, one at a time. Each log needs several syncs, so creating many at once
 	// would stall all other disk writes.
 	creator   loop.Loop
 	deadlines deadlines
+	timed     *delay.Service
+	// timedReads reads for the waiting fetch requests that have to filter records. copying is for Manager.visible.
+	timedReads loop.Loop
+	copying    sync.Mutex
 
 	network           peer.Network
 	addressOf         func(*metadata.Broker) (peer.Address, bool)
@@ -136,6 +145,7 @@ type Manager struct {
 	sent, received    *quota // bytes of throttled replicas: sent to followers, and fetched from leaders
 	proposals         *proposals
 	logStarts         *logStarts
+	mover             *mover
 	liveness          *liveness.Detector // may be nil
 	confirmMetadata   func(func(upToDate bool))
 	// confirmTransaction may be nil.
@@ -152,7 +162,8 @@ type Manager struct {
 	linking sync.Mutex
 	links   map[kafka.NodeID]*link
 
-	reopening sync.Mutex // held while a log is reopened or replaced; guards m.closed; acquired before other locks
+	// reopening is held while a log is reopened, replaced or moved. It guards closed, and is acquired first.
+	reopening sync.Mutex
 	closed    bool
 
 	mu     sync.RWMutex
@@ -189,13 +200,14 @@ const minOpeners = 16
 
 // New returns a manager without replicas.
 func New(o Options) *Manager {
-	m := &Manager{rt: o.Runtime, node: o.Node, directory: o.Directory, logger: o.Logger,
+	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger,
 		delayed: o.Runtime.Loop("delayed"), byName: map[string]*Topic{}, byID: map[kafka.TopicID]*Topic{},
 		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
 		fetching: o.Fetching, sent: newQuota(o.Quota), received: newQuota(o.Quota), links: map[kafka.NodeID]*link{}}
 	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
 	m.image.Store(metadata.Empty())
 	m.logStarts = &logStarts{manager: m, loop: o.Runtime.Loop("log starts"), moved: map[*Partition]bool{}}
+	m.mover = &mover{manager: m, loop: o.Runtime.Loop("move")}
 	m.proposals = &proposals{manager: m, loop: o.Runtime.Loop("proposals")}
 	if m.logger == nil {
 		m.logger = slog.New(slog.DiscardHandler)
@@ -204,6 +216,8 @@ func New(o Options) *Manager {
 	for range max(o.Openers, minOpeners) {
 		m.openers = append(m.openers, o.Runtime.Loop("open"))
 	}
+	m.timed = delay.NewService(m.rt, o.TimedMemory, m.logger)
+	m.timedReads = o.Runtime.Loop("timed reads")
 	m.deadlines.init(m.rt, m.delayed)
 	m.sessions = newFetchSessions(o.Runtime, defaultSessions, o.Pool)
 	return m
@@ -277,8 +291,11 @@ func (m *Manager) address(id kafka.NodeID) (peer.Address, bool) {
 	return m.addressOf(b)
 }
 
-// Directory returns the log directory.
-func (m *Manager) Directory() *storage.Directory { return m.directory }
+// Directories returns the log directories.
+func (m *Manager) Directories() *storage.Directories { return m.directories }
+
+// Directory returns the first log directory.
+func (m *Manager) Directory() *storage.Directory { return m.directories.First() }
 
 func (m *Manager) now() int64 { return m.rt.Now().UnixMilli() }
 

@@ -44,12 +44,16 @@ func SettingsFrom(l config.Layers) Settings {
 	if l.TopicString("flush.ms") == "" {
 		o.FlushMs = math.MaxInt64
 	}
+	timed := l.TopicBool(config.TimedDelivery)
+	o.Compact = o.Compact && !timed // a hidden record must not replace a visible one
 	limits := limitsOf(o)
+	limits.Timed, limits.MaxDelayMs = timed, l.TopicInt("timed.delivery.max.delay.ms")
 	if v := l.TopicInt("max.decompressed.message.bytes"); v < unlimitedRecordBytes {
 		limits.MaxRecordBytes = int(v)
 	}
 	return Settings{Storage: o, Limits: limits, Memory: l.TopicString("ack.durability") == "memory",
 		MinInsync: int(l.TopicInt("min.insync.replicas")),
+		MoveRate:  l.Int("replica.alter.log.dirs.io.max.bytes.per.second"),
 		Throttle: Throttle{
 			Leader:       ParseReplicaSet(l.TopicList("leader.replication.throttled.replicas")),
 			Follower:     ParseReplicaSet(l.TopicList("follower.replication.throttled.replicas")),
