@@ -71,6 +71,7 @@ func topicRoutes() []route {
 		withBody("PATCH "+topic+"/config", "Change a topic's configs", (*call).changeConfig),
 		plain("GET "+topic+"/partitions"+listParameters, "List partitions; sort by partition, size, records or records_in",
 			(*call).partitions),
+		plain("GET "+topic+"/delayed", "List the partitions that have delayed records", (*call).delayed),
 		plain("GET "+topic+"/consumers"+listParameters, "List the groups that read a topic; sort by lag_seconds or group",
 			(*call).readers),
 		showing(lines[RecordsLine]("GET "+topic+"/records"+rangeParameters+"&order&limit&cursor",

@@ -239,3 +239,30 @@ func (c *call) deleteTopic() (Change, error) {
 	return c.apply(result, func(brokers *admin.Client) error { return brokers.DeleteTopic(c.ctx, t.Name) },
 		func(v *monitor.View) bool { return v.Topic(t.Name) == nil })
 }
+
+func (c *call) delayed() (List[Delayed], error) {
+	name := c.r.PathValue("topic")
+	if c.Host == nil {
+		return List[Delayed]{}, unsupported("counting delayed records")
+	} else if err := c.need(auth.Describe, auth.Topic, name); err != nil {
+		return List[Delayed]{}, err
+	}
+	brokers, err := c.connect()
+	if err != nil {
+		return List[Delayed]{}, err
+	}
+	topic, _, err := c.choosePartitions(name, nil)
+	if err != nil {
+		return List[Delayed]{}, err
+	}
+	var all []Delayed
+	found := brokers.Delayed(c.ctx, topic)
+	for _, p := range topic.Partitions {
+		if d, known := found[p.Partition]; !known {
+			all = append(all, Delayed{Partition: p.Partition})
+		} else if d.Pending > 0 {
+			all = append(all, Delayed{p.Partition, &d.Pending, d.NextDue})
+		}
+	}
+	return whole(all), nil
+}

@@ -101,6 +101,13 @@ type Partition struct {
 	RecordsIn *float64 `json:"records_in"`
 }
 
+// Delayed describes the records of a partition that are not due yet.
+type Delayed struct {
+	Partition int32      `json:"partition"`
+	Pending   *int64     `json:"pending"` // null if the leader does not respond or is still counting
+	NextDue   *time.Time `json:"next_due"`
+}
+
 // Group summarizes a consumer group.
 type Group struct {
 	Name    string   `json:"name"`

@@ -19,6 +19,7 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
   ['range', '/topics/orders?do=range', 'Read a part of the topic'],
   ['partitions', '/topics/payments/partitions', 'Next offset'],
   ['readers', '/topics/payments/consumers', 'fraud-detector'],
+  ['delayed', '/topics/reminders/delayed', 'Next one due'],
   ['configuration', '/topics/orders/config', 'Set for this topic'],
   ['topic access', '/topics/orders/access', 'may read'],
   ['delete topic', '/topics/payments/partitions?do=delete', 'gregor topic delete payments'],

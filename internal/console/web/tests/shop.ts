@@ -114,6 +114,8 @@ function startPrograms(shop: Processes) {
   gregor(['topic', 'create', 'dlq.packers', '-c', 'errors.deadletterqueue.group.enable=true'])
   gregor(['config', 'set', '--group', 'packers', 'errors.deadletterqueue.topic.name=dlq.packers'])
   gregor(['group', 'reset', 'packers', '--create', '--share', '--topic', 'orders', '--to', 'earliest'])
+  gregor(['topic', 'create', 'reminders', '-p', '2', '-c', 'timed.delivery.enable=true'])
+  gregor(['produce', 'reminders', 'call back', '--delay', '3h'])
   gregor(['quota', 'set', 'user=ann', '--consume', '20MB', '--cpu', '50'])
   const producer = shop.start([
     'produce',

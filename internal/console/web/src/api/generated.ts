@@ -94,6 +94,12 @@ export interface CreatedUser {
   files: { [key: string]: string }
 }
 
+export interface Delayed {
+  partition: number
+  pending: number | null
+  next_due: string | null
+}
+
 export interface Denial {
   right: string
   sentence: string

@@ -100,7 +100,7 @@ function QuotaDialog({ existing, close }: { existing?: Quotas; close: () => void
       {!existing && (
         <>
           <Choice label="Applies to" value={kind} options={kinds} set={setKind} />
-          <Labelled label="Name" help="With *, each one that has no quota of its own gets these limits.">
+          <Labelled label="Name" help="The name * sets the default for all that have no quota of their own.">
             <Input first value={name} set={setName} />
           </Labelled>
         </>

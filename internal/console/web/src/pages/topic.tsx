@@ -1,7 +1,7 @@
 import { Copy, Plus, Scissors, Send, Trash2 } from 'lucide-react'
 import { useState } from 'react'
 import { useList, useLive, useSession } from '../api/client'
-import type { List, Partition, Reader, Rule, Setting, TopicDetail } from '../api/types'
+import type { Delayed, List, Partition, Reader, Rule, Setting, TopicDetail } from '../api/types'
 import * as f from '../lib/format'
 import { useKeys } from '../lib/keys'
 import { go, Link, path, useParam, withParams } from '../lib/router'
@@ -38,6 +38,7 @@ const panels: Record<string, typeof Readers> = {
   '': Messages,
   partitions: Partitions,
   consumers: Readers,
+  delayed: DelayedRecords,
   config: Configuration,
   access: TopicAccess,
 }
@@ -48,14 +49,15 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
   const can = (operation: string) => session.can(operation, topic.may)
   const produce = can('write') && session.has('messages') && !topic.internal
   const configurable = topic.may.includes('describe_configs')
-  const set = useLive<List<Setting>>(configurable && `/v1${page}/config`, { every: false }).data?.items.filter(
-    (s) => s.set,
-  ).length
+  const settings = useLive<List<Setting>>(configurable && `/v1${page}/config`, { every: false }).data?.items
+  const set = settings?.filter((s) => s.set).length
+  const timed = !!settings?.some((s) => s.key === 'timed.delivery.enable' && s.value?.toLowerCase() === 'true')
   useKeys({ e: produce && openDialog('produce') })
   const tabs = [
     { to: page, label: 'Messages' },
     { to: `${page}/partitions`, label: 'Partitions', count: f.exact(topic.partitions) },
     { to: `${page}/consumers`, label: 'Consumers', count: topic.groups },
+    timed && { to: `${page}/delayed`, label: 'Delayed' },
     configurable && { to: `${page}/config`, label: 'Configuration', count: set && `${set} set` },
     session.has('acls') && { to: `${page}/access`, label: 'Access' },
   ]
@@ -296,6 +298,40 @@ function Readers({ topic }: { topic: TopicDetail }) {
                 cell: (r) => <span className={r.behind ? 'strong warn' : ''}>{f.known(r.lag_seconds, f.seconds)}</span>,
               },
               { title: 'Records to read', className: 'num', cell: (r) => f.exact(r.lag) },
+            ]}
+          />
+        )
+      }
+    </Await>
+  )
+}
+
+function DelayedRecords({ topic }: { topic: TopicDetail }) {
+  const dueIn = (time: string) => `in ${f.roughly(Math.max(0, f.millis(time) - Date.now()))}`
+  return (
+    <Await query={useLive<List<Delayed>>(path`/v1/topics/${topic.name}/delayed`)}>
+      {({ items }) =>
+        items.length === 0 ? (
+          <Empty
+            title="No message is waiting for its time"
+            text="Consumers get a delayed message only when it is due. This command produces one:"
+            command={f.shell('gregor', 'produce', topic.name, 'hello', '--delay', '10m')}
+          />
+        ) : (
+          <Table
+            label="Delayed messages"
+            rows={items}
+            id={(d) => d.partition}
+            columns={[
+              { title: 'Partition', className: 'num strong', width: 80, cell: (d) => d.partition },
+              { title: 'Waiting', className: 'num', width: 120, cell: (d) => f.known(d.pending, f.exact) },
+              {
+                title: `Next one due, ${f.zone()}`,
+                className: 'after',
+                width: 240,
+                cell: (d) => f.known(d.next_due, f.fullTime),
+              },
+              { title: 'Time left', untitled: true, className: 'muted', cell: (d) => d.next_due && dueIn(d.next_due) },
             ]}
           />
         )
