@@ -107,7 +107,7 @@ var sections = []struct {
 	commands []string
 }{
 	{"Run a node:", []string{"start", "health", "doctor", "support"}},
-	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "connect", "connector"}},
+	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "registry", "connect", "connector"}},
 	{"Operate a cluster:", []string{"status", "console", "cluster", "partition", "config", "user", "role", "quota",
 		"bench", "dump"}},
 	{"Other commands:", []string{"context", "completion", "version"}},
