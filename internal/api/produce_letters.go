@@ -41,8 +41,7 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 	image, name, index := r.api.Image(), p.Topic+letterSuffix, len(r.Batches)-1
 	s, own, target := &r.Batches[index], r.api.Layers(image, p.Topic), r.api.Layers(image, name)
 	// A dead letter topic has no dead letters itself: they would wait behind the request that caused them.
-	if p.Settings().Limits.Check == nil || own.TopicString("schema.validation.on.error") != "dead-letter" ||
-		own.TopicBool(acceptsLetters) {
+	if limits := &p.Settings().Limits; limits.Check == nil || !limits.Diverts || own.TopicBool(acceptsLetters) {
 		return
 	}
 	topic := image.Topic(name)

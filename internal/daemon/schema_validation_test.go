@@ -11,6 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/record"
 )
 
 // TestTopicsAcceptOnlyTheirSchemas produces to topics that have schema validation enabled.
@@ -105,6 +108,16 @@ func TestInvalidRecordsBecomeDeadLetters(t *testing.T) {
 	}
 	if kept := read("orders", 2); len(kept) != 2 || kept[0].Offset != 1 || kept[1].Offset != 4 {
 		t.Errorf("the topic has %d records, the first at offset %d", len(kept), kept[0].Offset)
+	}
+	// Several clients mishandle empty batches, such as the one that had "bad 3".
+	want := kmsg.NewFetchRequestTopicPartition()
+	want.FetchOffset, want.PartitionMaxBytes = 3, 1<<20
+	fetch, topic := kmsg.NewPtrFetchRequest(), b.d.node.Image().Topic("orders")
+	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: "orders", TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
+	if response, err := fetch.RequestWith(t.Context(), producer.SeedBrokers()[0]); err != nil {
+		t.Fatal(err)
+	} else if first := record.Batch(response.Topics[0].Partitions[0].RecordBatches); first.BaseOffset() != 4 {
+		t.Errorf("a fetch got a batch with %d records at offset %d", first.Count(), first.BaseOffset())
 	}
 	var letters string
 	for _, r := range read("orders.dlq", 3) {

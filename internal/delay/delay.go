@@ -26,18 +26,18 @@ const MaxVisibleBytes = 1 << 20
 // Visible returns a range of a log as consumers may see it at the given time. It takes over the caller's reference.
 // The result is the same range or a vfs.Buffer.
 //
-// Visible leaves out the batches that become empty, because several clients mishandle empty batches. If no batch is
+// Visible leaves out the batches that are or become empty, because several clients mishandle empty batches. If no batch is
 // left, it returns a placeholder.
 func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, error) {
-	timed := false
+	filtered := false
 	if found.File == nil {
 		return found, nil
 	}
 	err := found.Headers(func(_ int64, b record.Batch) bool {
-		timed = b.Timed()
-		return !timed
+		filtered = b.Timed() || b.Count() == 0
+		return !filtered
 	})
-	if err == nil && !timed {
+	if err == nil && !filtered {
 		return found, nil
 	}
 	defer found.Release() // the receiver is evaluated here, before found.File is replaced

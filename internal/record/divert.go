@@ -11,7 +11,8 @@ var errNotDiverted = errors.New("the caller did not take a record")
 
 // Divert is like Validate, but removes the records that limits.Check refuses, and passes them to take. The batch keeps
 // its range of offsets and sequence numbers, as if it had been compacted. A producer therefore notices nothing, even if
-// it is idempotent. If take returns false, the batch is refused.
+// it is idempotent. The batch may become empty, and fetches then leave it out. If take returns false, the batch is
+// refused.
 func Divert(b Batch, limits *Limits, gate *memory.Gate, now int64, take func(r Record, reason string) bool) ValidationResult {
 	unchecked := *limits
 	unchecked.Check = func(_, _ []byte) (string, bool) { return "", false } // Validate must still read all records

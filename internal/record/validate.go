@@ -26,10 +26,15 @@ type Limits struct {
 	Levels      CompressionLevels
 	// Check checks each record. It is nil for most topics, which have no rules for record contents.
 	Check Check
+	// Diverts means that the records that Check refuses become dead letters. See Divert.
+	Diverts bool
 	// Timed is timed.delivery.enable, and MaxDelayMs is timed.delivery.max.delay.ms.
 	Timed      bool
 	MaxDelayMs int64
 }
+
+// Filtered reports whether the log can have batches that consumers must not get as they are.
+func (l *Limits) Filtered() bool { return l.Timed || l.Diverts }
 
 // Check decides whether a topic accepts a record. If not, it returns the reason. If it cannot tell yet, undecided is
 // true, and the producer has to retry the batch. The function must not block.
@@ -299,7 +304,7 @@ func (c *validation) accept(batch Batch) ValidationResult {
 		return reject(kafka.RecordListTooLarge, fmt.Sprintf("the batch is %d bytes, but segment.bytes is %d", len(batch), c.limits.SegmentBytes))
 	}
 	attributes := batch.Attributes()
-	if c.limits.Timed {
+	if c.limits.Filtered() {
 		attributes = c.markTimed(attributes)
 	}
 	if c.limits.LogAppendTime {

@@ -174,7 +174,7 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 		if unknown := p.partition == nil && p.unavailable == kafka.UnknownTopicID; r.Access != nil && !unknown && !r.Access.MayRead(p.Topic, p.ID) {
 			p.partition, p.unavailable = nil, kafka.TopicAuthorizationFailed
 		}
-		r.timed = r.timed || r.Follower == nil && p.partition != nil && p.partition.settings.Load().Limits.Timed
+		r.timed = r.timed || r.Follower == nil && p.partition != nil && p.partition.settings.Load().Limits.Filtered()
 	}
 	if r.session.session == nil {
 		r.reading = dropRepeated(r.reading)
@@ -441,7 +441,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	if want.Offset >= limit || maxBytes == 0 && !atLeastOne {
 		return
 	}
-	if p.settings.Load().Limits.Timed {
+	if p.settings.Load().Limits.Filtered() {
 		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
 		return
 	}

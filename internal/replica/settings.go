@@ -48,6 +48,7 @@ func SettingsFrom(l config.Layers) Settings {
 	o.Compact = o.Compact && !timed // a hidden record must not replace a visible one
 	limits := limitsOf(o)
 	limits.Timed, limits.MaxDelayMs = timed, l.TopicInt("timed.delivery.max.delay.ms")
+	limits.Diverts = l.TopicString("schema.validation.on.error") == "dead-letter"
 	if v := l.TopicInt("max.decompressed.message.bytes"); v < unlimitedRecordBytes {
 		limits.MaxRecordBytes = int(v)
 	}

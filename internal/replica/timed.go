@@ -71,7 +71,7 @@ func (p *Partition) pending() (FoundOffset, kafka.ErrorCode) {
 // maxCopiedBytes limits the records of one response that are read into memory. Only a first batch may exceed it.
 const maxCopiedBytes = 2 * delay.MaxVisibleBytes
 
-// readVisible is like readRange, but leaves out delayed and expired records.
+// readVisible is like readRange, but leaves out delayed and expired records, and empty batches.
 //
 // If no record is left, a placeholder moves the consumer past the hidden ones. Old clients, such as kafka-go and
 // kafka-python 2.0, would deliver the placeholder as a record. They get no batch, and keep fetching from the same
