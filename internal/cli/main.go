@@ -110,7 +110,7 @@ var sections = []struct {
 	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "connect", "connector"}},
 	{"Operate a cluster:", []string{"status", "console", "cluster", "partition", "config", "user", "role", "quota",
 		"bench", "dump"}},
-	{"Other commands:", []string{"context", "completion", "version"}},
+	{"Other commands:", []string{"context", "generate", "completion", "version"}},
 }
 
 func newRoot() *cobra.Command {
@@ -132,7 +132,7 @@ Exit status: 0 on success, 1 on failure, 2 for a usage error.`,
 		SilenceErrors: true,
 	},
 		startCommand(), statusCommand(), healthCommand(), topicCommand(), partitionCommand(), produceCommand(), consumeCommand(), groupCommand(), txnCommand(), schemaCommand(), connectorCommand(), connectCommand(),
-		consoleCommand(), doctorCommand(), supportCommand(),
+		consoleCommand(), doctorCommand(), supportCommand(), generateCommand(),
 		configCommand(), clusterCommand(), userCommand(), roleCommand(), quotaCommand(), contextCommand(), benchCommand(), dumpCommand(), versionCommand())
 	root.Flags().BoolP("version", "v", false, "print the version")
 	showHelp := root.RunE

@@ -75,6 +75,12 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 		"join the cluster of the node at `HOST:PORT`, or use an\ninvitation to join a secure cluster")
 	f.BoolVar(&o.Secure, "secure", false, "secure a new cluster with TLS and passwords")
 	f.BoolVar(&o.Insecure, "insecure", false, "let clients on other machines use a new cluster\nwithout logging in")
+	f.BoolVar(&o.Create, "create-cluster", false,
+		"create the cluster if --join names this node first and no other node answers")
+	f.StringVar(&o.AdminPasswordFile, "admin-password-file", "",
+		"read the admin's password for a new secure cluster from `FILE` (default: a random password)")
+	f.BoolVar(&o.KafkaEnv, "kafka-env", false,
+		"also read settings from variables such as KAFKA_LOG_RETENTION_MS")
 	hideDefaults(f, "node-id")
 	f.StringVar(&o.File, "config", "", "read a Kafka server.properties `FILE`")
 	f.StringArrayVar(&o.Set, "set", nil, "set one `key=value`")
@@ -86,11 +92,15 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 }
 
 // flagsFromEnvironment sets each flag that is not on the command line from its environment variable, such as
-// GREGOR_DATA_DIR for --data-dir. It returns GREGOR_SET and any GREGOR_ variables that do not correspond to a flag.
+// GREGOR_DATA_DIR for --data-dir. It returns GREGOR_SET, any GREGOR_ variables that do not correspond to a flag, and
+// the KAFKA_ variables.
 func flagsFromEnvironment(flags *pflag.FlagSet, environ []string) (rest []string, err error) {
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
 		suffix, ours := strings.CutPrefix(name, "GREGOR_")
+		if strings.HasPrefix(name, "KAFKA_") {
+			rest = append(rest, variable)
+		}
 		if !ours || suffix == "HELP" || clientVariables[name] {
 			continue
 		}

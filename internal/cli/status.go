@@ -202,7 +202,7 @@ Otherwise it uses the address in $GREGOR_LISTEN, $GREGOR_LISTENERS or $GREGOR_BO
 
 Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 		Example: `  gregor health
-  HEALTHCHECK CMD ["/gregor", "health"]`,
+  HEALTHCHECK CMD ["gregor", "health"]`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return interruptible(cmd, func(ctx context.Context) error {
@@ -236,16 +236,24 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 // localAddress returns the address on which a node would listen if it were started with this process's environment
 // variables. If there are several, it prefers one that uses neither TLS nor SASL.
 func localAddress() string {
-	protocols := config.ListenerProtocols(os.Getenv("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP"))
+	kafkaEnv, _ := strconv.ParseBool(os.Getenv("GREGOR_KAFKA_ENV"))
+	protocolMap := os.Getenv("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP")
+	if kafkaEnv {
+		protocolMap = cmp.Or(os.Getenv("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"), protocolMap)
+	}
+	protocols := config.ListenerProtocols(protocolMap)
 	secure := ""
-	for _, variable := range []string{"GREGOR_LISTEN", "GREGOR_LISTENERS"} {
+	for _, variable := range []string{"GREGOR_LISTEN", "KAFKA_LISTENERS", "GREGOR_LISTENERS"} {
+		if variable == "KAFKA_LISTENERS" && !kafkaEnv {
+			continue
+		}
 		for _, listener := range config.SplitList(os.Getenv(variable)) {
 			name, address, named := strings.Cut(listener, "://")
 			if !named {
 				name, address = "", listener
 			}
 			host, port, err := net.SplitHostPort(address)
-			if err != nil {
+			if err != nil || strings.EqualFold(name, "CONTROLLER") { // a node does not open a controller listener
 				continue
 			}
 			if host == "" || host == "0.0.0.0" || host == "::" {

@@ -91,6 +91,11 @@ type Config struct {
 	Secure bool
 	// Insecure allows a new cluster to have listeners that clients on other machines can use without a login.
 	Insecure bool
+	// Create lets the node that the join setting names first create the cluster, so that all nodes can have the same
+	// settings.
+	Create bool
+	// AdminPasswordFile holds the admin's password for a new secure cluster. If it is empty, the password is random.
+	AdminPasswordFile string
 	// Secrets is the directory that holds a secure node's keys. It is always on the real disk, even if FS is set. If
 	// empty, it defaults to the secrets directory inside the data directory.
 	Secrets string

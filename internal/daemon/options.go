@@ -40,6 +40,10 @@ type Options struct {
 	Connectors []*connect.Plugin // as in Config
 	Version    string            // as in Config
 	Flags      []string          // flags that environment variables can set, for "did you mean" hints
+
+	KafkaEnv          bool   // KAFKA_ variables in Environ set keys too, and take precedence over GREGOR_ variables
+	Create            bool   // as in Config
+	AdminPasswordFile string // as in Config
 }
 
 // serviceVariable matches the variables that Kubernetes and Docker set in containers for a service whose name is gregor
@@ -96,6 +100,14 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 				notice += ": did you mean GREGOR_" + strings.ToUpper(strings.ReplaceAll(near, ".", "_")) + "?"
 			}
 			notices = append(notices, notice)
+		}
+	}
+	if o.KafkaEnv {
+		settings, sources, unknown := kafkaVariables(o.Environ)
+		maps.Copy(static, settings)
+		maps.Copy(from, sources)
+		for _, name := range unknown {
+			notices = append(notices, "ignoring unknown variable "+name)
 		}
 	}
 	for _, variable := range o.Environ {

@@ -63,7 +63,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		return err
 	}
 	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors,
-		Secure: o.Secure, Insecure: o.Insecure,
+		Secure: o.Secure, Insecure: o.Insecure, Create: o.Create, AdminPasswordFile: o.AdminPasswordFile,
 		Version: o.Version})
 	if err != nil {
 		if err == ctx.Err() {
@@ -76,6 +76,9 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		"http", d.HTTPURL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))
 	if started != nil {
 		started(d, dir)
+	}
+	if err := notifySystemd("READY=1"); err != nil {
+		logger.Warn("cannot tell systemd that the node has started", "error", err)
 	}
 	release := time.AfterFunc(startupTime, releaseStartup)
 	defer release.Stop()

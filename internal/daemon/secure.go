@@ -214,7 +214,11 @@ func markSecure(c Config) error {
 
 // createSecrets creates the secrets for a cluster's first node, including the admin settings. mark names an empty
 // marker file to create alongside them.
-func (d *Daemon) createSecrets(c Config, first auth.NodeIdentity, mark string) (err error) {
+func (d *Daemon) createSecrets(c Config, first auth.NodeIdentity, mark string) error {
+	password, err := newAdminPassword(c.AdminPasswordFile)
+	if err != nil {
+		return err
+	}
 	if d.secrets, err = newSecrets(c.Secrets, first.Cluster); err != nil {
 		return err
 	}
@@ -222,7 +226,7 @@ func (d *Daemon) createSecrets(c Config, first auth.NodeIdentity, mark string) (
 	if err != nil {
 		return err
 	}
-	return d.secrets.create(map[string][]byte{nodeFile: pair, mark: nil, adminFile: []byte(d.adminConnection(rand.Text()).JavaProperties())})
+	return d.secrets.create(map[string][]byte{nodeFile: pair, mark: nil, adminFile: []byte(d.adminConnection(password).JavaProperties())})
 }
 
 // adminConnection returns the settings that the admin uses to connect to this node from the same machine.

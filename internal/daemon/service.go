@@ -1,0 +1,121 @@
+package daemon
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/node"
+	"github.com/gregorhq/gregor/internal/peer"
+)
+
+// This file has what service managers and container platforms need from a node.
+
+// notifySystemd sends a state to systemd, if it has started this process. See sd_notify(3).
+func notifySystemd(state string) error {
+	socket := os.Getenv("NOTIFY_SOCKET")
+	if socket == "" {
+		return nil
+	}
+	c, err := net.Dial("unixgram", socket)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	_, err = c.Write([]byte(state))
+	return err
+}
+
+// newAdminPassword returns the password for the admin of a new secure cluster: the one in a file, or else a random one.
+func newAdminPassword(file string) (string, error) {
+	if file == "" {
+		return rand.Text(), nil
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return "", fmt.Errorf("read the admin's password: %w", err)
+	}
+	password := strings.TrimRight(string(text), "\r\n")
+	if password == "" || strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return "", fmt.Errorf("invalid password in %s: use one line of printable ASCII characters", file)
+	}
+	return password, nil
+}
+
+// kafkaVariables returns the settings in variables such as KAFKA_LOG_RETENTION_MS, and the names of the variables that
+// are not settings. As in Apache Kafka's image, "_" stands for ".", "__" for "_", and "___" for "-".
+func kafkaVariables(environ []string) (settings config.Static, sources map[string]string, unknown []string) {
+	settings, sources = config.Static{}, map[string]string{}
+	for _, variable := range environ {
+		name, value, _ := strings.Cut(variable, "=")
+		suffix, ok := strings.CutPrefix(name, "KAFKA_")
+		if !ok || serviceVariable.MatchString("GREGOR_"+suffix) {
+			continue
+		}
+		key := strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(suffix))
+		if _, rest := config.SplitListenerKey(key); config.BrokerKey(key) == nil && (rest == key || rest == "") {
+			unknown = append(unknown, name)
+			continue
+		}
+		settings[key], sources[key] = value, name+": "
+	}
+	return settings, sources, unknown
+}
+
+// probeTime is how long a node that may create a cluster looks for an existing one.
+const probeTime = 3 * time.Second
+
+// createsCluster reports whether a node with Config.Create and an empty data directory has to create the cluster. Only
+// the node that the join setting names first does, so nodes with equal settings never create two clusters at once. That
+// node may also have lost its disk. It therefore joins if any other node answers, with or without a controller. Nodes
+// that are still waiting to join do not answer.
+func (d *Daemon) createsCluster(ctx context.Context, l config.Layers, self []metadata.Endpoint,
+	others []peer.Address) bool {
+	first, _ := node.ParseAddress(l.List("join")[0]) // seeds has checked it
+	if !slices.ContainsFunc(self, func(e metadata.Endpoint) bool { return e.Host == first.Host && e.Port == first.Port }) {
+		return false
+	}
+	probe, found := context.WithTimeout(ctx, probeTime)
+	defer found()
+	var probes sync.WaitGroup
+	for _, address := range others {
+		probes.Go(func() {
+			for !answers(probe, address) {
+				select {
+				case <-probe.Done():
+					return
+				case <-time.After(probeTime / 10):
+				}
+			}
+			found()
+		})
+	}
+	probes.Wait()
+	return ctx.Err() == nil && !errors.Is(probe.Err(), context.Canceled)
+}
+
+// answers reports whether a server reacts to an ApiVersions request. A listener with TLS reacts by closing the
+// connection.
+func answers(ctx context.Context, address peer.Address) bool {
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", address.String())
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	if _, err := c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)); err == nil {
+		_, _ = c.Read(make([]byte, 1))
+	}
+	return ctx.Err() == nil
+}
