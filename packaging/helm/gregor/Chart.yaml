@@ -1,0 +1,9 @@
+apiVersion: v2
+name: gregor
+description: Apache Kafka in one Go binary
+home: https://github.com/gregorhq/gregor
+# "make packages" replaces both versions.
+version: 0.0.0
+appVersion: 0.0.0
+# Nodes take their ids from the label apps.kubernetes.io/pod-index.
+kubeVersion: ">=1.28.0-0"

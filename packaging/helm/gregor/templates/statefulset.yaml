@@ -1,0 +1,92 @@
+{{- $name := include "gregor.name" . }}
+{{- $domain := include "gregor.domain" . }}
+{{- $service := printf "%s.%s.svc" $name .Release.Namespace }}
+{{- $hosts := list $name (print $name "." .Release.Namespace) $service (print $service "." .Values.clusterDomain) }}
+{{- $hosts = append $hosts .Values.console.ingress.host | compact }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "gregor.labels" . | nindent 4 }}
+spec:
+  replicas: {{ .Values.nodes }}
+  serviceName: {{ $name }}-nodes
+  # No pod is ready until most voters run, so all must start together. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "gregor.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "gregor.labels" . | nindent 8 }}
+        {{- if has "strimzi" .Values.metrics.names }}
+        strimzi.io/cluster: {{ $name }}
+        strimzi.io/name: {{ $name }}-kafka
+        {{- end }}
+    spec:
+      {{- include "gregor.pod" . | nindent 6 }}
+      terminationGracePeriodSeconds: 180
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: {{ . }}
+                labelSelector:
+                  matchLabels: {{- include "gregor.selector" $ | nindent 20 }}
+            {{- end }}
+      containers:
+        - name: gregor
+          {{- include "gregor.container" . | nindent 10 }}
+          args:
+            - start
+            - --insecure
+            - --node-id=$(POD_INDEX)
+            - --advertise=$(POD_NAME).{{ $domain }}:9092
+            # The list does not depend on the number of nodes, so that adding a node does not restart the others.
+            - --join={{ $name }}-0.{{ $domain }}:9092,{{ $name }}-1.{{ $domain }}:9092,{{ $name }}-2.{{ $domain }}:9092
+            - --create-cluster={{ .Values.createCluster }}
+            - --set=console.name={{ $name }}
+            - --set=console.hosts={{ join "," $hosts }}
+            {{- range $key, $value := .Values.config }}
+            - {{ printf "--set=%s=%s" $key (include "gregor.value" $value) | quote }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_INDEX
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            {{- with .Values.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - {name: kafka, containerPort: 9092}
+            - {name: http, containerPort: 9464}
+          # There is no startup probe: /livez succeeds while the node starts, which may take any time.
+          livenessProbe:
+            httpGet: {path: /livez, port: http}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: http}
+            periodSeconds: 5
+            timeoutSeconds: 5
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - {name: tmp, emptyDir: {}}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.class }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size }}

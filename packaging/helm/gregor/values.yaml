@@ -1,0 +1,37 @@
+nodes: 3
+# While this is true, the first pod creates a cluster if its volume is empty and no other pod answers. Set it to false
+# after the installation, so that a lost volume can never lead to a second cluster.
+createCluster: true
+image:
+  repository: gregor
+  tag: "" # the chart's version
+  pullSecrets: []
+storage:
+  size: 20Gi
+  class: "" # the default class
+resources:
+  requests: {cpu: 250m, memory: 1Gi}
+  limits: {memory: 1Gi}
+nodeSelector: {}
+tolerations: []
+clusterDomain: cluster.local
+
+config: {} # Kafka's settings, such as {min.insync.replicas: 2}
+env: [] # further variables, such as GREGOR_NOTIFY_WEBHOOK_URL from a Secret
+topics: [] # created if they are missing, such as {name: orders, partitions: 6, config: {retention.ms: 86400000}}
+
+# Clients do not log in. This policy admits only pods in the release's namespace and in the listed ones.
+networkPolicy:
+  enabled: true
+  namespaces: [] # of your programs, Prometheus and the ingress controller
+
+console:
+  # The port needs no login and can change the cluster, so let the ingress controller authenticate users.
+  ingress: {host: "", className: "", annotations: {}, tlsSecret: ""}
+
+metrics:
+  podMonitor: false # for the Prometheus operator
+  rules: false # the alert rules, for the Prometheus operator
+  dashboard: false # a ConfigMap for Grafana's sidecar
+  names: [cluster] # add strimzi, confluent, redpanda or kafka_exporter for their dashboards
+  labels: {} # by which your Prometheus selects monitors and rules

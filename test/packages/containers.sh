@@ -1,0 +1,202 @@
+# The checks for the image, the compose files and the Helm chart. See run.
+#
+# They need no container engine. A container here is a process in the unpacked image, with the image's user and
+# environment, a read-only root, and its own address on a bridge. /etc/hosts takes the place of DNS.
+
+declare -A pids
+
+# unpack_image prepares the image and the bridge.
+unpack_image() {
+	skopeo copy --quiet "oci-archive:$(echo "$packages"/gregor-image-*.tar)" "oci:$work/layout:gregor"
+	umoci unpack --image "$work/layout:gregor" "$work/image"
+	skopeo inspect --config --raw "oci:$work/layout:gregor" | jq .config >"$work/config.json"
+	chmod 755 "$work/image"
+	echo "127.0.0.1 localhost" >"$work/image/rootfs/etc/hosts"
+	mount -t tmpfs tmpfs /run # for the names of network namespaces
+	ip link add bridge type bridge
+	ip address add 10.0.0.1/24 dev bridge
+	ip link set bridge up
+}
+
+# new_host NUMBER NAME… creates the network and the volume of the container with the address 10.0.0.1NUMBER.
+new_host() {
+	ip netns add "host$1"
+	ip link add "veth$1" master bridge up type veth peer name eth0 netns "host$1"
+	ip -n "host$1" address add "10.0.0.1$1/24" dev eth0
+	ip -n "host$1" link set eth0 up
+	ip -n "host$1" link set lo up
+	echo "10.0.0.1$1 ${*:2}" >>"$work/image/rootfs/etc/hosts"
+	cp -a "$work/image/rootfs/data" "$work/data$1"
+	echo '{"args": null, "env": []}' >"$work/spec$1.json"
+}
+
+# container NUMBER [ARGUMENT…] replaces the shell with gregor in a container. specNUMBER.json has further variables,
+# and the default arguments.
+container() {
+	local number=$1 env command user
+	shift
+	mapfile -t env < <(jq -r '(.Env // .env)[]' "$work/config.json" "$work/spec$number.json")
+	mapfile -t command < <(jq -rs '.[0].Entrypoint[], (if $ARGS.positional == [] then .[1].args // .[0].Cmd else
+		$ARGS.positional end)[]' "$work/config.json" "$work/spec$number.json" --args -- "$@")
+	user=$(jq -r .User "$work/config.json")
+	exec ip netns exec "host$number" sh -ec 'mount --bind -o ro "$0" "$0"; mount --bind "$1" "$0/data"; shift; exec "$@"' \
+		"$work/image/rootfs" "$work/data$number" \
+		env -i "${env[@]}" "$(command -v chroot)" --userspec="$user" "$work/image/rootfs" "${command[@]}"
+}
+
+inside() { (container "$@"); }
+start() { container "$@" 2>>"$work/node$1.log" & pids[$1]=$!; }
+stop() { kill "${pids[$1]}" && wait "${pids[$1]}"; }
+ready() { curl -fsS --noproxy '*' "http://10.0.0.1$1:9464/readyz"; }
+set_env() { jq -n '{env: $ARGS.positional}' --args "${@:2}" >"$work/spec$1.json"; }
+
+check_image() {
+	unpack_image
+	has '"Architecture": "'"$arch" skopeo inspect "docker-archive:$(echo "$packages"/gregor-image-*.tar)"
+	local setting
+	for setting in $(jq -r '.Env[], .User, .Entrypoint[]' "$work/config.json"); do
+		has "$setting" cat Dockerfile
+	done
+	has "BEGIN CERTIFICATE" head -n 1 "$work/image/rootfs/etc/ssl/certs/ca-certificates.crt"
+
+	new_host 0 plain
+	start 0
+	eventually inside 0 $(jq -r '.Healthcheck.Test[2:][]' "$work/config.json")
+	round_trip "$work/image/rootfs/usr/bin/gregor" -b 10.0.0.10:9092
+	stop 0
+
+	# The variables of a compose file for Apache Kafka's image.
+	new_host 1 kafka
+	set_env 1 KAFKA_NODE_ID=1 KAFKA_PROCESS_ROLES=broker,controller KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER \
+		KAFKA_LISTENERS=CONTROLLER://:9093,PLAINTEXT://:29092 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092 \
+		KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT KAFKA_HEAP_OPTS=-Xmx1g \
+		KAFKA_CONTROLLER_QUORUM_VOTERS=1@kafka:9093 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1 KAFKA_NUM_PARTITIONS=3
+	start 1
+	eventually inside 1 health
+	round_trip inside 1 -b kafka:29092
+	test -d "$work/data1/logs/words-2"
+
+	new_host 2 secure
+	echo 'correct "horse"' >"$work/image/rootfs/password"
+	set_env 2 GREGOR_ADMIN_PASSWORD_FILE=/password
+	start 2 start --secure
+	eventually inside 2 health
+	round_trip inside 2
+	has gregor_ready curl -sk --noproxy '*' -u 'admin:correct "horse"' https://10.0.0.12:9464/metrics
+}
+
+# survives_restarts checks a running cluster of three containers.
+survives_restarts() {
+	local i
+	for i in 0 1 2; do eventually ready $i; done
+	eventually inside 0 topic create words -p 3 -r 3 -b "$1"
+	round_trip inside 1 -b "$1"
+	for i in 0 1 2; do stop $i; done
+	for i in 0 1 2; do start $i; done
+	for i in 0 1 2; do eventually ready $i; done
+	# The first node must not create a second cluster when it loses its volume.
+	stop 0
+	find "$work/data0" -mindepth 1 -delete
+	start 0
+	eventually ready 0
+	eventually inside 0 status -b "$1"
+	has hello inside 0 consume words --from-beginning --exit-at-end -b "$1"
+}
+
+# compose_up FILE starts the services of a compose file, the last one first.
+compose_up() {
+	local i=0 name
+	docker-compose -f "$packages/$1" config --format json >"$work/compose.json"
+	for name in $(jq -r '.services | keys[]' "$work/compose.json"); do
+		new_host $((i + $2)) "$name"
+		jq --arg name "$name" '.services[$name] | {args: .command, env: [.environment | to_entries[] | .key + "=" + .value]}' \
+			"$work/compose.json" >"$work/spec$((i + $2)).json"
+		i=$((i + 1))
+	done
+	while [ $((i -= 1)) -ge 0 ]; do start $((i + $2)); done
+}
+
+# publish_ports forwards the published ports of the last compose file to its containers, as Docker would.
+publish_ports() {
+	jq -r --argjson first "$1" '.services | [to_entries | sort_by(.key)[].value] | to_entries[] | (.key + $first) as $i |
+		.value.ports[] | "\(.published) 10.0.0.1\($i) \(.target)"' "$work/compose.json" >"$work/ports"
+	ruby -rsocket -e 'File.readlines(ARGV[0]).map(&:split).map { |port, host, target|
+		Thread.new { Socket.tcp_server_loop("127.0.0.1", port) { |a|
+			b = TCPSocket.new(host, target) rescue (a.close; next)
+			[[a, b], [b, a]].each { |from, to| Thread.new { IO.copy_stream(from, to) rescue nil; to.close } } } }
+	}.each(&:join)' "$work/ports" &
+	forwarder=$!
+}
+
+check_compose() {
+	unpack_image
+	local gregor=$work/image/rootfs/usr/bin/gregor
+	compose_up compose.yaml 5
+	publish_ports 5
+	eventually inside 5 health
+	round_trip "$gregor" -b localhost:9092
+	has hello inside 5 consume words --from-beginning --exit-at-end -b gregor:19092
+	stop 5
+	kill $forwarder
+
+	compose_up cluster.yaml 0
+	survives_restarts gregor-0:19092
+	publish_ports 0
+	eventually has hello "$gregor" consume words --from-beginning --exit-at-end -b localhost:9093
+	eventually has '"words"' curl -fsS http://localhost:9464/v1/topics
+}
+
+# start_kubernetes starts an API server. It validates objects, but nothing runs them.
+start_kubernetes() {
+	etcd --data-dir "$work/etcd" --unsafe-no-fsync 2>"$work/etcd.out" &
+	openssl genrsa -out "$work/accounts.key" 2048 2>/dev/null
+	echo secret,admin,1,system:masters >"$work/tokens"
+	kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir "$work" --token-auth-file "$work/tokens" \
+		--advertise-address 10.0.0.1 --service-cluster-ip-range 10.1.0.0/24 --service-account-issuer https://test \
+		--service-account-key-file "$work/accounts.key" --service-account-signing-key-file "$work/accounts.key" \
+		2>"$work/kubernetes.log" &
+	kubernetes=$!
+	eventually kube create namespace shop
+	kube label namespace shop pod-security.kubernetes.io/warn=restricted >/dev/null
+}
+
+kube() { kubectl --server https://127.0.0.1:6443 --insecure-skip-tls-verify --token secret --namespace shop "$@"; }
+
+check_chart() {
+	unpack_image
+	local chart i domain=gregor-nodes.shop.svc.cluster.local args
+	chart=$(echo "$packages"/gregor-chart-*.tgz)
+	render() { helm template gregor "$chart" --namespace shop "$@"; }
+	has "0 chart(s) failed" helm lint --strict "$chart" -f test/packages/values.yaml
+	if render --set node=5 >/dev/null 2>&1; then
+		echo "the chart accepts a misspelt value" >&2
+		return 1
+	fi
+	# The API server does not know the kinds of the Prometheus operator.
+	has "alert: GregorNodeDown" render --set metrics.rules=true
+	has kubernetes_pod_name render --set metrics.podMonitor=true -f test/packages/values.yaml
+	start_kubernetes
+	apply() { kube apply --dry-run=server --validate=strict --warnings-as-errors -o json -f -; }
+	render | apply >/dev/null
+	render -f test/packages/values.yaml | apply >"$work/objects.json"
+	kill -9 $kubernetes
+	jq -j '.items[].data["gregor.json"] // empty' "$work/objects.json" | cmp - packaging/monitoring/dashboard.json
+
+	for i in 0 1 2; do
+		new_host $i "gregor-$i.$domain" gregor
+		mkdir -m 700 "$work/data$i/lost+found"
+		# As the kubelet does, resolve the variables and then expand $(NAME) in the arguments.
+		jq --arg i $i '.items[] | select(.kind == "StatefulSet").spec.template.spec.containers[0] |
+			{"metadata.name": "gregor-\($i)", "metadata.labels[\u0027apps.kubernetes.io/pod-index\u0027]": $i} as $fields |
+			(.env | map({key: .name, value: (.value // $fields[.valueFrom.fieldRef.fieldPath])}) | from_entries) as $env |
+			{args: [.args[] | gsub("\\$\\((?<name>\\w+)\\)"; $env[.name])], env: [$env | to_entries[] | .key + "=" + .value]}' \
+			"$work/objects.json" >"$work/spec$i.json"
+	done
+	for i in 2 1 0; do start $i; done
+	new_host 3 job
+	mapfile -t args < <(jq -r '.items[] | select(.kind == "Job").spec.template.spec.containers[0].args[]' "$work/objects.json")
+	eventually inside 3 "${args[@]}"
+	eventually has 86400000 inside 3 topic describe orders -o json -b gregor:9092
+	survives_restarts gregor:9092
+	eventually has '"orders"' curl -fsS --noproxy '*' -H 'Host: kafka.example.org' http://10.0.0.11:9464/v1/topics
+}
