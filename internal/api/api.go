@@ -16,6 +16,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -111,6 +112,7 @@ type Observer interface {
 type API struct {
 	Options
 	Throttled [quota.Kinds]ThrottleStats
+	Stats     Stats
 
 	rows       map[int16]*row
 	advertised []*row
@@ -168,6 +170,11 @@ func (r *request) reply(response kmsg.Response) {
 	if r.throttle > 0 {
 		raiseThrottle(response, r.throttle)
 	}
+	depth := 2 // topics and their partitions
+	if r.header.Key == int16(kmsg.Metadata) {
+		depth = 1 // it lists all partitions, and their errors are not those of the request
+	}
+	r.session.api.Stats.count(r.header.Key, firstError(reflect.ValueOf(response).Elem(), depth), r.throttle)
 	r.slot.Send(wire.AppendResponse(r.slot.Buffer(), r.header.Correlation, response), nil)
 }
 

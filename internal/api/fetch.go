@@ -142,6 +142,7 @@ func answerFetch(a *API, r *request, version int16, resp *replica.FetchResponse,
 		}
 	}
 	b := w.Begin(r.slot.Buffer(), r.header.Correlation, 0, kafka.None, resp.SessionID, topics)
+	code := kafka.None
 	for from := 0; from < len(resp.Results); {
 		to := from + 1
 		for to < len(resp.Results) && sameTopic(resp, from, to) {
@@ -151,13 +152,18 @@ func answerFetch(a *API, r *request, version int16, resp *replica.FetchResponse,
 		for i := from; i < to; i++ {
 			a.adaptResult(r, version, &resp.Results[i], &endpoints)
 			b = w.Partition(b, &resp.Results[i])
+			if code == kafka.None {
+				code = resp.Results[i].Error
+			}
 		}
 		b = w.EndTopic(b)
 		from = to
 	}
 	b = w.End(b, endpoints)
 	size := binary.BigEndian.Uint32(b) // includes the records, which are not in b
-	w.SetThrottle(b, max(r.throttle, r.session.charge(limit, float64(size))))
+	throttle := max(r.throttle, r.session.charge(limit, float64(size)))
+	w.SetThrottle(b, throttle)
+	a.Stats.count(r.header.Key, code, throttle)
 	r.slot.Send(b, w.Splices)
 }
 

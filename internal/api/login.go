@@ -130,6 +130,7 @@ func (l *Login) succeed(c claim) error {
 		}
 	}
 	l.user, l.end = c.user, end
+	l.api.Stats.Logins.Add(l.mechanism)
 	return nil
 }
 
@@ -252,8 +253,9 @@ func (l *Login) failed(err error) error {
 	return fmt.Errorf("login with %s failed: %w", l.mechanism, err)
 }
 
-// audit records a failed login in the audit log, if there is one.
+// audit counts a failed login, and records it in the audit log, if there is one.
 func (l *Login) audit(err error) {
+	l.api.Stats.FailedLogins.Add(l.mechanism)
 	if l.api.Audit != nil {
 		l.api.Audit(AuditEvent{Type: AuditAuthentication, Subject: "Login", Address: l.peer.RemoteHost, Listener: l.peer.Listener, Operation: l.mechanism, Reason: AuditText(err.Error())})
 	}

@@ -307,7 +307,17 @@ func (r *produceRequest) answerNothing() {
 	}
 }
 
+// release counts the request's result, and frees the object.
 func (r *produceRequest) release() {
+	code := kafka.None
+	for i := range r.Batches {
+		if s := &r.Batches[i]; s.Err != kafka.None {
+			if s.CountError(); code == kafka.None {
+				code = s.Err
+			}
+		}
+	}
+	r.api.Stats.count(wire.KeyProduce, code, r.throttle)
 	r.session, r.slot = nil, nil
 	produceRequests.Put(r)
 }

@@ -73,6 +73,7 @@ func (f *refusals) add(r refusedOperation, now time.Time) {
 // authorizer.mode is "observe".
 func (s *session) refuse(o auth.Operation, resource auth.ResourceType, name string) bool {
 	s.api.refusals.add(refusedOperation{s.principal, o, resource, name}, s.api.Runtime.Now())
+	s.api.Stats.Denied.Add(resource)
 	granted := s.api.observes()
 	s.audit(AuditEvent{Type: AuditAuthorization, Subject: resource.String() + "/" + AuditText(name), Operation: o.String(), Granted: granted})
 	return granted

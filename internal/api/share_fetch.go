@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -65,7 +66,7 @@ func handleShareFetch(a *API, r *request) {
 
 func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quota) {
 	var endpoints []wire.Endpoint
-	size := 0
+	size, code := 0, kafka.None
 	results := make([]wire.ShareFetchResult, len(resp.Results))
 	for i, p := range resp.Results {
 		results[i] = wire.ShareFetchResult{
@@ -74,12 +75,19 @@ func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quot
 			AcknowledgeError: p.Acknowledge.Code, AcknowledgeMessage: p.Acknowledge.Message,
 		}
 		results[i].Leader, results[i].LeaderEpoch = r.otherLeader(&p, &endpoints)
+		before := size
 		for _, part := range p.Records {
 			size += part.Size
 		}
+		if size > before {
+			if t := a.Replicas.TopicByID(p.Topic); t != nil {
+				t.Traffic.BytesOut.Add(int64(size - before))
+			}
+		}
+		code = cmp.Or(code, p.Fetch.Code, p.Acknowledge.Code)
 	}
-	a.Replicas.Stats.BytesOut.Add(int64(size))
 	throttle := max(r.throttle, r.session.charge(limit, float64(size)))
+	a.Stats.count(r.header.Key, code, throttle)
 	lock := int32(resp.LockDuration.Milliseconds())
 	b := r.slot.Buffer()
 	r.slot.Send(wire.AppendShareFetchResponse(b, r.header.Correlation, throttle, lock, results, endpoints))

@@ -150,7 +150,7 @@ func (d *doctor) nodeParts(measure time.Duration) (parts []*part) {
 		}})
 	}
 	add("metrics-before.txt", "/metrics", 0)
-	add("metrics-after.txt", "/metrics", measure)
+	add("metrics-after.txt", "/metrics?detail=partition", measure)
 	add("nodes.json", "/v1/nodes", 0)
 	add("changes.json", "/v1/changes?limit=500", 0)
 	add("samples.json", "/v1/series?for=1d&name="+strings.Join(monitor.NodeSeries, ","), 0)

@@ -22,6 +22,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -105,7 +106,8 @@ type Console struct {
 	// and that wait for records or for a group.
 	views, calls, searches, waits *limit
 	// encoding is held while a value is encoded with a schema, which can take 50 times its size in memory.
-	encoding sync.Mutex
+	encoding  sync.Mutex
+	readBytes atomic.Int64 // see Activity
 }
 
 // New returns a console.

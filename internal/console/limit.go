@@ -77,3 +77,11 @@ func (c *call) sleep(d time.Duration) error {
 		return nil
 	}
 }
+
+// Activity returns the number of running searches, downloads and replays, and the bytes of keys and values that
+// searches have read.
+func (c *Console) Activity() (searches int, readBytes int64) {
+	c.searches.mu.Lock()
+	defer c.searches.mu.Unlock()
+	return c.searches.total, c.readBytes.Load()
+}

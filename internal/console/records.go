@@ -156,6 +156,7 @@ type search struct {
 	reported  time.Time // when progress was last sent
 	progress  Progress
 	found     []Record // not sent yet
+	counted   int64    // the bytes that have been added to Console.readBytes
 	announced bool     // the first line has been sent
 }
 
@@ -191,6 +192,8 @@ func (s *search) flush(line RecordsLine) error {
 // report returns the progress of a search.
 func (s *search) report() *Progress {
 	s.reported = time.Now()
+	s.readBytes.Add(s.source.Bytes - s.counted)
+	s.counted = s.source.Bytes
 	s.progress.Read = min(s.source.Read, s.progress.Of)
 	s.progress.Rate = round(float64(s.progress.Read) / max(s.reported.Sub(s.started).Seconds(), 0.001))
 	s.progress.Missing, s.progress.Failures = s.filter.Failures()

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/admin"
@@ -46,6 +47,7 @@ type webConsole struct {
 	options console.Options
 	once    sync.Once
 	console *console.Console // nil until it is used
+	used    atomic.Bool      // console is set
 }
 
 // newConsole returns the node's console. endpoints are those of its listeners, with the one for other nodes first.
@@ -73,7 +75,7 @@ func gatewayClient(c console.Client) gateway.Client {
 
 // get returns nil after close.
 func (c *webConsole) get() *console.Console {
-	c.once.Do(func() { c.console = console.New(c.options) })
+	c.once.Do(func() { c.console = console.New(c.options); c.used.Store(true) })
 	return c.console
 }
 

@@ -11,9 +11,6 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/kafka"
@@ -131,11 +128,7 @@ func (d *Daemon) serveHTTP(address string, layers config.Layers, listens []liste
 	if i := slices.IndexFunc(listens, func(l listener) bool { return usesTLS(l.protocol) && d.authenticates(l) }); i >= 0 {
 		d.http.access = &httpAccess{d, listens[i]}
 	}
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), newCollector(d))
-	d.http.handle("GET /metrics", auth.Describe, func(w http.ResponseWriter, r *http.Request) {
-		d.serveMetrics(w, r, registry)
-	})
+	d.http.handle("GET /metrics", auth.Describe, (&collector{d: d}).serve)
 	d.http.handle("GET /livez", 0, alive)
 	d.http.handle("GET /healthz", 0, d.healthz)
 	d.http.handle("GET /readyz", 0, d.readyz)

@@ -1,15 +1,13 @@
 package daemon
 
 import (
-	"strconv"
+	"strings"
 	"sync/atomic"
-	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/quota"
-	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -23,107 +21,100 @@ func (c *requestCounts) Request(key int16) {
 	}
 }
 
-// collector reads the node's counters only when Prometheus scrapes them, so that counting costs just an addition.
-type collector struct{ d *Daemon }
-
-func newCollector(d *Daemon) prometheus.Collector { return &collector{d} }
-
-func describe(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("gregor_"+name, help, labels, nil)
+// own reports the metrics that describe this node. docs/operations/monitoring.md lists them.
+func (c *collector) own(e *emitter) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, report := range []func(*emitter){c.health, c.connections, c.requests, c.security, c.memory, c.disk,
+		c.replication, c.topicTraffic, c.rebalances, c.shares, c.services, c.connectors} {
+		report(e)
+	}
+	c.clients(e.out)
 }
 
-var (
-	descConnections = describe("connections", "Open client connections.")
-	descAccepted    = describe("connections_accepted_total", "Connections accepted.")
-	descRefused     = describe("connections_refused_total", "Connections refused because of a limit.")
-	descAuditDrops  = describe("audit_entries_dropped_total", "Entries that are missing from the audit log.")
-	descStalled     = describe("connections_stalled_total", "Connections closed for holding memory without making progress while memory was low.")
-	descMemory      = describe("memory_used_bytes", "Memory that the node uses for its clients, by purpose.", "use")
-	descMemoryLimit = describe("memory_budget_bytes", "Limit on gregor_memory_used_bytes.", "use")
-	descRejected    = describe("connections_rejected_total", "Connections closed because of invalid input, a timeout or an I/O error.")
-	descNetworkIn   = describe("network_in_bytes_total", "Bytes read from clients.")
-	descNetworkOut  = describe("network_out_bytes_total", "Bytes sent to clients.")
-	descThrottles   = describe("quota_throttles_total", "Times that a client was throttled, by quota.", "quota")
-	descThrottled   = describe("quota_throttle_seconds_total", "Sum of the delays for throttled clients, by quota.", "quota")
-	descRequests    = describe("requests_total", "Requests, by API.", "api")
-	descRecordsIn   = describe("records_in_total", "Records appended.")
-	descBatchesIn   = describe("batches_in_total", "Record batches appended.")
-	descBytesIn     = describe("bytes_in_total", "Bytes of record batches appended.")
-	descBytesOut    = describe("bytes_out_total", "Bytes of record batches sent to consumers and followers.")
-	descProduceFail = describe("produce_errors_total", "Partition errors in produce requests.")
-	descFetchFail   = describe("fetch_errors_total", "Partition errors in fetch requests.")
-	descSessions    = describe("fetch_sessions", "Incremental fetch sessions.")
-	descTopics      = describe("topics", "Topics in the cluster.")
-	descPartitions  = describe("partitions", "Partitions in the cluster.")
-	descDiskFree    = describe("log_dir_free_bytes", "Free bytes on a log directory's disk.", "directory")
-	descDiskFull    = describe("log_dir_full", "1 if a log directory's disk is full, 0 otherwise.", "directory")
-	descJournalSize = describe("journal_size_bytes", "Size of a log directory's journal.", "directory")
-	descJournalUsed = describe("journal_used_bytes", "Journal bytes not yet synced to their logs.", "directory")
-	descOffline     = describe("offline_partitions", "Partitions on this node that cannot be served.")
-	descMetadata    = describe("metadata_offset", "Metadata offset that this node has applied.")
-	descLogStart    = describe("log_start_offset", "First offset of a partition.", "topic", "partition")
-	descLogEnd      = describe("log_end_offset", "Offset after the last record of a partition.", "topic", "partition")
-	descWatermark   = describe("high_watermark", "Offset below which a partition's records are committed.", "topic", "partition")
-	descLogSize     = describe("log_size_bytes", "Size of a partition's log in bytes.", "topic", "partition")
-	descCertificate = describe("tls_certificate_expiry_seconds", "Expiry time of a listener's certificate, in Unix seconds.", "listener")
-	descGroupOffset = describe("consumer_group_offset", "Committed offset of a group.", "group", "topic", "partition")
-	descGroupLag    = describe("consumer_group_lag", "Records between a group's committed offset and the high watermark.", "group", "topic", "partition")
-)
-
-func (c *collector) Describe(descs chan<- *prometheus.Desc) { descs <- descConnections }
-
-func (c *collector) Collect(out chan<- prometheus.Metric) {
-	counter := func(d *prometheus.Desc, v int64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), labels...)
-	}
-	gauge := func(d *prometheus.Desc, v int64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v), labels...)
-	}
-	connections, in := &c.d.server.Stats, &c.d.node.Replicas.Stats
-	gauge(descConnections, connections.Connections.Load())
-	counter(descAccepted, connections.Accepted.Load())
-	counter(descRefused, connections.Refused.Load())
-	counter(descRejected, connections.ProtocolErrors.Load())
-	counter(descStalled, connections.Stalled.Load())
-	if c.d.audit != nil {
-		counter(descAuditDrops, c.d.audit.dropped.Load())
-	}
-	c.memory(gauge)
-	counter(descNetworkIn, connections.BytesIn.Load())
-	counter(descNetworkOut, connections.BytesOut.Load())
-	for key := range c.d.requests {
-		if n := c.d.requests[key].Load(); n > 0 {
-			counter(descRequests, n, wire.Name(int16(key)))
+func (c *collector) connections(e *emitter) {
+	stats, open := &c.d.server.Stats, c.d.server.Connections()
+	accepted := stats.ByListener.Load()
+	listeners := map[string]bool{}
+	if b := c.d.node.Image().Broker(c.d.node.ID()); b != nil {
+		for _, endpoint := range b.Endpoints {
+			listeners[endpoint.Listener] = true
 		}
 	}
-	for kind := range quota.Kinds {
-		throttled := &c.d.node.API.Throttled[kind]
-		counter(descThrottles, throttled.Count.Load(), kind.String())
-		out <- prometheus.MustNewConstMetric(descThrottled, prometheus.CounterValue, float64(throttled.Nanoseconds.Load())/1e9, kind.String())
+	for name := range accepted { // any order
+		listeners[name] = true
 	}
-	counter(descRecordsIn, in.RecordsIn.Load())
-	counter(descBatchesIn, in.BatchesIn.Load())
-	counter(descBytesIn, in.BytesIn.Load())
-	counter(descBytesOut, in.BytesOut.Load()+in.BytesToFollowers.Load())
-	counter(descProduceFail, in.FailedProduce.Load())
-	counter(descFetchFail, in.FailedFetch.Load())
-	gauge(descSessions, int64(c.d.node.Replicas.FetchSessions()))
-	image := c.d.node.Image()
-	gauge(descTopics, int64(image.TopicCount()))
-	gauge(descPartitions, int64(image.PartitionCount()))
-	gauge(descMetadata, image.Offset())
-	for listener, identity := range c.d.tls { // any order
-		gauge(descCertificate, expiry(identity.current.Load()).Unix(), listener)
+	for name := range listeners { // any order
+		e.count("connections", "Open connections.", int64(open[name]), "listener", name)
+		e.count("connections_accepted_total", "Connections accepted.", accepted[name], "listener", name)
 	}
-	c.health(out)
-	c.disk(gauge)
-	c.partitions(gauge)
-	c.lag(gauge)
-	c.clients(out)
-	c.connectors(out)
+	const closed = "Connections that the node closed: at a limit, after an error, or because memory was short."
+	e.count("connections_closed_total", closed, stats.Refused.Load(), "reason", "limit")
+	e.count("connections_closed_total", closed, stats.ProtocolErrors.Load(), "reason", "error")
+	e.count("connections_closed_total", closed, stats.Stalled.Load(), "reason", "memory")
+	e.count("network_bytes_total", "Bytes on accepted connections.", stats.BytesIn.Load(), "direction", "in")
+	e.count("network_bytes_total", "Bytes on accepted connections.", stats.BytesOut.Load(), "direction", "out")
 }
 
-func (c *collector) memory(gauge gaugeFunc) {
+func (c *collector) requests(e *emitter) {
+	for key := range c.d.requests {
+		api, results := wire.Name(int16(key)), &c.d.node.API.Stats.Results[key]
+		counts := map[string]int64{"error": results.Failed.Load(), "denied": results.Denied.Load(),
+			"throttled": results.Throttled.Load()}
+		total := c.d.requests[key].Load()
+		if total == 0 {
+			continue
+		}
+		// A request that succeeds is counted only when it arrives. One that is still running may fail later, but a
+		// counter must not go down.
+		c.succeeded[key] = max(c.succeeded[key], total-counts["error"]-counts["denied"]-counts["throttled"])
+		counts["ok"] = c.succeeded[key]
+		for result, n := range counts { // any order
+			e.count("requests_total", "Requests, by API and result.", n, "api", api, "result", result)
+		}
+		if times := c.d.server.Stats.Times[key].Load(); times.Sum > 0 {
+			e.histogram("request_seconds", "How long a sample of the requests took until their responses were ready.",
+				times, 4, prometheus.Labels{"api": api})
+		}
+	}
+	disk, replicas := c.d.node.Replicas.Acknowledgements()
+	const help = "How long a sample of the writes with acks=all waited, by what was the last to store them."
+	e.histogram("acknowledge_seconds", help, disk, 2, prometheus.Labels{"waits_for": "disk"})
+	e.histogram("acknowledge_seconds", help, replicas, 2, prometheus.Labels{"waits_for": "replicas"})
+	stats := &c.d.node.Replicas.Stats
+	e.count("produce_errors_total", "Partition errors in produce responses.", stats.FailedProduce.Load())
+	e.count("fetch_errors_total", "Partition errors in fetch responses.", stats.FailedFetch.Load())
+	e.count("fetch_sessions", "Incremental fetch sessions.", int64(c.d.node.Replicas.FetchSessions()))
+}
+
+func (c *collector) security(e *emitter) {
+	api := c.d.node.API
+	for result, counts := range map[string]map[string]int64{ // any order
+		"ok": api.Stats.Logins.Load(), "failed": api.Stats.FailedLogins.Load(),
+	} {
+		for mechanism, n := range counts { // any order
+			e.count("authentications_total", "SASL logins.", n, "mechanism", mechanism, "result", result)
+		}
+	}
+	for resource, n := range api.Stats.Denied.Load() { // any order
+		e.count("denied_total", "Operations that no ACL allowed.", n, "kind", strings.ToLower(resource.String()))
+	}
+	for kind := range quota.Kinds {
+		throttled := &api.Throttled[kind]
+		e.count("throttles_total", "Times that a quota delayed a client.", throttled.Count.Load(), "kind", kind.String())
+		e.emit("gregor_throttled_seconds_total", "Sum of the delays by quotas.",
+			float64(throttled.Nanoseconds.Load())/1e9, "kind", kind.String())
+	}
+	for listener, identity := range c.d.tls { // any order
+		e.count("certificate_expiry_timestamp_seconds", "When a listener's certificate expires, in Unix seconds.",
+			expiry(identity.current.Load()).Unix(), "use", listener)
+	}
+	if c.d.audit != nil {
+		e.count("audit_entries_dropped_total", "Entries that are missing from the audit log.", c.d.audit.dropped.Load())
+	}
+}
+
+func (c *collector) memory(e *emitter) {
 	for use, part := range map[string]interface {
 		Used() int64
 		Limit() int64
@@ -131,58 +122,70 @@ func (c *collector) memory(gauge gaugeFunc) {
 		"connections": c.d.memory.Connections, "decompression": c.d.memory.Decompression, "groups": c.d.memory.Groups,
 		"producers": c.d.memory.Producers, "indexes": c.d.memory.Indexes,
 	} {
-		gauge(descMemory, part.Used(), use)
-		gauge(descMemoryLimit, part.Limit(), use)
+		e.count("memory_used_bytes", "Memory that the node uses for its clients, by purpose.", part.Used(), "use", use)
+		e.count("memory_budget_bytes", "Limit on gregor_memory_used_bytes.", part.Limit(), "use", use)
 	}
 }
 
-func (c *collector) disk(gauge gaugeFunc) {
+func (c *collector) disk(e *emitter) {
 	directory := c.d.node.Directory()
+	times, bytes := directory.Flushes()
+	e.histogram("flush_seconds", "How long the rounds of syncs took.", times, 2, nil)
+	e.count("flush_bytes_total", "Bytes that syncs have made durable.", bytes)
 	size, used := directory.Journal()
-	gauge(descJournalSize, size, directory.Path())
-	gauge(descJournalUsed, used, directory.Path())
-	total, free, err := directory.Usage()
-	if err != nil {
-		return
+	e.count("journal_size_bytes", "Size of a log directory's journal.", size, "directory", directory.Path())
+	e.count("journal_used_bytes", "Journal bytes not yet synced to their logs.", used, "directory", directory.Path())
+	if total, free, err := directory.Usage(); err == nil {
+		e.count("log_dir_free_bytes", "Free bytes on a log directory's disk.", free, "directory", directory.Path())
+		e.emit("gregor_log_dir_full", "1 if a log directory's disk is full, 0 otherwise.",
+			bit(kafka.DiskFull(total, free)), "directory", directory.Path())
 	}
-	full := int64(0)
-	if kafka.DiskFull(total, free) {
-		full = 1
-	}
-	gauge(descDiskFree, free, directory.Path())
-	gauge(descDiskFull, full, directory.Path())
 }
 
-type gaugeFunc func(d *prometheus.Desc, v int64, labels ...string)
-
-func (c *collector) partitions(gauge gaugeFunc) {
-	offline := int64(0)
-	c.d.node.Replicas.Partitions(func(p *replica.Partition) {
-		log := p.Log()
-		if log == nil || log.Offline() {
-			offline++
-			return
-		}
-		number := strconv.Itoa(int(p.TopicPartition.Partition))
-		gauge(descLogStart, log.LogStart(), p.Topic, number)
-		gauge(descLogEnd, log.End(), p.Topic, number)
-		gauge(descWatermark, p.HighWatermark(), p.Topic, number)
-		gauge(descLogSize, log.Size(), p.Topic, number)
-	})
-	gauge(descOffline, offline)
+func (c *collector) replication(e *emitter) {
+	n := c.d.node
+	changes, stats := n.Changes(), &n.Replicas.Stats
+	const isr, elections = "Changes to the in-sync replicas of partitions that this node leads.",
+		"Times that this node was elected as a partition's leader."
+	e.count("isr_changes_total", isr, changes.Shrinks.Load(), "change", "shrink")
+	e.count("isr_changes_total", isr, changes.Expands.Load(), "change", "expand")
+	e.count("elections_total", elections, changes.Preferred.Load(), "kind", "preferred")
+	e.count("elections_total", elections, changes.Failover.Load(), "kind", "failover")
+	e.count("elections_total", elections, changes.Unclean.Load(), "kind", "unclean")
+	const copied = "Bytes of record batches from leaders and to followers."
+	e.count("replication_bytes_total", copied, stats.BytesReplicated.Load(), "direction", "in")
+	e.count("replication_bytes_total", copied, stats.BytesToFollowers.Load(), "direction", "out")
+	e.emit("gregor_replica_lag_seconds", "How long ago the slowest follower that is out of sync had all records.",
+		n.Replicas.ReplicaLag().Seconds())
+	e.count("metadata_offset", "Metadata offset that this node has applied.", n.Image().Offset())
+	e.count("metadata_epoch", "Epoch of the metadata quorum.", int64(n.Quorum().Epoch))
+	e.emit("gregor_metadata_behind_seconds", "How long this node has had committed metadata left to apply.",
+		n.MetadataBehind().Seconds())
 }
 
-// lag reports the offsets of the groups that this node coordinates, and their lag in the partitions that have a replica
-// on this node.
-func (c *collector) lag(gauge gaugeFunc) {
-	c.d.node.Groups.Offsets(func(group string, tp kafka.TopicPartition, offset int64) {
-		if !utf8.ValidString(group) {
-			return // older versions accepted such group ids, but one invalid label would fail the whole scrape
-		}
-		number := strconv.Itoa(int(tp.Partition))
-		gauge(descGroupOffset, offset, group, tp.Topic, number)
-		if p := c.d.node.Replicas.TopicNamed(tp.Topic).Partition(tp.Partition); p != nil {
-			gauge(descGroupLag, max(p.HighWatermark()-offset, 0), group, tp.Topic, number)
-		}
-	})
+func (c *collector) shares(e *emitter) {
+	shares := c.d.node.API.Shares
+	s := &shares.Stats
+	e.count("share_sessions", "Share sessions.", shares.Sessions())
+	e.count("share_deliveries_total", "Deliveries of records to members of share groups.", s.Delivered.Load())
+	const help = "Records that members of share groups have acknowledged."
+	e.count("share_acknowledgements_total", help, s.Accepted.Load(), "type", "accept")
+	e.count("share_acknowledgements_total", help, s.Released.Load(), "type", "release")
+	e.count("share_acknowledgements_total", help, s.Rejected.Load(), "type", "reject")
+	e.count("share_dead_letters_total", "Dead letters that share groups have written.", s.DeadLetters.Load())
+}
+
+// services reports the schema registry and the console, without starting either.
+func (c *collector) services(e *emitter) {
+	versions, rejects := c.d.registry.Counts()
+	if versions >= 0 {
+		e.count("schemas", "Schema versions in the registry, including soft-deleted ones.", int64(versions))
+	}
+	e.count("schema_rejects_total", "Records that failed schema validation.", rejects)
+	searches, read := 0, int64(0)
+	if c.d.console.used.Load() {
+		searches, read = c.d.console.get().Activity()
+	}
+	e.count("console_searches", "Searches, downloads and replays that are running.", int64(searches))
+	e.count("console_read_bytes_total", "Bytes of keys and values that searches have read.", read)
 }

@@ -2,58 +2,16 @@ package daemon
 
 import (
 	"cmp"
-	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
-
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/replica"
 )
-
-// maxLabelled limits the topics, and the groups, that have metrics with ?names=cluster.
-const maxLabelled = 1000
-
-// emitter sends metrics. It describes them when they are scraped, so that they cost an idle node nothing.
-type emitter struct {
-	out   chan<- prometheus.Metric
-	descs map[string]*prometheus.Desc
-}
-
-// emit sends a value. labels alternates names and values. A name that ends in _total is a counter.
-func (e *emitter) emit(name, help string, value float64, labels ...string) {
-	var names, values []string
-	for pair := range slices.Chunk(labels, 2) {
-		if !utf8.ValidString(pair[1]) {
-			return // one invalid label would fail the whole scrape
-		}
-		names, values = append(names, pair[0]), append(values, pair[1])
-	}
-	if e.descs[name] == nil {
-		e.descs[name] = prometheus.NewDesc(name, help, names, nil)
-	}
-	kind := prometheus.GaugeValue
-	if strings.HasSuffix(name, "_total") {
-		kind = prometheus.CounterValue
-	}
-	e.out <- prometheus.MustNewConstMetric(e.descs[name], kind, value, values...)
-}
-
-func bit(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
-}
 
 // partitionCounts is what a node's metadata says about partitions.
 type partitionCounts struct {
@@ -85,8 +43,8 @@ func (d *Daemon) countPartitions() (n partitionCounts) {
 }
 
 // health reports the state of the node, and that of the cluster as far as the metadata shows it.
-func (c *collector) health(out chan<- prometheus.Metric) {
-	d, emit := c.d, (&emitter{out, map[string]*prometheus.Desc{}}).emit
+func (c *collector) health(e *emitter) {
+	d, emit := c.d, e.emit
 	emit("gregor_build_info", "1, with the versions as labels.", 1, "version", d.stats.version, "kafka", kafka.Level)
 	emit("gregor_start_time_seconds", "When the node started, in Unix seconds.", float64(d.stats.started.Unix()))
 	emit("gregor_ready", "1 if /readyz succeeds.", bit(d.notReady() == ""))
@@ -101,6 +59,8 @@ func (c *collector) health(out chan<- prometheus.Metric) {
 	emit("gregor_under_replicated_partitions", "Partitions that this node leads and that have a replica out of sync.",
 		float64(n.underReplicated))
 	emit("gregor_cluster_nodes", "Nodes in the cluster, including those that are down.", nodes)
+	emit("gregor_cluster_topics", "Topics in the cluster.", float64(d.node.Image().TopicCount()))
+	emit("gregor_cluster_partitions", "Partitions in the cluster.", float64(d.node.Image().PartitionCount()))
 	emit("gregor_cluster_fenced_nodes", "Nodes that the controller has taken out of service.", fenced)
 	emit("gregor_cluster_offline_partitions", "Partitions without a leader.", float64(n.offline))
 	emit("gregor_cluster_under_min_isr_partitions", "Partitions that refuse writes with acks=all.", float64(n.refusing))
@@ -108,59 +68,11 @@ func (c *collector) health(out chan<- prometheus.Metric) {
 		emit("gregor_disk_size_bytes", "Size of the disk that holds the logs.", float64(total))
 		emit("gregor_disk_free_bytes", "Free space on the disk that holds the logs.", float64(free))
 	}
-	acks, buckets, count := d.node.Replicas.Acknowledgements(), map[float64]uint64{}, uint64(0)
-	for i, n := range acks.Counts {
-		if count += n; i%2 == 0 {
-			buckets[replica.LatencyBound(i)] = count
-		}
-	}
-	out <- prometheus.MustNewConstHistogram(describe("acknowledge_seconds",
-		"How long a sample of the writes with acks=all waited for the disk and the replicas."), count, acks.Sum.Seconds(),
-		buckets)
 }
 
-// serveMetrics serves the node's metrics, and the sets of cluster-wide metrics that the parameter "names" asks for.
-// Those come from the monitor, which a node runs only if it has to. Only the active controller reports them, so that
-// Prometheus can ask all nodes and gets each series once.
-func (d *Daemon) serveMetrics(w http.ResponseWriter, r *http.Request, own prometheus.Gatherer) {
-	sets := map[string]func(*emitter, *monitor.View){"cluster": d.clusterMetrics, "kafka_exporter": exporterMetrics}
-	names := strings.FieldsFunc(strings.Join(r.URL.Query()["names"], ","), func(r rune) bool { return r == ',' })
-	if i := slices.IndexFunc(names, func(name string) bool { return sets[name] == nil }); i >= 0 {
-		http.Error(w, fmt.Sprintf("unknown names %.50q: use cluster or kafka_exporter", names[i]), http.StatusBadRequest)
-		return
-	}
-	if len(names) > 0 && d.node.Quorum().Leads && d.notReady() != "starting" {
-		if v, err := d.console.monitor.View(r.Context()); err == nil {
-			extra := prometheus.NewRegistry()
-			extra.MustRegister(unchecked(func(out chan<- prometheus.Metric) {
-				for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-					sets[name](&emitter{out, map[string]*prometheus.Desc{}}, v)
-				}
-			}))
-			own = prometheus.Gatherers{own, extra}
-		}
-	}
-	promhttp.HandlerFor(own, promhttp.HandlerOpts{}).ServeHTTP(w, r)
-}
-
-// unchecked is a prometheus.Collector that does not describe its metrics in advance.
-type unchecked func(chan<- prometheus.Metric)
-
-func (unchecked) Describe(chan<- *prometheus.Desc)       {}
-func (f unchecked) Collect(out chan<- prometheus.Metric) { f(out) }
-
-// heaviest returns the maxLabelled elements with the highest weights.
-func heaviest[T any](all []T, weight func(*T) float64) []*T {
-	weights, kept := make(map[*T]float64, len(all)), make([]*T, len(all))
-	for i := range all {
-		kept[i], weights[&all[i]] = &all[i], weight(&all[i])
-	}
-	diagnose.Sort(kept, func(a, b *T) int { return cmp.Compare(weights[b], weights[a]) })
-	return kept[:min(len(kept), maxLabelled)]
-}
-
-func (d *Daemon) clusterMetrics(e *emitter, v *monitor.View) {
-	problems, _ := console.SplitDismissed(v.Found, d.console.Config(console.DismissedKey))
+// cluster reports what only the monitor knows.
+func (c *collector) cluster(e *emitter, v *monitor.View) {
+	problems, _ := console.SplitDismissed(v.Found, c.d.console.Config(console.DismissedKey))
 	counts := map[[2]string]float64{}
 	for _, p := range problems {
 		counts[[2]string{p.Kind, string(p.Severity)}]++
@@ -168,41 +80,66 @@ func (d *Daemon) clusterMetrics(e *emitter, v *monitor.View) {
 	for key, n := range counts { // any order
 		e.emit("gregor_problems", "Problems that the console shows.", n, "kind", key[0], "severity", key[1])
 	}
-	for _, t := range heaviest(v.Topics, func(t *diagnose.Topic) float64 {
-		records,
-			_ := monitor.TopicRates(t)
-		return records
-	}) {
-		size, records, complete := int64(0), int64(0), true
-		for _, p := range t.Partitions {
-			size, records, complete = size+p.TotalSize, records+p.End, complete && p.End >= 0
-		}
-		if e.emit("gregor_topic_size_bytes", "Size of all replicas of a topic.", float64(size), "topic", t.Name); complete {
-			e.emit("gregor_topic_records_in_total", "Sum of a topic's end offsets.", float64(records), "topic", t.Name)
-		}
-	}
-	for _, g := range heaviest(v.Groups, func(g *diagnose.Group) float64 { return g.Progress().Waiting.Seconds() }) {
-		e.emit("gregor_consumer_group_members", "Members of a group.", float64(len(g.Members)), "group", g.Name)
-		for topic, p := range g.Topics() {
-			if p.Waiting >= 0 {
-				e.emit("gregor_consumer_group_lag_seconds", "How long a group's oldest unread record has been waiting.",
-					p.Waiting.Seconds(), "group", g.Name, "topic", topic)
-			}
-		}
-	}
-	for _, c := range v.Connectors[:min(len(v.Connectors), maxLabelled)] {
+	c.groupProgress(e, v)
+	for _, connector := range v.Connectors[:min(len(v.Connectors), maxConnectMetrics)] {
 		states := map[string]float64{"running": 0, "failed": 0}
-		for _, t := range c.Tasks {
+		for _, t := range connector.Tasks {
 			states[strings.ToLower(t.State)]++
 		}
 		for state, n := range states { // any order
-			e.emit("gregor_connector_tasks", "Tasks of a connector.", n, "connector", c.Name, "state", state)
+			e.emit("gregor_connector_tasks", "Tasks of a connector.", n, "connector", connector.Name, "state", state)
+		}
+		if g := v.Group("connect-" + connector.Name); g != nil && g.Progress().Waiting >= 0 {
+			e.emit("gregor_connector_lag_seconds", "How long a sink's oldest unwritten record has been waiting.",
+				g.Progress().Waiting.Seconds(), "connector", connector.Name)
 		}
 	}
-	e.emit("gregor_open_transactions", "Open transactions.", float64(len(v.Transactions)))
-	if len(v.Transactions) > 0 {
-		e.emit("gregor_transaction_oldest_seconds", "Age of the oldest open transaction.",
-			v.Time.Sub(v.Transactions[0].Started).Seconds())
+	states, oldest := map[string]float64{"Ongoing": 0, "PrepareCommit": 0, "PrepareAbort": 0}, 0.0
+	for _, t := range v.Transactions {
+		states[t.State]++
+		oldest = max(oldest, v.Time.Sub(t.Started).Seconds())
+	}
+	for state, n := range states { // any order
+		e.emit("gregor_transactions", "Open transactions.", n, "state", state)
+	}
+	e.emit("gregor_transaction_oldest_seconds", "Age of the oldest open transaction, or 0.", oldest)
+}
+
+// groupProgress reports the groups that are furthest behind, and sums up the rest.
+func (c *collector) groupProgress(e *emitter, v *monitor.View) {
+	groups, progress := make([]*diagnose.Group, len(v.Groups)), map[*diagnose.Group]diagnose.Progress{}
+	for i := range v.Groups {
+		groups[i], progress[&v.Groups[i]] = &v.Groups[i], v.Groups[i].Progress()
+	}
+	diagnose.Sort(groups, func(a, b *diagnose.Group) int {
+		return cmp.Or(cmp.Compare(progress[b].Waiting, progress[a].Waiting), cmp.Compare(progress[b].Lag, progress[a].Lag))
+	})
+	members := func(group string, n int) {
+		e.emit("gregor_consumer_group_members", "Members of a group.", float64(n), "group", group)
+	}
+	lag := func(group, topic string, p diagnose.Progress) {
+		e.emit("gregor_consumer_group_lag", "Records that a group has not read yet.", float64(p.Lag),
+			"group", group, "topic", topic)
+		if p.Waiting >= 0 {
+			e.emit("gregor_consumer_group_lag_seconds", "How long a group's oldest unread record has been waiting.",
+				p.Waiting.Seconds(), "group", group, "topic", topic)
+		}
+	}
+	limit, others, otherMembers, rest := c.seriesLimit(), 0, 0, diagnose.Progress{}
+	for i, g := range groups {
+		if p := progress[g]; i >= limit || g.Name == otherLabel {
+			others, otherMembers = others+1, otherMembers+len(g.Members)
+			rest.Lag, rest.Waiting = rest.Lag+p.Lag, max(rest.Waiting, p.Waiting)
+			continue
+		}
+		members(g.Name, len(g.Members))
+		for topic, p := range g.Topics() {
+			lag(g.Name, topic, p)
+		}
+	}
+	if others > 0 {
+		members(otherLabel, otherMembers)
+		lag(otherLabel, otherLabel, rest)
 	}
 }
 

@@ -1,16 +1,20 @@
 package daemon
 
 import (
+	"crypto/rand"
 	"net/http"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
@@ -25,17 +29,19 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	}
 	until(t, b.web, b.d, "", "PUT /connectors/out/config", fileConnector("Sink", files+"/out", "orders"), `"name":"out"`)
 	b.until("GET /v1/cluster", `"connectors":1`)
-	b.until("GET /metrics?names=cluster", `gregor_connector_tasks{connector="out"`)
+	b.until("GET /metrics?names=cluster", `gregor_connector_lag_seconds{connector="out"`)
+	b.until("GET /metrics", `gregor_connector_records_total{connector="out"} 30`)
 	page := b.want("GET /metrics?names=cluster,kafka_exporter", "", `gregor_topic_records_in_total{topic="orders"} 30`,
 		`gregor_consumer_group_lag_seconds{group="billing",topic="orders"} 35`, "gregor_ready 1",
 		"gregor_active_controller 1",
 		`kafka_consumergroup_lag_sum{consumergroup="billing",topic="orders"} 6`)
-	if strings.Contains(page, "gregor_acknowledge_seconds_count 0") {
+	if strings.Contains(page, `gregor_acknowledge_seconds_count{waits_for="disk"} 0`) {
 		t.Error("no write was timed")
 	}
-	b.want("GET /metrics?names=strimzi", "", "400")
+	b.want("GET /metrics?names=jmx", "", "400")
+	checkAliases(t, b)
 	b.want("GET /livez", "", "200")
-	page += "\ngregor_problems{\ngregor_tls_certificate_expiry_seconds{" // these need a problem and TLS
+	page += "\ngregor_problems{\ngregor_certificate_expiry_timestamp_seconds{" // these need a problem and TLS
 	for _, file := range []string{"alerts.yml", "dashboard.json"} {
 		text, err := os.ReadFile("../../packaging/monitoring/" + file)
 		if err != nil {
@@ -46,5 +52,72 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 				t.Errorf("%s uses %s, which does not exist", file, name)
 			}
 		}
+	}
+}
+
+// checkAliases checks that each row of the table yields a metric.
+func checkAliases(t *testing.T, b *browser) {
+	client, records := b.kafka(), 30
+	for ; b.d.server.Stats.Times[wire.KeyProduce].Load().Sum == 0; records++ { // only some requests are timed
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sets := []string{"strimzi", "confluent", "redpanda"}
+	page := b.want("GET /metrics?detail=partition&names=cluster,kafka_exporter,"+strings.Join(sets, ","), "",
+		`kafka_server_brokertopicmetrics_messagesin_total{topic="orders"} `+strconv.Itoa(records),
+		`redpanda_kafka_records_produced_total{redpanda_namespace="kafka",redpanda_topic="orders"} `+strconv.Itoa(records),
+		`redpanda_kafka_consumer_group_consumers{redpanda_group="billing"} 0`,
+		"kafka_controller_kafkacontroller_activebrokercount 1", `gregor_log_start_offset{partition="0",topic="orders"} 0`)
+	for _, a := range aliasesFor(sets) {
+		if !strings.Contains(page, "# TYPE "+a.name+" ") {
+			t.Errorf("%s is missing: its source is %s", a.name, a.source)
+		}
+	}
+	if page := b.want("GET /metrics?names=strimzi", "", "200"); strings.Contains(page, "redpanda_") ||
+		strings.Contains(page, "gregor_log_end_offset") || strings.Contains(page, "\nuptime") {
+		t.Error("the page has metrics that were not asked for")
+	}
+}
+
+func TestRequestsAndErrorsAreCounted(t *testing.T) {
+	b := startConsole(t, "message.max.bytes=1000")
+	b.fill("orders", 3)
+	client := b.kafka()
+	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "orders"); err == nil {
+		t.Fatal("created the topic twice")
+	}
+	large := make([]byte, 5000)
+	_, _ = rand.Read(large)
+	if client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: large}).FirstErr() == nil {
+		t.Fatal("wrote a record that is too large")
+	}
+	b.search("orders", "q=k1")
+	page := b.want("GET /metrics", "", `gregor_requests_total{api="CreateTopics",result="error"} 1`,
+		`gregor_requests_total{api="Produce",result="error"} 1`, `gregor_topic_records_in_total{topic="orders"} 3`,
+		`gregor_topic_errors_total{error="MESSAGE_TOO_LARGE",topic="orders"} 1`, `gregor_connections{listener="PLAINTEXT"}`)
+	for _, name := range []string{`topic_bytes_out_total{topic="orders"}`, "flush_bytes_total", "flush_seconds_count"} {
+		if !strings.Contains(page, "\ngregor_"+name+" ") || strings.Contains(page, "\ngregor_"+name+" 0\n") {
+			t.Errorf("gregor_%s has not counted", name)
+		}
+	}
+}
+
+func TestSumOfOtherTopicsNeverFalls(t *testing.T) {
+	b := startConsole(t, "metrics.series.max=1")
+	b.fill("large", 30)
+	b.fill("small", 3)
+	b.fill("tiny", 1)
+	const records = "gregor_topic_records_in_total"
+	b.want("GET /metrics", "", records+`{topic="large"} 30`, records+`{topic="(other)"} 4`)
+	client := b.kafka()
+	for range 100 {
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "small"}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	page := b.want("GET /metrics", "", records+`{topic="small"} 103`, records+`{topic="(other)"} 4`)
+	if strings.Contains(page, `topic="large"`) {
+		t.Error("two topics have series of their own")
 	}
 }

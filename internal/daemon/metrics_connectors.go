@@ -73,13 +73,13 @@ var (
 )
 
 // connectors reports the connector and task metrics for this node.
-func (c *collector) connectors(out chan<- prometheus.Metric) {
+func (c *collector) connectors(e *emitter) {
 	m := c.d.connectors.metrics()
 	if m == nil {
 		return
 	}
 	send := func(d *prometheus.Desc, kind prometheus.ValueType, v float64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(d, kind, v, labels...)
+		e.out <- prometheus.MustNewConstMetric(d, kind, v, labels...)
 	}
 	send(descWorkerConnectors, prometheus.GaugeValue, float64(len(m.Connectors)))
 	send(descWorkerTasks, prometheus.GaugeValue, float64(len(m.Tasks)))
@@ -89,6 +89,7 @@ func (c *collector) connectors(out chan<- prometheus.Metric) {
 			send(descConnectorStatus, prometheus.GaugeValue, 1, name, m.Connectors[name])
 		}
 	}
+	totals := map[string][2]int64{}
 	for _, t := range m.Tasks[:min(len(m.Tasks), maxConnectMetrics)] {
 		if !utf8.ValidString(t.Connector) {
 			continue
@@ -101,10 +102,16 @@ func (c *collector) connectors(out chan<- prometheus.Metric) {
 		if t.Activity == nil {
 			continue
 		}
+		sum := totals[t.Connector]
+		totals[t.Connector] = [2]int64{sum[0] + t.Activity.Written.Load(), sum[1] + t.Activity.Errors.Load()}
 		for _, metrics := range [][]taskMetric{allTaskMetrics, own} {
 			for _, metric := range metrics {
 				send(metric.Desc, metric.kind, metric.value(t.Activity), t.Connector, number)
 			}
 		}
+	}
+	for name, sum := range totals { // any order
+		e.count("connector_records_total", "Records that a connector's tasks have written.", sum[0], "connector", name)
+		e.count("connector_errors_total", "Records for which a connector's tasks failed.", sum[1], "connector", name)
 	}
 }

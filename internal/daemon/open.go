@@ -71,7 +71,7 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 		}
 	case d.admission != nil:
 		o.Admission = d.admission
-	case len(layers.List("join")) > 0 && !(c.Create && d.createsCluster(ctx, layers, o.Endpoints, o.Seeds)):
+	case len(layers.List("join")) > 0 && !(c.Create && createsCluster(ctx, layers, o.Endpoints, o.Seeds)):
 		peers := d.newSockets(func() *node.Node { return nil })
 		defer peers.Close()
 		if o.Admission, err = d.join(ctx, c, node.JoinOptions{Peers: peers, Seeds: o.Seeds}); err != nil {

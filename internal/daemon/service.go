@@ -80,8 +80,7 @@ const probeTime = 3 * time.Second
 // the node that the join setting names first does, so nodes with equal settings never create two clusters at once. That
 // node may also have lost its disk. It therefore joins if any other node answers, with or without a controller. Nodes
 // that are still waiting to join do not answer.
-func (d *Daemon) createsCluster(ctx context.Context, l config.Layers, self []metadata.Endpoint,
-	others []peer.Address) bool {
+func createsCluster(ctx context.Context, l config.Layers, self []metadata.Endpoint, others []peer.Address) bool {
 	first, _ := node.ParseAddress(l.List("join")[0]) // seeds has checked it
 	if !slices.ContainsFunc(self, func(e metadata.Endpoint) bool { return e.Host == first.Host && e.Port == first.Port }) {
 		return false

@@ -17,9 +17,9 @@ import (
 
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/vfs"
 	"github.com/gregorhq/gregor/internal/wire"
 )
@@ -46,7 +46,7 @@ type nodeStats struct {
 	memory   func() int64 // of the machine or the container
 
 	mu       sync.Mutex // guards the fields below
-	acks     replica.Latencies
+	acks     loop.Latencies
 	p50, p99 float64
 }
 
@@ -87,7 +87,8 @@ func (d *Daemon) record() {
 			return
 		case <-time.After(wait): // all nodes take their samples at the same times
 		}
-		acks := d.node.Replicas.Acknowledgements()
+		acks, replicated := d.node.Replicas.Acknowledgements()
+		acks.Merge(&replicated)
 		s.mu.Lock()
 		s.p50, s.p99, s.acks = acks.Quantile(&s.acks, 0.5), acks.Quantile(&s.acks, 0.99), acks
 		s.mu.Unlock()
@@ -100,11 +101,11 @@ func (d *Daemon) record() {
 
 // measure returns the node's statistics, except the forecast for its disk.
 func (d *Daemon) measure() *monitor.Stats {
-	in := &d.node.Replicas.Stats
+	in := d.node.Replicas.Totals()
 	s := &monitor.Stats{Version: d.stats.version, Started: d.stats.started, MemoryUsed: residentMemory(),
 		MemoryTotal: d.stats.memory(), DiskUsed: diagnose.Unknown,
 		Counters: monitor.Counters{Time: time.Now(), CPUSeconds: cpuSeconds(), Cores: runtime.NumCPU(),
-			RecordsIn: in.RecordsIn.Load(), BytesIn: in.BytesIn.Load(), BytesOut: in.BytesOut.Load()}}
+			RecordsIn: in.RecordsIn, BytesIn: in.BytesIn, BytesOut: in.BytesOut}}
 	d.stats.mu.Lock()
 	s.AckP50, s.AckP99 = d.stats.p50, d.stats.p99
 	d.stats.mu.Unlock()

@@ -154,7 +154,7 @@ func TestProduceAndConsumeWithTLS(t *testing.T) {
 	}
 	page := httptest.NewRecorder()
 	d.http.mux.ServeHTTP(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
-	if !strings.Contains(page.Body.String(), `gregor_tls_certificate_expiry_seconds{listener="SSL"} `) {
+	if !strings.Contains(page.Body.String(), `gregor_certificate_expiry_timestamp_seconds{use="SSL"} `) {
 		t.Error("there is no certificate expiry metric")
 	}
 	if err := ping(t, secure, kgo.DialTLSConfig(newAuthority(t).client(t, ""))); err == nil {

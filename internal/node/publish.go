@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
@@ -18,13 +19,15 @@ type publisher struct {
 	image atomic.Pointer[metadata.Image]
 	// topicsVersion is the offset at which topics or partitions were last created or deleted, but at least 1.
 	topicsVersion atomic.Int64
+	changes       Changes
 
-	mu      sync.Mutex
-	queue   []*metadata.Delta
-	busy    bool
-	stopped bool
-	onIdle  func()
-	waiting []offsetWaiter
+	mu        sync.Mutex
+	queue     []*metadata.Delta
+	busy      bool
+	busySince time.Time
+	stopped   bool
+	onIdle    func()
+	waiting   []offsetWaiter
 
 	// Only the goroutine that applies a delta uses the fields below.
 	coordinators map[string]coordinator        // by internal topic
@@ -63,7 +66,9 @@ func (p *publisher) publish(delta *metadata.Delta) {
 	p.mu.Lock()
 	p.queue = append(p.queue, delta)
 	start := !p.busy && !p.stopped
-	p.busy = p.busy || start
+	if start {
+		p.busy, p.busySince = true, p.node.o.Runtime.Now()
+	}
 	p.mu.Unlock()
 	if start {
 		p.next()
@@ -97,6 +102,9 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 	if stopped { // the replicas may not have opened all logs
 		p.next()
 		return
+	}
+	if p.strayRemoved { // earlier deltas are history that the node replays when it starts
+		p.changes.count(p.node.id, delta)
 	}
 	p.removeStrays(image)
 	p.image.Store(image)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/schema"
@@ -22,6 +23,7 @@ type Rules struct {
 // the checker catches up in the background.
 type checker struct {
 	registry *Registry
+	rejects  atomic.Int64
 
 	mu sync.Mutex // guards the fields below
 	// asked holds the IDs that this registry did not know, each with the time when it was first looked up. An ID counts
@@ -53,8 +55,20 @@ func (g *Registry) Checker(r Rules) func(key, value []byte) (reason string, unde
 			reason, later = g.checker.check(r.Topic, false, *r.Value, value)
 			undecided = undecided || later
 		}
+		if reason != "" && !undecided {
+			g.checker.rejects.Add(1)
+		}
 		return reason, undecided
 	}
+}
+
+// Counts returns the number of schema versions, and of records that have failed a check. The first is -1 until the
+// registry has been used, because it reads its topic only then.
+func (g *Registry) Counts() (versions int, rejects int64) {
+	if versions = -1; g.log.current().complete {
+		versions = g.log.current().subjects.Len()
+	}
+	return versions, g.checker.rejects.Load()
 }
 
 // check checks a key or value. Null is always valid.

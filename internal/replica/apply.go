@@ -158,7 +158,7 @@ func (m *Manager) ensure(t *metadata.Topic, number int32, configs Configs) *Part
 		return p
 	}
 	p := &Partition{TopicPartition: kafka.TopicPartition{Topic: t.Name, Partition: number}, TopicID: t.ID, manager: m, leader: kafka.NoNode, leaderEpoch: -1, fetchedFrom: kafka.NoNode,
-		refused: refusedBatches[int64]{rt: m.rt, limit: maxRefusedBatches}}
+		traffic: &topic.Traffic, refused: refusedBatches[int64]{rt: m.rt, limit: maxRefusedBatches}}
 	if topic.settings == nil {
 		settings := configs.TopicSettings(t.Name)
 		topic.settings = &settings
@@ -177,6 +177,9 @@ func (m *Manager) deleteTopic(t *metadata.Topic) {
 	m.mu.Lock()
 	topic := m.byID[t.ID]
 	delete(m.byID, t.ID)
+	if topic != nil {
+		m.deletedTraffic.add(&topic.Traffic)
+	}
 	if m.byName[t.Name] == topic {
 		delete(m.byName, t.Name)
 	}

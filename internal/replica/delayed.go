@@ -16,6 +16,7 @@ type completions struct {
 	requests []*Produce // Connection.Flush is done with them; some of their batches may still be waiting
 	fetches  []waiter
 	commits  []commit
+	flushed  bool // the cause is a flush of this node's disk
 
 	confirmations []confirmation
 
@@ -159,8 +160,8 @@ type deadlines struct {
 	first *Produce // the newest request; the others are linked through deadline.next
 	armed bool     // tick is scheduled
 
-	timed     time.Time // when the last request that is timed arrived
-	latencies Latencies
+	timed          time.Time      // when the last request that is timed arrived
+	disk, replicas loop.Latencies // see Manager.Acknowledgements
 }
 
 // deadline is a produce request's entry in the list.
@@ -193,7 +194,7 @@ func (d *deadlines) watch(r *Produce) {
 	}
 }
 
-func (d *deadline) cancel() {
+func (d *deadline) cancel(batches []Staged) {
 	list := d.list
 	if list == nil {
 		return
@@ -208,7 +209,13 @@ func (d *deadline) cancel() {
 		d.next.deadline.prev = d.prev
 	}
 	if !d.timed.IsZero() {
-		list.latencies.add(list.rt.Now().Sub(d.timed))
+		latencies := &list.disk
+		for i := range batches {
+			if batches[i].replicated {
+				latencies = &list.replicas
+			}
+		}
+		latencies.Add(list.rt.Now().Sub(d.timed))
 	}
 	*d = deadline{}
 	list.mu.Unlock()

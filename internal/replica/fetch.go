@@ -256,14 +256,18 @@ func (r *FetchRequest) count() {
 		if r.Follower != nil && result.Records.Size > 0 && r.reading[i].partition.throttledAsLeader() {
 			m.sent.record(m.rt.Now(), result.Records.Size)
 		}
+		p := r.reading[i].partition
 		if result.Error != kafka.None {
-			m.Stats.FailedFetch.Add(1)
+			if m.Stats.FailedFetch.Add(1); p != nil && r.Follower == nil {
+				p.traffic.FetchErrors.Add(result.Error)
+			}
+		}
+		if result.Records.Size > 0 && r.Follower == nil {
+			p.traffic.BytesOut.Add(int64(result.Records.Size))
 		}
 	}
 	if r.Follower != nil {
 		m.Stats.BytesToFollowers.Add(int64(bytes))
-	} else {
-		m.Stats.BytesOut.Add(int64(bytes))
 	}
 }
 

@@ -16,6 +16,7 @@ type Partition struct {
 	TopicID kafka.TopicID
 
 	manager  *Manager
+	traffic  *Traffic // of the topic
 	settings atomic.Pointer[Settings]
 	log      atomic.Pointer[storage.Log] // nil until it is open
 	// watermark is the high watermark: consumers read below it. Writers hold mu; readers need not.
@@ -178,7 +179,11 @@ func (p *Partition) advance(log *storage.Log, done *completions) {
 		return
 	}
 	p.raiseWatermark(log, end, done)
+	released := len(done.batches)
 	p.waiting.release(end, log.LogStart(), done)
+	for _, batch := range done.batches[released:] {
+		batch.replicated = !done.flushed && len(p.lead.isr) > 1
+	}
 	if p.committed != nil {
 		done.commits = append(done.commits, commit{p.committed, end})
 	}
@@ -224,7 +229,9 @@ func (p *Partition) durable(int64) {
 	done := completionsPool.Get().(*completions)
 	p.mu.Lock()
 	if log := p.log.Load(); log != nil {
+		done.flushed = true
 		p.advance(log, done)
+		done.flushed = false
 	}
 	report := !p.leading && p.leader != kafka.NoNode && !p.deleted
 	p.mu.Unlock()
@@ -329,7 +336,7 @@ func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *
 	s.LogStart = logStart
 	if !s.Duplicate {
 		wrote = true
-		stats := &p.manager.Stats
+		stats := p.traffic
 		stats.BatchesIn.Add(1)
 		stats.RecordsIn.Add(int64(s.Batch.Count()))
 		stats.BytesIn.Add(int64(len(s.Batch)))

@@ -27,17 +27,18 @@ type Produce struct {
 // Staged is a produce request's batch for one partition, and its result.
 type Staged struct {
 	storage.Append
-	Topic     int   // index of the topic in the request
-	Number    int32 // the partition number
-	LogStart  int64 // -1 on error
-	Message   string
-	Records   []record.RecordError
-	partition *Partition
-	request   *Produce
-	order     int   // position among the connection's staged batches
-	epoch     int32 // the leader epoch in which the log refused the batch
-	confirmed bool  // the transaction coordinator has confirmed the batch's transaction
-	undecided bool  // validation could not decide yet; see record.ValidationResult.Undecided
+	Topic      int   // index of the topic in the request
+	Number     int32 // the partition number
+	LogStart   int64 // -1 on error
+	Message    string
+	Records    []record.RecordError
+	partition  *Partition
+	request    *Produce
+	order      int   // position among the connection's staged batches
+	epoch      int32 // the leader epoch in which the log refused the batch
+	confirmed  bool  // the transaction coordinator has confirmed the batch's transaction
+	replicated bool  // a follower was the last to store the batch
+	undecided  bool  // validation could not decide yet; see record.ValidationResult.Undecided
 }
 
 // StillRefused reports whether this node has led the partition ever since the log refused the batch, so that the
@@ -94,7 +95,7 @@ func (s *Staged) refuse(code kafka.ErrorCode) {
 // complete counts one more batch as done, and calls Done after the last one.
 func (r *Produce) complete() {
 	if r.left.Add(-1) == 0 {
-		r.deadline.cancel()
+		r.deadline.cancel(r.Batches)
 		r.Done()
 	}
 }

@@ -99,21 +99,20 @@ type Fetching struct {
 	MaxPartitionBytes int32         // replica.fetch.max.bytes
 }
 
-// Stats counts requests and records.
+// Stats counts requests and replication. See also Traffic.
 type Stats struct {
-	BatchesIn, RecordsIn, BytesIn atomic.Int64
-	BytesOut                      atomic.Int64 // to consumers
-	BytesToFollowers              atomic.Int64
-	BytesReplicated               atomic.Int64 // from leaders to this node
-	ProduceRequests               atomic.Int64
-	FetchRequests                 atomic.Int64
-	FailedProduce                 atomic.Int64
-	FailedFetch                   atomic.Int64
+	BytesToFollowers atomic.Int64
+	BytesReplicated  atomic.Int64 // from leaders to this node
+	ProduceRequests  atomic.Int64
+	FetchRequests    atomic.Int64
+	FailedProduce    atomic.Int64
+	FailedFetch      atomic.Int64
 }
 
 // Manager manages the replicas of this node.
 type Manager struct {
-	Stats Stats
+	Stats          Stats
+	deletedTraffic Totals // of deleted topics; guarded by mu
 
 	rt        loop.Runtime
 	node      kafka.NodeID
@@ -164,6 +163,7 @@ type Manager struct {
 type Topic struct {
 	Name       string
 	ID         kafka.TopicID
+	Traffic    Traffic
 	partitions atomic.Pointer[[]*Partition] // by number; an entry is nil if this node has no replica of that partition
 	settings   *Settings                    // shared by all partitions; used by Apply only, nil until there is a replica
 }

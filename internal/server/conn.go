@@ -195,7 +195,6 @@ func (c *conn) dispatch() (more bool, err error) {
 			}
 		}
 		c.from += 4 + size
-		c.server.Stats.Requests.Add(1)
 		if err := c.request(frame); err != nil {
 			c.skipLastSlot()
 			return false, err
@@ -217,9 +216,16 @@ const (
 	notReadyRetry   = 10 * time.Millisecond
 )
 
+// One in timedRequests requests is timed, so that the others need no look at the clock. The number is prime, because
+// clients repeat short sequences of requests.
+const timedRequests = 17
+
 // request passes one request to the session.
 func (c *conn) request(frame []byte) error {
 	slot := c.newSlot()
+	if c.server.Stats.Requests.Add(1)%timedRequests == 0 && len(frame) > 1 && frame[0] == 0 && frame[1] < 128 {
+		slot.timed, slot.key = int64(time.Since(c.opened))+1, frame[1]
+	}
 	err := c.session.Request(frame, slot)
 	for waited := time.Duration(0); errors.Is(err, ErrNotReady) && waited < notReadyTimeout && !c.isClosed(); waited += notReadyRetry {
 		time.Sleep(notReadyRetry)

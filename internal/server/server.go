@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/memory"
 	"github.com/gregorhq/gregor/internal/wire"
 )
@@ -114,6 +115,21 @@ type Stats struct {
 	Requests       atomic.Int64
 	BytesIn        atomic.Int64
 	BytesOut       atomic.Int64
+	// ByListener counts the accepted connections.
+	ByListener loop.Tally[string]
+	// Times has, by API key, how long a sample of the requests took until their responses were ready.
+	Times [128]loop.Timings
+}
+
+// Connections returns the number of open connections of each listener.
+func (s *Server) Connections() map[string]int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	counts := map[string]int{}
+	for c := range s.conns { // any order
+		counts[c.peer.Listener]++
+	}
+	return counts
 }
 
 // Server owns the listeners and their connections.
@@ -300,6 +316,7 @@ func (s *Server) admit(name string, nc net.Conn, logins LoginListener) {
 	s.running.Add(1)
 	s.mu.Unlock()
 	s.Stats.Accepted.Add(1)
+	s.Stats.ByListener.Add(peer.Listener)
 	s.count(1)
 	go func() {
 		defer s.running.Done()

@@ -1,6 +1,10 @@
 package server
 
-import "github.com/gregorhq/gregor/internal/wire"
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/wire"
+)
 
 // maxSlotBuffer is the largest buffer that a slot keeps for its next response.
 const maxSlotBuffer = 8 << 10
@@ -22,6 +26,8 @@ type slot struct {
 	conn    *conn
 	next    *slot
 	state   slotState
+	key     uint8  // the API of a timed request
+	timed   int64  // when a timed request arrived, in nanoseconds since the connection opened; otherwise 0
 	own     []byte // buffer that is kept for the next response
 	frame   []byte
 	splices []wire.Splice
@@ -40,6 +46,10 @@ func (s *slot) Abort()                                   { s.fill(slotAbort, nil
 func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 	c := s.conn
 	c.mu.Lock()
+	if s.timed != 0 {
+		c.server.Stats.Times[s.key].Add(time.Since(c.opened) - time.Duration(s.timed))
+		s.timed = 0
+	}
 	s.state, s.frame, s.splices = state, frame, splices
 	c.queued += len(frame)
 	c.holdPending()

@@ -224,6 +224,7 @@ func (a *acquisition) isolate(count int16, n *int64) bool {
 // take acquires records. newBatch is set if they are the first ones that it takes from their batch.
 func (a *acquisition) take(first, last int64, count int16, newBatch bool) {
 	a.p.window.acquire(first, last, a.holder, a.until)
+	a.p.g.m.Stats.Delivered.Add(last - first + 1)
 	a.budget.records -= int(last - first + 1)
 	a.dropTo(last + 1)
 	if n := len(a.result.Acquired) - 1; n >= 0 {

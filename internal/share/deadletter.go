@@ -189,6 +189,9 @@ func (p *partition) lettersSent(spans []span, last int64, err error) {
 			"topic", p.g.settings().DeadLetters, "error", err)
 	}
 	for ; len(spans) > 0 && spans[0].first <= last; spans = spans[1:] {
+		if err == nil {
+			p.g.m.Stats.DeadLetters.Add(min(spans[0].last, last) - spans[0].first + 1)
+		}
 		p.window.change(spans[0].first, min(spans[0].last, last), func(st *status) {
 			*st = status{state: archived, count: st.count, dirty: true}
 		})

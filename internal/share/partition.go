@@ -275,6 +275,7 @@ func (p *partition) acknowledge(holder *member, acks []Acknowledgement, done fun
 		return
 	}
 	p.window.acknowledge(acks, p.g.settings(), p.g.m.Runtime.Now())
+	p.g.m.Stats.acknowledged(acks)
 	p.afterWrite(done)
 	p.settle()
 }

@@ -104,11 +104,31 @@ func (s *Settings) delay(deliveries int16) time.Duration {
 // Manager manages the share sessions and share partitions of one node. Its methods may be called from any goroutine.
 type Manager struct {
 	Options
+	Stats    Stats
 	sessions atomic.Int64
 
 	mu     sync.Mutex
 	groups map[string]*group
 }
+
+// Stats counts the records of all share groups on this node. A record counts again each time it is delivered.
+type Stats struct{ Delivered, Accepted, Released, Rejected, DeadLetters atomic.Int64 }
+
+// acknowledged counts acknowledgements that have been applied.
+func (s *Stats) acknowledged(acks []Acknowledgement) {
+	var counts [ackRenew + 1]int64
+	for _, a := range acks {
+		for _, kind := range a.Types {
+			counts[kind] += (a.Last - a.First + 1) / int64(len(a.Types)) // one type for all offsets, or one for each
+		}
+	}
+	s.Accepted.Add(counts[ackAccept])
+	s.Released.Add(counts[ackRelease])
+	s.Rejected.Add(counts[ackReject])
+}
+
+// Sessions returns the number of share sessions.
+func (m *Manager) Sessions() int64 { return m.sessions.Load() }
 
 // NewManager returns a manager without sessions.
 func NewManager(o Options) *Manager { return &Manager{Options: o, groups: map[string]*group{}} }

@@ -65,6 +65,9 @@ type flusher struct {
 	expected  atomic.Int32 // the number of waiting appends at which a round starts immediately
 	lingering atomic.Bool
 
+	times loop.Timings // of the rounds
+	bytes atomic.Int64 // see Directory.Flushes
+
 	// Used by rounds only.
 	linger time.Duration // the maximum time that the next round lingers
 	rounds int           // how many more rounds run without the journal
@@ -77,6 +80,7 @@ type flushGroup struct {
 	small []flushJob // their records go to the journal
 	large []flushJob // their files are synced
 	files []vfs.File // of the large jobs; the group holds a reference to each
+	bytes int64      // that the jobs make durable in the active segments
 }
 
 // flushJob is the part of a group that concerns one log.
@@ -106,6 +110,12 @@ func (d *Directory) Flush(l *Log) { d.flusher.schedule(l, 1) }
 // FlushAppends is like Flush, for several appends whose clients each wait for a response. The flusher uses the count to
 // decide how long a round lingers.
 func (d *Directory) FlushAppends(l *Log, appends int) { d.flusher.schedule(l, appends) }
+
+// Flushes returns how long the rounds of syncs took, and how many bytes they made durable. Bytes in a segment that was
+// rolled before their round are not counted.
+func (d *Directory) Flushes() (loop.Latencies, int64) {
+	return d.flusher.times.Load(), d.flusher.bytes.Load()
+}
 
 func (f *flusher) schedule(l *Log, appends int) {
 	waiting := f.waiting.Add(int32(appends))
@@ -180,7 +190,11 @@ func (f *flusher) run() {
 		return
 	}
 
-	f.linger = min(max(f.runtime.Now().Sub(began)/2, minLinger), maxLinger)
+	took := f.runtime.Now().Sub(began)
+	f.times.Add(took)
+	f.bytes.Add(f.group.bytes)
+	f.group.bytes = 0
+	f.linger = min(max(took/2, minLinger), maxLinger)
 	f.expected.Store(min((taken+f.waiting.Load()+1)/2, maxExpected))
 	clear(logs)
 	f.mu.Lock()
@@ -247,6 +261,9 @@ func (g *flushGroup) addAlways(l *Log, limit int) {
 	if err != nil {
 		l.flushLater(err)
 		return
+	}
+	if g.bytes += job.size; l.stable.base == active.base {
+		g.bytes -= max(l.stable.size, 0)
 	}
 	if len(l.unsynced) == 0 && !job.syncEntries && job.length > 0 && job.length <= limit {
 		job.file = file

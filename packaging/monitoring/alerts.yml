@@ -1,5 +1,6 @@
 # Alert rules for Prometheus. They expect one job for each cluster, scraped with the parameter names=cluster.
-# See docs/operations/monitoring.md. The console says why an alert fires, and what helps.
+# See docs/operations/monitoring.md. The annotation "console" links to the page that says why an alert fires, and what
+# helps. Replace http with https for a secure cluster.
 groups:
   - name: gregor
     rules:
@@ -10,6 +11,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The cluster has no controller. Start the nodes that are down."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/
       - alert: GregorPartitionOffline
         expr: >-
           max by (job) (gregor_cluster_offline_partitions) > 0
@@ -17,6 +21,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no leader, and can be neither read nor written."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/
       - alert: GregorWritesRefused
         expr: >-
           max by (job) (gregor_cluster_under_min_isr_partitions) > 0
@@ -24,6 +31,9 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have too few replicas in sync for writes with acks=all."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/
       - alert: GregorNodeDown
         expr: >-
           count by (job) (gregor_build_info) < max by (job) (gregor_cluster_nodes)
@@ -31,6 +41,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Only {{ $value }} nodes answer."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/nodes
       - alert: GregorUnderReplicated
         expr: >-
           sum by (job) (gregor_under_replicated_partitions) > 0
@@ -38,6 +51,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions have a replica that is out of sync."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/nodes
       - alert: GregorDiskFull
         expr: >-
           predict_linear(gregor_disk_free_bytes[6h], 2 * 86400) < 0
@@ -46,6 +62,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within two days."
+          console: "http://{{ $labels.instance }}/nodes"
       - alert: GregorConsumerBehind
         expr: >-
           max by (job, group) (gregor_consumer_group_lag_seconds) > 300
@@ -54,6 +71,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.group }} is {{ $value | humanizeDuration }} behind and falling further."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/consumers/{{ $labels.group | urlquery | reReplaceAll "[+]" "%20" }}
       - alert: GregorConnectorFailed
         expr: >-
           sum by (job, connector) (gregor_connector_tasks{state="failed"}) > 0
@@ -61,17 +81,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.connector }} has a failed task."
-      - alert: GregorSlowWrites
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/connectors/{{ $labels.connector | urlquery | reReplaceAll "[+]" "%20" }}
+      - alert: GregorSlowDisk
         expr: >-
-          histogram_quantile(0.99, sum by (job, instance, le) (rate(gregor_acknowledge_seconds_bucket[5m]))) > 0.5
+          histogram_quantile(0.99, sum by (job, instance, le) (rate(gregor_flush_seconds_bucket[5m]))) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Writes to {{ $labels.instance }} wait long for its disk or for their replicas."
+          summary: "Flushes on {{ $labels.instance }} take {{ $value | humanizeDuration }}. Check its disk."
+          console: "http://{{ $labels.instance }}/nodes"
       - alert: GregorCertificateExpires
         expr: >-
-          min by (job, instance) (gregor_tls_certificate_expiry_seconds) - time() < 7 * 86400
+          min by (job, instance) (gregor_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
         for: 0m
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within a week."
+          console: "http://{{ $labels.instance }}/nodes"

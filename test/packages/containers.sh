@@ -179,7 +179,7 @@ check_chart() {
 	apply() { kube apply --dry-run=server --validate=strict --warnings-as-errors -o json -f -; }
 	render | apply >/dev/null
 	render -f test/packages/values.yaml | apply >"$work/objects.json"
-	kill -9 $kubernetes
+	disown $kubernetes && kill -9 $kubernetes
 	jq -j '.items[].data["gregor.json"] // empty' "$work/objects.json" | cmp - packaging/monitoring/dashboard.json
 
 	for i in 0 1 2; do

@@ -22,7 +22,7 @@ new_root() {
 
 install_deb() {
 	cp "$packages"/gregor-*-linux-"$arch".deb "$root/tmp/gregor.deb"
-	chroot "$root" dpkg -i /tmp/gregor.deb >>"$work/dpkg.log"
+	chroot "$root" dpkg -i /tmp/gregor.deb >>"$work/dpkg.log" 2>&1
 }
 
 # start_service [WRAPPER…] runs the installed unit's command with its user and environment, as systemd would. It waits

@@ -1,13 +1,11 @@
-package replica
+package loop
 
 import (
+	"maps"
 	"math"
+	"sync"
 	"time"
 )
-
-// timingInterval is the minimum time between two produce requests that are timed. Timing all of them would cost each a
-// second look at the clock.
-const timingInterval = 5 * time.Millisecond
 
 // Latencies is a histogram of durations.
 type Latencies struct {
@@ -20,7 +18,8 @@ type Latencies struct {
 // LatencyBound returns the upper bound of a bucket in seconds. Every second bucket doubles it.
 func LatencyBound(i int) float64 { return 62.5e-6 * math.Exp2(float64(i)/2) }
 
-func (l *Latencies) add(d time.Duration) {
+// Add counts a duration.
+func (l *Latencies) Add(d time.Duration) {
 	i := math.Ceil(2 * math.Log2(max(d.Seconds()/LatencyBound(0), 1)))
 	l.Counts[min(int(i), len(l.Counts)-1)]++
 	l.Sum += d
@@ -44,9 +43,53 @@ func (l *Latencies) Quantile(earlier *Latencies, q float64) float64 {
 	return -1
 }
 
-// Acknowledgements returns how long a sample of the produce requests with acks=all waited for disks and replicas.
-func (m *Manager) Acknowledgements() Latencies {
-	m.deadlines.mu.Lock()
-	defer m.deadlines.mu.Unlock()
-	return m.deadlines.latencies
+// Merge adds the durations of another histogram.
+func (l *Latencies) Merge(other *Latencies) {
+	for i, n := range other.Counts {
+		l.Counts[i] += n
+	}
+	l.Sum += other.Sum
+}
+
+// Timings is a histogram that is safe for concurrent use.
+type Timings struct {
+	mu sync.Mutex
+	l  Latencies
+}
+
+// Add counts a duration.
+func (t *Timings) Add(d time.Duration) {
+	t.mu.Lock()
+	t.l.Add(d)
+	t.mu.Unlock()
+}
+
+// Load returns a copy of the histogram.
+func (t *Timings) Load() Latencies {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.l
+}
+
+// Tally counts rare events by kind. Clients must not be able to invent kinds. It is safe for concurrent use.
+type Tally[K comparable] struct {
+	mu     sync.Mutex
+	counts map[K]int64
+}
+
+// Add counts an event.
+func (t *Tally[K]) Add(kind K) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.counts == nil {
+		t.counts = map[K]int64{}
+	}
+	t.counts[kind]++
+}
+
+// Load returns a copy of the counts.
+func (t *Tally[K]) Load() map[K]int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.counts)
 }

@@ -1,0 +1,54 @@
+package api
+
+import (
+	"reflect"
+	"sync/atomic"
+
+	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/loop"
+)
+
+// Stats counts the requests that did not simply succeed, and logins.
+type Stats struct {
+	// Results is indexed by API key. A request counts at most once, by the first error in its response.
+	Results [128]struct{ Failed, Denied, Throttled atomic.Int64 }
+	// Denied counts the operations that no ACL allowed, by the type of their resource.
+	Denied loop.Tally[auth.ResourceType]
+	// Logins and FailedLogins count SASL logins by mechanism.
+	Logins, FailedLogins loop.Tally[string]
+}
+
+// count counts the result of a request. It does nothing for one that succeeded without a delay.
+func (s *Stats) count(key int16, code kafka.ErrorCode, throttle int32) {
+	if code == kafka.None && throttle == 0 || key < 0 || int(key) >= len(s.Results) {
+		return
+	}
+	switch results := &s.Results[key]; code {
+	case kafka.None:
+		results.Throttled.Add(1)
+	case kafka.TopicAuthorizationFailed, kafka.GroupAuthorizationFailed, kafka.ClusterAuthorizationFailed,
+		kafka.TransactionalIDAuthorizationFailed, kafka.DelegationTokenAuthorizationFailed:
+		results.Denied.Add(1)
+	default:
+		results.Failed.Add(1)
+	}
+}
+
+// firstError returns the first error code in a response, or in its lists down to the given depth. Produce and Fetch
+// have their own encoders, so their responses do not pay for the reflection.
+func firstError(response reflect.Value, depth int) kafka.ErrorCode {
+	for i := range response.NumField() {
+		switch field := response.Field(i); {
+		case field.Kind() == reflect.Int16 && field.Int() != 0 && response.Type().Field(i).Name == "ErrorCode":
+			return kafka.ErrorCode(field.Int())
+		case depth > 0 && field.Kind() == reflect.Slice && field.Type().Elem().Kind() == reflect.Struct:
+			for j := range field.Len() {
+				if code := firstError(field.Index(j), depth-1); code != kafka.None {
+					return code
+				}
+			}
+		}
+	}
+	return kafka.None
+}

@@ -1,0 +1,144 @@
+package daemon
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/gregorhq/gregor/internal/loop"
+	"github.com/gregorhq/gregor/internal/monitor"
+)
+
+// collector reads the node's counters only when Prometheus scrapes them, so that counting costs just an addition.
+type collector struct {
+	d *Daemon
+
+	mu             sync.Mutex // held while the node's own metrics are collected; guards the fields below
+	succeeded      [128]int64 // requests by API, as last reported
+	topics, groups overflow
+}
+
+// serve serves the node's metrics, and those that the parameters "names" and "detail" ask for.
+func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
+	names := strings.FieldsFunc(strings.Join(r.URL.Query()["names"], ","), func(r rune) bool { return r == ',' })
+	known := []string{"cluster", "confluent", "kafka_exporter", "redpanda", "strimzi"}
+	if i := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(known, name) }); i >= 0 {
+		http.Error(w, fmt.Sprintf("unknown names %.50q: use %s", names[i], strings.Join(known, ", ")), http.StatusBadRequest)
+		return
+	}
+	detail := r.URL.Query().Get("detail")
+	if detail != "" && detail != "partition" {
+		http.Error(w, fmt.Sprintf("unknown detail %.50q: use partition", detail), http.StatusBadRequest)
+		return
+	}
+	own := gatherOnce(collect(c.own), collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	partitions := gatherOnce(collect(c.partitions))
+	cluster, exporter := c.fromMonitor(r, c.cluster), c.fromMonitor(r, exporterMetrics)
+	all := prometheus.Gatherers{own}
+	if detail != "" {
+		all = append(all, partitions)
+	}
+	if slices.Contains(names, "cluster") {
+		all = append(all, cluster)
+	}
+	if slices.Contains(names, "kafka_exporter") {
+		all = append(all, exporter)
+	}
+	if aliases := aliasesFor(names); len(aliases) > 0 {
+		sources := []prometheus.Gatherer{own, partitions, gatherOnce(collect(c.forAliases))}
+		if slices.Contains(names, "confluent") || slices.Contains(names, "redpanda") { // Strimzi uses kafka_exporter
+			sources = append(sources, cluster, exporter)
+		}
+		all = append(all, prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return rename(aliases, sources) }))
+	}
+	promhttp.HandlerFor(all, promhttp.HandlerOpts{}).ServeHTTP(w, r)
+}
+
+// fromMonitor gathers metrics about the whole cluster. A node runs the monitor only if it has to. Only the active
+// controller reports these metrics, so that Prometheus can ask all nodes and gets each series once.
+func (c *collector) fromMonitor(r *http.Request, report func(*emitter, *monitor.View)) prometheus.Gatherer {
+	return gatherOnce(collect(func(e *emitter) {
+		if c.d.node.Quorum().Leads && c.d.notReady() != "starting" {
+			if v, err := c.d.console.monitor.View(r.Context()); err == nil {
+				report(e, v)
+			}
+		}
+	}))
+}
+
+// gatherOnce returns a gatherer that collects when it is first used, and then repeats the result.
+func gatherOnce(all ...prometheus.Collector) prometheus.Gatherer {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(all...)
+	return prometheus.GathererFunc(sync.OnceValues(registry.Gather))
+}
+
+// collect is a prometheus.Collector that does not describe its metrics in advance.
+type collect func(*emitter)
+
+func (collect) Describe(chan<- *prometheus.Desc) {}
+func (f collect) Collect(out chan<- prometheus.Metric) {
+	f(&emitter{out, map[string]*prometheus.Desc{}})
+}
+
+// emitter sends metrics. It describes them when they are scraped, so that they cost an idle node nothing.
+type emitter struct {
+	out   chan<- prometheus.Metric
+	descs map[string]*prometheus.Desc
+}
+
+// emit sends a value. labels alternates names and values. A name that ends in _total is a counter.
+func (e *emitter) emit(name, help string, value float64, labels ...string) {
+	var names, values []string
+	for pair := range slices.Chunk(labels, 2) {
+		if !utf8.ValidString(pair[1]) {
+			return // one invalid label would fail the whole scrape
+		}
+		names, values = append(names, pair[0]), append(values, pair[1])
+	}
+	if e.descs[name] == nil {
+		e.descs[name] = prometheus.NewDesc(name, help, names, nil)
+	}
+	kind := prometheus.GaugeValue
+	if strings.HasSuffix(name, "_total") {
+		kind = prometheus.CounterValue
+	}
+	e.out <- prometheus.MustNewConstMetric(e.descs[name], kind, value, values...)
+}
+
+// count is like emit, for a whole number and a name without the prefix "gregor_".
+func (e *emitter) count(name, help string, value int64, labels ...string) {
+	e.emit("gregor_"+name, help, float64(value), labels...)
+}
+
+// histogram sends a histogram with every step-th of the buckets. The name lacks the prefix "gregor_".
+func (e *emitter) histogram(name, help string, l loop.Latencies, step int, labels prometheus.Labels) {
+	buckets, count := map[float64]uint64{}, uint64(0)
+	for i, n := range l.Counts {
+		if count += n; i%step == 0 {
+			buckets[loop.LatencyBound(i)] = count
+		}
+	}
+	desc := prometheus.NewDesc("gregor_"+name, help, nil, labels)
+	e.out <- prometheus.MustNewConstHistogram(desc, count, l.Sum.Seconds(), buckets)
+}
+
+func describe(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc("gregor_"+name, help, labels, nil)
+}
+
+func bit(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,132 @@
+package daemon
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/replica"
+)
+
+// otherLabel stands for the topics or groups beyond metrics.series.max. It is not a valid topic name.
+const otherLabel = "(other)"
+
+func (c *collector) seriesLimit() int {
+	return int(c.d.node.API.Layers(c.d.node.Image(), "").Int("metrics.series.max"))
+}
+
+// series identifies one of the metrics of a topic or a group.
+type series struct{ name, help, error string }
+
+// labelled is a topic or a group with its metrics.
+type labelled struct {
+	name   string
+	weight int64
+	values map[series]int64
+}
+
+// overflow limits how many topics or groups have series of their own. The heaviest ones do, and the rest are summed.
+// A plain sum of counters would fall whenever a topic leaves the rest, which looks like a restart to Prometheus. So the
+// counters of the rest grow by what each of its members has added since the previous scrape.
+type overflow struct {
+	previous map[string]map[series]int64 // the values at the previous scrape, by topic or group
+	rest     map[series]int64
+}
+
+func (o *overflow) report(e *emitter, label string, limit int, all []labelled) {
+	send := func(name string, values map[series]int64) {
+		for s, value := range values { // any order
+			if s.error == "" {
+				e.count(s.name, s.help, value, label, name)
+			} else {
+				e.count(s.name, s.help, value, label, name, "error", s.error)
+			}
+		}
+	}
+	diagnose.Sort(all, func(a, b labelled) int { return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.name, b.name)) })
+	current, rest := map[string]map[series]int64{}, map[series]int64{}
+	for s, value := range o.rest { // any order
+		if strings.HasSuffix(s.name, "_total") {
+			rest[s] = value
+		}
+	}
+	for i, one := range all {
+		if current[one.name] = one.values; i < limit && one.name != otherLabel {
+			send(one.name, one.values)
+			continue
+		}
+		for s, value := range one.values { // any order
+			if before := o.previous[one.name][s]; strings.HasSuffix(s.name, "_total") && before <= value {
+				value -= before
+			}
+			rest[s] += value
+		}
+	}
+	o.previous, o.rest = current, rest
+	send(otherLabel, rest)
+}
+
+// topicTraffic reports the topics that have replicas on this node. A topic has counters once it has had traffic.
+func (c *collector) topicTraffic(e *emitter) {
+	sizes, offline := map[string]int64{}, int64(0)
+	c.d.node.Replicas.Partitions(func(p *replica.Partition) {
+		if log := p.Log(); log == nil || log.Offline() {
+			offline++
+		} else {
+			sizes[p.Topic] += log.Size()
+		}
+	})
+	e.count("offline_partitions", "Partitions on this node that cannot be served.", offline)
+	var all []labelled
+	for _, t := range c.d.node.Replicas.Topics() {
+		traffic, values := &t.Traffic, map[series]int64{}
+		set := func(name, help string, value int64) { values[series{name: name, help: help}] = value }
+		set("topic_size_bytes", "Size of a topic's replicas on this node.", sizes[t.Name])
+		in, out := traffic.BytesIn.Load(), traffic.BytesOut.Load()
+		if in+out > 0 {
+			set("topic_records_in_total", "Records that producers have written.", traffic.RecordsIn.Load())
+			set("topic_batches_in_total", "Record batches that producers have written.", traffic.BatchesIn.Load())
+			set("topic_bytes_in_total", "Bytes of record batches that producers have written.", in)
+			set("topic_bytes_out_total", "Bytes of record batches that were sent to consumers.", out)
+		}
+		for _, errors := range []map[kafka.ErrorCode]int64{traffic.ProduceErrors.Load(), traffic.FetchErrors.Load()} {
+			for code, n := range errors { // any order
+				values[series{"topic_errors_total", "Errors that producers and consumers got.", code.Error()}] += n
+			}
+		}
+		all = append(all, labelled{t.Name, in + out, values})
+	}
+	c.topics.report(e, "topic", c.seriesLimit(), all)
+}
+
+// rebalances reports the groups that this node coordinates.
+func (c *collector) rebalances(e *emitter) {
+	var all []labelled
+	s := series{name: "consumer_group_rebalances_total", help: "Rebalances of a group: its generation or its epoch."}
+	seen := map[string]bool{} // two partitions have the same group if the number of partitions has changed
+	c.d.node.Groups.Epochs(func(group string, epoch int32) {
+		if !seen[group] {
+			seen[group], all = true, append(all, labelled{group, int64(epoch), map[series]int64{s: int64(epoch)}})
+		}
+	})
+	c.groups.report(e, "group", c.seriesLimit(), all)
+}
+
+// partitions reports the replicas on this node, and the offsets of the groups that it coordinates.
+func (c *collector) partitions(e *emitter) {
+	c.d.node.Replicas.Partitions(func(p *replica.Partition) {
+		if log := p.Log(); log != nil && !log.Offline() {
+			labels := []string{"topic", p.Topic, "partition", strconv.Itoa(int(p.TopicPartition.Partition))}
+			e.count("log_start_offset", "First offset of a partition.", log.LogStart(), labels...)
+			e.count("log_end_offset", "Offset after the last record of a partition.", log.End(), labels...)
+			e.count("high_watermark", "Offset below which records are committed.", p.HighWatermark(), labels...)
+			e.count("log_size_bytes", "Size of a partition's log in bytes.", log.Size(), labels...)
+		}
+	})
+	c.d.node.Groups.Offsets(func(group string, tp kafka.TopicPartition, offset int64) {
+		e.count("consumer_group_offset", "Committed offset of a group.", offset,
+			"group", group, "topic", tp.Topic, "partition", strconv.Itoa(int(tp.Partition)))
+	})
+}

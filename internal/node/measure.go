@@ -1,0 +1,53 @@
+package node
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/metadata"
+)
+
+// Changes counts the changes to partitions that a node leads after the change. The sum over all nodes therefore has
+// each change once.
+type Changes struct {
+	Shrinks, Expands             atomic.Int64 // of the in-sync replicas
+	Preferred, Failover, Unclean atomic.Int64 // elections
+}
+
+func (c *Changes) count(self kafka.NodeID, delta *metadata.Delta) {
+	for _, u := range delta.PartitionsChanged() {
+		if u.Old == nil || u.New.Leader != self {
+			continue
+		}
+		if len(u.New.ISR) < len(u.Old.ISR) {
+			c.Shrinks.Add(1)
+		} else if len(u.New.ISR) > len(u.Old.ISR) {
+			c.Expands.Add(1)
+		}
+		switch {
+		case u.Old.Leader == self:
+		case u.New.Recovery == metadata.Recovering:
+			c.Unclean.Add(1)
+		case u.New.Replicas[0] == self && slices.Contains(u.New.ISR, u.Old.Leader):
+			c.Preferred.Add(1)
+		default:
+			c.Failover.Add(1)
+		}
+	}
+}
+
+// Changes returns the counts since the node registered.
+func (n *Node) Changes() *Changes { return &n.publisher.changes }
+
+// MetadataBehind returns for how long the node has had committed metadata that it has not applied yet.
+func (n *Node) MetadataBehind() time.Duration {
+	p := n.publisher
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.busy {
+		return 0
+	}
+	return n.o.Runtime.Now().Sub(p.busySince)
+}

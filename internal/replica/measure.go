@@ -1,0 +1,82 @@
+package replica
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/loop"
+)
+
+// timingInterval is the minimum time between two produce requests that are timed. Timing all of them would cost each a
+// second look at the clock.
+const timingInterval = 5 * time.Millisecond
+
+// Acknowledgements returns how long a sample of the produce requests with acks=all waited. A request counts for
+// replicas if a follower was the last to store one of its batches, and otherwise for the disk.
+func (m *Manager) Acknowledgements() (disk, replicas loop.Latencies) {
+	m.deadlines.mu.Lock()
+	defer m.deadlines.mu.Unlock()
+	return m.deadlines.disk, m.deadlines.replicas
+}
+
+// Traffic counts what clients have written to a topic and read from it on this node. Each event is counted only here,
+// and readers add up the node's totals.
+type Traffic struct {
+	BatchesIn, RecordsIn, BytesIn atomic.Int64
+	BytesOut                      atomic.Int64 // to consumers
+	ProduceErrors, FetchErrors    loop.Tally[kafka.ErrorCode]
+}
+
+// Totals is the sum of the traffic of all topics, including deleted ones.
+type Totals struct{ BatchesIn, RecordsIn, BytesIn, BytesOut int64 }
+
+func (t *Totals) add(one *Traffic) {
+	t.BatchesIn += one.BatchesIn.Load()
+	t.RecordsIn += one.RecordsIn.Load()
+	t.BytesIn += one.BytesIn.Load()
+	t.BytesOut += one.BytesOut.Load()
+}
+
+// Totals returns the traffic since the node started.
+func (m *Manager) Totals() Totals {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	sum := m.deletedTraffic
+	for _, t := range m.byID { // any order
+		sum.add(&t.Traffic)
+	}
+	return sum
+}
+
+// Topics returns the topics that may have replicas on this node, sorted by name.
+func (m *Manager) Topics() []*Topic { return m.topics() }
+
+// CountError counts the error of a batch for its topic. Batches for unknown partitions, or from clients without
+// permission, have no topic.
+func (s *Staged) CountError() {
+	if s.partition != nil {
+		s.partition.traffic.ProduceErrors.Add(s.Err)
+	}
+}
+
+// ReplicaLag returns how long ago the slowest follower that is out of sync last had all records. It covers the
+// partitions that this node leads. Followers in sync are left out, because the leader does not hear from those of idle
+// partitions.
+func (m *Manager) ReplicaLag() (lag time.Duration) {
+	now := m.rt.Now()
+	m.Partitions(func(p *Partition) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if !p.leading || p.lead == nil {
+			return
+		}
+		for _, f := range p.lead.followers {
+			if !slices.Contains(p.lead.isr, f.id) {
+				lag = max(lag, now.Sub(f.caughtUp))
+			}
+		}
+	})
+	return lag
+}

@@ -1,0 +1,24 @@
+# Tests for "promtool test rules". TestPrometheus in internal/daemon runs them.
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'gregor_build_info{job="shop",instance="a:9464"}', values: 1x30}
+      - {series: 'gregor_cluster_nodes{job="shop",instance="a:9464"}', values: 1x10 2x20}
+      - {series: 'gregor_consumer_group_lag_seconds{job="shop",group="falls behind",topic="t"}', values: 0+60x30}
+      - {series: 'gregor_consumer_group_lag_seconds{job="shop",group="catches up",topic="t"}', values: 9000-60x30}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: GregorConsumerBehind}
+      - eval_time: 20m
+        alertname: GregorConsumerBehind
+        exp_alerts:
+          - exp_labels: {job: shop, group: falls behind, severity: warning}
+            exp_annotations:
+              summary: falls behind is 20m 0s behind and falling further.
+              console: http://a:9464/consumers/falls%20behind
+      - {eval_time: 10m, alertname: GregorNodeDown}
+      - eval_time: 20m
+        alertname: GregorNodeDown
+        exp_alerts:
+          - exp_labels: {job: shop, severity: warning}
+            exp_annotations: {summary: Only 1 nodes answer., console: "http://a:9464/nodes"}
