@@ -307,12 +307,25 @@ func (r *produceRequest) answerNothing() {
 	}
 }
 
+// countError counts the error of a batch for its topic, if this node has that topic.
+func (r *produceRequest) countError(s *replica.Staged) {
+	named := &r.topics[s.Topic]
+	topic := r.api.Replicas.TopicByID(named.ID)
+	if r.version < 13 {
+		topic = r.api.Replicas.Topic(named.Name)
+	}
+	if topic != nil {
+		topic.Traffic.ProduceErrors.Add(s.Err)
+	}
+}
+
 // release counts the request's result, and frees the object.
 func (r *produceRequest) release() {
 	code := kafka.None
 	for i := range r.Batches {
 		if s := &r.Batches[i]; s.Err != kafka.None {
-			if s.CountError(); code == kafka.None {
+			r.countError(s)
+			if code == kafka.None {
 				code = s.Err
 			}
 		}

@@ -15,7 +15,8 @@ import (
 
 func generateCommand() *cobra.Command {
 	printing := func(use, short, file, text string) *cobra.Command {
-		return &cobra.Command{Use: use, Short: short, Example: "  gregor generate " + use + " > " + file, Args: noArguments,
+		return &cobra.Command{Use: use, Short: short, Args: noArguments,
+			Example: "  gregor generate " + use + " > " + file,
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				_, err := io.WriteString(cmd.OutOrStdout(), text)
 				return err

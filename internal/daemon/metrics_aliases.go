@@ -143,9 +143,10 @@ func (c *collector) leaderMetrics(e *emitter) {
 			if p.Leader != n.ID() {
 				continue
 			}
-			labels, least := []string{"topic", t.Name, "partition", strconv.Itoa(int(number))}, min(minimum, len(p.Replicas))
-			e.emit("under_min_isr", "1 if too few replicas are in sync for acks=all.", bit(len(p.ISR) < least), labels...)
-			e.emit("at_min_isr", "1 if just enough replicas are in sync for acks=all.", bit(len(p.ISR) == least), labels...)
+			labels := []string{"topic", t.Name, "partition", strconv.Itoa(int(number))}
+			spare := len(p.ISR) - min(minimum, len(p.Replicas))
+			e.emit("under_min_isr", "1 if too few replicas are in sync for acks=all.", bit(spare < 0), labels...)
+			e.emit("at_min_isr", "1 if just enough replicas are in sync for acks=all.", bit(spare == 0), labels...)
 			e.emit("replicas", "Replicas of a partition.", float64(len(p.Replicas)), labels...)
 			e.emit("in_sync", "Replicas in sync.", float64(len(p.ISR)), labels...)
 			e.emit("out_of_sync", "Replicas out of sync.", float64(len(p.Replicas)-len(p.ISR)), labels...)

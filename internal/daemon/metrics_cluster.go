@@ -112,7 +112,8 @@ func (c *collector) groupProgress(e *emitter, v *monitor.View) {
 		groups[i], progress[&v.Groups[i]] = &v.Groups[i], v.Groups[i].Progress()
 	}
 	diagnose.Sort(groups, func(a, b *diagnose.Group) int {
-		return cmp.Or(cmp.Compare(progress[b].Waiting, progress[a].Waiting), cmp.Compare(progress[b].Lag, progress[a].Lag))
+		p, q := progress[a], progress[b]
+		return cmp.Or(cmp.Compare(q.Waiting, p.Waiting), cmp.Compare(q.Lag, p.Lag))
 	})
 	members := func(group string, n int) {
 		e.emit("gregor_consumer_group_members", "Members of a group.", float64(n), "group", group)

@@ -27,7 +27,7 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	if err := kadm.NewClient(b.kafka()).CommitAllOffsets(t.Context(), "billing", offsets); err != nil {
 		t.Fatal(err)
 	}
-	until(t, b.web, b.d, "", "PUT /connectors/out/config", fileConnector("Sink", files+"/out", "orders"), `"name":"out"`)
+	until(t, b.web, b.d, "", "PUT /connectors/out/config", textSink(files+"/out", "orders"), `"name":"out"`)
 	b.until("GET /v1/cluster", `"connectors":1`)
 	b.until("GET /metrics?names=cluster", `gregor_connector_lag_seconds{connector="out"`)
 	b.until("GET /metrics", `gregor_connector_records_total{connector="out"} 30`)
@@ -55,6 +55,11 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	}
 }
 
+func textSink(file, topic string) string {
+	return strings.Replace(fileConnector("Sink", file, topic), "AvroConverter",
+		`StringConverter","key.converter":"StringConverter`, 1)
+}
+
 // checkAliases checks that each row of the table yields a metric.
 func checkAliases(t *testing.T, b *browser) {
 	client, records := b.kafka(), 30
@@ -66,9 +71,11 @@ func checkAliases(t *testing.T, b *browser) {
 	sets := []string{"strimzi", "confluent", "redpanda"}
 	page := b.want("GET /metrics?detail=partition&names=cluster,kafka_exporter,"+strings.Join(sets, ","), "",
 		`kafka_server_brokertopicmetrics_messagesin_total{topic="orders"} `+strconv.Itoa(records),
-		`redpanda_kafka_records_produced_total{redpanda_namespace="kafka",redpanda_topic="orders"} `+strconv.Itoa(records),
+		`redpanda_kafka_records_produced_total{redpanda_namespace="kafka",redpanda_topic="orders"} `+
+			strconv.Itoa(records),
 		`redpanda_kafka_consumer_group_consumers{redpanda_group="billing"} 0`,
-		"kafka_controller_kafkacontroller_activebrokercount 1", `gregor_log_start_offset{partition="0",topic="orders"} 0`)
+		"kafka_controller_kafkacontroller_activebrokercount 1",
+		`gregor_log_start_offset{partition="0",topic="orders"} 0`)
 	for _, a := range aliasesFor(sets) {
 		if !strings.Contains(page, "# TYPE "+a.name+" ") {
 			t.Errorf("%s is missing: its source is %s", a.name, a.source)
@@ -95,7 +102,8 @@ func TestRequestsAndErrorsAreCounted(t *testing.T) {
 	b.search("orders", "q=k1")
 	page := b.want("GET /metrics", "", `gregor_requests_total{api="CreateTopics",result="error"} 1`,
 		`gregor_requests_total{api="Produce",result="error"} 1`, `gregor_topic_records_in_total{topic="orders"} 3`,
-		`gregor_topic_errors_total{error="MESSAGE_TOO_LARGE",topic="orders"} 1`, `gregor_connections{listener="PLAINTEXT"}`)
+		`gregor_topic_errors_total{error="MESSAGE_TOO_LARGE",topic="orders"} 1`,
+		`gregor_connections{listener="PLAINTEXT"}`)
 	for _, name := range []string{`topic_bytes_out_total{topic="orders"}`, "flush_bytes_total", "flush_seconds_count"} {
 		if !strings.Contains(page, "\ngregor_"+name+" ") || strings.Contains(page, "\ngregor_"+name+" 0\n") {
 			t.Errorf("gregor_%s has not counted", name)

@@ -40,6 +40,7 @@ func TestPrometheus(t *testing.T) {
 	await(`sum(gregor_acknowledge_seconds_count{waits_for="replicas"}) > 0`)
 	await(`sum(gregor_consumer_group_rebalances_total{group="billing"}) > 0`)
 	await(`sum(gregor_share_acknowledgements_total{type="accept"}) > 0 and sum(gregor_share_deliveries_total) > 0`)
+	await(`gregor_connector_records_total{connector="out"} > 0`)
 	await(`sum(kafka_controller_kafkacontroller_activebrokercount) == 3`)
 	await(`sum(kafka_server_replicamanager_leadercount) == sum(redpanda_cluster_partitions)`)
 
@@ -51,7 +52,8 @@ func TestPrometheus(t *testing.T) {
 	await(`gregor_replica_lag_seconds > 0`)
 	await(`ALERTS{alertname="GregorNodeDown"}`)
 
-	variables := strings.NewReplacer("$job", "shop", "$node", ".*", "$topic", ".*", "$group", ".*", "$__rate_interval", "1m")
+	variables := strings.NewReplacer("$job", "shop", "$node", ".*", "$topic", ".*", "$group", ".*",
+		"$__rate_interval", "1m")
 	queries := regexp.MustCompile(`"expr": ("(?:[^"\\]|\\.)*")|"label_values\((.*), \w+\)"`).
 		FindAllStringSubmatch(monitoring.Dashboard, -1)
 	for _, match := range queries {
@@ -103,7 +105,7 @@ func startBusyCluster(t *testing.T) (nodes []*Daemon) {
 		consumer := connect(group, kgo.ConsumeTopics("orders"))
 		repeat(func(ctx context.Context) { consumer.PollFetches(ctx) })
 	}
-	until(t, new(http.Client), nodes[0], "", "PUT /connectors/out/config", fileConnector("Sink", files+"/out", "orders"),
+	until(t, new(http.Client), nodes[0], "", "PUT /connectors/out/config", textSink(files+"/out", "orders"),
 		`"name":"out"`)
 	return nodes
 }
@@ -144,7 +146,8 @@ func startPrometheus(t *testing.T, nodes []*Daemon, rules string) (await func(qu
 			if answer.Error != "" || time.Now().After(end) {
 				t.Fatalf("no data for %s: %s", query, answer.Error)
 			}
-			if r, err := http.Get("http://" + free.Addr().String() + "/api/v1/query?query=" + url.QueryEscape(query)); err == nil {
+			r, err := http.Get("http://" + free.Addr().String() + "/api/v1/query?query=" + url.QueryEscape(query))
+			if err == nil {
 				_ = json.NewDecoder(r.Body).Decode(&answer) // Prometheus answers with text while it starts
 				_ = r.Body.Close()
 			}

@@ -31,7 +31,8 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 	names := strings.FieldsFunc(strings.Join(r.URL.Query()["names"], ","), func(r rune) bool { return r == ',' })
 	known := []string{"cluster", "confluent", "kafka_exporter", "redpanda", "strimzi"}
 	if i := slices.IndexFunc(names, func(name string) bool { return !slices.Contains(known, name) }); i >= 0 {
-		http.Error(w, fmt.Sprintf("unknown names %.50q: use %s", names[i], strings.Join(known, ", ")), http.StatusBadRequest)
+		http.Error(w, fmt.Sprintf("unknown names %.50q: use %s", names[i], strings.Join(known, ", ")),
+			http.StatusBadRequest)
 		return
 	}
 	detail := r.URL.Query().Get("detail")
@@ -58,7 +59,8 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 		if slices.Contains(names, "confluent") || slices.Contains(names, "redpanda") { // Strimzi uses kafka_exporter
 			sources = append(sources, cluster, exporter)
 		}
-		all = append(all, prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return rename(aliases, sources) }))
+		renamed := func() ([]*dto.MetricFamily, error) { return rename(aliases, sources) }
+		all = append(all, prometheus.GathererFunc(renamed))
 	}
 	promhttp.HandlerFor(all, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 }

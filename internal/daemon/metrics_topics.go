@@ -45,7 +45,9 @@ func (o *overflow) report(e *emitter, label string, limit int, all []labelled) {
 			}
 		}
 	}
-	diagnose.Sort(all, func(a, b labelled) int { return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.name, b.name)) })
+	diagnose.Sort(all, func(a, b labelled) int {
+		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.name, b.name))
+	})
 	current, rest := map[string]map[series]int64{}, map[series]int64{}
 	for s, value := range o.rest { // any order
 		if strings.HasSuffix(s.name, "_total") {

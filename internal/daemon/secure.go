@@ -226,7 +226,8 @@ func (d *Daemon) createSecrets(c Config, first auth.NodeIdentity, mark string) e
 	if err != nil {
 		return err
 	}
-	return d.secrets.create(map[string][]byte{nodeFile: pair, mark: nil, adminFile: []byte(d.adminConnection(password).JavaProperties())})
+	settings := d.adminConnection(password).JavaProperties()
+	return d.secrets.create(map[string][]byte{nodeFile: pair, mark: nil, adminFile: []byte(settings)})
 }
 
 // adminConnection returns the settings that the admin uses to connect to this node from the same machine.

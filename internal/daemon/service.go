@@ -82,7 +82,8 @@ const probeTime = 3 * time.Second
 // that are still waiting to join do not answer.
 func createsCluster(ctx context.Context, l config.Layers, self []metadata.Endpoint, others []peer.Address) bool {
 	first, _ := node.ParseAddress(l.List("join")[0]) // seeds has checked it
-	if !slices.ContainsFunc(self, func(e metadata.Endpoint) bool { return e.Host == first.Host && e.Port == first.Port }) {
+	isFirst := func(e metadata.Endpoint) bool { return e.Host == first.Host && e.Port == first.Port }
+	if !slices.ContainsFunc(self, isFirst) {
 		return false
 	}
 	probe, found := context.WithTimeout(ctx, probeTime)

@@ -53,14 +53,6 @@ func (m *Manager) Totals() Totals {
 // Topics returns the topics that may have replicas on this node, sorted by name.
 func (m *Manager) Topics() []*Topic { return m.topics() }
 
-// CountError counts the error of a batch for its topic. Batches for unknown partitions, or from clients without
-// permission, have no topic.
-func (s *Staged) CountError() {
-	if s.partition != nil {
-		s.partition.traffic.ProduceErrors.Add(s.Err)
-	}
-}
-
 // ReplicaLag returns how long ago the slowest follower that is out of sync last had all records. It covers the
 // partitions that this node leads. Followers in sync are left out, because the leader does not hear from those of idle
 // partitions.

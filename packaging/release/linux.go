@@ -68,7 +68,8 @@ func (r *release) content(source, destination, kind string, mode int64) *files.C
 // describe returns a package's description and scripts, and the files that it takes from the repository.
 func (r *release) describe(t target, format string) *nfpm.Info {
 	info := &nfpm.Info{Name: "gregor", Platform: t.os, Arch: t.arch, Version: r.version, MTime: r.time, Section: "net",
-		Priority: "optional", Maintainer: maintainer, Description: description, Homepage: homepage, License: "Apache-2.0"}
+		Priority: "optional", Maintainer: maintainer, Description: description, Homepage: homepage,
+		License: "Apache-2.0"}
 	add := func(source, destination, kind string) {
 		info.Contents = append(info.Contents, r.content(source, destination, kind, 0o644))
 	}
@@ -115,7 +116,8 @@ func (r *release) generated(t target, format string) []file {
 		all = append(all, text("/usr/share/man/man1/"+page.name+".gz", compress(page.data, gzip.BestCompression)))
 	}
 	if format == "deb" {
-		log := fmt.Appendf(nil, "gregor (%s) unstable; urgency=medium\n\n  * See %s/blob/main/CHANGELOG.md\n\n -- %s  %s\n",
+		const entry = "gregor (%s) unstable; urgency=medium\n\n  * See %s/blob/main/CHANGELOG.md\n\n -- %s  %s\n"
+		log := fmt.Appendf(nil, entry,
 			strings.Replace(r.version, "-", "~", 1), homepage, maintainer, r.time.Format(time.RFC1123Z))
 		all = append(all, text("/usr/share/doc/gregor/changelog.gz", compress(log, gzip.BestCompression)))
 	}

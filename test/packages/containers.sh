@@ -39,7 +39,8 @@ container() {
 	mapfile -t command < <(jq -rs '.[0].Entrypoint[], (if $ARGS.positional == [] then .[1].args // .[0].Cmd else
 		$ARGS.positional end)[]' "$work/config.json" "$work/spec$number.json" --args -- "$@")
 	user=$(jq -r .User "$work/config.json")
-	exec ip netns exec "host$number" sh -ec 'mount --bind -o ro "$0" "$0"; mount --bind "$1" "$0/data"; shift; exec "$@"' \
+	exec ip netns exec "host$number" \
+		sh -ec 'mount --bind -o ro "$0" "$0"; mount --bind "$1" "$0/data"; shift; exec "$@"' \
 		"$work/image/rootfs" "$work/data$number" \
 		env -i "${env[@]}" "$(command -v chroot)" --userspec="$user" "$work/image/rootfs" "${command[@]}"
 }
@@ -109,7 +110,8 @@ compose_up() {
 	docker-compose -f "$packages/$1" config --format json >"$work/compose.json"
 	for name in $(jq -r '.services | keys[]' "$work/compose.json"); do
 		new_host $((i + $2)) "$name"
-		jq --arg name "$name" '.services[$name] | {args: .command, env: [.environment | to_entries[] | .key + "=" + .value]}' \
+		jq --arg name "$name" '.services[$name] | {args: .command,
+			env: [.environment | to_entries[] | .key + "=" + .value]}' \
 			"$work/compose.json" >"$work/spec$((i + $2)).json"
 		i=$((i + 1))
 	done
@@ -187,14 +189,18 @@ check_chart() {
 		mkdir -m 700 "$work/data$i/lost+found"
 		# As the kubelet does, resolve the variables and then expand $(NAME) in the arguments.
 		jq --arg i $i '.items[] | select(.kind == "StatefulSet").spec.template.spec.containers[0] |
-			{"metadata.name": "gregor-\($i)", "metadata.labels[\u0027apps.kubernetes.io/pod-index\u0027]": $i} as $fields |
-			(.env | map({key: .name, value: (.value // $fields[.valueFrom.fieldRef.fieldPath])}) | from_entries) as $env |
-			{args: [.args[] | gsub("\\$\\((?<name>\\w+)\\)"; $env[.name])], env: [$env | to_entries[] | .key + "=" + .value]}' \
+			{"metadata.name": "gregor-\($i)",
+				"metadata.labels[\u0027apps.kubernetes.io/pod-index\u0027]": $i} as $fields |
+			(.env | map({key: .name, value: (.value // $fields[.valueFrom.fieldRef.fieldPath])}) |
+				from_entries) as $env |
+			{args: [.args[] | gsub("\\$\\((?<name>\\w+)\\)"; $env[.name])],
+				env: [$env | to_entries[] | .key + "=" + .value]}' \
 			"$work/objects.json" >"$work/spec$i.json"
 	done
 	for i in 2 1 0; do start $i; done
 	new_host 3 job
-	mapfile -t args < <(jq -r '.items[] | select(.kind == "Job").spec.template.spec.containers[0].args[]' "$work/objects.json")
+	mapfile -t args < <(jq -r '.items[] | select(.kind == "Job").spec.template.spec.containers[0].args[]' \
+		"$work/objects.json")
 	eventually inside 3 "${args[@]}"
 	eventually has 86400000 inside 3 topic describe orders -o json -b gregor:9092
 	survives_restarts gregor:9092
