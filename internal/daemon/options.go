@@ -106,6 +106,9 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 		settings, sources, unknown := kafkaVariables(o.Environ)
 		maps.Copy(static, settings)
 		maps.Copy(from, sources)
+		if _, set := settings["log.dirs"]; set && o.DataDir != "" {
+			notices = append(notices, "ignoring KAFKA_LOG_DIRS: the data is in "+o.DataDir+"; mount your volume there")
+		}
 		for _, name := range unknown {
 			notices = append(notices, "ignoring unknown variable "+name)
 		}

@@ -60,12 +60,14 @@ func kafkaVariables(environ []string) (settings config.Static, sources map[strin
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
 		suffix, ok := strings.CutPrefix(name, "KAFKA_")
-		if !ok || serviceVariable.MatchString("GREGOR_"+suffix) {
+		if !ok {
 			continue
 		}
 		key := strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(suffix))
 		if _, rest := config.SplitListenerKey(key); config.BrokerKey(key) == nil && (rest == key || rest == "") {
-			unknown = append(unknown, name)
+			if !serviceVariable.MatchString("GREGOR_" + suffix) {
+				unknown = append(unknown, name)
+			}
 			continue
 		}
 		settings[key], sources[key] = value, name+": "

@@ -17,13 +17,14 @@ import (
 
 func TestKafkaVariablesAreReadOnRequest(t *testing.T) {
 	o := Options{NodeID: -1, Environ: []string{"KAFKA_NUM_PARTITIONS=3", "GREGOR_NUM_PARTITIONS=2",
-		"KAFKA_HEAP_OPTS=-Xmx1g", "KAFKA_PORT=tcp://10.0.0.1:9092"}}
+		"KAFKA_HEAP_OPTS=-Xmx1g", "KAFKA_PORT=tcp://10.0.0.1:9092", "KAFKA_INTER_BROKER_LISTENER_NAME=A"}}
 	if static, notices, err := o.Resolve(); static["num.partitions"] != "2" || len(notices) > 0 {
 		t.Errorf("without KafkaEnv: got %v, %v, %v", static, notices, err)
 	}
 	o.KafkaEnv = true
 	static, notices, err := o.Resolve()
-	if static["num.partitions"] != "3" || !slices.Equal(notices, []string{"ignoring unknown variable KAFKA_HEAP_OPTS"}) {
+	if static["num.partitions"] != "3" || static["inter.broker.listener.name"] != "A" ||
+		!slices.Equal(notices, []string{"ignoring unknown variable KAFKA_HEAP_OPTS"}) {
 		t.Errorf("got %v, %v, %v", static, notices, err)
 	}
 }
