@@ -81,12 +81,14 @@ type Daemon struct {
 
 // Config configures Start.
 type Config struct {
-	Static  config.Static
-	FS      vfs.FS // nil for the real disk
-	Dir     string // the data directory; "" for the one in Static
-	HTTP    string // as in Options
-	Logger  *slog.Logger
-	Version string // of Gregor, as the console shows it
+	Static config.Static
+	FS     vfs.FS // nil for the real disk
+	Dir    string // the data directory; "" for the one in Static
+	HTTP   string // as in Options
+	Logger *slog.Logger
+	// LogLevel is the level of Logger, if clients may change it (KIP-412). It may be nil.
+	LogLevel *slog.LevelVar
+	Version  string // of Gregor, as the console shows it
 	// Connectors lists the connector plugins that the node can run. If it is empty or HTTP is off, the node does not
 	// run any of the cluster's connectors.
 	Connectors []*connect.Plugin

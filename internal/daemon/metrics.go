@@ -7,7 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/quota"
+	"github.com/gregorhq/gregor/internal/storage"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -128,17 +130,34 @@ func (c *collector) memory(e *emitter) {
 }
 
 func (c *collector) disk(e *emitter) {
-	directory := c.d.node.Directory()
-	times, bytes := directory.Flushes()
-	e.histogram("flush_seconds", "How long the rounds of syncs took.", times, 2, nil)
-	e.count("flush_bytes_total", "Bytes that syncs have made durable.", bytes)
-	size, used := directory.Journal()
-	e.count("journal_size_bytes", "Size of a log directory's journal.", size, "directory", directory.Path())
-	e.count("journal_used_bytes", "Journal bytes not yet synced to their logs.", used, "directory", directory.Path())
-	if total, free, err := directory.Usage(); err == nil {
-		e.count("log_dir_free_bytes", "Free bytes on a log directory's disk.", free, "directory", directory.Path())
+	const offline = "1 if a log directory has failed or is missing, 0 otherwise."
+	for _, u := range c.d.node.Directories().Unopened() {
+		e.count("log_dir_offline", offline, 1, "directory", u.Path)
+	}
+	flushes, flushed := loop.Latencies{}, int64(0)
+	for _, d := range c.d.node.Directories().All() {
+		times, bytes := d.Flushes()
+		flushes.Merge(&times)
+		flushed += bytes
+		failed := d.Failed() != nil
+		if e.emit("gregor_log_dir_offline", offline, bit(failed), "directory", d.Path()); !failed {
+			logDirectory(e, d)
+		}
+	}
+	e.histogram("flush_seconds", "How long the rounds of syncs took.", flushes, 2, nil)
+	e.count("flush_bytes_total", "Bytes that syncs have made durable.", flushed)
+}
+
+func logDirectory(e *emitter, d *storage.Directory) {
+	label := []string{"directory", d.Path()}
+	size, used := d.Journal()
+	e.count("journal_size_bytes", "Size of a log directory's journal.", size, label...)
+	e.count("journal_used_bytes", "Journal bytes not yet synced to their logs.", used, label...)
+	if total, free, err := d.Usage(); err == nil {
+		e.count("disk_size_bytes", "Size of a log directory's disk.", total, label...)
+		e.count("disk_free_bytes", "Free space on a log directory's disk.", free, label...)
 		e.emit("gregor_log_dir_full", "1 if a log directory's disk is full, 0 otherwise.",
-			bit(kafka.DiskFull(total, free)), "directory", directory.Path())
+			bit(kafka.DiskFull(total, free)), label...)
 	}
 }
 

@@ -64,10 +64,6 @@ func (c *collector) health(e *emitter) {
 	emit("gregor_cluster_fenced_nodes", "Nodes that the controller has taken out of service.", fenced)
 	emit("gregor_cluster_offline_partitions", "Partitions without a leader.", float64(n.offline))
 	emit("gregor_cluster_under_min_isr_partitions", "Partitions that refuse writes with acks=all.", float64(n.refusing))
-	if total, free, err := d.node.Directory().Usage(); err == nil {
-		emit("gregor_disk_size_bytes", "Size of the disk that holds the logs.", float64(total))
-		emit("gregor_disk_free_bytes", "Free space on the disk that holds the logs.", float64(free))
-	}
 }
 
 // cluster reports what only the monitor knows.

@@ -64,7 +64,8 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	}
 	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors,
 		Secure: o.Secure, Insecure: o.Insecure, Create: o.Create, AdminPasswordFile: o.AdminPasswordFile,
-		Version: o.Version})
+		LogLevel: o.LogLevel,
+		Version:  o.Version})
 	if err != nil {
 		if err == ctx.Err() {
 			logger.Info("stopped before the node was ready")

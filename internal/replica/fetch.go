@@ -56,6 +56,8 @@ type FetchRequest struct {
 	// AnyReplica allows a follower to serve the consumer. Rack is the consumer's rack, or empty (KIP-392).
 	AnyReplica bool
 	Rack       string
+	// OldClient is set for versions before 11, whose clients may not skip transaction markers.
+	OldClient bool
 
 	manager *Manager
 	done    func(*FetchResponse)
@@ -68,6 +70,8 @@ type FetchRequest struct {
 	stopTimer func()
 	signals   atomic.Int64 // see wake
 	timedOut  atomic.Bool
+	copied    int  // bytes that readVisible has read into memory
+	timed     bool // a consumer reads a topic with timed delivery; set before the request is parked
 	throttled bool // a follower has to wait for its quota, although there are records
 	// beyondEnd is set when a consumer seems to have read records that are not in this node's log: it asks for an offset
 	// after the end, or the leader epoch of its last record does not match. This node may have been cut off from the
@@ -170,6 +174,7 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 		if unknown := p.partition == nil && p.unavailable == kafka.UnknownTopicID; r.Access != nil && !unknown && !r.Access.MayRead(p.Topic, p.ID) {
 			p.partition, p.unavailable = nil, kafka.TopicAuthorizationFailed
 		}
+		r.timed = r.timed || r.Follower == nil && p.partition != nil && p.partition.settings.Load().Limits.Timed
 	}
 	if r.session.session == nil {
 		r.reading = dropRepeated(r.reading)
@@ -189,7 +194,7 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 // read reads every partition, and reports whether the response should be sent without waiting for more.
 func (r *FetchRequest) read() (complete bool) {
 	r.dropResults()
-	r.throttled, r.beyondEnd = false, false
+	r.throttled, r.beyondEnd, r.copied = false, false, 0
 	if len(r.reading) == 0 {
 		return true
 	}
@@ -212,7 +217,7 @@ func (r *FetchRequest) read() (complete bool) {
 			left -= n
 		}
 	}
-	return complete || total >= int(r.MinBytes)
+	return complete || total >= int(r.MinBytes) || r.copied > 0 // a waiting request must not hold memory
 }
 
 func (r *FetchRequest) dropResults() {
@@ -293,7 +298,10 @@ func (r *FetchRequest) park() {
 // last read began. The count is one when the request arrives, because the goroutine that calls Fetch reads first. After
 // the last read it stays above zero, so later signals have no effect.
 func (r *FetchRequest) wake() {
-	if n := r.signals.Add(1); n == 1 {
+	switch n := r.signals.Add(1); {
+	case n == 1 && r.timed: // the caller may be a flusher, which must not wait while records are filtered
+		r.manager.timedReads.Do(func() { r.readAgain(1) })
+	case n == 1:
 		r.readAgain(n)
 	}
 }
@@ -435,6 +443,10 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		return
 	}
 	if want.Offset >= limit || maxBytes == 0 && !atLeastOne {
+		return
+	}
+	if p.settings.Load().Limits.Timed {
+		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
 		return
 	}
 	p.readRange(log, want, result, maxBytes, limit, atLeastOne)

@@ -18,7 +18,8 @@ type Partition struct {
 	manager  *Manager
 	traffic  *Traffic // of the topic
 	settings atomic.Pointer[Settings]
-	log      atomic.Pointer[storage.Log] // nil until it is open
+	log      atomic.Pointer[storage.Log]  // nil until it is open
+	move     atomic.Pointer[storage.Move] // nil unless the log is being moved; writers hold Manager.reopening
 	// watermark is the high watermark: consumers read below it. Writers hold mu; readers need not.
 	watermark atomic.Int64
 
@@ -31,6 +32,7 @@ type Partition struct {
 	replicas    int         // the number of assigned replicas
 	deleted     bool
 	failed      string              // why the log could not be opened; empty if it could
+	absent      error               // storage.ErrLogLost or storage.ErrDirectoryOffline if that is why; otherwise nil
 	damage      damage              // of the current log
 	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
 	state       *metadata.Partition // from the most recently applied metadata
@@ -51,6 +53,8 @@ type Partition struct {
 	// committed reports a new high watermark to the state machine that uses this log. It is nil if no state machine
 	// uses the log.
 	committed func(offset int64)
+	// scheduler is nil unless this node leads the partition and the topic has timed delivery.
+	scheduler *scheduler
 }
 
 // State is the replica's role in the most recently applied metadata.
@@ -145,6 +149,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	if leading && p.underMinInSync() {
 		p.waiting.fail(kafka.NotEnoughReplicasAfterAppend, done)
 	}
+	p.schedule()
 	p.propose(done)
 }
 
@@ -155,7 +160,7 @@ func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, do
 		p.manager.logger.Error("cannot save the start of the leader epoch", "partition", p.TopicPartition, "error", err)
 	}
 	// Flush the records from earlier epochs: like new records, they can be committed only once they are on disk.
-	p.manager.directory.Flush(log)
+	log.Directory().Flush(log)
 	p.advance(log, done)
 }
 
@@ -252,11 +257,13 @@ func (p *Partition) failAll(code kafka.ErrorCode, done *completions) {
 	p.wakeFetches(done)
 }
 
-// offline fails all pending requests, because the directory has failed.
-func (p *Partition) offline() {
+// failIfOffline fails all pending requests if the log's directory has failed.
+func (p *Partition) failIfOffline() {
 	var done completions
 	p.mu.Lock()
-	p.failAll(kafka.KafkaStorageError, &done)
+	if log := p.log.Load(); log != nil && log.Directory().Failed() != nil {
+		p.failAll(kafka.KafkaStorageError, &done)
+	}
 	p.mu.Unlock()
 	done.run()
 }
@@ -300,7 +307,7 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 		return
 	}
 	if !settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages {
-		p.manager.directory.FlushAppends(log, wrote)
+		log.Directory().FlushAppends(log, wrote)
 	}
 	done.fetches = append(done.fetches, p.parkedFollowers...)
 	if settings.Memory {
@@ -351,5 +358,5 @@ func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *
 
 // check validates a producer's batch. It needs no lock.
 func (p *Partition) check(batch record.Batch, now int64) record.ValidationResult {
-	return record.Validate(batch, &p.settings.Load().Limits, p.manager.directory.Decompression(), now)
+	return record.Validate(batch, &p.settings.Load().Limits, p.manager.Directory().Decompression(), now)
 }

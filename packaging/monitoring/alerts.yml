@@ -61,7 +61,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} will be full within two days."
+          summary: "The disk for {{ $labels.directory }} on {{ $labels.instance }} will be full within two days."
           console: "http://{{ $labels.instance }}/nodes"
       - alert: GregorConsumerBehind
         expr: >-
