@@ -107,10 +107,11 @@ var sections = []struct {
 	commands []string
 }{
 	{"Run a node:", []string{"start", "health", "doctor", "support"}},
-	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "registry", "connect", "connector"}},
+	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "registry", "connect",
+		"connector"}},
 	{"Operate a cluster:", []string{"status", "console", "cluster", "partition", "config", "user", "role", "quota",
 		"bench", "dump"}},
-	{"Other commands:", []string{"context", "completion", "version"}},
+	{"Other commands:", []string{"context", "generate", "completion", "version"}},
 }
 
 func newRoot() *cobra.Command {
@@ -132,7 +133,7 @@ Exit status: 0 on success, 1 on failure, 2 for a usage error.`,
 		SilenceErrors: true,
 	},
 		startCommand(), statusCommand(), healthCommand(), topicCommand(), partitionCommand(), produceCommand(), consumeCommand(), groupCommand(), txnCommand(), schemaCommand(), connectorCommand(), connectCommand(),
-		registryCommand(), consoleCommand(), doctorCommand(), supportCommand(),
+		registryCommand(), consoleCommand(), doctorCommand(), supportCommand(), generateCommand(),
 		configCommand(), clusterCommand(), userCommand(), roleCommand(), quotaCommand(), contextCommand(), benchCommand(), dumpCommand(), versionCommand())
 	root.Flags().BoolP("version", "v", false, "print the version")
 	showHelp := root.RunE

@@ -63,8 +63,9 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		return err
 	}
 	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors,
-		Secure: o.Secure, Insecure: o.Insecure, LogLevel: o.LogLevel,
-		Version: o.Version})
+		Secure: o.Secure, Insecure: o.Insecure, Create: o.Create, AdminPasswordFile: o.AdminPasswordFile,
+		LogLevel: o.LogLevel,
+		Version:  o.Version})
 	if err != nil {
 		if err == ctx.Err() {
 			logger.Info("stopped before the node was ready")
@@ -76,6 +77,9 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		"http", d.HTTPURL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))
 	if started != nil {
 		started(d, dir)
+	}
+	if err := notifySystemd("READY=1"); err != nil {
+		logger.Warn("cannot tell systemd that the node has started", "error", err)
 	}
 	release := time.AfterFunc(startupTime, releaseStartup)
 	defer release.Stop()
