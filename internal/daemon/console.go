@@ -137,7 +137,7 @@ func (d *Daemon) apiCaller(w http.ResponseWriter, r *http.Request) (caller conso
 			return caller, false
 		}
 		host, _, _ := net.SplitHostPort(r.RemoteAddr)
-		if d.consoleExposed && !isLoopback(host) {
+		if d.ownMachineOnly && !isLoopback(host) {
 			console.WriteError(w, &console.Error{Status: http.StatusForbidden, Code: "not_protected",
 				Message: "this port has no login, so the console answers only the node's own machine",
 				Hint:    "give the node a listener with TLS and logins, or start it with --insecure"})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"reflect"
 	"strings"
@@ -373,6 +374,20 @@ func TestConsoleSettingsRestrictIt(t *testing.T) {
 		b.want("GET /v1/topics/t/"+path, "", "403", "messages_off")
 	}
 	startConsole(t, "console=off").want("GET /v1/session", "", "404")
+}
+
+func TestOpenPortIsNoWayAroundProtectedListeners(t *testing.T) {
+	b := startConsole(t)
+	b.fill("orders", 1)
+	b.d.ownMachineOnly = true // as if the port listened on all interfaces
+	for _, path := range []string{"/v1/topics", "/rest/v1/topics/orders/records?until=end", "/registry/subjects"} {
+		w := httptest.NewRecorder()
+		b.d.http.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://192.0.2.7:9464"+path, nil))
+		if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "own machine") {
+			t.Errorf("%s from another machine: %d %s", path, w.Code, w.Body)
+		}
+	}
+	b.want("GET /rest/v3/clusters", "", "200")
 }
 
 func TestConsoleManagesQuotas(t *testing.T) {

@@ -52,9 +52,9 @@ type Daemon struct {
 	consoleHosts  []string          // console.hosts
 	masks         []browse.MaskRule // console.mask
 	providerLogin *providerLogin    // nil unless browsers can log in through an OAuth provider
-	// consoleExposed is set if other machines could use the console without a login, although they cannot use the
-	// Kafka ports that way. The console then answers only this machine.
-	consoleExposed bool
+	// ownMachineOnly is set if other machines could use the HTTP port without a login, although they cannot use the
+	// Kafka ports that way. The port's APIs then answer only this machine.
+	ownMachineOnly bool
 	stats          *nodeStats
 	watchers       sync.WaitGroup // the goroutines that take samples and send notifications
 	logger         *slog.Logger

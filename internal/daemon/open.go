@@ -63,7 +63,7 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 		open = nil
 	} else if len(open) == 0 && d.http.exposed() {
 		// The operator has protected the Kafka ports, so the HTTP port must not become a way around them.
-		d.consoleExposed, open = true, []string{d.http.url()}
+		d.ownMachineOnly, open = true, []string{d.http.url()}
 	}
 	switch {
 	case formatted:

@@ -155,6 +155,11 @@ func (d *Daemon) httpClient(w http.ResponseWriter, r *http.Request) *server.Peer
 		return nil
 	}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	if d.ownMachineOnly && !isLoopback(host) {
+		http.Error(w, "this port has no login, so it answers only the node's own machine: "+
+			"give the node a listener with TLS and logins, or start it with --insecure", http.StatusForbidden)
+		return nil
+	}
 	return &server.Peer{Listener: "HTTP", RemoteHost: host}
 }
 
