@@ -18,6 +18,7 @@ import (
 	"hash/fnv"
 	"mime"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -194,7 +195,11 @@ func (c *Console) answer(w http.ResponseWriter, r *http.Request, route route) {
 
 // check returns an error if the request is not valid for the route, or if the console's settings forbid it.
 func (c *call) check(route route) (err error) {
-	for name := range c.r.URL.Query() {
+	query, err := url.ParseQuery(c.r.URL.RawQuery)
+	if err != nil { // URL.Query would drop the parameter, which may be dry_run
+		return invalid("", "invalid query: %v", err)
+	}
+	for name := range query {
 		if name == "dry_run" && route.changes {
 			continue
 		}

@@ -212,6 +212,7 @@ func TestConsoleManagesTopics(t *testing.T) {
 	b.want("DELETE /v1/topics/orders/records?before=2&partition=0", "", "2 records of orders are deleted")
 	b.want("GET /v1/topics/orders/records/0/1", "", "404", "record_deleted")
 	b.want("DELETE /v1/topics/orders?dryrun=true", "", "400", "unknown parameter")
+	b.want("DELETE /v1/topics/orders?dry_run=true;", "", "400", "invalid query")
 	b.want("DELETE /v1/topics/orders?dry_run=true", "", "7 records")
 	b.want("DELETE /v1/topics/orders", "", "200")
 	b.want("GET /v1/topics/orders", "", "404", "orders was deleted 1 s ago")
