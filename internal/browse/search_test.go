@@ -1,6 +1,7 @@
 package browse_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -55,6 +56,36 @@ func TestCursorsFindEachMatchOnce(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestScanNoticesAnAbortWhileItReads(t *testing.T) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.TransactionalID("tx"),
+		kgo.MetadataMinAge(10*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, brokers := t.Context(), admin.New(client, time.Minute)
+	_, err = brokers.CreateTopic(ctx, admin.NewTopic{Name: "t", Partitions: 1, Replication: 1})
+	err = errors.Join(err, client.BeginTransaction(), client.ProduceSync(ctx, &kgo.Record{Topic: "t"}).FirstErr())
+	topics, failed := brokers.Topics(ctx, "t")
+	if err = errors.Join(err, failed); err != nil {
+		t.Fatal(err)
+	}
+	source := browse.NewSource(client, topics[0], time.Minute)
+	source.Fetched = func() error { // the first response ends before the open transaction
+		source.Fetched = nil
+		// The next transaction can write only after the marker of this one.
+		return errors.Join(client.EndTransaction(ctx, kgo.TryAbort), client.BeginTransaction(),
+			client.ProduceSync(ctx, &kgo.Record{Topic: "t"}).FirstErr())
+	}
+	got := ""
+	if err := source.Scan(ctx, 0, 0, 1, func(r *browse.Record) error {
+		got = r.Transaction
+		return nil
+	}); err != nil || got != browse.Aborted {
+		t.Errorf("got %q (%v), want an aborted record", got, err)
 	}
 }
 

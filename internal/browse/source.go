@@ -67,7 +67,7 @@ var ErrStop = errors.New("stop reading")
 // control records.
 func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visit func(*Record) error) error {
 	// Only a read_committed fetch lists aborted transactions, but it ends before the first open one.
-	for committed := true; from < to; {
+	for committed, stable := true, int64(0); from < to; {
 		p, err := s.fetch(ctx, partition, from, to, committed)
 		next := from
 		switch {
@@ -76,10 +76,12 @@ func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visi
 				next = to
 			}
 		case err != nil:
+		case !committed && p.LastStableOffset > max(stable, from): // the transaction has ended, perhaps with an abort
+			committed = true
 		case len(p.RecordBatches) > 0:
 			next, err = s.visitBatches(ctx, p, from, to, visit)
 		case committed && p.LastStableOffset < p.HighWatermark:
-			committed = false
+			committed, stable = false, p.LastStableOffset
 		default:
 			next = to
 		}

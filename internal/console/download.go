@@ -12,13 +12,14 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 )
 
-// eachMatch calls visit for the matches in a selection, partition by partition.
+// eachMatch calls visit for the matches in a selection, partition by partition. It skips the records of open and
+// aborted transactions, because a copy of them would count as committed.
 func (c *call) eachMatch(s *selection, visit func(*browse.Record) error) error {
 	for _, r := range s.ranges {
 		err := s.source.Scan(c.ctx, r.Partition, r.From, r.To, func(r *browse.Record) error {
 			if matches, err := s.filter.Match(c.ctx, r); !matches {
 				return err
-			} else if r.Transaction == browse.Aborted {
+			} else if r.Transaction != "" {
 				return nil
 			}
 			return visit(r)

@@ -331,6 +331,7 @@ func TestConsoleShowsTransactions(t *testing.T) {
 	}
 	b.until("GET /v1/transactions", `"partitions":[{"topic":"orders","partition":0}]`)
 	b.want("GET /v1/topics/orders/records", "", `"transaction":"open"`)
+	b.want("POST /v1/topics/orders/replay?dry_run=true", `{}`, `"matches":0`, `"done":true`)
 	b.want("DELETE /v1/transactions/tx", "", "200")
 	b.until("GET /v1/topics/orders/records", `"transaction":"aborted"`)
 	b.want("GET /v1/topics/orders/records/0/1", "", "404", "end of a transaction")
