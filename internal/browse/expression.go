@@ -27,6 +27,9 @@ const (
 	maxInstructions = 300     // of all regular expressions
 	maxCost         = 100_000 // of expressions with loops, in CEL's units
 	maxFailures     = 8       // the number of different fields or errors that are counted
+	// maxWork limits the bytes that an expression goes through. CEL's cost ignores the size of the record, but a loop
+	// can scan all of it in each round. Each converted value and each header counts as valueWork bytes.
+	maxWork, valueWork = 256 << 20, 1 << 10
 )
 
 var variables = []string{"key", "value", "headers", "partition", "offset", "time", "now", "size", "schema"}
@@ -50,6 +53,7 @@ type expression struct {
 	record     *Record
 	key, value content
 	lacks      string // the last field that the current record lacked
+	work       int    // on the current record; see maxWork
 
 	missing, failures map[string]int64
 }
@@ -183,9 +187,12 @@ func (e *expression) match(r *Record, key, value content) bool {
 			return false
 		}
 	}
-	e.record, e.key, e.value, e.lacks = r, key, value, ""
+	e.record, e.key, e.value, e.lacks, e.work = r, key, value, "", 0
 	result, _, err := e.program.Eval(e)
 	switch _, isBool := result.(types.Bool); {
+	case e.work > maxWork:
+		count(e.failures, "the record is too large for this expression")
+		return false
 	case err != nil && e.lacks != "":
 		count(e.missing, e.lacks)
 	case err != nil:
@@ -194,6 +201,14 @@ func (e *expression) match(r *Record, key, value content) bool {
 		count(e.failures, "the result is not true or false")
 	}
 	return result == types.True
+}
+
+// spend adds to the work on the current record. After it has returned false, match ignores the expression's result.
+func (e *expression) spend(work int) bool {
+	if e.work <= maxWork {
+		e.work += work
+	}
+	return e.work <= maxWork
 }
 
 func count(counts map[string]int64, key string) {
@@ -207,7 +222,12 @@ func (e *expression) Parent() cel.Activation { return nil }
 
 // ResolveName implements cel.Activation.
 func (e *expression) ResolveName(name string) (any, bool) {
-	switch r := e.record; name {
+	r := e.record
+	if !e.spend(len(e.key.data) + len(e.value.data) + len(r.EncodedHeaders()) +
+		valueWork*min(r.HeaderCount(), maxHeaders)) {
+		return types.NullValue, true
+	}
+	switch name {
 	case "value":
 		return e.variable(name, e.value), true
 	case "key":

@@ -59,6 +59,23 @@ func TestMistakesInFiltersAreReported(t *testing.T) {
 	}
 }
 
+func TestWorkOnOneRecordIsLimited(t *testing.T) {
+	list := func(element string, n int) string { return "[" + strings.Repeat(element+",", n-1) + element + "]" }
+	for text, value := range map[string]string{
+		`size(value) > 0`:              list(list("[]", 1000), 1000),
+		`value.a.all(i, value.z == 1)`: `{"a":` + list("1", 5000) + `,"b":"` + strings.Repeat("x", 1<<20) + `","z":1}`,
+	} {
+		f, _ := ParseFilter(text, nil)
+		matches, _ := f.MatchKafka(t.Context(), &kgo.Record{Value: []byte(value)})
+		if _, failures := f.Failures(); matches || failures["the record is too large for this expression"] != 1 {
+			t.Errorf("%s: got %v, with the failures %v", text, matches, failures)
+		}
+		if matches, _ = f.MatchKafka(t.Context(), &kgo.Record{Value: []byte(`{"a":[1],"z":1}`)}); !matches {
+			t.Errorf("%s does not match the next record", text)
+		}
+	}
+}
+
 func FuzzExpressionsOnAnyValue(f *testing.F) {
 	for _, seed := range []string{payment, `{"card":`, `{"card":{"a`, `[1,,]`, `{"a":"\`, `{:}`,
 		strings.Repeat("[", 9999)} {

@@ -112,7 +112,9 @@ func Field(text []byte, path string) []byte {
 // fromJSON converts JSON text to a CEL value. Whole numbers become integers, because a double would make large ids
 // equal. parent and name say where the text is in the record.
 func (e *expression) fromJSON(text []byte, parent *object, name string) ref.Val {
-	if s, ok := unquote(text); ok {
+	if !e.spend(valueWork + len(text)) {
+		return types.NewErr("too much work")
+	} else if s, ok := unquote(text); ok {
 		return types.String(s)
 	}
 	if len(text) > 0 && (text[0] == '{' || text[0] == '[') {
@@ -182,6 +184,9 @@ func (o *object) path(name string) string {
 
 // Find implements traits.Mapper.
 func (o *object) Find(key ref.Val) (ref.Val, bool) {
+	if !o.e.spend(len(o.text)) {
+		return nil, false
+	}
 	name, _ := key.(types.String)
 	value := member(o.text, string(name))
 	if value == nil {
@@ -194,10 +199,12 @@ func (o *object) Find(key ref.Val) (ref.Val, bool) {
 // whole converts all members, for the operations that need them.
 func (o *object) whole() traits.Mapper {
 	members := map[ref.Val]ref.Val{}
-	eachMember(o.text, func(name, value []byte) bool {
-		members[types.String(name)] = o.e.fromJSON(value, o, string(name))
-		return len(members) < maxElements
-	})
+	if o.e.spend(len(o.text)) {
+		eachMember(o.text, func(name, value []byte) bool {
+			members[types.String(name)] = o.e.fromJSON(value, o, string(name))
+			return len(members) < maxElements && o.e.work <= maxWork
+		})
+	}
 	return types.NewRefValMap(types.DefaultTypeAdapter, members)
 }
 
