@@ -33,6 +33,9 @@ func ParseMaskRules(list []string) (rules []MaskRule, err error) {
 			!slices.Contains([]string{"key", "value", "headers"}, r.field[0]) {
 			return nil, fmt.Errorf("invalid rule %q: use TOPIC:FIELD, such as payments:value.card.number", text)
 		}
+		if slices.ContainsFunc(r.field, func(name string) bool { return name != "*" && strings.Contains(name, "*") }) {
+			return nil, fmt.Errorf("invalid rule %q: in a field, * must stand for a whole name", text)
+		}
 		rules = append(rules, r)
 	}
 	return rules, nil

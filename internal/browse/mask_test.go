@@ -24,7 +24,7 @@ func TestMask(t *testing.T) {
 			t.Errorf("%s: got %s (%v), want %s", value, r.Value, err, want)
 		}
 	}
-	for _, rule := range []string{"payments", "payments:card", ":value", "t:value..a", "[:value"} {
+	for _, rule := range []string{"payments", "payments:card", ":value", "t:value..a", "[:value", "t:value.card_*"} {
 		if _, err := ParseMaskRules([]string{rule}); err == nil {
 			t.Errorf("%s was accepted", rule)
 		}
