@@ -115,7 +115,7 @@ func parseRight(field, text string) (r admin.Right, err error) {
 	return r, nil
 }
 
-// rules is what decides about access to a cluster.
+// rules holds the ACLs and the roles of a cluster.
 type rules struct {
 	acls   []auth.ACL
 	roles  []admin.Role
@@ -365,7 +365,7 @@ func (c *call) grant(g *Grant) (Change, error) {
 	}
 	verb := path.Base(c.r.URL.Path)
 	effect := map[string]string{"allow": "%s may %s.", "deny": "%s may not %s, whatever else allows it.",
-		"revoke": "No ACL says any longer whether %s may %s."}[verb]
+		"revoke": "The ACLs that allow or forbid %s to %s are deleted."}[verb]
 	result := c.change(grantCommand(verb, g), effect, strings.TrimPrefix(g.Principal, userPrefix), diagnose.Names(words))
 	return c.alter(result, func(brokers *admin.Client) (err error) {
 		switch verb {

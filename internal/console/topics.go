@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/monitor"
 )
 
-// summarize returns what a topic alone tells.
+// summarize returns the facts about a topic that do not depend on groups or schemas.
 func summarize(t *diagnose.Topic) Topic {
 	records, bytes := monitor.TopicRates(t)
 	s := Topic{Name: t.Name, Internal: t.Internal, Partitions: len(t.Partitions), RecordsIn: known(records),

@@ -25,9 +25,9 @@ import (
 )
 
 const (
-	// statsPath begins the questions that the consoles of nodes ask each other.
+	// statsPath is the prefix of the requests that one node's console sends to another node.
 	statsPath = "/console/"
-	// ownClients begins the client ids that nodes use. The console does not count them as clients.
+	// ownClients is the prefix of the client ids that nodes use. The console does not count them as clients.
 	ownClients = "gregor-"
 	// historyFile keeps the node's samples over a restart. It is written every saveInterval.
 	historyFile, maxHistoryFile, saveInterval = "history", 1 << 20, 10 * time.Minute
@@ -140,7 +140,7 @@ func residentMemory() int64 {
 	return pages * int64(os.Getpagesize())
 }
 
-// askNode asks a node, which may be this one, a question of answerQuestion.
+// askNode calls answerQuestion on a node, which may be this one, and decodes the answer.
 func (d *Daemon) askNode(ctx context.Context, id int32, question string, into any) (err error) {
 	var response *wire.RegistryResponse
 	if address, other := d.node.AddressOf(kafka.NodeID(id)); other {

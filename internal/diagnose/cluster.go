@@ -312,7 +312,7 @@ func (s *Snapshot) connector(c *Connector) *Problem {
 	if p.Cause == "" {
 		p.Cause = fmt.Sprintf("Task %d: %s", failed[0].ID, sentence(failed[0].Trace))
 		if n := len(c.Tasks) - len(failed); n > 0 {
-			p.Cause += fmt.Sprintf(" %s %s on.", Count(n, "other task"), Verb(n, "goes", "go"))
+			p.Cause += fmt.Sprintf(" %s %s not failed.", Count(n, "other task"), Verb(n, "has", "have"))
 		}
 	}
 	p.remedy(restart)

@@ -83,7 +83,7 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 		{func(s *Snapshot) { s.Nodes[0].ClockAhead = -4 * time.Second }, []string{"Node 0 has a clock that is 4 s behind"}},
 		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "sink", Tasks: []Task{{0, "RUNNING", ""}, {1, "FAILED", "refused\n\tat x"}}}}
-		}, []string{"sink has a failed task. Task 1: refused. 1 other task goes on."}},
+		}, []string{"sink has a failed task. Task 1: refused. 1 other task has not failed."}},
 		{func(s *Snapshot) { s.Transactions = []Transaction{{ID: "a'; rm x", Started: s.Time.Add(-time.Hour)}} },
 			[]string{"open for 60 min", `gregor txn abort 'a'\''; rm x'`}},
 	} {
