@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"reflect"
 	"strings"
@@ -211,6 +212,7 @@ func TestConsoleManagesTopics(t *testing.T) {
 	b.want("DELETE /v1/topics/orders/records?before=2&partition=0", "", "2 records of orders are deleted")
 	b.want("GET /v1/topics/orders/records/0/1", "", "404", "record_deleted")
 	b.want("DELETE /v1/topics/orders?dryrun=true", "", "400", "unknown parameter")
+	b.want("DELETE /v1/topics/orders?dry_run=true;", "", "400", "invalid query")
 	b.want("DELETE /v1/topics/orders?dry_run=true", "", "7 records")
 	b.want("DELETE /v1/topics/orders", "", "200")
 	b.want("GET /v1/topics/orders", "", "404", "orders was deleted 1 s ago")
@@ -329,6 +331,7 @@ func TestConsoleShowsTransactions(t *testing.T) {
 	}
 	b.until("GET /v1/transactions", `"partitions":[{"topic":"orders","partition":0}]`)
 	b.want("GET /v1/topics/orders/records", "", `"transaction":"open"`)
+	b.want("POST /v1/topics/orders/replay?dry_run=true", `{}`, `"matches":0`, `"done":true`)
 	b.want("DELETE /v1/transactions/tx", "", "200")
 	b.until("GET /v1/topics/orders/records", `"transaction":"aborted"`)
 	b.want("GET /v1/topics/orders/records/0/1", "", "404", "end of a transaction")
@@ -373,6 +376,20 @@ func TestConsoleSettingsRestrictIt(t *testing.T) {
 		b.want("GET /v1/topics/t/"+path, "", "403", "messages_off")
 	}
 	startConsole(t, "console=off").want("GET /v1/session", "", "404")
+}
+
+func TestOpenPortIsNoWayAroundProtectedListeners(t *testing.T) {
+	b := startConsole(t)
+	b.fill("orders", 1)
+	b.d.ownMachineOnly = true // as if the port listened on all interfaces
+	for _, path := range []string{"/v1/topics", "/rest/v1/topics/orders/records?until=end", "/registry/subjects"} {
+		w := httptest.NewRecorder()
+		b.d.http.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://192.0.2.7:9464"+path, nil))
+		if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "own machine") {
+			t.Errorf("%s from another machine: %d %s", path, w.Code, w.Body)
+		}
+	}
+	b.want("GET /rest/v3/clusters", "", "200")
 }
 
 func TestConsoleManagesQuotas(t *testing.T) {
