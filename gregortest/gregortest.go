@@ -74,9 +74,10 @@ func With(key, value string) Option { return func(s *setup) { s.keys[key] = valu
 func Start(t testing.TB, options ...Option) *Broker {
 	t.Helper()
 	s := setup{dir: "/gregor", memory: vfs.NewMemory(), keys: config.Static{
-		"listeners":                        "127.0.0.1:0",
-		"group.initial.rebalance.delay.ms": "0",
-		"offsets.topic.num.partitions":     "5",
+		"listeners":                                "127.0.0.1:0",
+		"group.initial.rebalance.delay.ms":         "0",
+		"group.streams.initial.rebalance.delay.ms": "0",
+		"offsets.topic.num.partitions":             "5",
 
 		"share.coordinator.state.topic.num.partitions": "5",
 	}}

@@ -17,6 +17,12 @@ func (c *Client) consumerGroup(ctx context.Context, name string) (Group, error) 
 	if described.Err != nil {
 		return Group{}, described.Err
 	}
+	return c.withOffsets(ctx, described, "consumer")
+}
+
+// withOffsets adds the offsets and the lag to the description of a consumer group or a streams group.
+func (c *Client) withOffsets(ctx context.Context, described kadm.DescribedConsumerGroup, kind string) (Group, error) {
+	name := described.Group
 	offsets, err := c.admin.FetchOffsets(ctx, name)
 	if err != nil {
 		return Group{}, err
@@ -43,7 +49,7 @@ func (c *Client) consumerGroup(ctx context.Context, name string) (Group, error) 
 			partitions[number] = l
 		}
 	}
-	g := groupOf(kadm.DescribedGroupLag{Group: name, Coordinator: described.Coordinator, State: described.State, ProtocolType: "consumer",
+	g := groupOf(kadm.DescribedGroupLag{Group: name, Coordinator: described.Coordinator, State: described.State, ProtocolType: kind,
 		Protocol: described.AssignorName, Members: members, Lag: lag})
 	g.NewProtocol = true
 	for i := range g.Members {

@@ -17,7 +17,7 @@ import (
 type ListedGroup struct {
 	Group       string `json:"group"`
 	State       string `json:"state"`
-	Type        string `json:"type"` // protocol type: consumer, share, connect, …
+	Type        string `json:"type"` // protocol type: consumer, share, streams, connect, …
 	Coordinator int32  `json:"coordinator"`
 }
 
@@ -48,7 +48,7 @@ type Group struct {
 	Lag         int64         `json:"lag"` // total across all partitions
 	Members     []Member      `json:"members"`
 	Offsets     []GroupOffset `json:"offsets"`
-	NewProtocol bool          `json:"-"` // the group uses the consumer protocol (KIP-848)
+	NewProtocol bool          `json:"-"` // the coordinator assigns the partitions (KIP-848, KIP-1071)
 }
 
 // Member is a member of a group.
@@ -58,6 +58,9 @@ type Member struct {
 	Client     string  `json:"client"`
 	Host       string  `json:"host"`
 	Partitions int     `json:"partitions"`
+	// Tasks and Standbys are set only in streams groups.
+	Tasks    []string `json:"tasks,omitempty"`
+	Standbys []string `json:"standbys,omitempty"`
 }
 
 // GroupOffset is a group's position in a partition, and the member that consumes the partition.

@@ -21,7 +21,10 @@ const ShareType = "share"
 func (c *Client) otherGroup(ctx context.Context, name string) (Group, error) {
 	g, err := c.consumerGroup(ctx, name)
 	if errors.Is(err, kerr.GroupIDNotFound) {
-		return c.shareGroup(ctx, name)
+		g, err = c.streamsGroup(ctx, name)
+		if err != nil && ctx.Err() == nil && !errors.Is(err, kerr.TopicAuthorizationFailed) && !kerr.IsRetriable(err) {
+			return c.shareGroup(ctx, name) // also if the brokers lack streams groups
+		}
 	}
 	return g, err
 }

@@ -88,11 +88,14 @@ const GroupVersion = "group.version"
 // level 2.
 const ShareVersion = "share.version"
 
+// StreamsVersion is the feature that enables streams groups (KIP-1071) at level 1.
+const StreamsVersion = "streams.version"
+
 // SupportedFeatures returns the feature levels that this release supports. At level 2 of transaction.version, clients
 // use the KIP-890 protocol.
 func SupportedFeatures() []metadata.FeatureRange {
 	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33},
-		{Name: ShareVersion, Min: 0, Max: 2}, {Name: "transaction.version", Min: 0, Max: 2},
+		{Name: ShareVersion, Min: 0, Max: 2}, {Name: StreamsVersion, Min: 0, Max: 1}, {Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
 		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}}
 }

@@ -219,6 +219,8 @@ func errorsIn(resp kmsg.Response, visit func(code *int16, text **string)) {
 		visit(&r.ErrorCode, &none)
 	case *kmsg.UnregisterBrokerResponse:
 		visit(&r.ErrorCode, &r.ErrorMessage)
+	case *kmsg.UnregisterControllerResponse:
+		visit(&r.ErrorCode, &r.ErrorMessage)
 	case *kmsg.AddRaftVoterResponse:
 		visit(&r.ErrorCode, &r.ErrorMessage)
 	case *kmsg.RemoveRaftVoterResponse:

@@ -62,7 +62,6 @@ func handleGetTelemetrySubscriptions(a *API, r *request) {
 		binary.BigEndian.PutUint64(instance[8:], a.Runtime.Rand().Uint64())
 	}
 	_, plan := r.telemetryPlan(instance)
-	r.session.telemetry.nextPush = time.Time{}
 	r.reply(&kmsg.GetTelemetrySubscriptionsResponse{ClientInstanceID: instance, SubscriptionID: plan.ID, RequestedMetrics: plan.Metrics,
 		PushIntervalMillis: int32(plan.Interval.Milliseconds()), TelemetryMaxBytes: a.maxTelemetry()})
 }

@@ -146,6 +146,13 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.DescribeShareGroupOffsets, needs: "Describe Group, Describe Topic"},
 	{key: kmsg.AlterShareGroupOffsets, needs: "Read Group, Read Topic"},
 	{key: kmsg.DeleteShareGroupOffsets, needs: "Delete Group, Read Topic"},
+	{key: kmsg.StreamsGroupHeartbeat, needs: "Read Group, Describe Topic", edit: func(r kmsg.Request) {
+		r.(*kmsg.StreamsGroupHeartbeatRequest).Topology.Subtopologies =
+			[]kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SourceTopics: []string{"t"}}}
+	}},
+	{key: kmsg.StreamsGroupDescribe, needs: "Describe Group"},
+	{key: kmsg.StreamsGroupTopologyDescriptionUpdate, needs: "Read Group"},
+	{key: kmsg.UnregisterController, needs: "Alter Cluster"},
 	{key: kmsg.InitializeShareGroupState, needs: "ClusterAction Cluster"},
 	{key: kmsg.ReadShareGroupState, needs: "ClusterAction Cluster"},
 	{key: kmsg.WriteShareGroupState, needs: "ClusterAction Cluster"},
@@ -192,6 +199,8 @@ error shown, or omits what the client may not see.
 - *Produce* also needs Write TransactionalId if the records belong to a transaction.
 - *ConsumerGroupDescribe* and *ShareGroupDescribe* also need Describe Topic for all topics that are assigned to members.
   *DescribeTransactions* omits the topics that the client may not describe.
+- *StreamsGroupDescribe* also needs Describe Topic for all topics of the topology. *StreamsGroupHeartbeat* creates
+  missing internal topics only if the client has the permissions for CreateTopics.
 - *ClusterAction* is reserved for nodes and super users. Granting it in an ACL has no effect.
 
 | API | request | permissions | if one is missing |

@@ -17,10 +17,11 @@ func (a *API) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) kafka.Er
 		return kafka.InvalidRequest
 	}
 	client, plan := r.telemetryPlan(req.ClientInstanceID)
-	if wait := state.nextPush.Sub(now); !req.Terminating && wait > 0 && wait <= plan.Interval { // longer if the clock was set back
+	// Only one last push per connection is exempt from the rate limit.
+	exempt := req.Terminating && state.terminated == [16]byte{}
+	if wait := state.nextPush.Sub(now); !exempt && wait > 0 && wait <= plan.Interval { // longer if the clock was set back
 		return kafka.ThrottlingQuotaExceeded
 	}
-	state.nextPush = now.Add(plan.Interval / 2) // clients' timers are not exact
 	if req.Terminating {
 		state.terminated = req.ClientInstanceID
 	}
@@ -31,7 +32,10 @@ func (a *API) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) kafka.Er
 		return kafka.UnsupportedCompressionType
 	case len(req.Metrics) > int(a.maxTelemetry()):
 		return kafka.TelemetryTooLarge
-	case a.Telemetry.Push(client, &plan, req.Metrics, now) != nil:
+	}
+	// The errors above cost nothing, so the client may fetch its subscription and push again immediately.
+	state.nextPush = now.Add(plan.Interval / 2) // clients' timers are not exact
+	if a.Telemetry.Push(client, &plan, req.Metrics, now) != nil {
 		return kafka.InvalidRecord
 	}
 	return kafka.None

@@ -134,9 +134,13 @@ var table = []row{
 	{key: kmsg.WriteShareGroupState, max: 1, nodesFrom: allVersions, handle: handleShareGroupState, cluster: auth.ClusterAction},
 	{key: kmsg.DeleteShareGroupState, max: 0, nodesFrom: allVersions, handle: handleShareGroupState, cluster: auth.ClusterAction},
 	{key: kmsg.ReadShareGroupStateSummary, max: 1, nodesFrom: allVersions, handle: handleShareGroupState, cluster: auth.ClusterAction},
+	{key: kmsg.StreamsGroupHeartbeat, min: 0, max: 1, handle: handleStreamsGroupHeartbeat},
+	{key: kmsg.StreamsGroupDescribe, min: 0, max: 1, handle: handleStreamsGroupDescribe},
 	{key: kmsg.DescribeShareGroupOffsets, min: 0, max: 1, handle: handleDescribeShareGroupOffsets},
 	{key: kmsg.AlterShareGroupOffsets, min: 0, max: 0, handle: handleAlterShareGroupOffsets, changes: true},
 	{key: kmsg.DeleteShareGroupOffsets, min: 0, max: 0, handle: handleDeleteShareGroupOffsets, changes: true},
+	{key: kmsg.StreamsGroupTopologyDescriptionUpdate, handle: handleStreamsGroupTopologyDescriptionUpdate},
+	{key: kmsg.UnregisterController, handle: handleUnregisterController, controller: true, cluster: auth.Alter},
 
 	{key: kmsg.AlterPartition, min: 2, max: 3, serves: 3, handle: handleAlterPartition, callers: nodes, cluster: auth.ClusterAction},
 	{key: kmsg.BrokerRegistration, min: 0, max: 4, handle: handleBrokerRequest, callers: nodes, cluster: auth.ClusterAction},

@@ -19,7 +19,7 @@ is the number of records in between. For a share group, START is the first recor
 	and LAG is the number
 of records that are not done. In JSON, START is called committed.
 
-JSON fields of each item: group, state, type, assignor, coordinator, lag, members (member, instance, client, host, partitions), offsets (topic, partition, committed, end, lag, metadata, member, client, host, error).`,
+JSON fields of each item: group, state, type, assignor, coordinator, lag, members (member, instance, client, host, partitions, tasks, standbys), offsets (topic, partition, committed, end, lag, metadata, member, client, host, error).`,
 		Example: `  gregor group describe billing
   gregor group describe billing --members
   gregor group describe billing -o json | jq '.[0].lag'`,
@@ -57,7 +57,12 @@ func writeGroup(w *strings.Builder, g admin.Group, showMembers bool) error {
 	}
 	fmt.Fprintf(w, "members      %d\nlag          %d\n", len(g.Members), g.Lag)
 	t := newTable("TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "CLIENT", "HOST")
-	if showMembers {
+	if showMembers && g.Type == admin.StreamsType {
+		t = newTable("MEMBER", "INSTANCE", "CLIENT", "HOST", "TASKS", "STANDBYS")
+		for _, m := range g.Members {
+			t.add(m.Member, m.Instance, m.Client, m.Host, strings.Join(m.Tasks, ","), strings.Join(m.Standbys, ","))
+		}
+	} else if showMembers {
 		t = newTable("MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS")
 		for _, m := range g.Members {
 			t.add(m.Member, m.Instance, m.Client, m.Host, m.Partitions)

@@ -68,11 +68,12 @@ func CheckGroupChange(name, value string, brokers Layers) error {
 	if err := k.checkChange(value); err != nil {
 		return err
 	}
-	if low, high, ok := groupBounds(name); ok {
-		if n := asInt(value, k); n < brokers.Int(low) || n > brokers.Int(high) {
-			return refuse("%s must be between %s (%d) and %s (%d)", name, low, brokers.Int(low), high,
-				brokers.Int(high))
-		}
+	low, high := groupBounds(name)
+	if BrokerKey(low) != nil && asInt(value, k) < brokers.Int(low) {
+		return refuse("%s must be at least %s (%d)", name, low, brokers.Int(low))
+	}
+	if BrokerKey(high) != nil && asInt(value, k) > brokers.Int(high) {
+		return refuse("%s must be at most %s (%d)", name, high, brokers.Int(high))
 	}
 	return checkGroupText(name, strings.TrimSpace(value))
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -32,6 +33,9 @@ func (g Group) String(name string) string { return g.Values(GroupKey(name))[0].V
 // Bool returns the effective value of a group key.
 func (g Group) Bool(name string) bool { return g.String(name) == "true" }
 
+// List returns the effective value of a group key.
+func (g Group) List(name string) []string { return SplitList(g.String(name)) }
+
 // Int returns the effective value of a group key. It clamps the group's own value, because the broker's minimum and
 // maximum may have changed since it was set.
 func (g Group) Int(name string) int64 {
@@ -39,18 +43,22 @@ func (g Group) Int(name string) int64 {
 	v := g.Values(k)[0]
 	n := asInt(v.Value, k)
 	if v.Source == FromGroup {
-		if low, high, ok := groupBounds(name); ok {
-			return min(max(n, g.Broker.Int(low)), g.Broker.Int(high))
+		low, high := groupBounds(name)
+		if BrokerKey(low) != nil {
+			n = max(n, g.Broker.Int(low))
+		}
+		if BrokerKey(high) != nil {
+			n = min(n, g.Broker.Int(high))
 		}
 	}
 	return n
 }
 
-// groupBounds returns the broker keys that limit a group key, if there are any.
-func groupBounds(name string) (low, high string, ok bool) {
+// groupBounds returns the names of the broker keys that limit a group key. These keys need not exist.
+func groupBounds(name string) (low, high string) {
 	protocol, setting, _ := strings.Cut(name, ".")
-	low, high = "group."+protocol+".min."+setting, "group."+protocol+".max."+setting
-	return low, high, BrokerKey(low) != nil && BrokerKey(high) != nil
+	setting = strings.TrimPrefix(setting, "num.")
+	return "group." + protocol + ".min." + setting, "group." + protocol + ".max." + setting
 }
 
 // checkGroupText validates the values that the table cannot describe.
@@ -60,6 +68,10 @@ func checkGroupText(name, value string) error {
 		if _, ok := ParseOffsetReset(value); !ok {
 			return refuse("invalid value %s for configuration %s: must be latest, earliest, or by_duration: "+
 				"followed by an ISO 8601 duration, such as by_duration:PT1H", value, name)
+		}
+	case "streams.rack.aware.assignment.tags":
+		if tags := SplitList(value); len(slices.Compact(slices.Sorted(slices.Values(tags)))) < len(tags) {
+			return refuse("invalid value %s for configuration %s: must not contain a tag twice", value, name)
 		}
 	case "errors.deadletterqueue.topic.name":
 		if strings.HasPrefix(value, "__") {

@@ -62,7 +62,7 @@ func (m *Machine) list(states, kinds []string) []kmsg.ListGroupsResponseGroup {
 	var listed []kmsg.ListGroupsResponseGroup
 	for _, id := range m.groupIDs() {
 		shown := m.groups[id].listing()
-		if allows(states, shown.state) && allows(kinds, shown.kind) {
+		if allows(states, strings.Replace(shown.state, "NotReady", "not_ready", 1)) && allows(kinds, shown.kind) {
 			resp := kmsg.NewListGroupsResponseGroup()
 			resp.Group, resp.ProtocolType, resp.GroupState, resp.GroupType = id, shown.protocolType, shown.state, shown.kind
 			listed = append(listed, resp)

@@ -24,8 +24,9 @@ func (m *Machine) joinGroup(d *decision, c Client, req *kmsg.JoinGroupRequest, r
 	}
 	consumers, ok := m.groups[req.Group].(*consumerGroup)
 	_, isShare := m.groups[req.Group].(*shareGroup)
+	streams, isStreams := m.groups[req.Group].(*streamsGroup)
 	switch {
-	case isShare:
+	case isShare, isStreams && len(streams.members) > 0:
 		fail(req.MemberID, kafka.InconsistentGroupProtocol)
 		return
 	case ok && len(consumers.members) > 0:
@@ -34,8 +35,8 @@ func (m *Machine) joinGroup(d *decision, c Client, req *kmsg.JoinGroupRequest, r
 	case !isClassic && req.MemberID != "":
 		fail(req.MemberID, kafka.UnknownMemberID)
 		return
-	case ok:
-		d.Append(consumers.tombstones()...)
+	case ok, isStreams:
+		d.Append(m.groups[req.Group].tombstones()...)
 		m.dropGroup(req.Group)
 	}
 	if !isClassic {

@@ -140,7 +140,7 @@ func (g *consumerGroup) loaded() {
 
 func (g *consumerGroup) close(kafka.ErrorCode) {
 	for _, m := range g.members { // any order
-		m.stopTimers()
+		m.timers.stop()
 	}
 }
 

@@ -68,7 +68,7 @@ func (g *consumerGroup) checkJoin(req *kmsg.JoinGroupRequest) kafka.ErrorCode {
 		return kafka.AsErrorCode(err)
 	}
 	if req.InstanceID != nil && req.MemberID != "" {
-		if err := checkInstance(g.members[g.static[*req.InstanceID]], req.MemberID, *req.InstanceID); err != nil {
+		if err := checkInstance(g.static[*req.InstanceID], req.MemberID, *req.InstanceID); err != nil {
 			return kafka.AsErrorCode(err)
 		}
 	}
@@ -139,7 +139,7 @@ func (g *consumerGroup) validate(memberID string, instanceID *string) (*consumer
 	m := g.members[memberID]
 	if instanceID != nil {
 		m = g.members[g.static[*instanceID]]
-		if err := checkInstance(m, memberID, *instanceID); err != nil {
+		if err := checkInstance(m.standing().id, memberID, *instanceID); err != nil {
 			return nil, kafka.AsErrorCode(err)
 		}
 	}

@@ -161,12 +161,11 @@ func (c *consumerChange) findMember(req *kmsg.ConsumerGroupHeartbeatRequest, cla
 		case classic && static != nil && static.id == req.MemberID: // the same process is rejoining
 		case static != nil && joins:
 			if static.epoch != leaveStaticEpoch && static.classic == nil && !classic {
-				return nil, refuse(kafka.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by member %s.",
-					req.MemberID, *req.InstanceID, static.id)
+				return nil, unreleasedInstance(req.MemberID, *req.InstanceID, static.id)
 			}
 			return c.replaceStatic(static, req.MemberID), nil
 		case !joins:
-			if err := checkInstance(static, req.MemberID, *req.InstanceID); err != nil {
+			if err := checkInstance(static.standing().id, req.MemberID, *req.InstanceID); err != nil {
 				return nil, err
 			}
 			m = static
@@ -181,36 +180,23 @@ func (c *consumerChange) findMember(req *kmsg.ConsumerGroupHeartbeatRequest, cla
 	return nil, refuse(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
 }
 
-// checkEpoch checks the member epoch of a heartbeat. If the last response was lost, the client sends its previous
-// epoch. That epoch is accepted only if all the partitions that the client reports as owned are still assigned to it.
+// checkEpoch checks the member epoch of a heartbeat.
 func (m *consumerMember) checkEpoch(req *kmsg.ConsumerGroupHeartbeatRequest) error {
-	switch {
-	case req.MemberEpoch == joinEpoch, req.MemberEpoch == m.epoch:
-		return nil
-	case req.MemberEpoch > m.epoch:
-		return refuse(kafka.FencedMemberEpoch, "The member has a greater epoch (%d) than the one known by the group coordinator (%d). It must abandon all its partitions and rejoin.", req.MemberEpoch, m.epoch)
-	case req.MemberEpoch == m.previousEpoch && req.Topics != nil:
-		if !slices.ContainsFunc(ownedPartitions(req), func(p assign.Partition) bool { return !contains(m.assigned, p) }) {
-			return nil
-		}
-	}
-	return refuse(kafka.FencedMemberEpoch, "The member has a smaller epoch (%d) than the one known by the group coordinator (%d). It must abandon all its partitions and rejoin.", req.MemberEpoch, m.epoch)
+	return m.standing().checkEpoch(req.MemberEpoch, func() bool {
+		return req.Topics != nil &&
+			!slices.ContainsFunc(ownedPartitions(req), func(p assign.Partition) bool { return !contains(m.assigned, p) })
+	})
 }
 
 // update copies the metadata from the request to the member. Fields that the request omits keep their values.
 func (m *consumerMember) update(g *consumerGroup, from Client, req *kmsg.ConsumerGroupHeartbeatRequest, classic *classicMetadata) {
-	set := func(field, value *string) {
-		if value != nil {
-			*field = *value
-		}
-	}
 	if !m.classic.equal(classic) {
 		m.classic = classic
 	}
 	m.clientID, m.clientHost = from.ID, from.Host
-	set(&m.instanceID, req.InstanceID)
-	set(&m.rackID, req.RackID)
-	set(&m.assignor, req.ServerAssignor)
+	setIfPresent(&m.instanceID, req.InstanceID)
+	setIfPresent(&m.rackID, req.RackID)
+	setIfPresent(&m.assignor, req.ServerAssignor)
 	if req.RebalanceTimeoutMillis != -1 {
 		m.rebalanceTimeoutMs = req.RebalanceTimeoutMillis
 	}
@@ -221,7 +207,7 @@ func (m *consumerMember) update(g *consumerGroup, from Client, req *kmsg.Consume
 	if req.SubscribedTopicNames != nil {
 		names = req.SubscribedTopicNames
 	}
-	set(&regex, req.SubscribedTopicRegex)
+	setIfPresent(&regex, req.SubscribedTopicRegex)
 	m.subscription = g.subscriptionOf(names, regex)
 }
 

@@ -16,7 +16,7 @@ func (m *Machine) leaveConsumerGroup(d *decision, _ Client, req *kmsg.ConsumerGr
 	member := g.members[req.MemberID]
 	if req.InstanceID != nil {
 		member = g.members[g.static[*req.InstanceID]]
-		if err := checkInstance(member, req.MemberID, *req.InstanceID); err != nil {
+		if err := checkInstance(member.standing().id, req.MemberID, *req.InstanceID); err != nil {
 			return nil, err
 		}
 	}

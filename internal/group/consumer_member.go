@@ -21,10 +21,12 @@ type consumerMember struct {
 	bytes  int64 // memory charged to the group for this member
 }
 
-type memberTimers struct {
-	session    deadline // removes a member that stops sending heartbeats
-	revocation deadline // removes a member that does not give up its partitions in time
-	rejoin     deadline // removes a classic member that does not send its next JoinGroup or SyncGroup in time
+// standing may be called on a nil member.
+func (m *consumerMember) standing() standing {
+	if m == nil {
+		return standing{}
+	}
+	return standing{m.id, m.epoch, m.previousEpoch, m.classic != nil}
 }
 
 // memberMetadata is what a member reports about itself. Strings are empty if the member has not set them. An
@@ -159,7 +161,7 @@ func newConsumerMember(id string, s *subscription) *consumerMember {
 }
 
 func (g *consumerGroup) removeMember(m *consumerMember) {
-	m.stopTimers()
+	m.timers.stop()
 	g.setAssignment(m, memberAssignment{})
 	g.unsubscribe(m.subscription)
 	if m.instanceID != "" && g.static[m.instanceID] == m.id {
@@ -186,17 +188,7 @@ func (g *consumerGroup) renewSession(m *consumerMember) {
 // limitRevocation starts the rebalance timeout if the member has to give up partitions, and stops it otherwise. After
 // the timeout, the group removes the member.
 func (g *consumerGroup) limitRevocation(m *consumerMember) {
-	if m.state != memberUnrevoked {
-		m.timers.revocation.clear()
-		return
-	}
-	m.timers.revocation.set(g.machine.host, milliseconds(m.rebalanceTimeoutMs), func(d *decision) { g.expire(d, m) })
-}
-
-func (m *consumerMember) stopTimers() {
-	m.timers.session.clear()
-	m.timers.revocation.clear()
-	m.timers.rejoin.clear()
+	m.timers.limitRevocation(g.machine.host, m.state, m.rebalanceTimeoutMs, func(d *decision) { g.expire(d, m) })
 }
 
 // expire removes a member that has missed a deadline.

@@ -54,16 +54,24 @@ func (g *consumerGroup) replayEpoch(r *kbin.Reader) {
 
 // targetRecord returns the record for the epoch of the target assignment. assignedAt is when the assignment was
 // computed, in Unix milliseconds, or 0 if the next assignment does not have to wait for the assignment interval.
-func (g *consumerGroup) targetRecord(epoch int32, assignedAt int64) Record {
+func targetRecord(kind int16, group string, epoch int32, assignedAt int64) Record {
 	value := kbin.AppendInt32([]byte{0, 0}, epoch)
-	return Record{Key: consumerKey(keyTarget, g.id), Value: appendTags(value, optionalInt64(assignedAt), nil)}
+	return Record{Key: consumerKey(kind, group), Value: appendTags(value, optionalInt64(assignedAt), nil)}
+}
+
+func readTarget(r *kbin.Reader) (epoch int32, assignedAt int64) {
+	epoch = r.Int32()
+	at, _ := readTags(r)
+	return epoch, readOptionalInt64(at)
+}
+
+func (g *consumerGroup) targetRecord(epoch int32, assignedAt int64) Record {
+	return targetRecord(keyTarget, g.id, epoch, assignedAt)
 }
 
 func (g *consumerGroup) replayTarget(r *kbin.Reader) {
-	epoch := r.Int32()
-	at, _ := readTags(r)
-	if r.Ok() {
-		g.assignmentEpoch, g.assignedAt = epoch, readOptionalInt64(at)
+	if epoch, at := readTarget(r); r.Ok() {
+		g.assignmentEpoch, g.assignedAt = epoch, at
 	}
 }
 
@@ -239,21 +247,37 @@ func readTopic(r *kbin.Reader, to []assign.Partition) []assign.Partition {
 	return to
 }
 
-func appendStrings(to []byte, all []string) []byte {
+func appendArray[T any](to []byte, all []T, appendOne func([]byte, T) []byte) []byte {
 	to = kbin.AppendCompactArrayLen(to, len(all))
-	for _, s := range all {
-		to = kbin.AppendCompactString(to, s)
+	for _, element := range all {
+		to = appendOne(to, element)
 	}
 	return to
 }
 
-func readStrings(r *kbin.Reader) []string {
-	var all []string
-	for range r.CompactArrayLen() {
-		all = append(all, r.CompactString())
+func readArray[T any](r *kbin.Reader, readOne func(*kbin.Reader) T) (all []T) {
+	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+		all = append(all, readOne(r))
 	}
 	return all
 }
+
+// readStructs reads an array of structs, and skips their tagged fields.
+func readStructs[T any](r *kbin.Reader, readOne func(*kbin.Reader) T) []T {
+	return readArray(r, func(r *kbin.Reader) T {
+		defer readTags(r)
+		return readOne(r)
+	})
+}
+
+func appendStrings(to []byte, all []string) []byte {
+	return appendArray(to, all, kbin.AppendCompactString)
+}
+
+func readStrings(r *kbin.Reader) []string { return readArray(r, (*kbin.Reader).CompactString) }
+
+// endStruct ends a struct that has no tagged fields.
+func endStruct(to []byte) []byte { return append(to, 0) }
 
 // appendTags appends the tagged fields, which end a struct. field is the content of tag 0, or nil to omit the tag.
 func appendTags(to, field []byte, unknown *kmsg.Tags) []byte {

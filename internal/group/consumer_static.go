@@ -1,23 +1,9 @@
 package group
 
-import "github.com/gregorhq/gregor/internal/kafka"
-
 // Static members (KIP-345) have an instance id. When such a member restarts, the new process takes over the partitions
 // of the old one. If either process uses the classic protocol, the new one can take over at any time. If both use the
 // consumer protocol, the old process must first leave with member epoch -2, which means that the member will return. If
 // the old process crashes without leaving, the new one gets UNRELEASED_INSTANCE_ID until the old session expires.
-
-// checkInstance returns an error if a request has an instance id that belongs to no member, or to a member with a
-// different member id. static is the member with this instance id, or nil.
-func checkInstance(static *consumerMember, memberID, instanceID string) error {
-	switch {
-	case static == nil:
-		return refuse(kafka.UnknownMemberID, "Instance id %s is unknown.", instanceID)
-	case static.id != memberID:
-		return refuse(kafka.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", memberID, instanceID, static.id)
-	}
-	return nil
-}
 
 // replaceStatic transfers a static member's subscription and partitions to a new process with the same instance
 // id.

@@ -34,6 +34,9 @@ func (t *deadline) startTimer(h host, expire func(*decision)) {
 	})
 }
 
+// isSet reports whether the deadline has yet to expire.
+func (t *deadline) isSet() bool { return t.stopTimer != nil }
+
 func (t *deadline) clear() {
 	if t.stopTimer != nil {
 		t.stopTimer()

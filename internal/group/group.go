@@ -1,6 +1,6 @@
 // Package group is Kafka's group coordinator. It manages the members of consumer groups and their committed offsets.
 // It supports the classic protocol (JoinGroup, SyncGroup, Heartbeat and LeaveGroup) and the consumer protocol of KIP-848
-// (ConsumerGroupHeartbeat). It also manages the members of share groups (KIP-932).
+// (ConsumerGroupHeartbeat). It also manages the members of share groups (KIP-932) and streams groups (KIP-1071).
 //
 // Groups and offsets are stored in __consumer_offsets, in Kafka's own format. A response is held back until the records
 // it depends on are committed. The exceptions are Heartbeat responses and JoinGroup responses that only return a new
@@ -36,6 +36,7 @@ type Config struct {
 	Memory                 *memory.Pool  // for groups, members and offsets; nil for no limit
 	Consumer               ConsumerConfig
 	Share                  ShareConfig
+	Streams                StreamsConfig
 }
 
 // DefaultConfig returns Kafka's defaults.
@@ -66,6 +67,8 @@ type Client struct {
 	// MayDescribe reports whether the client may see a topic. The client's regular expressions match only such topics.
 	// MayDescribe is set only for the consumer protocol.
 	MayDescribe func(topic string) bool
+	// Creator creates the internal topics of a streams group. It is set only for StreamsGroupHeartbeat.
+	Creator TopicCreator
 }
 
 // Topics provides the topic metadata that the coordinator needs. Its methods may be called from any goroutine.

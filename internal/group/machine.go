@@ -89,6 +89,8 @@ func (m *Machine) Replay(at int64, r Record) {
 		m.replayConsumer(r)
 	case keyShareMember, keyShareGroup, keyShareTarget, keyShareMemberTarget, keyShareAssignment, keySharePartitions:
 		m.replayShare(r)
+	case keyStreamsGroup, keyStreamsMember, keyStreamsTarget, keyStreamsMemberTarget, keyStreamsAssignment, keyTopology:
+		m.replayStreams(r)
 	}
 }
 

@@ -42,7 +42,10 @@ const (
 
 // hasMemory reports whether pool usage is below the given share, in percent. For a new group, it ignores share and uses
 // maxForGroups.
-func (m *Machine) hasMemory(share int64, group string) bool {
+func (m *Machine) hasMemory(share int64, group string) bool { return m.hasMemoryFor(0, share, group) }
+
+// hasMemoryFor is like hasMemory, but counts the given number of bytes as used.
+func (m *Machine) hasMemoryFor(bytes, share int64, group string) bool {
 	if m.config.Memory == nil {
 		return true
 	}
@@ -51,7 +54,7 @@ func (m *Machine) hasMemory(share int64, group string) bool {
 	if (g == nil || ok && classic.generation == 0) && m.offsets[group] == nil {
 		share = maxForGroups
 	}
-	return m.config.Memory.Used() < m.config.Memory.Limit()/100*share
+	return m.config.Memory.Used()+bytes < m.config.Memory.Limit()/100*share
 }
 
 // memberMemory tracks the memory used by a group's members, subscriptions and regular expressions.

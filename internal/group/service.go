@@ -73,3 +73,36 @@ func commitError(err error) kafka.ErrorCode {
 		return statemachine.CoordinatorError(err)
 	}
 }
+
+// decideOrFail runs a decision about a group. If decide returns an error or cannot run, decideOrFail calls fail.
+// Otherwise, decide must arrange for the response.
+func (s *Service) decideOrFail(id string, decide func(*Machine, *decision) error, fail func(error)) {
+	if id == "" || checkIDs(id) != kafka.None {
+		fail(refuse(kafka.InvalidGroupID, "The group id must be valid UTF-8 of 1 to %d bytes.", maxIDBytes))
+		return
+	}
+	s.Decide(id, func(m *Machine, d *decision) {
+		if err := decide(m, d); err != nil {
+			whenCommitted(d, func() { fail(err) }, fail)
+		}
+	}, func(code kafka.ErrorCode) { fail(code) })
+}
+
+// whenCommitted calls reply once the decision is committed, or fail if that fails.
+func whenCommitted(d *decision, reply func(), fail func(error)) {
+	d.Answer(func(err error) {
+		if err != nil {
+			fail(statemachine.CoordinatorError(err))
+		} else {
+			reply()
+		}
+	})
+}
+
+// errorFields returns the error code and the error message for a response.
+func errorFields(err error) (int16, *string) {
+	if why, ok := err.(refusal); ok {
+		return why.code.Code(), &why.text
+	}
+	return kafka.AsErrorCode(err).Code(), nil
+}

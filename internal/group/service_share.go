@@ -14,40 +14,13 @@ import (
 // maxShareMemberID is the length of the longest member id in a share group, as in Kafka.
 const maxShareMemberID = 36
 
-// decideShare runs a decision about a share group. If decide returns an error or cannot run, decideShare calls fail.
-// Otherwise, decide must arrange for the response.
+// decideShare calls decideOrFail if share groups are enabled.
 func (s *Service) decideShare(id string, decide func(*Machine, *decision) error, fail func(error)) {
-	switch {
-	case s.config.Share.Enabled == nil || !s.config.Share.Enabled():
+	if s.config.Share.Enabled == nil || !s.config.Share.Enabled() {
 		fail(refuse(kafka.UnsupportedVersion, "Share groups are disabled. Raise the share.version feature."))
-	case id == "" || checkIDs(id) != kafka.None:
-		fail(refuse(kafka.InvalidGroupID, "The group id must be valid UTF-8 of 1 to %d bytes.", maxIDBytes))
-	default:
-		s.Decide(id, func(m *Machine, d *decision) {
-			if err := decide(m, d); err != nil {
-				whenCommitted(d, func() { fail(err) }, fail)
-			}
-		}, func(code kafka.ErrorCode) { fail(code) })
+		return
 	}
-}
-
-// whenCommitted calls reply once the decision is committed, or fail if that fails.
-func whenCommitted(d *decision, reply func(), fail func(error)) {
-	d.Answer(func(err error) {
-		if err != nil {
-			fail(statemachine.CoordinatorError(err))
-		} else {
-			reply()
-		}
-	})
-}
-
-// errorFields returns the error code and the error message for a response.
-func errorFields(err error) (int16, *string) {
-	if why, ok := err.(refusal); ok {
-		return why.code.Code(), &why.text
-	}
-	return kafka.AsErrorCode(err).Code(), nil
+	s.decideOrFail(id, decide, fail)
 }
 
 // ShareGroupHeartbeat lets a member join, stay in or leave a share group (KIP-932). If the partitions of a new member

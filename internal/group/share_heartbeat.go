@@ -173,7 +173,7 @@ func (c *shareChange) updateTarget() {
 		}
 	}
 	c.member.target, c.assignmentEpoch = targets[0], c.epoch
-	c.records = append(c.records, g.targetRecord(c.epoch, g.machine.nowMs()))
+	c.records = append(c.records, targetRecord(keyShareTarget, g.id, c.epoch, g.machine.nowMs()))
 }
 
 // minHeartbeatInterval is the shortest interval that a member is given.

@@ -27,11 +27,6 @@ func (g *shareGroup) epochRecord(epoch int32, metadataHash int64) Record {
 	return Record{Key: consumerKey(keyShareGroup, g.id), Value: appendTags(value, nil, nil)}
 }
 
-func (g *shareGroup) targetRecord(epoch int32, assignedAt int64) Record {
-	value := kbin.AppendInt32([]byte{0, 0}, epoch)
-	return Record{Key: consumerKey(keyShareTarget, g.id), Value: appendTags(value, optionalInt64(assignedAt), nil)}
-}
-
 func (g *shareGroup) memberRecord(m *shareMember) Record {
 	value := kbin.AppendCompactNullableString([]byte{0, 0}, nullable(m.rackID))
 	value = kbin.AppendCompactString(kbin.AppendCompactString(value, m.clientID), m.clientHost)
@@ -132,9 +127,8 @@ func (g *shareGroup) replayValue(kind int16, member string, r *kbin.Reader) {
 			g.epoch, g.metadataHash = epoch, hash
 		}
 	case keyShareTarget:
-		epoch := r.Int32()
-		if at, _ := readTags(r); r.Ok() {
-			g.assignmentEpoch, g.assignedAt = epoch, readOptionalInt64(at)
+		if epoch, at := readTarget(r); r.Ok() {
+			g.assignmentEpoch, g.assignedAt = epoch, at
 		}
 	case keySharePartitions:
 		if p := (sharePartitions{readTopicSet(r, true), readTopicSet(r, true), readTopicSet(r, false)}); r.Ok() {

@@ -102,3 +102,12 @@ func CheckTopicName(name string) error {
 func IsInternal(topic string) bool {
 	return topic == GroupMetadataTopic || topic == TransactionStateTopic || topic == ShareGroupStateTopic
 }
+
+// Members of a streams group can choose settings with these client tags. In Kafka, which ignores the tags, only the
+// group's configs determine these settings.
+const (
+	// SessionTimeoutTag is the member's session timeout in milliseconds.
+	SessionTimeoutTag = "gregor.session.timeout.ms"
+	// StandbysTag is the minimum number of standbys for each stateful task.
+	StandbysTag = "gregor.num.standby.replicas"
+)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
@@ -30,7 +31,7 @@ func (c *collection) groups(ctx context.Context, n *diagnose.Node) {
 	}
 	for chunk := range slices.Chunk(listed.Groups, groupsPerRequest) {
 		parts := map[string]*groupParts{}
-		var classic, consumer []string
+		var classic, consumer, streams []string
 		for _, l := range chunk {
 			g := &groupParts{Group: diagnose.Group{Name: l.Group, State: l.GroupState, Type: typeOf(l), Coordinator: n.ID},
 				owners: map[diagnose.PartitionID]string{}}
@@ -38,11 +39,14 @@ func (c *collection) groups(ctx context.Context, n *diagnose.Node) {
 			case g.State == "Empty":
 			case g.Type == "consumer":
 				consumer = append(consumer, l.Group)
+			case g.Type == admin.StreamsType:
+				streams = append(streams, l.Group)
 			default:
 				classic = append(classic, l.Group)
 			}
 		}
-		if !c.classicMembers(ctx, n.ID, classic, parts) || !c.consumerMembers(ctx, n.ID, consumer, parts) {
+		if !c.classicMembers(ctx, n.ID, classic, parts) || !c.consumerMembers(ctx, n.ID, consumer, parts) ||
+			!c.streamsMembers(ctx, n.ID, streams, parts) {
 			return
 		}
 		c.commits(ctx, n.ID, parts)
@@ -136,6 +140,35 @@ func (c *collection) consumerMembers(ctx context.Context, node int32, names []st
 				g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
 				for _, t := range m.Assignment.TopicPartitions {
 					c.assign(g, m.MemberID, t.Topic, t.Partitions)
+				}
+			}
+		}
+	}
+	return true
+}
+
+func (c *collection) streamsMembers(ctx context.Context, node int32, names []string,
+	parts map[string]*groupParts) bool {
+	if len(names) == 0 {
+		return true
+	}
+	request := &kmsg.StreamsGroupDescribeRequest{Groups: names}
+	response := ask[*kmsg.StreamsGroupDescribeResponse](ctx, c.client, node, request)
+	if response == nil {
+		return false
+	}
+	for _, d := range response.Groups {
+		if g := parts[d.Group]; g != nil && d.ErrorCode == 0 {
+			if g.State = d.State; d.AssignorName != nil {
+				g.Assignor = *d.AssignorName
+			}
+			inputs := admin.StreamsInputs(d.Topology)
+			for _, m := range d.Members {
+				g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+				for _, tasks := range m.Assignment.ActiveTasks {
+					for _, topic := range inputs[tasks.SubtopologyID] {
+						c.assign(g, m.MemberID, topic, tasks.Partitions)
+					}
 				}
 			}
 		}

@@ -28,6 +28,28 @@ func (n *Node) consumerGroupConfig(l config.Layers) group.ConsumerConfig {
 	}
 }
 
+// streamsGroupConfig returns the settings for streams groups (KIP-1071).
+func (n *Node) streamsGroupConfig(l config.Layers) group.StreamsConfig {
+	enabled := slices.Contains(l.List("group.coordinator.rebalance.protocols"), "streams")
+	member := n.memberSettings("streams.")
+	return group.StreamsConfig{
+		Enabled:     func() bool { return enabled && n.publisher.Image().Feature(api.StreamsVersion) > 0 },
+		MaxSize:     int(l.Int("group.streams.max.size")),
+		MaxStandbys: int(l.Int("group.streams.max.standby.replicas")),
+		Settings: func(id string) group.StreamsSettings {
+			g := n.groupConfigs(n.publisher.Image(), id)
+			return group.StreamsSettings{
+				ConsumerSettings:      member(id),
+				InitialRebalanceDelay: ms(g.Int("streams.initial.rebalance.delay.ms")),
+				Standbys:              int(g.Int("streams.num.standby.replicas")),
+				RackAwareTags:         g.List("streams.rack.aware.assignment.tags"),
+				TaskOffsetInterval:    ms(l.Int("group.streams.task.offset.interval.ms")),
+				AcceptableRecoveryLag: l.Int("group.streams.acceptable.recovery.lag"),
+			}
+		},
+	}
+}
+
 // assignors returns the names of the configured assignors. It also accepts the names of Kafka's Java classes, such as
 // org.apache.kafka.coordinator.group.assignor.UniformAssignor. It ignores assignors that Gregor does not implement. If
 // none are left, it returns the defaults.

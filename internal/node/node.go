@@ -275,7 +275,7 @@ func (n *Node) connect(static config.Layers) {
 	n.Replicas.SetFetchSessionSlots(int(static.Int("max.incremental.fetch.session.cache.slots")))
 	groups := groupConfig(static)
 	groups.Memory, groups.Consumer = n.o.Memory.Groups, n.consumerGroupConfig(static)
-	groups.Share = n.connectShares(static)
+	groups.Share, groups.Streams = n.connectShares(static), n.streamsGroupConfig(static)
 	n.Groups = group.NewService(rt, groups, groupTopics{n.publisher}, n.logger)
 	n.lifecycle = newLifecycle(n)
 	producers := txn.NewProducerIDs(n.lifecycle.allocateProducerIDs)

@@ -20,25 +20,59 @@ import (
 // group epochs. If anything else differs, such as a member's partition count or the group state, the test ends the
 // sequence without a report, because later responses would differ, too. This happens in about one in 20 sequences.
 func (r *runner) testConsumerGroups() (found int, err error) {
-	topic := kmsg.NewPtrCreateTopicsRequest()
-	topic.Version, topic.TimeoutMillis = 7, 5000
-	for _, name := range []string{"a", "b"} { // 12 partitions can be divided evenly among up to four members
-		topic.Topics = append(topic.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 12, ReplicationFactor: 1})
+	// 12 partitions can be divided evenly among up to four members.
+	if err := r.createTopics(map[string]int32{"a": 12, "b": 12}); err != nil {
+		return 0, err
+	}
+	return r.playSequences(r.playConsumerGroup), nil
+}
+
+// createTopics creates topics with the given partition counts in both systems.
+func (r *runner) createTopics(partitions map[string]int32) error {
+	req := kmsg.NewPtrCreateTopicsRequest()
+	req.Version, req.TimeoutMillis = 7, 5000
+	for name, n := range partitions {
+		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: n, ReplicationFactor: 1})
 	}
 	for _, s := range []*system{r.gregor, r.kafka} {
-		if _, err := s.call(topic); err != nil {
-			return 0, err
+		if _, err := s.call(req); err != nil {
+			return err
+		}
+		if !newState("", 0).refresh(s) {
+			return fmt.Errorf("%s did not create the topics", s.name)
 		}
 	}
-	time.Sleep(time.Second) // let the coordinators learn about the topics
+	time.Sleep(100 * time.Millisecond) // let the coordinators learn about the topics
+	return nil
+}
+
+// playSequences calls play for one seed after another. It returns the number of sequences with a difference.
+func (r *runner) playSequences(play func(*rand.Rand) (trace string)) (found int) {
 	for deadline := time.Now().Add(*duration); time.Now().Before(deadline) && len(r.stop) == 0; *seed++ {
-		if trace := r.playConsumerGroup(rand.New(rand.NewPCG(*seed, 0))); trace != "" {
+		if trace := play(rand.New(rand.NewPCG(*seed, 0))); trace != "" {
 			found++
 			fmt.Printf("\n=== seed %d\n%s", *seed, trace)
 		}
 	}
-	fmt.Printf("\n%d requests, %d sequences with a difference, %d ended because Kafka assigned different partitions\n", r.requests, found, r.unstable)
-	return found, nil
+	fmt.Printf("\n%d requests, %d sequences with a difference, %d ended because Kafka assigned different partitions\n",
+		r.requests, found, r.unstable)
+	return found
+}
+
+// step adds a request and its results to a trace. It reports whether the sequence has to end, and then leaves the trace
+// empty unless the results differ before their first semicolon.
+func (r *runner) step(trace *string, name, got, want string) (end bool) {
+	r.requests++
+	*trace += fmt.Sprintf("%-42s %s\n", name, want)
+	if got == want {
+		return false
+	}
+	*trace += fmt.Sprintf("  %-40s %s\n", "but Gregor:", got)
+	if same, _, _ := strings.Cut(got, ";"); strings.HasPrefix(want, same+";") && !*all {
+		r.unstable++
+		*trace = ""
+	}
+	return true
 }
 
 // playConsumerGroup plays one sequence. It returns the requests up to the first difference, or "".
@@ -53,15 +87,8 @@ func (r *runner) playConsumerGroup(rng *rand.Rand) (trace string) {
 			name, request = "heartbeat", func(c *groupClients, m *groupMember) string { return c.beat(m, 0, nil, true) }
 		}
 		got, want := request(gregor, gregor.member(member, static)), request(apache, apache.member(member, static))
-		r.requests++
-		trace += fmt.Sprintf("%d %-40s %s\n", member, name, want)
-		same, _, _ := strings.Cut(got, ";")
-		switch {
-		case !strings.HasPrefix(want, same+";"):
-			return trace + fmt.Sprintf("  %-40s %s\n", "but Gregor:", got)
-		case got != want:
-			r.unstable++
-			return ""
+		if r.step(&trace, fmt.Sprint(member, " ", name), got, want) {
+			return trace
 		}
 	}
 	if *verbose {

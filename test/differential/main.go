@@ -32,6 +32,8 @@ var (
 	verbose   = flag.Bool("v", false, "print every request with both responses")
 	txns      = flag.Bool("transactions", false, "test only the transaction coordinators")
 	consumers = flag.Bool("consumer-groups", false, "test only groups that use the consumer protocol")
+	streams   = flag.Bool("streams-groups", false, "test only streams groups")
+	shares    = flag.Bool("share-groups", false, "test only share groups")
 	noShrink  = flag.Bool("no-shrink", false, "report differences without looking for the shortest sequence")
 )
 
@@ -92,6 +94,12 @@ func run() (found int, err error) {
 	}
 	if *consumers {
 		return r.testConsumerGroups()
+	}
+	if *streams {
+		return r.testStreamsGroups()
+	}
+	if *shares {
+		return r.playSequences(r.playShareGroup), nil
 	}
 	if err := r.findAPIs(); err != nil {
 		return 0, err
@@ -171,7 +179,7 @@ func (r *runner) findAPIs() error {
 	}
 	r.apis = slices.DeleteFunc(r.apis, func(a api) bool {
 		name := kmsg.NameForKey(a.key)
-		return strings.HasPrefix(name, "SASL") || strings.Contains(name, "Share") || *only != "" &&
+		return strings.HasPrefix(name, "SASL") || strings.Contains(name, "ShareGroupState") || *only != "" &&
 			!slices.Contains(strings.Split(*only, ","), name)
 	})
 	if len(r.apis) == 0 {

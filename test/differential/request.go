@@ -255,10 +255,13 @@ func (g *generator) value(name string) any {
 		return topicID(g.topic)
 	case "Partition", "Partitions":
 		return pick(g, 0, 0, 0, 1)
-	case "Group":
+	case "Group", "GroupID":
 		g.group = g.IntN(groups)
 		return "~g" + string(rune('0'+g.group))
 	case "MemberID":
+		if strings.HasPrefix(g.api, "Share") || strings.HasPrefix(g.api, "Streams") { // the client chooses the id
+			return pick(g, "AAAAAAAAAAAAAAAAAAAAAg", "AAAAAAAAAAAAAAAAAAAAAw")
+		}
 		if g.api == "OffsetFetch" || g.api == "OffsetCommit" && g.IntN(2) == 0 {
 			return ""
 		}
@@ -364,7 +367,7 @@ func (g *generator) value(name string) any {
 	case "StatesFilter":
 		return pick(g, "Stable", "Empty", "PreparingRebalance", "Dead", "stable")
 	case "TypesFilter":
-		return pick(g, "classic", "consumer", "Classic", "share")
+		return pick(g, "classic", "consumer", "Classic", "share", "streams")
 	case "ElectionType":
 		return pick(g, 0, 0, 1)
 	case "Feature":
@@ -377,7 +380,7 @@ func (g *generator) value(name string) any {
 		return 1
 	case "ResponsePartitionLimit":
 		return pick(g, 2000, 2000, 1, 2)
-	case "BrokerID", "VoterID":
+	case "BrokerID", "VoterID", "ControllerID":
 		return 77
 	case "NodeID":
 		return -1

@@ -47,12 +47,19 @@ func freePorts() (int, error) {
 	return 0, errors.New("no free ports")
 }
 
+// settings make the responses of both systems independent of time.
+var settings = []string{"offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
+	"group.initial.rebalance.delay.ms=0", "group.streams.initial.rebalance.delay.ms=0",
+	"group.consumer.assignment.interval.ms=0", "group.share.assignment.interval.ms=0",
+	"group.streams.assignment.interval.ms=0"}
+
 func startKafka(jars, dir string) (*system, error) {
 	port, err := freePorts()
 	if err != nil {
 		return nil, err
 	}
-	lines := append(kafka.SingleNode(dir, port), "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=1", "group.consumer.assignment.interval.ms=0")
+	lines := append(kafka.SingleNode(dir, port), settings...)
+	lines = append(lines, "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1")
 	properties, format, err := kafka.WriteProperties(jars, dir, lines)
 	if err != nil {
 		return nil, err
@@ -71,8 +78,12 @@ func startGregor(binary, dir string) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	return start("gregor", port, dir, exec.Command(binary, "start", "--data-dir", filepath.Join(dir, "data"), "--listen", "127.0.0.1:"+strconv.Itoa(port),
-		"--node-id", "1", "--http", "off", "--log-level", "warn", "--set", "group.initial.rebalance.delay.ms=0", "--set", "offsets.topic.num.partitions=1", "--set", "group.consumer.assignment.interval.ms=0"))
+	cmd := exec.Command(binary, "start", "--data-dir", filepath.Join(dir, "data"), "--listen",
+		"127.0.0.1:"+strconv.Itoa(port), "--node-id", "1", "--http", "off", "--log-level", "warn")
+	for _, setting := range settings {
+		cmd.Args = append(cmd.Args, "--set", setting)
+	}
+	return start("gregor", port, dir, cmd)
 }
 
 // start runs the command and waits until the node coordinates groups and assigns producer ids.

@@ -97,8 +97,9 @@ func run(brokers string, length time.Duration, rate int, seed uint64, topics []T
 // startBroker starts a broker in this process, with its data in memory.
 func startBroker() (address string, end func(), err error) {
 	d, err := daemon.Start(context.Background(), daemon.Config{
-		Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", "group.initial.rebalance.delay.ms": "0"},
-		FS:     vfs.NewMemory(), Dir: "/example", HTTP: "off", Logger: slog.New(slog.DiscardHandler),
+		Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", "group.initial.rebalance.delay.ms": "0",
+			"group.streams.initial.rebalance.delay.ms": "0"},
+		FS: vfs.NewMemory(), Dir: "/example", HTTP: "off", Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		return "", nil, err

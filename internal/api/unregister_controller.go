@@ -1,0 +1,27 @@
+package api
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/kafka"
+)
+
+// handleUnregisterController ends a node's role as a controller (KIP-1312). A node has a single registration for both of
+// its roles, and it remains a broker. So this excludes the node from the metadata quorum, until AddRaftVoter admits it.
+func handleUnregisterController(a *API, r *request) {
+	id := r.body.(*kmsg.UnregisterControllerRequest).ControllerID
+	if a.Controller.Active() && kafka.NodeID(id) == a.Node {
+		r.reply(&kmsg.UnregisterControllerResponse{ErrorCode: kafka.InvalidRequest.Code(),
+			ErrorMessage: message(fmt.Sprintf("node %d is the active controller; remove it from the quorum first", id))})
+		return
+	}
+	a.Controller.RemoveRaftVoter(&kmsg.RemoveRaftVoterRequest{VoterID: id}, func(removed *kmsg.RemoveRaftVoterResponse) {
+		resp := &kmsg.UnregisterControllerResponse{ErrorCode: removed.ErrorCode, ErrorMessage: removed.ErrorMessage}
+		if resp.ErrorCode == kafka.VoterNotFound.Code() {
+			resp.ErrorCode = kafka.ControllerIDNotRegistered.Code()
+		}
+		r.replyApplied(resp)
+	})
+}
