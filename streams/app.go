@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/admin"
 )
@@ -38,8 +39,14 @@ type App struct {
 	transactionalID string
 	addsOffsets     bool // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
 
+	member   *member // nil unless the group is a streams group
+	memberID string  // in a streams group
+	// mayRejoin says that the app could use a streams group, so it should try that if the classic group refuses it.
+	mayRejoin bool
+
 	group    atomic.Pointer[groupInfo] // the latest assignment
 	standbys *standbys
+	opening  sync.WaitGroup // the goroutines that open tasks and standbys
 
 	mu       sync.Mutex // guards the fields below except the channels, and also writes to a.client and a.producer
 	tasks    map[TaskID]*runningTask
@@ -90,7 +97,7 @@ func (a *App) setClient(client *kgo.Client) {
 	}
 }
 
-// Run creates missing internal topics, joins the consumer group and processes records until ctx is done or an error
+// Run creates missing internal topics, joins the group and processes records until ctx is done or an error
 // occurs. When ctx is done, it commits its progress, closes its tasks and leaves the group. It then returns nil, unless
 // the commit failed or a task could not be closed. If ctx is done before the app starts to join the group, Run returns
 // a context error.
@@ -108,28 +115,94 @@ func (a *App) Run(ctx context.Context) (err error) {
 		return err
 	}
 	defer a.globals.close()
+	for first := true; ; first = false {
+		err = a.runSession(ctx, setup)
+		if !errors.Is(err, errRejoin) && (first || !errors.Is(err, ctx.Err()) || err == nil) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(rejoinDelay):
+		}
+	}
+}
+
+// rejoinDelay is the time between attempts to join a group that has refused or removed this instance.
+const rejoinDelay = 500 * time.Millisecond
+
+// runSession joins the group with one protocol, and processes records until ctx is done or the instance has to leave.
+func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 	a.mu.Lock()
-	a.client, a.standbys, a.failure = nil, newStandbys(a), nil // discard state from an earlier Run
+	a.client, a.member, a.standbys, a.failure = nil, nil, newStandbys(a), nil // discard state from an earlier session
 	a.group.Store(nil)
+	clear(a.starting)
+	clear(a.restored)
+	clear(a.early)
+	clear(a.unknown)
 	a.mu.Unlock()
+	defer a.opening.Wait()
+	features, err := a.features(ctx, setup)
+	if err != nil {
+		return err
+	}
 	if a.config.ExactlyOnce {
-		if err := a.startTransactions(ctx, setup); err != nil {
+		if err := a.startTransactions(ctx, features); err != nil {
 			return err
 		}
 		defer a.closeProducer()
+	}
+	if a.mayRejoin = a.mayUseStreamsGroup(features); a.mayRejoin {
+		if a.member, err = a.joinStreamsGroup(ctx, setup); err != nil {
+			return err
+		}
+	}
+	if m := a.member; m != nil {
+		beating, stop := context.WithCancel(context.WithoutCancel(ctx)) // the last commit needs the membership
+		var heartbeats sync.WaitGroup
+		heartbeats.Go(func() { m.run(beating) })
+		defer func() {
+			stop()
+			heartbeats.Wait()
+			m.leave()
+		}()
 	}
 	client, err := kgo.NewClient(a.options()...)
 	if err != nil {
 		return err
 	}
 	a.setClient(client)
-	defer a.client.CloseAllowingRebalance()
+	defer client.CloseAllowingRebalance()
+	return a.process(ctx)
+}
+
+// features returns the features of the cluster. It waits for the brokers, which may be why the last session has ended.
+func (a *App) features(ctx context.Context, client *kgo.Client) (*kmsg.ApiVersionsResponse, error) {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "gregor-streams", "1"
+	for {
+		resp, err := req.RequestWith(ctx, client)
+		if err == nil {
+			return resp, nil
+		} else if isFatal(err) {
+			return nil, fmt.Errorf("streams: get cluster features: %w", err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(rejoinDelay):
+		}
+	}
+}
+
+// process runs the main loop. Afterward, it commits unless the loop has failed, and closes all tasks.
+func (a *App) process(ctx context.Context) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	var watching sync.WaitGroup
 	watching.Go(func() { a.watchTopics(running) })
 	watching.Go(func() { a.cleanStateDirs(running) })
-	err = a.loop(running)
+	err := a.loop(running)
 	stop()
 	watching.Wait()
 	a.mu.Lock()
@@ -151,17 +224,22 @@ func (a *App) Run(ctx context.Context) (err error) {
 
 func (a *App) options() []kgo.Opt {
 	opts := append(a.producerOptions(),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		a.config.isolation(),
+		kgo.KeepControlRecords(),
+		kgo.FetchMaxWait(100*time.Millisecond),
+	)
+	if a.member != nil {
+		return append(opts, a.config.ClientOptions...)
+	}
+	opts = append(opts,
 		kgo.ConsumerGroup(a.config.ApplicationID),
 		kgo.ConsumeTopics(a.layout.Load().sources...),
 		kgo.Balancers(&taskBalancer{a.layout.Load, a.memberInfo, func(g groupInfo) { a.group.Store(&g) }, a.config.Standbys, a.hasState}),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.DisableAutoCommit(),
-		a.config.isolation(),
-		kgo.KeepControlRecords(),
 		kgo.BlockRebalanceOnPoll(),
 		kgo.SessionTimeout(a.config.SessionTimeout),
 		kgo.HeartbeatInterval(a.config.SessionTimeout/4),
-		kgo.FetchMaxWait(100*time.Millisecond),
 		kgo.OnPartitionsAssigned(a.assigned),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, lost map[string][]int32) { a.revoked(ctx, lost, true) }),
 		kgo.OnPartitionsLost(func(ctx context.Context, _ *kgo.Client, lost map[string][]int32) { a.revoked(ctx, lost, false) }),
@@ -203,7 +281,13 @@ const maxPollRecords = 2000
 
 func (a *App) loop(ctx context.Context) error {
 	lastCommit := time.Now()
+	f := &follower{member: a.member, unread: map[partition]bool{}}
 	for ctx.Err() == nil {
+		if a.member != nil {
+			if err := a.follow(ctx, f); err != nil && ctx.Err() == nil {
+				return err
+			}
+		}
 		wait, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		fetches := a.client.PollRecords(wait, maxPollRecords)
 		cancel()
@@ -239,10 +323,12 @@ func (a *App) fatalError(fetches kgo.Fetches) error {
 	if a.refusedSince.IsZero() {
 		a.refusedSince = time.Now()
 	}
-	if time.Since(a.refusedSince) < maxTakeoverWait {
+	if waiting := time.Since(a.refusedSince) < maxTakeoverWait; waiting && a.mayRejoin {
+		return errRejoin
+	} else if waiting {
 		return nil
 	}
-	return fmt.Errorf("%w: group %s still has members that are not instances of this application: stop them, or use another ApplicationID", err, a.config.ApplicationID)
+	return fmt.Errorf("%w: group %s still has members that are not instances of this application, or that have other source topics or stores: stop them, or use another ApplicationID", err, a.config.ApplicationID)
 }
 
 // firstFatalError returns the first error that the client cannot recover from, or nil.
@@ -275,7 +361,7 @@ func (a *App) round(ctx context.Context, fetches kgo.Fetches, lastCommit *time.T
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.addReadyTasks()
-	if g := a.group.Load(); g != nil && a.config.Standbys > 0 {
+	if g := a.group.Load(); g != nil && a.config.Standbys > 0 && a.member == nil {
 		a.standbys.update(ctx, g.Standbys)
 	}
 	fetches.EachPartition(a.takeAll)

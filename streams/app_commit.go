@@ -116,7 +116,7 @@ func (a *App) checkCommit(topics []kmsg.OffsetCommitResponseTopic) (deleted map[
 // isRebalance reports whether err means that the group is rebalancing, or has replaced this member.
 func isRebalance(err error) bool {
 	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.UnknownMemberID) ||
-		errors.Is(err, kerr.GroupIDNotFound)
+		errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.StaleMemberEpoch)
 }
 
 // commitTimeout is how long commits may keep failing with retriable errors, for example while the group's coordinator
@@ -166,7 +166,7 @@ func (t *runningTask) changelogOffsets() map[string]int64 {
 func (a *App) offsetsToCommit(tasks []*runningTask) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = a.config.ApplicationID
-	req.MemberID, req.Generation = a.client.GroupMetadata()
+	req.MemberID, req.Generation = a.committer()
 	topics := map[string][]kmsg.OffsetCommitRequestTopicPartition{}
 	for _, t := range tasks {
 		for p, q := range t.queues {

@@ -30,6 +30,8 @@ type Config struct {
 	// EmitInterval is the minimum time between checks for closed windows and for unmatched records in stream-stream
 	// joins. The default is one second. If it is negative, each record triggers a check.
 	EmitInterval time.Duration
+	// GroupProtocol says how the instances divide the tasks among themselves (group.protocol).
+	GroupProtocol GroupProtocol
 	// SessionTimeout is how long an instance can be unresponsive before its tasks move to other instances
 	// (session.timeout.ms). The default is 8 seconds. Java waits 45 seconds, but leaving a task stalled that long
 	// usually does more harm than moving it unnecessarily.
@@ -69,6 +71,21 @@ type Config struct {
 	// ClientOptions are added to the options of every Kafka client, for example to configure TLS and SASL.
 	ClientOptions []kgo.Opt
 }
+
+// GroupProtocol is a protocol for the group that an application's instances form. An instance always uses the classic
+// protocol if its topology reads topics by pattern, or if the running instances use the classic protocol.
+type GroupProtocol int
+
+const (
+	// AutoProtocol uses a streams group (KIP-1071) if the brokers can apply Config.SessionTimeout and Config.Standbys to
+	// it, as Gregor can for up to two standbys. Otherwise, it uses the classic protocol.
+	AutoProtocol GroupProtocol = iota
+	// ClassicProtocol never uses a streams group. One of the instances assigns the tasks.
+	ClassicProtocol
+	// StreamsProtocol uses a streams group if the brokers have them. Apache Kafka ignores Config.SessionTimeout and
+	// Config.Standbys, and uses the group's configs streams.session.timeout.ms and streams.num.standby.replicas.
+	StreamsProtocol
+)
 
 func (c Config) withDefaults() Config {
 	if c.CommitInterval == 0 {

@@ -343,7 +343,7 @@ func (d *topicLayout) createInternalTopics(ctx context.Context, admin *kadm.Clie
 			return err
 		}
 	}
-	for g, group := range t.subtopologies {
+	for g := range t.subtopologies {
 		partitions := int32(0)
 		for _, topic := range d.topics[g] {
 			partitions = max(partitions, d.partitions[topic])
@@ -351,19 +351,26 @@ func (d *topicLayout) createInternalTopics(ctx context.Context, admin *kadm.Clie
 		if partitions == 0 {
 			continue // the subtopology reads only topics that match a pattern, and there are none yet
 		}
-		for _, n := range group.nodes {
-			for _, name := range n.stores {
-				s := t.stores[name]
-				if !s.logged || s.global || s.changelog != "" {
-					continue
-				}
-				if err := create(c.ApplicationID+"-"+name+"-changelog", partitions, changelogConfig(s)); err != nil {
-					return err
-				}
+		for topic, s := range t.changelogsOf(g, c) {
+			if err := create(topic, partitions, changelogConfig(s)); err != nil {
+				return err
 			}
 		}
 	}
 	return nil
+}
+
+// changelogsOf returns the stores of a subtopology that have internal changelog topics, by topic.
+func (t *Topology) changelogsOf(subtopology int, c Config) map[string]*storeNode {
+	changelogs := map[string]*storeNode{}
+	for _, n := range t.subtopologies[subtopology].nodes {
+		for _, name := range n.stores {
+			if s := t.stores[name]; s.logged && !s.global && s.changelog == "" {
+				changelogs[c.ApplicationID+"-"+name+"-changelog"] = s
+			}
+		}
+	}
+	return changelogs
 }
 
 // repartitionConfig returns the settings that Java uses for repartition topics (RepartitionTopicConfig). Records never

@@ -47,7 +47,7 @@ func (s *standbys) update(ctx context.Context, assigned []TaskID) {
 		if s.cancels[id] == nil {
 			opening, cancel := context.WithCancel(ctx)
 			s.cancels[id] = cancel
-			go s.add(opening, id)
+			s.app.opening.Go(func() { s.add(opening, id) })
 		}
 	}
 	s.mu.Unlock()

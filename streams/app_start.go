@@ -47,15 +47,15 @@ func (a *App) startAll(ctx context.Context, partitions map[string][]int32) {
 			}
 			starting, cancel := context.WithCancel(ctx)
 			a.starting[id] = cancel
-			go a.start(starting, id)
+			standby := a.standbys.take(id) // before the next update of the standbys closes it
+			a.opening.Go(func() { a.start(starting, id, standby) })
 		}
 	}
 }
 
-// start creates a task, restores its stores, and sends it to a.ready.
-func (a *App) start(ctx context.Context, id TaskID) {
+// start creates a task, restores its stores, and sends it to a.ready. standby is this instance's copy, or nil.
+func (a *App) start(ctx context.Context, id TaskID, standby *runningTask) {
 	var release func()
-	standby := a.standbys.take(id)
 	if standby != nil {
 		release = standby.release
 	} else if locked, err := a.lockStateDir(ctx, id); err == nil {

@@ -60,22 +60,11 @@ func isTransient(err error) bool {
 }
 
 // startTransactions creates the transactional producer.
-func (a *App) startTransactions(ctx context.Context, setup *kgo.Client) error {
+func (a *App) startTransactions(ctx context.Context, features *kmsg.ApiVersionsResponse) error {
 	if err := a.setTransactionalID(); err != nil {
 		return err
 	}
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "gregor-streams", "1"
-	resp, err := req.RequestWith(ctx, setup)
-	if err != nil {
-		return fmt.Errorf("streams: get cluster features: %w", err)
-	}
-	a.addsOffsets = true
-	for _, f := range resp.FinalizedFeatures {
-		if f.Name == "transaction.version" && f.MaxVersionLevel >= 2 {
-			a.addsOffsets = false
-		}
-	}
+	a.addsOffsets = featureLevel(features, "transaction.version") < 2
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.aborted = false

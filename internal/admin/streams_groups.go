@@ -15,11 +15,12 @@ const StreamsType = "streams"
 
 // streamsGroup describes a streams group. A member reads the input partitions of its active tasks.
 func (c *Client) streamsGroup(ctx context.Context, name string) (Group, error) {
-	shard := c.kafka.RequestSharded(ctx, &kmsg.StreamsGroupDescribeRequest{Groups: []string{name}})[0]
-	if shard.Err != nil {
-		return Group{}, shard.Err
+	coordinator := NewCoordinator(c.kafka, name)
+	resp, err := coordinator.Request(ctx, &kmsg.StreamsGroupDescribeRequest{Groups: []string{name}})
+	if err != nil {
+		return Group{}, err
 	}
-	groups := shard.Resp.(*kmsg.StreamsGroupDescribeResponse).Groups
+	groups := resp.(*kmsg.StreamsGroupDescribeResponse).Groups
 	if len(groups) == 0 {
 		return Group{}, kerr.GroupIDNotFound
 	}
@@ -27,7 +28,8 @@ func (c *Client) streamsGroup(ctx context.Context, name string) (Group, error) {
 	if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
 		return Group{}, err
 	}
-	described := kadm.DescribedConsumerGroup{Group: name, Coordinator: shard.Meta, State: d.State}
+	described := kadm.DescribedConsumerGroup{Group: name, State: d.State}
+	described.Coordinator.NodeID = coordinator.Node
 	if d.AssignorName != nil {
 		described.AssignorName = *d.AssignorName
 	}
@@ -38,7 +40,6 @@ func (c *Client) streamsGroup(ctx context.Context, name string) (Group, error) {
 	}
 	var existing kadm.TopicDetails
 	if len(topics) > 0 {
-		var err error
 		if existing, err = c.admin.ListTopics(ctx, topics...); err != nil {
 			return Group{}, err
 		}

@@ -97,5 +97,5 @@ func SupportedFeatures() []metadata.FeatureRange {
 	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33},
 		{Name: ShareVersion, Min: 0, Max: 2}, {Name: StreamsVersion, Min: 0, Max: 1}, {Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
-		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}}
+		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}, {Name: kafka.StreamsTagsFeature}}
 }

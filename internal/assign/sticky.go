@@ -105,10 +105,14 @@ type worker struct {
 	tasks   *Tasks  // nil for a process
 }
 
-// compare orders workers by their tasks per member.
+// compare orders workers by their tasks per member. Processes with the same load are ordered by their least loaded
+// members.
 func (w *worker) compare(other *worker) int {
-	return cmp.Or(cmp.Compare(w.count*max(len(other.members), 1), other.count*max(len(w.members), 1)),
-		cmp.Compare(w.order, other.order))
+	c := cmp.Compare(w.count*max(len(other.members), 1), other.count*max(len(w.members), 1))
+	if c == 0 && w.process == nil {
+		c = cmp.Compare(w.members[0].count, other.members[0].count)
+	}
+	return cmp.Or(c, cmp.Compare(w.order, other.order))
 }
 
 // workers is a heap with the least loaded worker on top.

@@ -65,10 +65,16 @@ func TestClientMetricsAreExported(t *testing.T) {
 		want kafka.ErrorCode
 	}{
 		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID + 1}, kafka.UnknownSubscriptionID},
+		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID}, kafka.None},
 		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID}, kafka.ThrottlingQuotaExceeded},
 		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID, Terminating: true, Metrics: []byte{0xff}}, kafka.InvalidRecord},
 		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID, Terminating: true}, kafka.InvalidRequest},
+		{kmsg.PushTelemetryRequest{ClientInstanceID: [16]byte{1}, Terminating: true}, kafka.ThrottlingQuotaExceeded},
 	} {
+		// A new subscription request must not reset the rate limit.
+		if _, err := kmsg.NewPtrGetTelemetrySubscriptionsRequest().RequestWith(t.Context(), broker); err != nil {
+			t.Fatal(err)
+		}
 		if resp, err := c.push.RequestWith(t.Context(), broker); err != nil || resp.ErrorCode != c.want.Code() {
 			t.Errorf("push %d: got %+v, %v; want %v", i, resp, err, c.want)
 		}

@@ -118,7 +118,7 @@ func (c *streamsChange) prepare(from Client, req *kmsg.StreamsGroupHeartbeatRequ
 	switch {
 	case g.topology == nil && t == nil:
 		return refuse(kafka.UnknownMemberID, "Group %s has no topology. The member must rejoin.", g.id)
-	case g.topology == nil:
+	case g.topology == nil, len(g.members) == 0 && t.value != g.topology.value: // Kafka refuses the latter
 		c.write(Record{Key: consumerKey(keyTopology, g.id), Value: []byte(t.value)})
 		need += t.bytes
 	case t != nil && t.Epoch >= g.topology.Epoch && t.value != g.topology.value:
@@ -338,11 +338,12 @@ func (c *streamsChange) growth(members []*streamsMember, standbys int) int64 {
 	return tasks * taskBytes
 }
 
+// assignorInput uses the current assignments, because a member has no state yet for the other tasks in its target.
 func assignorInput(all []*streamsMember) []assign.StreamsMember {
 	members := make([]assign.StreamsMember, len(all))
 	for i, m := range all {
 		members[i] = assign.StreamsMember{ID: m.id, Process: m.processID, Offsets: m.offsets}
-		for _, t := range m.target {
+		for _, t := range m.assigned {
 			if previous := &members[i].Previous; t.role == active {
 				previous.Active = append(previous.Active, t.Task)
 			} else {

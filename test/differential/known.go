@@ -25,6 +25,8 @@ var known = []struct {
 	{regexp.MustCompile(`^ApiVersions (ApiKeys|SupportedFeatures|FinalizedFeatures) \[.*\]: present -> missing$`), "Gregor does not support all APIs and features yet.", nil},
 	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[(acls|user\.credentials|delegation\.tokens|invitations|roles|client\.quotas)\]: missing -> present$`),
 		"Only Gregor has the features acls, user.credentials, delegation.tokens, invitations, roles and client.quotas. Each indicates that a node can read certain metadata records.", nil},
+	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[streams\.client\.tags\]: missing -> present$`),
+		"Only Gregor has the feature streams.client.tags, which lets members of streams groups choose their settings.", nil},
 	{regexp.MustCompile(`^ApiVersions FinalizedFeaturesEpoch`),
 		"The epoch of the finalized features is an offset in the metadata log. It differs because Gregor's log contains different records.", nil},
 	{regexp.MustCompile(`^AlterUserSCRAMCredentials Results.ErrorCode: 92 -> `), "If a request changes a user's credentials for both SCRAM mechanisms, Kafka returns DUPLICATE_RESOURCE. Gregor changes both.", nil},

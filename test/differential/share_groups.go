@@ -50,6 +50,9 @@ func chooseShareRequest(rng *rand.Rand) (name string, request shareRequest) {
 		return fmt.Sprint("produce ", count), func(c *shareClients, _ *shareMember) string { return c.produce(count) }
 	case 3, 4, 5, 6, 7, 8, 9:
 		mode := int8(rng.IntN(2))
+		if mode == 0 { // in this mode, a system may exceed the count to complete what it regards as a batch
+			count = 1000
+		}
 		return fmt.Sprintf("fetch %d in mode %d", count, mode), func(c *shareClients, m *shareMember) string {
 			return c.fetch(m, count, mode)
 		}
@@ -86,6 +89,8 @@ type shareClients struct {
 	group   string
 	topic   [16]byte
 	members [2]shareMember
+	// stored says that an acknowledgement has succeeded. Until then, Kafka knows no lag.
+	stored bool
 }
 
 type shareMember struct {
@@ -151,7 +156,7 @@ func (m *shareMember) advance(epoch int32, code int16) {
 func (c *shareClients) fetch(m *shareMember, count int32, mode int8) string {
 	req := kmsg.NewPtrShareFetchRequest()
 	req.Version, req.GroupID, req.MemberID, req.ShareSessionEpoch = 2, &c.group, &m.id, m.session
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.MaxRecords, req.BatchSize = 150, 1, 1<<20, count, 100
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.MaxRecords, req.BatchSize = 150, 1, 1<<20, count, 1000
 	req.ShareAcquireMode = mode
 	req.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: c.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}
 	resp := retry(c.system, req, func(*kmsg.ShareFetchResponse) int16 { return 0 })
@@ -195,6 +200,7 @@ func (c *shareClients) acknowledge(m *shareMember, epoch int32, first, last int6
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			text += fmt.Sprint(" ", kafka.ErrorCode(p.ErrorCode))
+			c.stored = c.stored || p.ErrorCode == 0 && kind != renew
 		}
 	}
 	if epoch == -1 {
@@ -231,7 +237,10 @@ func (c *shareClients) describe() string {
 		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: c.group}}}
 	for _, t := range retry(c.system, offsets, func(*kmsg.DescribeShareGroupOffsetsResponse) int16 { return 0 }).Groups[0].Topics {
 		for _, p := range t.Partitions {
-			text += fmt.Sprintf(", start %d lag %d %v", p.StartOffset, p.Lag, kafka.ErrorCode(p.ErrorCode))
+			// Kafka stores a new start offset only with the next acknowledgement, so this does not compare it.
+			if text += fmt.Sprint(", ", kafka.ErrorCode(p.ErrorCode)); c.stored {
+				text += fmt.Sprint(" lag ", p.Lag)
+			}
 		}
 	}
 	return text

@@ -6,7 +6,7 @@
 //
 // The application repartitions the records. For each key, it counts them and adds up their values. Any record that is
 // lost, processed twice or processed out of order therefore changes the results. The SEED environment variable sets the
-// random seed.
+// random seed. With PROTOCOL=streams, three instances form a streams group (KIP-1071) with one standby for each task.
 
 import java.nio.file.Path;
 import java.time.Duration;
@@ -22,6 +22,7 @@ import org.apache.kafka.streams.kstream.*;
 
 class StreamsExactlyOnce {
     static final int PARTITIONS = 4, KEYS = 50;
+    static final String PROTOCOL = System.getenv().getOrDefault("PROTOCOL", "classic");
     static String bootstrap;
 
     public static void main(String[] args) throws Exception {
@@ -46,7 +47,11 @@ class StreamsExactlyOnce {
         Properties config = new Properties();
         config.putAll(Map.of("bootstrap.servers", bootstrap, "application.id", "sums", "processing.guarantee", "exactly_once_v2",
             "state.dir", directory, "num.stream.threads", 2, "commit.interval.ms", 100, "statestore.cache.max.bytes", 0));
-        config.putAll(Map.of("consumer.session.timeout.ms", 6000, "consumer.heartbeat.interval.ms", 300, "producer.transaction.timeout.ms", 5000,
+        if (PROTOCOL.equals("classic"))
+            config.putAll(Map.of("consumer.session.timeout.ms", 6000, "consumer.heartbeat.interval.ms", 300));
+        else
+            config.put("application.server", Path.of(directory).getFileName() + ":80");
+        config.putAll(Map.of("group.protocol", PROTOCOL, "producer.transaction.timeout.ms", 5000,
             "consumer.max.poll.records", 100, "consumer.auto.offset.reset", "earliest"));
         KafkaStreams streams = new KafkaStreams(builder.build(), config);
         streams.setUncaughtExceptionHandler(e -> {
@@ -87,7 +92,8 @@ class StreamsExactlyOnce {
             }
         }
         long begin = System.nanoTime();
-        Process[] apps = {start(0), start(1)};
+        Process[] apps = new Process[PROTOCOL.equals("classic") ? 2 : 3];
+        for (int i = 0; i < apps.length; i++) apps[i] = start(i);
         Map<String, List<String>> got = new TreeMap<>();
         int kills = 0, results = 0;
         long next = begin + 4_000_000_000L;
@@ -107,7 +113,7 @@ class StreamsExactlyOnce {
                 if (results >= count && quiet == Long.MAX_VALUE) quiet = now + 2_000_000_000L;
                 if (now - begin > 150e9) throw new AssertionError("only " + results + " of " + count + " results after " + kills + " kills");
                 if (now < next || results >= count || kills == 8) continue;
-                int i = random.nextInt(2);
+                int i = random.nextInt(apps.length);
                 if (!apps[i].isAlive()) throw new AssertionError("instance " + i + " exited with " + apps[i].exitValue());
                 apps[i].destroyForcibly().waitFor();
                 apps[i] = start(i);

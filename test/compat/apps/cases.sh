@@ -7,6 +7,13 @@ SPARK_VERSION=$(sed -n 's:.*<spark.version>\(.*\)</spark.version>.*:\1:p' "$COMP
 case_add streams-exactly-once kafka-streams $KAFKA_VERSION quick install_apps streams_exactly_once 240
 case_add streams-exactly-once-cluster kafka-streams $KAFKA_VERSION full install_apps_cluster streams_exactly_once_cluster 240
 case_nodes streams-exactly-once-cluster 3
+case_add streams-groups kafka-streams $KAFKA_VERSION quick install_apps streams_groups 400
+case_add streams-groups-cluster kafka-streams $KAFKA_VERSION full install_apps_cluster streams_groups_cluster 300
+case_nodes streams-groups-cluster 3
+for name in streams-groups streams-groups-cluster; do
+	case_settings $name group.streams.{min.,}session.timeout.ms=6000 group.streams.{min.,}heartbeat.interval.ms=300 \
+		group.streams.num.standby.replicas=1
+done
 case_add connect-exactly-once kafka-connect $KAFKA_VERSION full install_apps connect_exactly_once 400
 case_add mirror-exactly-once mirrormaker $KAFKA_VERSION full install_apps mirror_exactly_once 400
 case_add flink-exactly-once flink $FLINK_VERSION full install_flink flink_exactly_once 400
@@ -43,6 +50,43 @@ streams_exactly_once_cluster() {
 	kill_nodes
 	kill_nodes
 	wait $streams
+}
+
+streams_groups_cluster() { PROTOCOL=streams streams_exactly_once_cluster; }
+
+streams_groups() {
+	java_new
+	export PROTOCOL=streams
+	local b="--bootstrap-server $BOOTSTRAP" out i instances=()
+	step "three instances with standbys are killed at random"
+	streams_exactly_once
+
+	step "kafka-streams-groups --list and --describe"
+	for i in 0 1; do
+		apps_exec StreamsExactlyOnce app "$BOOTSTRAP" "$PWD/state-$i" &
+		instances+=($!)
+	done
+	until_true 90 streams_group_is 'Stable +4'
+	has "$(tool StreamsGroupCommand $b --list --state)" '^sums +Stable'
+	has "$(tool GroupsCommand $b --list)" '^sums +Streams +streams'
+	has "$(tool StreamsGroupCommand $b --describe --group sums --members)" 'ACTIVE: +0:\[[0-3]\]; 1:\[[0-3]\]; +STANDBY: +1:\[[0-3]\]'
+	has "$(tool StreamsGroupCommand $b --describe --group sums)" '^sums +numbers +3 +0'
+	has "$(tool StreamsGroupCommand $b --delete --group sums 2>&1 || true)" 'not EMPTY|GroupNotEmpty'
+	kill -KILL "${instances[@]}"
+	until_true 60 streams_group_is 'Empty +0'
+
+	step "kafka-streams-groups --reset-offsets and --delete"
+	out=$(tool StreamsGroupCommand $b --reset-offsets --group sums --input-topic numbers --to-earliest --execute)
+	has "$out" '^sums +numbers +3 +0'
+	has "$(tool TopicCommand $b --list)" '^sums-.*-changelog'
+	has "$(tool StreamsGroupCommand $b --delete --group sums --delete-all-internal-topics)" 'was successful'
+	hasnt "$(tool TopicCommand $b --list)" '^sums-'
+	hasnt "$(tool GroupsCommand $b --list)" '^sums'
+}
+
+# streams_group_is PATTERN succeeds if the state and the member count of the streams group match.
+streams_group_is() {
+	tool StreamsGroupCommand --bootstrap-server "$BOOTSTRAP" --describe --group sums --state | grep -E " $1\b"
 }
 
 # slowly FILE prints the lines of a file over at least fifty seconds. It holds back each quarter until with_kills has

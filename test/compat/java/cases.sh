@@ -9,6 +9,7 @@ case_add java-old java-clients $KAFKA_OLD_VERSION full install_java_program_old 
 case_add java-secure kafka-tools $KAFKA_VERSION full install_java java_secure_new 600
 case_add java-users kafka-tools $KAFKA_VERSION quick install_java java_users_new 200
 case_add java-users-old kafka-tools $KAFKA_OLD_VERSION full install_java_old java_users_old 200
+case_add java-telemetry kafka-tools $KAFKA_VERSION quick install_java java_telemetry 200
 case_add java-oauth kafka-tools $KAFKA_VERSION full install_java java_oauth 300
 case_add java-tokens kafka-tools $KAFKA_VERSION full install_java java_tokens 300
 case_add java-secure-old kafka-tools $KAFKA_OLD_VERSION full install_java_old java_secure_old 600
@@ -45,6 +46,7 @@ java_tool() {
 	$KAFKA_VERSION.ConsumerGroupCommand) echo org.apache.kafka.tools.consumer.group.ConsumerGroupCommand ;;
 	$KAFKA_VERSION.ConsoleShareConsumer) echo org.apache.kafka.tools.consumer.ConsoleShareConsumer ;;
 	$KAFKA_VERSION.ShareGroupCommand) echo org.apache.kafka.tools.consumer.group.ShareGroupCommand ;;
+	$KAFKA_VERSION.StreamsGroupCommand) echo org.apache.kafka.tools.streams.StreamsGroupCommand ;;
 	$KAFKA_VERSION.ReassignPartitionsCommand) echo org.apache.kafka.tools.reassign.ReassignPartitionsCommand ;;
 	$KAFKA_VERSION.* | *.ProducerPerformance | *.Verifiable*) echo "org.apache.kafka.tools.$1" ;;
 	*Command) echo "kafka.admin.$1" ;;
@@ -93,6 +95,36 @@ java_users() {
 	tool ConfigCommand $b --alter --entity-name alice --delete-config producer_byte_rate,request_percentage
 	hasnt "$(tool ConfigCommand $b --describe --entity-name alice)" 'Quota'
 }
+
+# java_telemetry starts its own node, because the other nodes have no HTTP port and therefore accept no client metrics.
+java_telemetry() {
+	[ "$AGAINST" = gregor ] || skip "Kafka needs a plugin to export client metrics"
+	java_new
+	local port=$(free_port) http=127.0.0.1:$(free_port) out
+	local b="--bootstrap-server 127.0.0.1:$port"
+	"$ROOT/bin/gregor" start --data-dir data --listen "127.0.0.1:$port" --http "$http" >node.log 2>&1 &
+	local node=$!
+	wait_for "$port"
+
+	step "kafka-client-metrics"
+	tool ClientMetricsCommand $b --alter --name producers --metrics org.apache.kafka.producer. --interval 500 --match client_id=pusher
+	is "$(tool ClientMetricsCommand $b --list)" producers
+	out=$(tool ClientMetricsCommand $b --describe --name producers)
+	has "$out" 'interval.ms=500'
+	has "$out" 'match=client_id=pusher'
+
+	step "a producer's metrics appear in /metrics"
+	tool_exec ProducerPerformance --topic pushed --num-records 10000 --record-size 10 --throughput 50 \
+		--producer-props "bootstrap.servers=127.0.0.1:$port" client.id=pusher >/dev/null &
+	local producer=$!
+	until_true 60 exports "$http" '^gregor_client_metric.*client_id="pusher".*name="org.apache.kafka.producer.record.send.total"\} [1-9]'
+	kill $producer
+
+	tool ClientMetricsCommand $b --delete --name producers
+	hasnt "$(tool ClientMetricsCommand $b --list)" producers
+	kill $node
+}
+exports() { curl -s "http://$1/metrics" | grep -E "$2"; }
 
 java_secure() {
 	secure SaslAuthenticationException 'SSL handshake failed' TopicAuthorizationException java_client

@@ -147,11 +147,11 @@ func (b *broker) waitUntilDone(ctx context.Context, app string, spec Spec, alive
 // join it.
 func (b *broker) waitUntilEmpty(ctx context.Context, group string) error {
 	for {
-		described, err := b.admin.DescribeGroups(ctx, group)
+		listed, err := b.admin.ListGroups(ctx) // DescribeGroups does not cover streams groups
 		if err != nil {
 			return err
 		}
-		if len(described[group].Members) == 0 {
+		if g, ok := listed[group]; !ok || g.State == "Empty" {
 			return nil
 		}
 		select {

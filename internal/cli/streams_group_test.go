@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/admin"
+)
+
+func TestGroupCommandsShowStreamsGroups(t *testing.T) {
+	b := start(t)
+	must(t, "", "topic", "create", "lines", "--partitions", "2")
+	must(t, "one\n", "produce", "lines")
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ClientID("counter"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	none, coordinator := []kmsg.TaskIDs{}, admin.NewCoordinator(client, "app")
+	join := &kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", ActiveTasks: none, StandbyTasks: none,
+		WarmupTasks: none, Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{
+			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0",
+				SourceTopics: []string{"lines"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "app-changelog",
+					Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: "compact"}}}}}}}}
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		resp, err := coordinator.Request(t.Context(), join)
+		if err == nil && len(resp.(*kmsg.StreamsGroupHeartbeatResponse).ActiveTasks) > 0 {
+			break
+		} else if time.Now().After(deadline) {
+			t.Fatalf("the member has no tasks: %+v, %v", resp, err)
+		}
+	}
+	want := func(text string, args ...string) {
+		t.Helper()
+		if r := run("", args...); !strings.Contains(strings.Join(strings.Fields(r.text()), " "), text) {
+			t.Fatalf("%v: %q is missing in:\n%s", args, text, r.text())
+		}
+	}
+	want("compact", "topic", "describe", "app-changelog")
+	want("app Stable streams 0 1 1", "group", "list", "--lag")
+	want("m counter 127.0.0.1", "group", "describe", "app")
+	want("TASKS STANDBYS m - counter 127.0.0.1 0_0,0_1", "group", "describe", "app", "--members")
+	want("is in use", "group", "delete", "app")
+	if _, err := coordinator.Request(t.Context(), &kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", MemberEpoch: -1}); err != nil {
+		t.Fatal(err)
+	}
+	want("deleted group app", "group", "delete", "app")
+}

@@ -1,0 +1,154 @@
+package streams
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// groupTopology describes the topology to the coordinator of a streams group. All members must send the same
+// description, so it contains only what determines the tasks. Instances can then be replaced one by one with a version
+// that has other operators or settings.
+//
+// The app creates its internal topics itself. The configs here apply only if the broker has to recreate a deleted one.
+func (a *App) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
+	layout, t := a.layout.Load(), new(kmsg.StreamsGroupHeartbeatRequestTopology)
+	internal := func(topic string, partitions int32, policy string) kmsg.TopicInfo {
+		return kmsg.TopicInfo{Topic: topic, NumPartitions: partitions,
+			ReplicationFactor: max(a.config.ReplicationFactor, 0),
+			Configs:           []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: policy}, {Key: "retention.ms", Value: "-1"}}}
+	}
+	for _, i := range slices.Sorted(maps.Keys(layout.topics)) {
+		s := kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{SubtopologyID: strconv.Itoa(i)}
+		for _, topic := range slices.Sorted(slices.Values(layout.topics[i])) {
+			if layout.repartition[topic] {
+				s.RepartitionSourceTopics = append(s.RepartitionSourceTopics, internal(topic, layout.partitions[topic], "delete"))
+			} else {
+				s.SourceTopics = append(s.SourceTopics, topic)
+			}
+		}
+		changelogs := a.topology.changelogsOf(i, a.config)
+		for _, topic := range slices.Sorted(maps.Keys(changelogs)) {
+			policy := *changelogConfig(changelogs[topic])["cleanup.policy"]
+			s.StateChangelogTopics = append(s.StateChangelogTopics, internal(topic, 0, policy))
+		}
+		t.Subtopologies = append(t.Subtopologies, s)
+	}
+	return t
+}
+
+// follower applies the assignments of a streams group. Only the app's main loop uses it.
+type follower struct {
+	member     *member
+	assignment *taskAssignment // the one that was applied last
+	layout     *topicLayout    // the one that it was applied with
+	inputs     map[partition]bool
+	unread     map[partition]bool // the inputs that the client does not read yet
+}
+
+// follow applies the latest assignment, and starts to read the inputs of tasks that are ready. The caller must not
+// hold records that it has polled but not passed to their tasks.
+func (a *App) follow(ctx context.Context, f *follower) error {
+	assignment, err := f.member.assignment()
+	if err != nil {
+		return err
+	}
+	if layout := a.layout.Load(); assignment != f.assignment || layout != f.layout {
+		a.apply(ctx, f, assignment, layout)
+		f.assignment, f.layout = assignment, layout
+		f.member.applied(assignment)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.addReadyTasks()
+	from := map[string]map[int32]kgo.Offset{}
+	for p := range f.unread {
+		id, _ := f.layout.taskOf(p)
+		t := a.tasks[id]
+		if t == nil {
+			continue
+		}
+		a.extend(ctx, t, p) // the partition may have been created while the task was starting
+		if from[p.topic] == nil {
+			from[p.topic] = map[int32]kgo.Offset{}
+		}
+		from[p.topic][p.number] = t.queues[p].startOffset(f.layout.fromEnd[p.topic])
+		delete(f.unread, p)
+	}
+	if len(from) > 0 {
+		a.client.AddConsumePartitions(from)
+	}
+	return a.failure
+}
+
+func (q *inputQueue) startOffset(fromEnd bool) kgo.Offset {
+	switch {
+	case q.committed >= 0:
+		return kgo.NewOffset().At(q.committed)
+	case fromEnd:
+		return kgo.NewOffset().AtEnd()
+	}
+	return kgo.NewOffset().AtStart()
+}
+
+// apply stops and starts tasks and standbys to match an assignment.
+func (a *App) apply(ctx context.Context, f *follower, assignment *taskAssignment, layout *topicLayout) {
+	inputs, added, lost := map[partition]bool{}, map[string][]int32{}, map[string][]int32{}
+	for _, id := range assignment.active {
+		partitions := layout.partitionsOf(id)
+		if len(partitions) == 0 { // the broker has newer metadata than this instance
+			a.requestTopicCheck()
+		}
+		for _, p := range partitions {
+			if inputs[p] = true; !f.inputs[p] {
+				added[p.topic], f.unread[p] = append(added[p.topic], p.number), true
+			}
+		}
+	}
+	for p := range f.inputs {
+		if !inputs[p] {
+			lost[p.topic] = append(lost[p.topic], p.number)
+			delete(f.unread, p)
+		}
+	}
+	f.inputs = inputs
+	if len(lost) > 0 {
+		a.revoked(ctx, lost, true)
+		a.client.RemoveConsumePartitions(lost)
+	}
+	if len(added) > 0 {
+		a.assigned(ctx, a.client, added)
+	}
+	a.group.Store(assignment.groupInfo(layout))
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.refusedSince = time.Time{}
+	a.standbys.update(ctx, assignment.standby)
+}
+
+func (t *taskAssignment) groupInfo(layout *topicLayout) *groupInfo {
+	info := &groupInfo{Tasks: map[string][]TaskID{}}
+	for _, e := range t.endpoints {
+		for _, topic := range e.ActivePartitions {
+			for _, n := range topic.Partitions {
+				if id, ok := layout.taskOf(partition{topic.Topic, n}); ok {
+					info.Tasks[e.UserEndpoint.Host] = append(info.Tasks[e.UserEndpoint.Host], id)
+				}
+			}
+		}
+	}
+	return info
+}
+
+// committer returns the member id and the generation or epoch with which this instance commits offsets.
+func (a *App) committer() (memberID string, generation int32) {
+	if a.member != nil {
+		return a.memberID, a.member.currentEpoch()
+	}
+	return a.client.GroupMetadata()
+}

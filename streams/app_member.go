@@ -1,0 +1,281 @@
+package streams
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/kafka"
+)
+
+// In a streams group (KIP-1071), the broker assigns the tasks. franz-go does not implement that protocol, so a member
+// sends the heartbeats on its own goroutine, and the app's client reads partitions without a group. The member only
+// stores the latest assignment. The app's main loop applies it between two rounds (app_assignment.go).
+//
+// The group's first instance chooses the protocol. An instance that cannot join the streams group uses the classic
+// protocol, and an instance that cannot join the classic group tries both again.
+
+// errRejoin means that the instance has to close its tasks without a commit, and join its group again.
+var errRejoin = errors.New("the instance is not a member of its group")
+
+// member is this instance's membership in a streams group.
+type member struct {
+	app         *App
+	coordinator *admin.Coordinator
+	topology    *kmsg.StreamsGroupHeartbeatRequestTopology
+	wake        chan struct{} // requests a heartbeat
+
+	mu            sync.Mutex
+	epoch         int32
+	endpointEpoch int32
+	interval      time.Duration // the longest time between heartbeats
+	latest        *taskAssignment
+	// held contains the tasks that the app has or is about to start. The member reports them as its own, so the broker
+	// gives none of them to another instance.
+	held taskAssignment
+	err  error // why the membership has ended
+}
+
+// taskAssignment is what the broker has assigned. It is immutable.
+type taskAssignment struct {
+	active, standby []TaskID
+	endpoints       []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint
+}
+
+// maxStandbys is the default of the broker's group.streams.max.standby.replicas.
+const maxStandbys = 2
+
+// mayUseStreamsGroup reports whether the app should try to join a streams group.
+func (a *App) mayUseStreamsGroup(features *kmsg.ApiVersionsResponse) bool {
+	if a.config.GroupProtocol == ClassicProtocol || a.topology.hasPattern() || featureLevel(features, "streams.version") < 1 {
+		return false
+	}
+	hasTags := slices.ContainsFunc(features.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
+		return f.Name == kafka.StreamsTagsFeature
+	})
+	return a.config.GroupProtocol == StreamsProtocol || hasTags && a.config.Standbys <= maxStandbys
+}
+
+func featureLevel(features *kmsg.ApiVersionsResponse, name string) int16 {
+	for _, f := range features.FinalizedFeatures {
+		if f.Name == name {
+			return f.MaxVersionLevel
+		}
+	}
+	return 0
+}
+
+// joinStreamsGroup joins the application's streams group. It returns nil if the app has to use the classic protocol: if
+// the group's members do, or if the broker does not accept the topology.
+func (a *App) joinStreamsGroup(ctx context.Context, client *kgo.Client) (*member, error) {
+	if a.memberID == "" { // an instance that joins again replaces its old membership
+		a.memberID = rand.Text()
+	}
+	m := &member{app: a, coordinator: admin.NewCoordinator(client, a.config.ApplicationID), topology: a.groupTopology(),
+		wake: make(chan struct{}, 1), endpointEpoch: -1, latest: new(taskAssignment)}
+	for {
+		_, err := m.heartbeat(ctx)
+		switch {
+		case err == nil:
+			return m, nil
+		case errors.Is(err, kerr.GroupIDNotFound), errors.Is(err, kerr.UnsupportedVersion),
+			errors.Is(err, kerr.InvalidRequest), errors.Is(err, kerr.StreamsInvalidTopology):
+			return nil, nil
+		case isFatal(err), errors.As(err, &layoutError{}):
+			return nil, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(2 * minHeartbeatInterval):
+		}
+	}
+}
+
+// minHeartbeatInterval is the time between heartbeats right after a change, when more changes are likely.
+const minHeartbeatInterval = 50 * time.Millisecond
+
+// run sends heartbeats until ctx is done or the membership ends.
+func (m *member) run(ctx context.Context) {
+	wait, answered := minHeartbeatInterval, time.Now()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.wake:
+		case <-time.After(wait):
+		}
+		changing, err := m.heartbeat(ctx)
+		switch {
+		case err == nil:
+			answered = time.Now()
+		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.FencedMemberEpoch),
+			errors.Is(err, kerr.GroupIDNotFound), errors.Is(err, kerr.UnsupportedVersion),
+			time.Since(answered) > max(m.app.config.SessionTimeout, 4*m.interval):
+			m.end(errRejoin)
+			return
+		case isFatal(err), errors.As(err, &layoutError{}):
+			m.end(err)
+			return
+		}
+		if wait = min(wait+wait/4, m.interval); changing || err != nil {
+			wait = min(2*minHeartbeatInterval, m.interval)
+		}
+	}
+}
+
+func (m *member) end(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.err = err
+}
+
+// heartbeat sends one heartbeat, and reports whether the group is changing.
+func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, m.app.config.SessionTimeout)
+	defer cancel()
+	answer, err := m.coordinator.Request(ctx, m.request())
+	if err != nil {
+		return false, fmt.Errorf("streams: heartbeat: %w", err)
+	}
+	resp := answer.(*kmsg.StreamsGroupHeartbeatResponse)
+	if err := m.coordinator.Check(resp.ErrorCode, resp.ErrorMessage); err != nil {
+		return false, fmt.Errorf("streams: group %s: %w", m.app.config.ApplicationID, err)
+	}
+	changing = m.accept(resp)
+	for _, s := range resp.Status {
+		const incorrectlyPartitioned, shutdown, delayed = 2, 4, 5
+		switch s.StatusCode {
+		case incorrectlyPartitioned, shutdown:
+			return false, layoutError{fmt.Errorf("streams: group %s: %s", m.app.config.ApplicationID, s.StatusDetail)}
+		case delayed:
+			changing = true
+		}
+	}
+	return changing, nil
+}
+
+// rebalanceTimeout is how long the app may take to give up a task.
+const rebalanceTimeout = time.Minute
+
+// request returns the next heartbeat. It always lists the member's tasks, so that the member recovers from a lost
+// response.
+func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	config, req := &m.app.config, kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	req.Group, req.MemberID, req.MemberEpoch = config.ApplicationID, m.app.memberID, m.epoch
+	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = taskLists(m.held.active), taskLists(m.held.standby), taskLists(nil)
+	req.EndpointInformationEpoch = m.endpointEpoch
+	if config.QueryURL != "" { // a host and a port cannot express a URL
+		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: config.QueryURL}
+	}
+	if m.epoch == 0 {
+		req.Topology, req.ProcessID = m.topology, &m.app.memberID
+		req.RebalanceTimeoutMillis = int32(rebalanceTimeout.Milliseconds())
+		req.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{
+			{Key: kafka.SessionTimeoutTag, Value: fmt.Sprint(config.SessionTimeout.Milliseconds())},
+			{Key: kafka.StandbysTag, Value: fmt.Sprint(config.Standbys)},
+		}
+	}
+	return req
+}
+
+// accept stores the content of a response, and reports whether the member's epoch or tasks have changed.
+func (m *member) accept(resp *kmsg.StreamsGroupHeartbeatResponse) (changed bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	changed = m.epoch != resp.MemberEpoch || resp.ActiveTasks != nil
+	m.epoch, m.endpointEpoch = resp.MemberEpoch, resp.EndpointInformationEpoch
+	m.interval = min(time.Duration(resp.HeartbeatIntervalMillis)*time.Millisecond, m.app.config.SessionTimeout/4)
+	next := *m.latest
+	if resp.ActiveTasks != nil {
+		next.active, next.standby = taskIDs(resp.ActiveTasks), taskIDs(slices.Concat(resp.StandbyTasks, resp.WarmupTasks))
+		m.held.active, m.held.standby = union(m.held.active, next.active), union(m.held.standby, next.standby)
+	}
+	if resp.PartitionsByUserEndpoint != nil {
+		next.endpoints = resp.PartitionsByUserEndpoint
+	} else if slices.Equal(next.active, m.latest.active) && slices.Equal(next.standby, m.latest.standby) {
+		return changed
+	}
+	m.latest = &next
+	return changed
+}
+
+// assignment returns the latest assignment, or an error if the membership has ended.
+func (m *member) assignment() (*taskAssignment, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.latest, m.err
+}
+
+// applied notes that the app has only the tasks of an assignment. If that is the latest one, the member tells the
+// broker which tasks it has given up.
+func (m *member) applied(assignment *taskAssignment) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if assignment != m.latest {
+		return
+	}
+	if len(m.held.active)+len(m.held.standby) > len(assignment.active)+len(assignment.standby) {
+		select {
+		case m.wake <- struct{}{}:
+		default:
+		}
+	}
+	m.held = *assignment
+}
+
+func (m *member) currentEpoch() int32 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.epoch
+}
+
+// leave leaves the group. If that fails, the broker removes the member when its session expires.
+func (m *member) leave() {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	req.Group, req.MemberID, req.MemberEpoch = m.app.config.ApplicationID, m.app.memberID, -1
+	_, _ = m.coordinator.Request(ctx, req)
+}
+
+func union(a, b []TaskID) []TaskID {
+	return slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(a, b)), TaskID.compare))
+}
+
+// taskIDs returns sorted ids. The subtopology ids are numbers, because groupTopology has chosen them.
+func taskIDs(lists []kmsg.TaskIDs) (ids []TaskID) {
+	for _, list := range lists {
+		if subtopology, err := strconv.Atoi(list.SubtopologyID); err == nil {
+			for _, n := range list.Partitions {
+				ids = append(ids, TaskID{subtopology, n})
+			}
+		}
+	}
+	return union(ids, nil)
+}
+
+// taskLists is the inverse of taskIDs. Its result is never nil.
+func taskLists(ids []TaskID) []kmsg.TaskIDs {
+	partitions, lists := map[int][]int32{}, []kmsg.TaskIDs{}
+	for _, id := range ids {
+		partitions[id.Subtopology] = append(partitions[id.Subtopology], id.Partition)
+	}
+	for _, subtopology := range slices.Sorted(maps.Keys(partitions)) {
+		lists = append(lists, kmsg.TaskIDs{SubtopologyID: strconv.Itoa(subtopology), Partitions: partitions[subtopology]})
+	}
+	return lists
+}
