@@ -33,7 +33,7 @@ func (c *Client) streamsGroup(ctx context.Context, name string) (Group, error) {
 	if d.AssignorName != nil {
 		described.AssignorName = *d.AssignorName
 	}
-	inputs := StreamsInputs(d.Topology)
+	inputs := streamsInputs(d.Topology)
 	var topics []string
 	for _, some := range inputs { // any order
 		topics = append(topics, some...)
@@ -62,8 +62,8 @@ func (c *Client) streamsGroup(ctx context.Context, name string) (Group, error) {
 	return g, err
 }
 
-// StreamsInputs returns the topics that each subtopology reads, by subtopology id. t may be nil.
-func StreamsInputs(t *kmsg.StreamsGroupDescribeResponseGroupTopology) map[string][]string {
+// streamsInputs returns the topics that each subtopology reads, by subtopology id. t may be nil.
+func streamsInputs(t *kmsg.StreamsGroupDescribeResponseGroupTopology) map[string][]string {
 	if t == nil {
 		return nil
 	}

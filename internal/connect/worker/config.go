@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/gregorhq/gregor/connect"
 	properties "github.com/gregorhq/gregor/internal/config"
@@ -199,6 +200,10 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 	if plugin != nil && plugin.Sink != nil && (config["topics"] == "") == (config["topics.regex"] == "") {
 		invalid("topics", "a sink needs either topics or topics.regex")
 	}
+	if topic := config["errors.deadletterqueue.topic.name"]; topic != "" && plugin != nil && plugin.Sink != nil &&
+		(slices.Contains(config.List("topics"), topic) || matchesAny([]string{config["topics.regex"]}, topic)) {
+		invalid("errors.deadletterqueue.topic.name", "the sink would read its own dead letters; use another topic")
+	}
 	if plugin != nil && plugin.Source != nil && config["exactly.once.support"] == "required" && !w.options.ExactlyOnce {
 		found.add("exactly.once.support", "required", "this worker does not use transactions; start it with exactly.once.source.support=enabled")
 	}
@@ -322,12 +327,14 @@ func (w *Worker) resolve(ctx context.Context, raw map[string]string) (context.Co
 }
 
 // placeholder matches ${provider:path:key} and ${provider:key}.
-var placeholder = regexp.MustCompile(`\$\{([^}:]+):(?:([^}]*):)?([^}:]*)\}`)
+var placeholder = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`\$\{([^}:]+):(?:([^}]*):)?([^}:]*)\}`)
+})
 
 // provide replaces the placeholders in a value. secrets contains the resolved values.
 func (w *Worker) provide(value string) (result string, secrets []string, failure error) {
-	result = placeholder.ReplaceAllStringFunc(value, func(match string) string {
-		parts := placeholder.FindStringSubmatch(match)
+	result = placeholder().ReplaceAllStringFunc(value, func(match string) string {
+		parts := placeholder().FindStringSubmatch(match)
 		provider := w.options.Providers[parts[1]]
 		if provider == nil {
 			return match
