@@ -425,3 +425,11 @@ func TestFindCoordinatorVersions(t *testing.T) {
 		}
 	}
 }
+
+func TestUnregisterControllerRefusesActiveAndUnknownNodes(t *testing.T) {
+	p := connect(t, gregortest.Start(t))
+	for id, code := range map[int32]kafka.ErrorCode{0: kafka.InvalidRequest, 7: kafka.ControllerIDNotRegistered} {
+		resp := p.call(&kmsg.UnregisterControllerRequest{ControllerID: id}).(*kmsg.UnregisterControllerResponse)
+		want(t, "unregister", resp.ErrorCode, code)
+	}
+}

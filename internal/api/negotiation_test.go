@@ -63,7 +63,7 @@ func TestAdvertisedVersions(t *testing.T) {
 				t.Errorf("version %d advertises %v for %s, want %v", version, ranges[key], kmsg.NameForKey(key), r)
 			}
 		}
-		for _, absent := range []int16{4, 71, 88} {
+		for _, absent := range []int16{4, 71} {
 			if _, ok := ranges[absent]; ok {
 				t.Errorf("%s is advertised, but not supported", kmsg.NameForKey(absent))
 			}
@@ -113,7 +113,7 @@ func TestMalformedRequestsCloseTheConnection(t *testing.T) {
 	produce.Version = 2
 	for name, frame := range map[string][]byte{
 		"unknown key":            unknownVersion(500, 0, 1),
-		"API not served":         kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrUnregisterControllerRequest(), 1),
+		"API not served":         kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrLeaderAndISRRequest(), 1),
 		"version too old":        kmsg.NewRequestFormatter().AppendRequest(nil, old, 1),
 		"advertised, not served": kmsg.NewRequestFormatter().AppendRequest(nil, produce, 1),
 		"version too new":        unknownVersion(3, 50, 1),

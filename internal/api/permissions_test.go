@@ -147,8 +147,8 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.AlterShareGroupOffsets, needs: "Read Group, Read Topic"},
 	{key: kmsg.DeleteShareGroupOffsets, needs: "Delete Group, Read Topic"},
 	{key: kmsg.StreamsGroupHeartbeat, needs: "Read Group, Describe Topic", edit: func(r kmsg.Request) {
-		r.(*kmsg.StreamsGroupHeartbeatRequest).Topology.Subtopologies =
-			[]kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SourceTopics: []string{"t"}}}
+		r.(*kmsg.StreamsGroupHeartbeatRequest).Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
+			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SourceTopics: []string{"t"}}}}
 	}},
 	{key: kmsg.StreamsGroupDescribe, needs: "Describe Group"},
 	{key: kmsg.StreamsGroupTopologyDescriptionUpdate, needs: "Read Group"},

@@ -46,8 +46,6 @@ var missing = []struct {
 	why  string
 }{
 	{[]int16{34}, "A node has only one log directory."},
-	{[]int16{88, 89, 93}, "Gregor has no streams groups. Kafka Streams works with the classic protocol."},
-	{[]int16{94}, "Each controller is also a broker, so UnregisterBroker is enough."},
 }
 
 func describeProtocol(t *testing.T) string {

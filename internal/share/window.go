@@ -221,7 +221,11 @@ func (w *window) check(holder *member, acks []Acknowledgement) Failure {
 			continue
 		}
 		if a.Last >= w.end() {
-			return Failure{kafka.InvalidRequest, "The record has not been acquired from this leader."}
+			code := kafka.InvalidRequest
+			if w.start() == w.end() { // as in Kafka; a new leader has no records in flight
+				code = kafka.InvalidRecordState
+			}
+			return Failure{code, "The record has not been acquired from this leader."}
 		}
 		for i := w.find(a.First); w.spans[i].first <= a.Last; i++ {
 			if w.spans[i].holder != holder {
