@@ -152,7 +152,7 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 		}
 		defer a.closeProducer()
 	}
-	if a.mayRejoin = a.mayUseStreamsGroup(features); a.mayRejoin {
+	if a.mayRejoin = a.mayUseStreamsGroup(setup, features); a.mayRejoin {
 		if a.member, err = a.joinStreamsGroup(ctx, setup); err != nil {
 			return err
 		}

@@ -73,7 +73,8 @@ type Config struct {
 }
 
 // GroupProtocol is a protocol for the group that an application's instances form. An instance always uses the classic
-// protocol if its topology reads topics by pattern, or if the running instances use the classic protocol.
+// protocol if its topology reads topics by pattern, if Config.ClientOptions contains kgo.InstanceID, or if the running
+// instances use the classic protocol.
 type GroupProtocol int
 
 const (

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/kafka"
@@ -57,7 +58,12 @@ type taskAssignment struct {
 const maxStandbys = 2
 
 // mayUseStreamsGroup reports whether the app should try to join a streams group.
-func (a *App) mayUseStreamsGroup(features *kmsg.ApiVersionsResponse) bool {
+func (a *App) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersionsResponse) bool {
+	// Config.ClientOptions may ask for static membership in the classic group, or exclude newer requests.
+	versions, _ := client.OptValue(kgo.MaxVersions).(*kversion.Versions)
+	if client.OptValue(kgo.InstanceID) != "" || versions != nil && !versions.HasKey(kmsg.StreamsGroupHeartbeat.Int16()) {
+		return false
+	}
 	if a.config.GroupProtocol == ClassicProtocol || a.topology.hasPattern() || featureLevel(features, "streams.version") < 1 {
 		return false
 	}

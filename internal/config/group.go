@@ -21,6 +21,9 @@ func (g Group) Values(k *Key) []Value {
 	if v, ok := g.Own.get(k.Name); ok {
 		all = append(all, Synonym{k.Name, 1}.valueOf(k.Canonical(v), FromGroup))
 	}
+	if k.Name == "streams.assignor.name" { // Gregor ignores the broker key, which lists Java classes
+		return append(all, Synonym{"group.streams.assignors", 1}.valueOf(k.Default, k.defaultValue().Source))
+	}
 	if b := BrokerKey("group." + k.Name); b != nil {
 		return append(all, g.Broker.Values(b, false)...)
 	}

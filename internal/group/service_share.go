@@ -167,6 +167,10 @@ func (s *Service) AlterShareGroupOffsets(
 			return err
 		}
 		resp, partitions, starts := m.checkStartOffsets(req)
+		if len(partitions) == 0 { // as in Kafka, this does not create the group
+			whenCommitted(d, func() { reply(resp) }, fail)
+			return nil
+		}
 		d.Append(g.epochRecord(g.epoch+1, g.metadataHash))
 		d.Append(g.initialize(d, partitions, g.epoch+1, starts, false, func(code kafka.ErrorCode) {
 			if code != kafka.None {
@@ -239,7 +243,7 @@ func (s *Service) DeleteShareGroupOffsets(
 			if g.partitions.has(result.TopicID) {
 				topics[result.TopicID] = nil
 			} else {
-				result.ErrorCode = kafka.UnknownTopicOrPartition.Code()
+				result.TopicID, result.ErrorCode = kafka.TopicID{}, kafka.UnknownTopicOrPartition.Code()
 				result.ErrorMessage = kmsg.StringPtr("There is no offset information to delete.")
 			}
 			resp.Topics = append(resp.Topics, result)

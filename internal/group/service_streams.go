@@ -31,6 +31,9 @@ func (s *Service) StreamsGroupHeartbeat(
 	var t *topology
 	err := s.checkStreamsEnabled()
 	if err == nil {
+		err = checkTopics(req.Topology)
+	}
+	if err == nil {
 		err = checkStreamsHeartbeat(c, req)
 	}
 	if err == nil && req.Topology != nil {

@@ -146,6 +146,9 @@ func (g *streamsGroup) tombstones() []Record {
 }
 
 func (g *streamsGroup) loaded() {
+	if g.endpointEpoch > 0 { // the members have the epochs of the previous coordinator, which must not match by chance
+		g.endpointEpoch = int32(g.machine.host.Uint64() >> 34)
+	}
 	for _, id := range g.memberIDs() {
 		g.renewSession(g.members[id])
 		g.limitRevocation(g.members[id])

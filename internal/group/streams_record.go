@@ -225,6 +225,9 @@ func (g *streamsGroup) replayValue(kind int16, member string, r *kbin.Reader) {
 	switch kind {
 	case keyStreamsGroup:
 		if e := readStreamsEpoch(r); r.Ok() {
+			if e.metadataHash != g.metadataHash && len(g.endpoints) > 0 { // the tasks may have new input partitions
+				g.endpointsChanged()
+			}
 			g.streamsEpoch = e
 		}
 	case keyStreamsTarget:

@@ -115,19 +115,24 @@ func TopologyTopics(t *kmsg.StreamsGroupHeartbeatRequestTopology) (names []strin
 	return slices.Compact(names)
 }
 
-// parseTopology returns the topology of a request, which refers to the request's memory.
-func parseTopology(from *kmsg.StreamsGroupHeartbeatRequestTopology) (*topology, error) {
-	if len(from.Subtopologies) > maxSubtopologies || countParts(from.Subtopologies) > maxTopologyParts {
-		return nil, invalidTopology("A topology can have at most %d subtopologies, and %d topics, topic configs and "+
+// checkTopics checks the number and the names of the topics in a request. from may be nil.
+func checkTopics(from *kmsg.StreamsGroupHeartbeatRequestTopology) error {
+	if from != nil && (len(from.Subtopologies) > maxSubtopologies || countParts(from.Subtopologies) > maxTopologyParts) {
+		return invalidTopology("A topology can have at most %d subtopologies, and %d topics, topic configs and "+
 			"copartitioned topics. Split the application.", maxSubtopologies, maxTopologyParts)
 	}
 	for _, name := range TopologyTopics(from) {
 		if kafka.IsInternal(name) {
-			return nil, invalidTopology("Use of Kafka internal topics %s in a Kafka Streams topology is prohibited.", name)
+			return invalidTopology("Use of Kafka internal topics %s in a Kafka Streams topology is prohibited.", name)
 		} else if kafka.CheckTopicName(name) != nil {
-			return nil, invalidTopology("Topic names %.300s are not valid topic names.", name)
+			return invalidTopology("Topic names %.300s are not valid topic names.", name)
 		}
 	}
+	return nil
+}
+
+// parseTopology returns the topology of a request, which refers to the request's memory.
+func parseTopology(from *kmsg.StreamsGroupHeartbeatRequestTopology) (*topology, error) {
 	t := newTopology(from.Epoch, from.Subtopologies)
 	if len(t.value) > maxTopologyBytes {
 		return nil, invalidTopology("The topology is larger than %d bytes. Split the application.", maxTopologyBytes)

@@ -28,7 +28,7 @@ func (m *Manager) DescribeOffsets(
 		described[i].Topic, described[i].Partitions = t.Topic, make([]describedPartition, len(t.Partitions))
 		topic := image.Topic(t.Topic)
 		for j, number := range t.Partitions {
-			described[i].Partitions[j] = describedPartition{Partition: number, StartOffset: -1, LeaderEpoch: -1,
+			described[i].Partitions[j] = describedPartition{Partition: number, StartOffset: -1,
 				Lag: -1}
 			if topic.Partition(number) != nil {
 				described[i].TopicID = topic.ID

@@ -98,6 +98,12 @@ var known = []struct {
 				return !slices.ContainsFunc(m.Topics, func(t kmsg.WriteTxnMarkersRequestMarkerTopic) bool { return len(t.Partitions) > 0 })
 			})
 		}},
+	{regexp.MustCompile(`^ShareGroup(Heartbeat|Describe) (Groups\.)?(Members\.)?(Member|Group|Assignment)Epoch: [1-9]\d* -> [1-9]\d*$`),
+		"The epochs of a share group can be higher in Gregor, which raises the group epoch when offsets are altered.", nil},
+	{regexp.MustCompile(`^AlterShareGroupOffsets Topics.Partitions.(ErrorCode: 0 -> (0 and )?42|ErrorMessage: null -> )`),
+		"Gregor refuses a start offset that is below -1 or that no log can reach. Kafka stores it.", nil},
+	{regexp.MustCompile(`^Share(Fetch|Acknowledge) ErrorCode: \d+ -> 42$`), "Gregor refuses an empty group id. Kafka does not check it.",
+		func(r kmsg.Request) bool { return strings.Contains(show(r), `GroupID:""`) }},
 	{regexp.MustCompile(`^DescribeLogDirs Dirs.Topics.Partitions.Size`), "Compressed batches have different sizes in Gregor and Kafka, because the compression libraries differ.", nil},
 }
 

@@ -57,6 +57,9 @@ func (g *generator) request(key, version int16) kmsg.Request {
 	if f, ok := r.(*kmsg.FindCoordinatorRequest); ok && f.CoordinatorType > 0 { // Kafka would create its topics for transactions or share groups
 		f.CoordinatorType = -1
 	}
+	if f, ok := r.(*kmsg.ShareFetchRequest); ok && f.ShareSessionEpoch == 0 { // a new session has nothing to forget
+		f.ForgottenTopicsData = nil
+	}
 	if u, ok := r.(*kmsg.UnregisterBrokerRequest); ok && u.BrokerID == 1 { // Kafka's only broker would not register again
 		u.BrokerID = 77
 	}
@@ -163,13 +166,13 @@ func (g *generator) slice(name string, field reflect.Value) {
 var once = map[string]bool{"Produce.Topics": true, "Produce.Partitions": true, "JoinGroup.Protocols": true, "OffsetFetch.Groups": true, "Fetch.Topics": true,
 	"Fetch.Partitions": true, "DeleteRecords.Topics": true, "DeleteRecords.Partitions": true, "DescribeConfigs.Resources": true,
 	"DescribeLogDirs.Topics": true, "AddPartitionsToTxn.Transactions": true, "WriteTxnMarkers.Markers": true,
-	"AlterClientQuotas.Entity": true}
+	"AlterClientQuotas.Entity": true, "DescribeShareGroupOffsets.Groups": true}
 
 func (g *generator) removeDuplicates(field reflect.Value) {
 	seen, kept := map[string]bool{}, reflect.MakeSlice(field.Type(), 0, field.Len())
 	for i := range field.Len() {
 		duplicate := false
-		for _, name := range []string{"Topic", "TopicID", "Partition", "Name", "Group", "ResourceName", "TransactionalID", "ProducerID", "Type"} {
+		for _, name := range []string{"Topic", "TopicID", "Partition", "Name", "Group", "GroupID", "ResourceName", "TransactionalID", "ProducerID", "Type"} {
 			if f := field.Index(i).FieldByName(name); f.IsValid() { // some versions send the topic's name, others its id
 				id := fmt.Sprint(name, f.Interface())
 				duplicate = duplicate || seen[id]
@@ -242,7 +245,7 @@ func (g *generator) value(name string) any {
 		return g.quotaValue(name)
 	}
 	switch name {
-	case "Topic", "TopicName":
+	case "Topic", "TopicName", "SourceTopic":
 		if g.api == "Metadata" && g.IntN(20) == 0 {
 			return nil
 		}

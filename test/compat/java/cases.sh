@@ -96,15 +96,11 @@ java_users() {
 	hasnt "$(tool ConfigCommand $b --describe --entity-name alice)" 'Quota'
 }
 
-# java_telemetry starts its own node, because the other nodes have no HTTP port and therefore accept no client metrics.
 java_telemetry() {
 	[ "$AGAINST" = gregor ] || skip "Kafka needs a plugin to export client metrics"
 	java_new
-	local port=$(free_port) http=127.0.0.1:$(free_port) out
-	local b="--bootstrap-server 127.0.0.1:$port"
-	"$ROOT/bin/gregor" start --data-dir data --listen "127.0.0.1:$port" --http "$http" >node.log 2>&1 &
-	local node=$!
-	wait_for "$port"
+	http_node # a node without an HTTP port accepts no client metrics
+	local b="--bootstrap-server $BOOTSTRAP" out
 
 	step "kafka-client-metrics"
 	tool ClientMetricsCommand $b --alter --name producers --metrics org.apache.kafka.producer. --interval 500 --match client_id=pusher
@@ -115,16 +111,15 @@ java_telemetry() {
 
 	step "a producer's metrics appear in /metrics"
 	tool_exec ProducerPerformance --topic pushed --num-records 10000 --record-size 10 --throughput 50 \
-		--producer-props "bootstrap.servers=127.0.0.1:$port" client.id=pusher >/dev/null &
+		--producer-props "bootstrap.servers=$BOOTSTRAP" client.id=pusher >/dev/null &
 	local producer=$!
-	until_true 60 exports "$http" '^gregor_client_metric.*client_id="pusher".*name="org.apache.kafka.producer.record.send.total"\} [1-9]'
+	until_true 60 exports '^gregor_client_metric.*client_id="pusher".*name="org.apache.kafka.producer.record.send.total"\} [1-9]'
 	kill $producer
 
 	tool ClientMetricsCommand $b --delete --name producers
 	hasnt "$(tool ClientMetricsCommand $b --list)" producers
-	kill $node
 }
-exports() { curl -s "http://$1/metrics" | grep -E "$2"; }
+exports() { curl -s "$HTTP/metrics" | grep -E "$1"; }
 
 java_secure() {
 	secure SaslAuthenticationException 'SSL handshake failed' TopicAuthorizationException java_client
