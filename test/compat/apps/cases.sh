@@ -75,6 +75,16 @@ streams_groups() {
 	kill -KILL "${instances[@]}"
 	until_true 60 streams_group_is 'Empty +0'
 
+	step "kafka-dump-log decodes the group's records"
+	out=$(java -cp "$CACHE/java/$KAFKA_VERSION/*" kafka.tools.DumpLogSegments --offsets-decoder \
+		--files "$(find "$LOG_DIR"/__consumer_offsets-* -name '*.log' -size +0 | paste -sd,)" | grep '"type":"\(17\|19\|2.\)"')
+	hasnt "$out" 'Error at offset'
+	has "$out" '"validatedTopologyEpoch":0,"lastAssignmentConfigs":\[\{"key":"num.standby.replicas","value":"1"'
+	has "$out" '"userEndpoint":\{"host":"state-0","port":80\}'
+	has "$out" '"type":"21".*"standbyTasks":\[\{"subtopologyId":"1","partitions":\[[0-3]'
+	has "$out" '"type":"22".*"activeTasks":\[\{"subtopologyId":"0","partitions":\[[0-3,]+\],"assignmentEpochs":\[[1-9]'
+	has "$out" '"stateChangelogTopics":\[\{"name":"sums-[^"]*-changelog","partitions":0,.*"key":"cleanup.policy"'
+
 	step "kafka-streams-groups --reset-offsets and --delete"
 	out=$(tool StreamsGroupCommand $b --reset-offsets --group sums --input-topic numbers --to-earliest --execute)
 	has "$out" '^sums +numbers +3 +0'
