@@ -112,7 +112,7 @@ func (s *Service) fetchGroup(
 	}
 	s.Decide(rg.Group, func(m *Machine, d *decision) {
 		g := m.groups[rg.Group]
-		if _, isShare := g.(*shareGroup); isShare || g != nil && req.Version >= 9 {
+		if g != nil && req.Version >= 9 {
 			if code := g.checkFetch(rg.MemberID, rg.MemberEpoch); code != kafka.None {
 				d.Answer(func(err error) { fail(firstError(statemachine.CoordinatorError(err), code)) })
 				return

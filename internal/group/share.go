@@ -86,7 +86,7 @@ func (g *shareGroup) listing() listing {
 // A share group has no committed offsets, and never expires.
 
 func (g *shareGroup) checkCommit(committer) kafka.ErrorCode     { return kafka.GroupIDNotFound }
-func (g *shareGroup) checkFetch(*string, int32) kafka.ErrorCode { return kafka.GroupIDNotFound }
+func (g *shareGroup) checkFetch(*string, int32) kafka.ErrorCode { return kafka.None }
 func (g *shareGroup) checkOffsetDelete() kafka.ErrorCode        { return kafka.GroupIDNotFound }
 func (g *shareGroup) subscribes(string) bool                    { return false }
 func (g *shareGroup) expiresFrom(string, *offset) (int64, bool) { return 0, false }

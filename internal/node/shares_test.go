@@ -297,7 +297,7 @@ func TestShareGroupMembership(t *testing.T) {
 		Protocols:    []kmsg.JoinGroupRequestProtocol{{Name: "range"}}}).(*kmsg.JoinGroupResponse).ErrorCode),
 		kafka.InconsistentGroupProtocol)
 	q.want(kafka.ErrorCode(q.ask(&kmsg.OffsetFetchRequest{Version: 7,
-		Group: "g"}).(*kmsg.OffsetFetchResponse).ErrorCode), kafka.GroupIDNotFound)
+		Group: "g"}).(*kmsg.OffsetFetchResponse).ErrorCode), kafka.None) // no offsets, as in Kafka
 	q.request(q.hosts[0], &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
 		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 5}}})
 	for range 12 { // b's session expires

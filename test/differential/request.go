@@ -60,6 +60,9 @@ func (g *generator) request(key, version int16) kmsg.Request {
 	if f, ok := r.(*kmsg.ShareFetchRequest); ok && f.ShareSessionEpoch == 0 { // a new session has nothing to forget
 		f.ForgottenTopicsData = nil
 	}
+	if f, ok := r.(*kmsg.ShareFetchRequest); ok { // Kafka omits the partitions if it is asked for no records
+		f.MaxRecords = max(f.MaxRecords, 1)
+	}
 	if u, ok := r.(*kmsg.UnregisterBrokerRequest); ok && u.BrokerID == 1 { // Kafka's only broker would not register again
 		u.BrokerID = 77
 	}
@@ -327,6 +330,8 @@ func (g *generator) value(name string) any {
 		return 5000
 	case "MaxWaitMillis":
 		return pick(g, 0, 50)
+	case "MaxRecords", "BatchSize":
+		return 500
 	case "MinBytes":
 		return pick(g, 0, 1)
 	case "MaxBytes", "PartitionMaxBytes":

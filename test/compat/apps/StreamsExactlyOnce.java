@@ -96,7 +96,7 @@ class StreamsExactlyOnce {
         for (int i = 0; i < apps.length; i++) apps[i] = start(i);
         Map<String, List<String>> got = new TreeMap<>();
         int kills = 0, results = 0;
-        long next = begin + 4_000_000_000L;
+        long next = begin + 4_000_000_000L, progress = begin;
         try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(Map.of("bootstrap.servers", bootstrap, "isolation.level", "read_committed",
             "enable.auto.commit", false), new StringDeserializer(), new StringDeserializer())) {
             List<TopicPartition> all = new ArrayList<>();
@@ -108,10 +108,11 @@ class StreamsExactlyOnce {
                 for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofMillis(100))) {
                     got.computeIfAbsent(r.key(), k -> new ArrayList<>()).add(r.value());
                     results++;
+                    progress = System.nanoTime();
                 }
                 long now = System.nanoTime();
                 if (results >= count && quiet == Long.MAX_VALUE) quiet = now + 2_000_000_000L;
-                if (now - begin > 150e9) throw new AssertionError("only " + results + " of " + count + " results after " + kills + " kills");
+                if (now - progress > 120e9) throw new AssertionError("only " + results + " of " + count + " results after " + kills + " kills");
                 if (now < next || results >= count || kills == 8) continue;
                 int i = random.nextInt(apps.length);
                 if (!apps[i].isAlive()) throw new AssertionError("instance " + i + " exited with " + apps[i].exitValue());

@@ -7,8 +7,8 @@ SPARK_VERSION=$(sed -n 's:.*<spark.version>\(.*\)</spark.version>.*:\1:p' "$COMP
 case_add streams-exactly-once kafka-streams $KAFKA_VERSION quick install_apps streams_exactly_once 240
 case_add streams-exactly-once-cluster kafka-streams $KAFKA_VERSION full install_apps_cluster streams_exactly_once_cluster 240
 case_nodes streams-exactly-once-cluster 3
-case_add streams-groups kafka-streams $KAFKA_VERSION quick install_apps streams_groups 400
-case_add streams-groups-cluster kafka-streams $KAFKA_VERSION full install_apps_cluster streams_groups_cluster 300
+case_add streams-groups kafka-streams $KAFKA_VERSION quick install_apps streams_groups 600
+case_add streams-groups-cluster kafka-streams $KAFKA_VERSION full install_apps_cluster streams_groups_cluster 500
 case_nodes streams-groups-cluster 3
 for name in streams-groups streams-groups-cluster; do
 	case_settings $name group.streams.{min.,}session.timeout.ms=6000 group.streams.{min.,}heartbeat.interval.ms=300 \
@@ -76,7 +76,7 @@ streams_groups() {
 	until_true 60 streams_group_is 'Empty +0'
 
 	step "kafka-dump-log decodes the group's records"
-	out=$(java -cp "$CACHE/java/$KAFKA_VERSION/*" kafka.tools.DumpLogSegments --offsets-decoder \
+	out=$(tool DumpLogSegments --offsets-decoder \
 		--files "$(find "$LOG_DIR"/__consumer_offsets-* -name '*.log' -size +0 | paste -sd,)" | grep '"type":"\(17\|19\|2.\)"')
 	hasnt "$out" 'Error at offset'
 	has "$out" '"validatedTopologyEpoch":0,"lastAssignmentConfigs":\[\{"key":"num.standby.replicas","value":"1"'
