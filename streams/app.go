@@ -328,7 +328,8 @@ func (a *App) fatalError(fetches kgo.Fetches) error {
 	} else if waiting {
 		return nil
 	}
-	return fmt.Errorf("%w: group %s still has members that are not instances of this application, or that have other source topics or stores: stop them, or use another ApplicationID", err, a.config.ApplicationID)
+	return fmt.Errorf("%w: group %s still has members that are not instances of this application, or that "+
+		"have other source topics or stores: stop them, or use another ApplicationID", err, a.config.ApplicationID)
 }
 
 // firstFatalError returns the first error that the client cannot recover from, or nil.

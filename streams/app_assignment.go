@@ -21,13 +21,15 @@ func (a *App) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
 	internal := func(topic string, partitions int32, policy string) kmsg.TopicInfo {
 		return kmsg.TopicInfo{Topic: topic, NumPartitions: partitions,
 			ReplicationFactor: max(a.config.ReplicationFactor, 0),
-			Configs:           []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: policy}, {Key: "retention.ms", Value: "-1"}}}
+			Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: policy},
+				{Key: "retention.ms", Value: "-1"}}}
 	}
 	for _, i := range slices.Sorted(maps.Keys(layout.topics)) {
 		s := kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{SubtopologyID: strconv.Itoa(i)}
 		for _, topic := range slices.Sorted(slices.Values(layout.topics[i])) {
 			if layout.repartition[topic] {
-				s.RepartitionSourceTopics = append(s.RepartitionSourceTopics, internal(topic, layout.partitions[topic], "delete"))
+				s.RepartitionSourceTopics =
+					append(s.RepartitionSourceTopics, internal(topic, layout.partitions[topic], "delete"))
 			} else {
 				s.SourceTopics = append(s.SourceTopics, topic)
 			}

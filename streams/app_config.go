@@ -78,8 +78,8 @@ type Config struct {
 type GroupProtocol int
 
 const (
-	// AutoProtocol uses a streams group (KIP-1071) if the brokers can apply Config.SessionTimeout and Config.Standbys to
-	// it, as Gregor can for up to two standbys. Otherwise, it uses the classic protocol.
+	// AutoProtocol uses a streams group (KIP-1071) if the brokers can apply Config.SessionTimeout and Config.Standbys
+	// to it, as Gregor can for up to two standbys. Otherwise, it uses the classic protocol.
 	AutoProtocol GroupProtocol = iota
 	// ClassicProtocol never uses a streams group. One of the instances assigns the tasks.
 	ClassicProtocol

@@ -61,10 +61,12 @@ const maxStandbys = 2
 func (a *App) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersionsResponse) bool {
 	// Config.ClientOptions may ask for static membership in the classic group, or exclude newer requests.
 	versions, _ := client.OptValue(kgo.MaxVersions).(*kversion.Versions)
-	if client.OptValue(kgo.InstanceID) != "" || versions != nil && !versions.HasKey(kmsg.StreamsGroupHeartbeat.Int16()) {
+	if client.OptValue(kgo.InstanceID) != "" ||
+		versions != nil && !versions.HasKey(kmsg.StreamsGroupHeartbeat.Int16()) {
 		return false
 	}
-	if a.config.GroupProtocol == ClassicProtocol || a.topology.hasPattern() || featureLevel(features, "streams.version") < 1 {
+	if a.config.GroupProtocol == ClassicProtocol || a.topology.hasPattern() ||
+		featureLevel(features, "streams.version") < 1 {
 		return false
 	}
 	hasTags := slices.ContainsFunc(features.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
@@ -182,7 +184,8 @@ func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
 	defer m.mu.Unlock()
 	config, req := &m.app.config, kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch = config.ApplicationID, m.app.memberID, m.epoch
-	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = taskLists(m.held.active), taskLists(m.held.standby), taskLists(nil)
+	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks =
+		taskLists(m.held.active), taskLists(m.held.standby), taskLists(nil)
 	req.EndpointInformationEpoch = m.endpointEpoch
 	if config.QueryURL != "" { // a host and a port cannot express a URL
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: config.QueryURL}
@@ -207,7 +210,8 @@ func (m *member) accept(resp *kmsg.StreamsGroupHeartbeatResponse) (changed bool)
 	m.interval = min(time.Duration(resp.HeartbeatIntervalMillis)*time.Millisecond, m.app.config.SessionTimeout/4)
 	next := *m.latest
 	if resp.ActiveTasks != nil {
-		next.active, next.standby = taskIDs(resp.ActiveTasks), taskIDs(slices.Concat(resp.StandbyTasks, resp.WarmupTasks))
+		next.active = taskIDs(resp.ActiveTasks)
+		next.standby = taskIDs(slices.Concat(resp.StandbyTasks, resp.WarmupTasks))
 		m.held.active, m.held.standby = union(m.held.active, next.active), union(m.held.standby, next.standby)
 	}
 	if resp.PartitionsByUserEndpoint != nil {
@@ -281,7 +285,8 @@ func taskLists(ids []TaskID) []kmsg.TaskIDs {
 		partitions[id.Subtopology] = append(partitions[id.Subtopology], id.Partition)
 	}
 	for _, subtopology := range slices.Sorted(maps.Keys(partitions)) {
-		lists = append(lists, kmsg.TaskIDs{SubtopologyID: strconv.Itoa(subtopology), Partitions: partitions[subtopology]})
+		lists = append(lists, kmsg.TaskIDs{SubtopologyID: strconv.Itoa(subtopology),
+			Partitions: partitions[subtopology]})
 	}
 	return lists
 }

@@ -97,7 +97,8 @@ func TestRemovedMemberJoinsAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leave := &kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: described.Groups[0].Members[0].MemberID, MemberEpoch: -1}
+	leave := &kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: described.Groups[0].Members[0].MemberID,
+		MemberEpoch: -1}
 	if resp, err := leave.RequestWith(t.Context(), broker); err != nil || resp.ErrorCode != 0 {
 		t.Fatal(resp, err)
 	}

@@ -49,8 +49,9 @@ func (c *Client) withOffsets(ctx context.Context, described kadm.DescribedConsum
 			partitions[number] = l
 		}
 	}
-	g := groupOf(kadm.DescribedGroupLag{Group: name, Coordinator: described.Coordinator, State: described.State, ProtocolType: kind,
-		Protocol: described.AssignorName, Members: members, Lag: lag})
+	g := groupOf(kadm.DescribedGroupLag{Group: name, Coordinator: described.Coordinator, State: described.State,
+		ProtocolType: kind,
+		Protocol:     described.AssignorName, Members: members, Lag: lag})
 	g.NewProtocol = true
 	for i := range g.Members {
 		g.Members[i].Partitions = counts[g.Members[i].Member]

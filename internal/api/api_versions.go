@@ -95,7 +95,8 @@ const StreamsVersion = "streams.version"
 // use the KIP-890 protocol.
 func SupportedFeatures() []metadata.FeatureRange {
 	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33},
-		{Name: ShareVersion, Min: 0, Max: 2}, {Name: StreamsVersion, Min: 0, Max: 1}, {Name: "transaction.version", Min: 0, Max: 2},
+		{Name: ShareVersion, Min: 0, Max: 2}, {Name: StreamsVersion, Min: 0, Max: 1},
+		{Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
 		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}, {Name: kafka.StreamsTagsFeature}}
 }

@@ -19,7 +19,8 @@ func (a *API) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) kafka.Er
 	client, plan := r.telemetryPlan(req.ClientInstanceID)
 	// Only one last push per connection is exempt from the rate limit.
 	exempt := req.Terminating && state.terminated == [16]byte{}
-	if wait := state.nextPush.Sub(now); !exempt && wait > 0 && wait <= plan.Interval { // longer if the clock was set back
+	// The wait is longer than an interval if the clock was set back.
+	if wait := state.nextPush.Sub(now); !exempt && wait > 0 && wait <= plan.Interval {
 		return kafka.ThrottlingQuotaExceeded
 	}
 	if req.Terminating {

@@ -8,16 +8,18 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleUnregisterController ends a node's role as a controller (KIP-1312). A node has a single registration for both of
-// its roles, and it remains a broker. So this excludes the node from the metadata quorum, until AddRaftVoter admits it.
+// handleUnregisterController ends a node's role as a controller (KIP-1312). A node has a single registration for both
+// of its roles, and it remains a broker. So this excludes the node from the metadata quorum, until AddRaftVoter admits
+// it.
 func handleUnregisterController(a *API, r *request) {
 	id := r.body.(*kmsg.UnregisterControllerRequest).ControllerID
 	if a.Controller.Active() && kafka.NodeID(id) == a.Node {
 		r.reply(&kmsg.UnregisterControllerResponse{ErrorCode: kafka.InvalidRequest.Code(),
-			ErrorMessage: message(fmt.Sprintf("node %d is the active controller; remove it from the quorum first", id))})
+			ErrorMessage: message(fmt.Sprintf("node %d is the active controller; remove it as a voter first", id))})
 		return
 	}
-	a.Controller.RemoveRaftVoter(&kmsg.RemoveRaftVoterRequest{VoterID: id}, func(removed *kmsg.RemoveRaftVoterResponse) {
+	remove := &kmsg.RemoveRaftVoterRequest{VoterID: id}
+	a.Controller.RemoveRaftVoter(remove, func(removed *kmsg.RemoveRaftVoterResponse) {
 		resp := &kmsg.UnregisterControllerResponse{ErrorCode: removed.ErrorCode, ErrorMessage: removed.ErrorMessage}
 		if resp.ErrorCode == kafka.VoterNotFound.Code() {
 			resp.ErrorCode = kafka.ControllerIDNotRegistered.Code()

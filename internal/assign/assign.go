@@ -1,6 +1,6 @@
 // Package assign distributes topic partitions among the members of a group. It contains the assignors that the group
-// coordinator runs for the consumer protocol (KIP-848): Range and Uniform. Simple is for share groups (KIP-932), and Sticky
-// distributes the tasks of streams groups (KIP-1071).
+// coordinator runs for the consumer protocol (KIP-848): Range and Uniform. Simple is for share groups (KIP-932), and
+// Sticky distributes the tasks of streams groups (KIP-1071).
 //
 // An assignor is a pure function. With Range and Uniform, each partition of a subscribed topic gets exactly one owner,
 // which is a member that subscribes to the topic. The same members always yield the same assignment, regardless of

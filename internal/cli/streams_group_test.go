@@ -45,7 +45,8 @@ func TestGroupCommandsShowStreamsGroups(t *testing.T) {
 	want("m counter 127.0.0.1", "group", "describe", "app")
 	want("TASKS STANDBYS m - counter 127.0.0.1 0_0,0_1", "group", "describe", "app", "--members")
 	want("is in use", "group", "delete", "app")
-	if _, err := coordinator.Request(t.Context(), &kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", MemberEpoch: -1}); err != nil {
+	if _, err := coordinator.Request(t.Context(),
+		&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", MemberEpoch: -1}); err != nil {
 		t.Fatal(err)
 	}
 	want("deleted group app", "group", "delete", "app")

@@ -65,7 +65,8 @@ func TestClientMetricsAreExported(t *testing.T) {
 		want kafka.ErrorCode
 	}{
 		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID + 1}, kafka.UnknownSubscriptionID},
-		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID}, kafka.None},
+		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID},
+			kafka.None},
 		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID}, kafka.ThrottlingQuotaExceeded},
 		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID, Terminating: true, Metrics: []byte{0xff}}, kafka.InvalidRecord},
 		{kmsg.PushTelemetryRequest{ClientInstanceID: plan.ClientInstanceID, SubscriptionID: plan.SubscriptionID, Terminating: true}, kafka.InvalidRequest},

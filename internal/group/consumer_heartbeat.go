@@ -184,7 +184,8 @@ func (c *consumerChange) findMember(req *kmsg.ConsumerGroupHeartbeatRequest, cla
 func (m *consumerMember) checkEpoch(req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	return m.standing().checkEpoch(req.MemberEpoch, func() bool {
 		return req.Topics != nil &&
-			!slices.ContainsFunc(ownedPartitions(req), func(p assign.Partition) bool { return !contains(m.assigned, p) })
+			!slices.ContainsFunc(ownedPartitions(req),
+				func(p assign.Partition) bool { return !contains(m.assigned, p) })
 	})
 }
 

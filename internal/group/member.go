@@ -27,13 +27,13 @@ func (m standing) checkEpoch(epoch int32, ownsOnlyAssigned func() bool) error {
 	case epoch == m.previousEpoch && ownsOnlyAssigned():
 		return nil
 	}
-	return refuse(kafka.FencedMemberEpoch, "The member has a %s epoch (%d) than the one known by the group coordinator "+
-		"(%d). It must abandon all its partitions and rejoin.", relation, epoch, m.epoch)
+	return refuse(kafka.FencedMemberEpoch, "The member has a %s epoch (%d) than the one known by the group "+
+		"coordinator (%d). It must abandon all its partitions and rejoin.", relation, epoch, m.epoch)
 }
 
-// check returns an error code if an offset commit from m must be rejected. It accepts a commit with the member's current
-// epoch. It also accepts an older epoch if the member has owned every partition in the request since that epoch,
-// because the client may not know its new epoch yet (KIP-1251).
+// check returns an error code if an offset commit from m must be rejected. It accepts a commit with the member's
+// current epoch. It also accepts an older epoch if the member has owned every partition in the request since that
+// epoch, because the client may not know its new epoch yet (KIP-1251).
 func (c committer) check(
 	emptyGroup bool, m standing, ownedSince func(t *kmsg.OffsetCommitRequestTopic, partition int32) bool,
 ) kafka.ErrorCode {

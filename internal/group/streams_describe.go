@@ -65,7 +65,8 @@ func (m *streamsMember) describe() kmsg.StreamsGroupDescribeResponseGroupMember 
 }
 
 func (s taskSet) describe() kmsg.StreamsAssignment {
-	return kmsg.StreamsAssignment{ActiveTasks: s.list(active), StandbyTasks: s.list(standby), WarmupTasks: s.list(warmup)}
+	return kmsg.StreamsAssignment{ActiveTasks: s.list(active), StandbyTasks: s.list(standby),
+		WarmupTasks: s.list(warmup)}
 }
 
 func describeOffsets(offsets []assign.TaskOffset) (described []kmsg.TaskOffset) {

@@ -151,8 +151,8 @@ func (c *streamsChange) findMember(req *kmsg.StreamsGroupHeartbeatRequest, owned
 	}
 	if joins && g.members[req.MemberID] == nil {
 		if len(g.members) >= limit {
-			return refuse(kafka.GroupMaxSizeReached, "The streams group has reached its maximum capacity of %d members.",
-				limit)
+			return refuse(kafka.GroupMaxSizeReached,
+				"The streams group has reached its maximum capacity of %d members.", limit)
 		}
 		c.before = newStreamsMember(req.MemberID)
 		return nil
@@ -231,7 +231,8 @@ func (l *layout) checkTasks(tasks taskSet) error {
 	return nil
 }
 
-// updateEpoch writes the member's metadata if it has changed, and bumps the group epoch if the assignment has to change.
+// updateEpoch writes the member's metadata if it has changed, and bumps the group epoch if the assignment has to
+// change.
 func (c *streamsChange) updateEpoch() {
 	g := c.group
 	if c.member.streamsMetadata != c.before.streamsMetadata {
@@ -258,7 +259,8 @@ func (g *streamsGroup) assignAfterDelay(d *decision) {
 		return
 	}
 	c := g.change()
-	if c.layout = g.layoutOf(g.topology); c.layout.hash == g.metadataHash { // otherwise a heartbeat bumps the epoch first
+	// If the topics have changed, the next heartbeat has to bump the epoch first.
+	if c.layout = g.layoutOf(g.topology); c.layout.hash == g.metadataHash {
 		c.updateTarget()
 		appendInBatches(d, c.records)
 	}
@@ -282,8 +284,8 @@ func (c *streamsChange) members() []*streamsMember {
 // isSender reports whether m is the sender of the heartbeat, in its state before the change.
 func (c *streamsChange) isSender(m *streamsMember) bool { return m == c.before || m == c.replaced }
 
-// updateTarget computes a new target assignment if the group epoch has increased, unless it has to wait. A group that is
-// not ready gets an empty target.
+// updateTarget computes a new target assignment if the group epoch has increased, unless it has to wait. A group that
+// is not ready gets an empty target.
 func (c *streamsChange) updateTarget() {
 	g := c.group
 	switch {
@@ -315,7 +317,8 @@ func (c *streamsChange) updateTarget() {
 	c.write(targetRecord(keyStreamsTarget, g.id, c.epoch, g.machine.nowMs()))
 }
 
-// standbys returns the number of standbys for each stateful task. Members can ask for more than the group's config says.
+// standbys returns the number of standbys for each stateful task. Members can ask for more than the group's config
+// says.
 func (c *streamsChange) standbys(members []*streamsMember) int {
 	n := c.settings.Standbys
 	for _, m := range members {
@@ -372,7 +375,8 @@ func (c *streamsChange) reconcile(owned taskSet) {
 		epoch: c.assignmentEpoch, target: m.target, owned: owned,
 		blocked: func(t heldTask) bool {
 			return slices.ContainsFunc(g.holders[t.Task], func(h holder) bool {
-				return !c.isSender(h.member) && (h.member.processID == m.processID || h.role == active && t.role == active)
+				return !c.isSender(h.member) &&
+					(h.member.processID == m.processID || h.role == active && t.role == active)
 			})
 		},
 	})
@@ -418,7 +422,8 @@ func (c *streamsChange) response(
 	resp.HeartbeatIntervalMillis = int32(c.settings.HeartbeatInterval.Milliseconds())
 	resp.TaskOffsetIntervalMillis = int32(c.settings.TaskOffsetInterval.Milliseconds())
 	resp.AcceptableRecoveryLag = c.settings.AcceptableRecoveryLag
-	// Unlike in Kafka, a member that reports other tasks gets its assignment again, because it may have missed a response.
+	// Unlike in Kafka, a member that reports other tasks gets its assignment again, because it may have missed a
+	// response.
 	if req.MemberEpoch == joinEpoch || !m.assigned.sameTasks(c.before.assigned) ||
 		owned != nil && !m.assigned.sameTasks(owned) {
 		resp.ActiveTasks, resp.StandbyTasks = m.assigned.list(active), m.assigned.list(standby)

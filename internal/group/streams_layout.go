@@ -108,8 +108,8 @@ func summarize(names []string) string {
 // sizeRepartitionTopics gives each repartition topic the partition count that the topology asks for, or else one
 // partition for each task of the subtopology that writes it.
 func (l *layout) sizeRepartitionTopics() {
-	// known[i] says that subtopology i has an input with a known partition count. It saves a visit to all inputs in each
-	// pass, of which there can be as many as subtopologies.
+	// known[i] says that subtopology i has an input with a known partition count. It saves a visit to all inputs in
+	// each pass, of which there can be as many as subtopologies.
 	known, done := make([]bool, len(l.Subtopologies)), make([]bool, len(l.Subtopologies))
 	readers := map[string][]int{}
 	for i, s := range l.Subtopologies {
@@ -140,8 +140,8 @@ func (l *layout) sizeRepartitionTopics() {
 	}
 	for _, n := range l.internal { // any order
 		if n == 0 {
-			l.invalid = invalidTopology("Failed to compute number of partitions for all repartition topics. A repartition " +
-				"topic is never used as a sink topic, or the topology has a loop.")
+			l.invalid = invalidTopology("Failed to compute number of partitions for all repartition topics. " +
+				"A repartition topic is never used as a sink topic, or the topology has a loop.")
 		}
 	}
 }
@@ -231,8 +231,8 @@ func (l *layout) findInternalTopics() {
 	}
 }
 
-// TopicCreator creates the internal topics of a streams group in the name of a client. The coordinator calls its methods
-// on its own goroutine, so they must not block.
+// TopicCreator creates the internal topics of a streams group in the name of a client. The coordinator calls its
+// methods on its own goroutine, so they must not block.
 type TopicCreator interface {
 	MayCreate(topic string) bool
 	// Create calls done once, from any goroutine, with a description of each error.
@@ -246,8 +246,8 @@ type topicCreation struct {
 	failure string // for the members; empty unless the attempt failed
 }
 
-// createTopics starts to create the missing internal topics, unless an attempt is running or has just failed. It returns
-// what the member should know about that, as a suffix for its status.
+// createTopics starts to create the missing internal topics, unless an attempt is running or has just failed. It
+// returns what the member should know about that, as a suffix for its status.
 func (g *streamsGroup) createTopics(missing []kmsg.TopicInfo, creator TopicCreator) (detail string) {
 	host := g.machine.host
 	if g.creation.running || host.Now().Before(g.creation.retryAt) {

@@ -199,7 +199,8 @@ func decodePairs(encoded string) []pair {
 
 func readPair(r *kbin.Reader) pair { return pair{Key: r.CompactString(), Value: r.CompactString()} }
 
-// replayStreams applies a streams group record. A group's records can appear in any order, because the log is compacted.
+// replayStreams applies a streams group record. A group's records can appear in any order, because the log is
+// compacted.
 func (m *Machine) replayStreams(r Record) {
 	key, value := &kbin.Reader{Src: r.Key}, &kbin.Reader{Src: r.Value}
 	kind, id, member := key.Int16(), key.String(), ""

@@ -81,7 +81,8 @@ func (s *streamsScenario) send(c *streamsClient) (resp *kmsg.StreamsGroupHeartbe
 		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: s.subtopologies}
 		req.UserEndpoint, req.ClientTags = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: c.id}, c.tags
 	}
-	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = c.tasks.list(active), c.tasks.list(standby), c.tasks.list(warmup)
+	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks =
+		c.tasks.list(active), c.tasks.list(standby), c.tasks.list(warmup)
 	s.service.StreamsGroupHeartbeat(Client{Creator: s}, req, func(r *kmsg.StreamsGroupHeartbeatResponse) { resp = r })
 	s.world.Run(10 * time.Millisecond)
 	return resp
@@ -239,10 +240,16 @@ func TestTopologyMustFitItsTopics(t *testing.T) {
 		"expected 3, found 2":         func(s *streamsScenario) { s.topics["c"] = 2 },
 		"never used as a sink":        func(s *streamsScenario) { s.subtopologies[0].RepartitionSinkTopics = nil },
 		"Two subtopologies":           func(s *streamsScenario) { s.subtopologies[1].SubtopologyID = "0" },
-		"internal topics":             func(s *streamsScenario) { s.subtopologies[0].SourceTopics[0] = kafka.GroupMetadataTopic },
-		"the limit is 50000":          func(s *streamsScenario) { s.subtopologies[1].RepartitionSourceTopics[0].NumPartitions = 1<<31 - 1 },
-		"at most 1000":                func(s *streamsScenario) { s.subtopologies = make([]subtopology, 1001) },
-		"no memory for more tasks":    func(s *streamsScenario) { s.topics["t"], s.topics["r"], s.topics["c"] = 25_000, 25_000, 25_000 },
+		"internal topics": func(s *streamsScenario) {
+			s.subtopologies[0].SourceTopics[0] = kafka.GroupMetadataTopic
+		},
+		"the limit is 50000": func(s *streamsScenario) {
+			s.subtopologies[1].RepartitionSourceTopics[0].NumPartitions = 1<<31 - 1
+		},
+		"at most 1000": func(s *streamsScenario) { s.subtopologies = make([]subtopology, 1001) },
+		"no memory for more tasks": func(s *streamsScenario) {
+			s.topics["t"], s.topics["r"], s.topics["c"] = 25_000, 25_000, 25_000
+		},
 		"does not read": func(s *streamsScenario) {
 			s.subtopologies[0].CopartitionGroups = []copartitionGroup{{SourceTopics: []int16{1}}}
 		},
@@ -297,12 +304,15 @@ func TestExpiredStreamsGroupReleasesItsMemory(t *testing.T) {
 // Apache Kafka 4.4.0 wrote these values.
 func TestStreamsRecordsMatchKafka(t *testing.T) {
 	g, m := newStreamsGroup(nil, "g"), newStreamsMember("a")
-	m.clientID, m.clientHost, m.rebalanceTimeoutMs, m.topologyEpoch, m.processID = "probe", "/127.0.0.1", 300_000, 0, "p"
-	epoch := streamsEpoch{2, 0x4cd4232667a7f2a7, -1, encodePairs([]pair{{Key: "num.standby.replicas", Value: "0"}}), nil}
+	m.clientID, m.clientHost, m.rebalanceTimeoutMs, m.topologyEpoch, m.processID =
+		"probe", "/127.0.0.1", 300_000, 0, "p"
+	epoch := streamsEpoch{2, 0x4cd4232667a7f2a7, -1, encodePairs([]pair{{Key: "num.standby.replicas", Value: "0"}}),
+		nil}
 	for want, r := range map[string]Record{ // any order
 		"0000000000024cd4232667a7f2a701011902156e756d2e7374616e6462792e7265706c69636173023000": g.epochRecord(epoch),
 		"000000000670726f62650b2f3132372e302e302e31000493e0000000000270ff0100":                 g.memberRecord(m),
-		"000000000001000000000101010101010100":                                                 g.assignmentRecord("a", taskAssignment{epoch: 1}),
+		"000000000001000000000101010101010100": g.assignmentRecord("a",
+			taskAssignment{epoch: 1}),
 	} {
 		if got := hex.EncodeToString(r.Value); got != want {
 			t.Errorf("got %s, want %s", got, want)
@@ -314,7 +324,8 @@ func TestStandbyStaysUntilItBecomesActive(t *testing.T) {
 	task, blocked := assign.Task{Subtopology: "0"}, true
 	a := taskAssignment{epoch: 1, assigned: taskSet{{Task: task, role: standby}}}
 	r := &taskReconciliation{epoch: 2, target: taskSet{{Task: task}}, blocked: func(heldTask) bool { return blocked }}
-	if a = a.reconcile(r); a.state != memberUnreleased || !slices.Equal(a.assigned, taskSet{{Task: task, role: standby}}) {
+	if a = a.reconcile(r); a.state != memberUnreleased ||
+		!slices.Equal(a.assigned, taskSet{{Task: task, role: standby}}) {
 		t.Fatal(a)
 	}
 	blocked = false

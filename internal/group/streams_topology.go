@@ -117,7 +117,8 @@ func TopologyTopics(t *kmsg.StreamsGroupHeartbeatRequestTopology) (names []strin
 
 // checkTopics checks the number and the names of the topics in a request. from may be nil.
 func checkTopics(from *kmsg.StreamsGroupHeartbeatRequestTopology) error {
-	if from != nil && (len(from.Subtopologies) > maxSubtopologies || countParts(from.Subtopologies) > maxTopologyParts) {
+	if from != nil && (len(from.Subtopologies) > maxSubtopologies ||
+		countParts(from.Subtopologies) > maxTopologyParts) {
 		return invalidTopology("A topology can have at most %d subtopologies, and %d topics, topic configs and "+
 			"copartitioned topics. Split the application.", maxSubtopologies, maxTopologyParts)
 	}
@@ -165,14 +166,14 @@ func (t *topology) check() error {
 		}
 		for _, changelog := range s.StateChangelogTopics {
 			if changelog.NumPartitions != 0 {
-				return invalidTopology("Changelog topic %s must have an undefined partition count, but it is set to %d.",
-					changelog.Topic, changelog.NumPartitions)
+				return invalidTopology("Changelog topic %s must have an undefined partition count, "+
+					"but it is set to %d.", changelog.Topic, changelog.NumPartitions)
 			}
 		}
 		for _, c := range s.CopartitionGroups {
 			if !within(c.SourceTopics, len(s.SourceTopics)) || len(c.SourceTopicRegex) > 0 ||
 				!within(c.RepartitionSourceTopics, len(s.RepartitionSourceTopics)) {
-				return invalidTopology("A copartition group of subtopology %s refers to a topic that it does not read.", id)
+				return invalidTopology("A copartition group of subtopology %s has a topic that it does not read.", id)
 			}
 		}
 	}

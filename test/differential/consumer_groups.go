@@ -32,7 +32,8 @@ func (r *runner) createTopics(partitions map[string]int32) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.TimeoutMillis = 7, 5000
 	for name, n := range partitions {
-		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: n, ReplicationFactor: 1})
+		req.Topics = append(req.Topics,
+			kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: n, ReplicationFactor: 1})
 	}
 	for _, s := range []*system{r.gregor, r.kafka} {
 		if _, err := s.call(req); err != nil {

@@ -175,7 +175,8 @@ func (g *generator) removeDuplicates(field reflect.Value) {
 	seen, kept := map[string]bool{}, reflect.MakeSlice(field.Type(), 0, field.Len())
 	for i := range field.Len() {
 		duplicate := false
-		for _, name := range []string{"Topic", "TopicID", "Partition", "Name", "Group", "GroupID", "ResourceName", "TransactionalID", "ProducerID", "Type"} {
+		for _, name := range []string{"Topic", "TopicID", "Partition", "Name", "Group", "GroupID", "ResourceName",
+			"TransactionalID", "ProducerID", "Type"} {
 			if f := field.Index(i).FieldByName(name); f.IsValid() { // some versions send the topic's name, others its id
 				id := fmt.Sprint(name, f.Interface())
 				duplicate = duplicate || seen[id]

@@ -158,7 +158,8 @@ func (c *shareClients) fetch(m *shareMember, count int32, mode int8) string {
 	req.Version, req.GroupID, req.MemberID, req.ShareSessionEpoch = 2, &c.group, &m.id, m.session
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.MaxRecords, req.BatchSize = 150, 1, 1<<20, count, 1000
 	req.ShareAcquireMode = mode
-	req.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: c.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}
+	req.Topics = []kmsg.ShareFetchRequestTopic{{TopicID: c.topic,
+		Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}
 	resp := retry(c.system, req, func(*kmsg.ShareFetchResponse) int16 { return 0 })
 	m.advance(m.session, resp.ErrorCode)
 	text := fmt.Sprint(kafka.ErrorCode(resp.ErrorCode), " lock ", resp.AcquisitionLockTimeoutMillis)
@@ -187,7 +188,8 @@ func (c *shareClients) fetch(m *shareMember, count int32, mode int8) string {
 func (c *shareClients) acknowledge(m *shareMember, epoch int32, first, last int64, kind int8) string {
 	const renew = 4
 	req := kmsg.NewPtrShareAcknowledgeRequest()
-	req.Version, req.GroupID, req.MemberID, req.ShareSessionEpoch, req.IsRenewAck = 2, &c.group, &m.id, epoch, kind == renew
+	req.Version, req.GroupID, req.MemberID, req.ShareSessionEpoch, req.IsRenewAck =
+		2, &c.group, &m.id, epoch, kind == renew
 	if first <= last {
 		req.Topics = []kmsg.ShareAcknowledgeRequestTopic{{TopicID: c.topic,
 			Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
@@ -219,14 +221,16 @@ func (c *shareClients) alterOffsets() string {
 		Topic: c.group, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{}}}}}
 	remove := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: c.group,
 		Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: c.group}}}
-	return fmt.Sprint(retry(c.system, alter, func(r *kmsg.AlterShareGroupOffsetsResponse) int16 { return r.ErrorCode }).ErrorCode,
+	return fmt.Sprint(retry(c.system, alter,
+		func(r *kmsg.AlterShareGroupOffsetsResponse) int16 { return r.ErrorCode }).ErrorCode,
 		retry(c.system, remove, func(r *kmsg.DeleteShareGroupOffsetsResponse) int16 { return r.ErrorCode }).ErrorCode,
 		" ", c.otherGroupAPIs(c.group))
 }
 
 func (c *shareClients) describe() string {
 	req := &kmsg.ShareGroupDescribeRequest{Version: 1, GroupIDs: []string{c.group}}
-	g := retry(c.system, req, func(resp *kmsg.ShareGroupDescribeResponse) int16 { return resp.Groups[0].ErrorCode }).Groups[0]
+	code := func(resp *kmsg.ShareGroupDescribeResponse) int16 { return resp.Groups[0].ErrorCode }
+	g := retry(c.system, req, code).Groups[0]
 	text := fmt.Sprint(g.GroupState, " ", g.Assignor, " ", len(g.Members))
 	if slices.ContainsFunc(g.Members, func(m kmsg.ShareGroupDescribeResponseGroupMember) bool {
 		return len(m.Assignment.TopicPartitions) > 0
@@ -235,7 +239,8 @@ func (c *shareClients) describe() string {
 	}
 	offsets := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1,
 		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: c.group}}}
-	for _, t := range retry(c.system, offsets, func(*kmsg.DescribeShareGroupOffsetsResponse) int16 { return 0 }).Groups[0].Topics {
+	for _, t := range retry(c.system, offsets,
+		func(*kmsg.DescribeShareGroupOffsetsResponse) int16 { return 0 }).Groups[0].Topics {
 		for _, p := range t.Partitions {
 			// Kafka stores a new start offset only with the next acknowledgement, so this does not compare it.
 			if text += fmt.Sprint(", ", kafka.ErrorCode(p.ErrorCode)); c.stored {

@@ -105,7 +105,8 @@ func chooseStreamsRequest(rng *rand.Rand) (name string, request streamsRequest) 
 			return c.beat(m, func(req *streamsHeartbeat) { req.Topology.Epoch = max(req.Topology.Epoch+change, 0) })
 		}
 	case 2, 3:
-		return fmt.Sprintf("heartbeat epoch%+d", change), beat(func(req *streamsHeartbeat) { req.MemberEpoch += change })
+		return fmt.Sprintf("heartbeat epoch%+d",
+			change), beat(func(req *streamsHeartbeat) { req.MemberEpoch += change })
 	case 4, 5:
 		return fmt.Sprint("leave ", -1-change&1), beat(func(req *streamsHeartbeat) {
 			req.MemberEpoch, req.Topology = -1-change&1, nil
@@ -132,7 +133,10 @@ func chooseStreamsRequest(rng *rand.Rand) (name string, request streamsRequest) 
 			return c.commit(m, m.epoch-change)
 		}
 	case 15:
-		return "other group APIs", func(c *streamsClients, _ *streamsMember) string { return c.otherGroupAPIs(c.group) + ";" }
+		return "other group APIs", func(c *streamsClients,
+			_ *streamsMember) string {
+			return c.otherGroupAPIs(c.group) + ";"
+		}
 	}
 	return "heartbeat", beat(nil)
 }
@@ -191,7 +195,8 @@ func (c *streamsClients) beat(m *streamsMember, edit func(*streamsHeartbeat)) st
 		}
 	}
 	slices.Sort(statuses)
-	return fmt.Sprintf("%v %v null=%v %d/%d/%d/%d, %s, epoch %d with %d+%d tasks", kafka.ErrorCode(resp.ErrorCode), statuses,
+	return fmt.Sprintf("%v %v null=%v %d/%d/%d/%d, %s, epoch %d with %d+%d tasks", kafka.ErrorCode(resp.ErrorCode),
+		statuses,
 		resp.Status == nil, resp.HeartbeatIntervalMillis, resp.TaskOffsetIntervalMillis, resp.AcceptableRecoveryLag,
 		resp.AcceptableRecoveryLagLegacy, c.describe(), resp.MemberEpoch, countTasks(m.active), countTasks(m.standby))
 }
@@ -235,9 +240,11 @@ func (c *streamsClients) deleteInternalTopics() {
 // describe describes the group. The part before the semicolon must be the same in both systems.
 func (c *streamsClients) describe() string {
 	req := &kmsg.StreamsGroupDescribeRequest{Version: 1, Groups: []string{c.group}, IncludeTopologyDescription: true}
-	g := retry(c.system, req, func(resp *kmsg.StreamsGroupDescribeResponse) int16 { return resp.Groups[0].ErrorCode }).Groups[0]
+	code := func(resp *kmsg.StreamsGroupDescribeResponse) int16 { return resp.Groups[0].ErrorCode }
+	g := retry(c.system, req, code).Groups[0]
 	text := fmt.Sprintf("group %d/%d description %d", g.AssignmentEpoch, g.Epoch, g.TopologyDescriptionStatus)
-	if g.Topology != nil && len(g.Members) > 0 && g.State != "NotReady" { // Kafka shows the partition counts as of the last heartbeat
+	// Kafka shows the partition counts as of the last heartbeat.
+	if g.Topology != nil && len(g.Members) > 0 && g.State != "NotReady" {
 		for _, s := range g.Topology.Subtopologies {
 			for _, t := range slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics) {
 				text += fmt.Sprintf(" %d*%d%v", t.NumPartitions, t.ReplicationFactor, len(t.Configs))

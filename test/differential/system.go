@@ -59,7 +59,8 @@ func startKafka(jars, dir string) (*system, error) {
 		return nil, err
 	}
 	lines := append(kafka.SingleNode(dir, port), settings...)
-	lines = append(lines, "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1")
+	lines = append(lines, "share.coordinator.state.topic.replication.factor=1",
+		"share.coordinator.state.topic.min.isr=1")
 	properties, format, err := kafka.WriteProperties(jars, dir, lines)
 	if err != nil {
 		return nil, err
