@@ -9,7 +9,6 @@ import (
 	"go/token"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -39,14 +38,6 @@ func TestProtocolIsDocumented(t *testing.T) {
 
 //go:embed testdata/kafka-4.4.tsv
 var kafkaAPIs string
-
-// missing explains why Gregor does not implement some of Kafka's APIs.
-var missing = []struct {
-	keys []int16
-	why  string
-}{
-	{[]int16{34}, "A node has only one log directory."},
-}
 
 func describeProtocol(t *testing.T) string {
 	var b strings.Builder
@@ -99,12 +90,7 @@ func versions(low, high string) string {
 
 func describeRow(t *testing.T, key int16, r *row) string {
 	if r == nil {
-		for _, m := range missing {
-			if slices.Contains(m.keys, key) {
-				return "– | " + m.why + " | "
-			}
-		}
-		t.Errorf("Gregor does not serve API %d, and the list of missing APIs does not say why", key)
+		t.Errorf("Gregor does not serve API %d", key)
 		return ""
 	}
 	by := "the receiving node"

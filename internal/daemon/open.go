@@ -24,7 +24,10 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 	o := node.Options{
 		Runtime: loop.Real(), FS: c.FS, Dir: c.Dir, Config: c.Static, Logger: d.logger, Peers: d.peers,
 		Endpoints: d.endpoints(layers, listens), OwnAddress: d.ownAddress, Advertised: d.advertise, Failed: d.fail, UsersChanged: d.usersChanged, Observe: &d.requests, Telemetry: newTelemetry(c.HTTP), Memory: d.memory, Admit: d.admit,
-		TokenSecret: d.tokenSecret(layers),
+		TokenSecret: d.tokenSecret(layers), LogLevel: c.LogLevel,
+	}
+	if o.MoreDirs, err = moreDirs(layers); err != nil {
+		return err
 	}
 	if o.Seeds, err = seeds(layers, o.Endpoints); err != nil {
 		return err

@@ -1,0 +1,151 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/delay"
+	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/storage"
+	"github.com/gregorhq/gregor/internal/wire"
+)
+
+// This file connects partitions with package delay, for topics with timed delivery.
+
+// scheduler releases a partition's delayed records during one leadership.
+type scheduler struct {
+	*Partition
+	lead    *leadership
+	log     *storage.Log
+	running *delay.Scheduler
+}
+
+func (s *scheduler) wake() { s.running.Wake() }
+
+func (s *scheduler) Append(batch record.Batch) (int64, error) {
+	return s.appendOwn(s.lead.epoch, batch)
+}
+
+// schedule starts or stops the scheduler after a change of the leadership, the log or the settings. The partition's
+// lock is held.
+func (p *Partition) schedule() {
+	wanted, log := p.lead != nil && p.settings.Load().Limits.Timed, p.log.Load()
+	if s := p.scheduler; s != nil && (!wanted || s.lead != p.lead || s.log != log) {
+		s.running.Stop()
+		p.parkedConsumers = slices.DeleteFunc(p.parkedConsumers, func(w waiter) bool { return w == waiter(s) })
+		p.scheduler = nil
+	}
+	if wanted && p.scheduler == nil {
+		s := &scheduler{Partition: p, lead: p.lead, log: log}
+		s.running = p.manager.timed.Start(s, log)
+		p.scheduler, p.parkedConsumers = s, append(p.parkedConsumers, s)
+	}
+}
+
+// retentionLimit returns the offset from which retention must keep the log. With timed delivery, only the leader knows
+// which records are pending, so a follower deletes only what its leader has deleted. The partition's lock is held.
+func (p *Partition) retentionLimit() int64 {
+	switch {
+	case p.scheduler != nil:
+		return min(p.scheduler.running.Hold(), p.watermark.Load())
+	case p.settings.Load().Limits.Timed:
+		return 0
+	}
+	return p.watermark.Load()
+}
+
+// pending answers a lookup of kafka.PendingTimestamp.
+func (p *Partition) pending() (FoundOffset, kafka.ErrorCode) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.scheduler == nil {
+		return FoundOffset{0, -1, -1}, kafka.None
+	}
+	if status, ok := p.scheduler.running.Status(); ok {
+		return FoundOffset{status.Pending, status.NextDue, -1}, kafka.None
+	}
+	return nothingFound, kafka.OffsetNotAvailable
+}
+
+// maxCopiedBytes limits the records of one response that are read into memory. Only a first batch may exceed it.
+const maxCopiedBytes = 2 * delay.MaxVisibleBytes
+
+// readVisible is like readRange, but leaves out delayed and expired records.
+//
+// If no record is left, a placeholder moves the consumer past the hidden ones. Old clients, such as kafka-go and
+// kafka-python 2.0, would deliver the placeholder as a record. They get no batch, and keep fetching from the same
+// offset. Their connection remembers how far the records are hidden, so that each fetch continues there.
+func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPartition, result *wire.FetchResult,
+	maxBytes int, limit int64, atLeastOne bool) {
+	id := metadata.PartitionID{Topic: p.TopicID, Partition: want.Number}
+	hidden := hiddenFrom{want.Offset, log.LatestEpoch()}
+	old := r.OldClient && r.Connection != nil
+	if old {
+		want.Offset = r.Connection.skipHidden(id, hidden)
+	}
+	maxBytes = min(maxBytes, delay.MaxVisibleBytes, max(maxCopiedBytes-r.copied, 0))
+	next := p.readRange(log, &want, result, maxBytes, limit, atLeastOne)
+	stored := result.Records
+	found, err := p.manager.visible(log, stored, want.Offset)
+	result.Records = wire.Range{File: found.File, Position: found.Position, Size: found.Size}
+	switch {
+	case err != nil:
+		result.Error = kafka.AsErrorCode(err)
+		clearBounds(result)
+	case found.File != stored.File:
+		if r.copied += stored.Size; old && delay.IsPlaceholder(found) {
+			result.Records = wire.Range{}
+			r.Connection.setHidden(id, hiddenRange{hidden, next})
+		}
+	}
+	if old && result.Error == kafka.None && result.Records.Size == 0 && max(next, want.Offset) > hidden.offset {
+		// kafka-go reconnects if a response has no records although the high watermark is above its offset.
+		result.HighWatermark, result.LastStableOffset = hidden.offset, hidden.offset
+	}
+}
+
+// largeCopy is the size above which ranges are filtered one at a time, so that their consumers cannot use all cores.
+const largeCopy = 64 << 10
+
+// visible calls delay.Visible for the records that a fetch has found at an offset.
+func (m *Manager) visible(log *storage.Log, r wire.Range, offset int64) (storage.Range, error) {
+	if r.Size > largeCopy {
+		m.copying.Lock()
+		defer m.copying.Unlock()
+	}
+	return delay.Visible(log, storage.Range{File: r.File, Position: r.Position, Size: r.Size, FirstOffset: offset},
+		m.now())
+}
+
+// hiddenFrom is a consumer's offset, in the log as of a leader epoch.
+type hiddenFrom struct {
+	offset int64
+	epoch  int32
+}
+
+// hiddenRange is a range of offsets without visible records.
+type hiddenRange struct {
+	hiddenFrom
+	to int64
+}
+
+// skipHidden returns the offset at which to read for a consumer.
+func (c *Connection) skipHidden(id metadata.PartitionID, from hiddenFrom) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if known, ok := c.hidden[id]; ok && known.hiddenFrom == from {
+		return known.to
+	}
+	delete(c.hidden, id)
+	return from.offset
+}
+
+func (c *Connection) setHidden(id metadata.PartitionID, r hiddenRange) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.hidden == nil {
+		c.hidden = map[metadata.PartitionID]hiddenRange{}
+	}
+	c.hidden[id] = r
+}
