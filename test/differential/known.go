@@ -104,6 +104,14 @@ var known = []struct {
 		"Gregor refuses a start offset that is below -1 or that no log can reach. Kafka stores it.", nil},
 	{regexp.MustCompile(`^Share(Fetch|Acknowledge) ErrorCode: \d+ -> 42$`), "Gregor refuses an empty group id. Kafka does not check it.",
 		func(r kmsg.Request) bool { return strings.Contains(show(r), `GroupID:""`) }},
+	{regexp.MustCompile(`^ShareFetch Topics.Partitions.CurrentLeader.Leader(ID|Epoch): 0 -> -1$`),
+		"If a response names no new leader, Gregor returns -1 as its id and epoch. Kafka returns 0.", nil},
+	{regexp.MustCompile(`^StreamsGroupHeartbeat ErrorCode: \d+ -> 42$`),
+		"Gregor refuses repeated task offsets before it looks for the group and the member. Kafka does that afterward.",
+		func(r kmsg.Request) bool {
+			req := r.(*kmsg.StreamsGroupHeartbeatRequest)
+			return max(len(req.TaskOffsets), len(req.TaskEndOffsets)) > 1
+		}},
 	{regexp.MustCompile(`^DescribeLogDirs Dirs.Topics.Partitions.Size`), "Compressed batches have different sizes in Gregor and Kafka, because the compression libraries differ.", nil},
 }
 
