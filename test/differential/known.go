@@ -25,12 +25,12 @@ var known = []struct {
 	{regexp.MustCompile(`^ApiVersions (ApiKeys|SupportedFeatures|FinalizedFeatures) \[.*\]: present -> missing$`), "Gregor does not support all APIs and features yet.", nil},
 	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[(acls|user\.credentials|delegation\.tokens|invitations|roles|client\.quotas)\]: missing -> present$`),
 		"Only Gregor has the features acls, user.credentials, delegation.tokens, invitations, roles and client.quotas. Each indicates that a node can read certain metadata records.", nil},
+	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[streams\.client\.tags\]: missing -> present$`),
+		"Only Gregor has the feature streams.client.tags, which lets members of streams groups choose their settings.", nil},
 	{regexp.MustCompile(`^ApiVersions FinalizedFeaturesEpoch`),
 		"The epoch of the finalized features is an offset in the metadata log. It differs because Gregor's log contains different records.", nil},
 	{regexp.MustCompile(`^AlterUserSCRAMCredentials Results.ErrorCode: 92 -> `), "If a request changes a user's credentials for both SCRAM mechanisms, Kafka returns DUPLICATE_RESOURCE. Gregor changes both.", nil},
 	{regexp.MustCompile(`^(CreateTopics|DescribeConfigs) \S+ \[ack\.durability\]: missing -> present$`), "Only Gregor has the config ack.durability.", nil},
-	{regexp.MustCompile(`^DescribeConfigs Resources.Configs \[streams\..*\]: present -> missing$`),
-		"For a group, Gregor omits the configs of streams groups.", nil},
 	{regexp.MustCompile(`^DescribeConfigs Resources.Configs.Value \[log\.retention\.ms\]: null -> "604800000"$`), "If log.retention.ms is not set, Gregor returns the effective retention time. Kafka returns null.", nil},
 	{regexp.MustCompile(`^DescribeConfigs Resources.Configs.ConfigSynonyms.(Source|Value) \[node\.id\]`), "In Gregor, node.id has a default.", nil},
 	{regexp.MustCompile(`^DescribeConfigs Resources.(ErrorCode: 42 -> \d+|ErrorMessage: text -> null|Configs \[.*\]: missing -> present)$`),
@@ -97,6 +97,20 @@ var known = []struct {
 			return slices.ContainsFunc(r.(*kmsg.WriteTxnMarkersRequest).Markers, func(m kmsg.WriteTxnMarkersRequestMarker) bool {
 				return !slices.ContainsFunc(m.Topics, func(t kmsg.WriteTxnMarkersRequestMarkerTopic) bool { return len(t.Partitions) > 0 })
 			})
+		}},
+	{regexp.MustCompile(`^ShareGroup(Heartbeat|Describe) (Groups\.)?(Members\.)?(Member|Group|Assignment)Epoch: [1-9]\d* -> [1-9]\d*$`),
+		"The epochs of a share group can be higher in Gregor, which raises the group epoch when offsets are altered.", nil},
+	{regexp.MustCompile(`^AlterShareGroupOffsets Topics.Partitions.(ErrorCode: 0 -> (0 and )?42|ErrorMessage: null -> )`),
+		"Gregor refuses a start offset that is below -1 or that no log can reach. Kafka stores it.", nil},
+	{regexp.MustCompile(`^Share(Fetch|Acknowledge) ErrorCode: \d+ -> 42$`), "Gregor refuses an empty group id. Kafka does not check it.",
+		func(r kmsg.Request) bool { return strings.Contains(show(r), `GroupID:""`) }},
+	{regexp.MustCompile(`^ShareFetch Topics.Partitions.CurrentLeader.Leader(ID|Epoch): 0 -> -1$`),
+		"If a response names no new leader, Gregor returns -1 as its id and epoch. Kafka returns 0.", nil},
+	{regexp.MustCompile(`^StreamsGroupHeartbeat ErrorCode: \d+ -> 42$`),
+		"Gregor refuses repeated task offsets before it looks for the group and the member. Kafka does that afterward.",
+		func(r kmsg.Request) bool {
+			req := r.(*kmsg.StreamsGroupHeartbeatRequest)
+			return max(len(req.TaskOffsets), len(req.TaskEndOffsets)) > 1
 		}},
 	{regexp.MustCompile(`^DescribeLogDirs Dirs.Topics.Partitions.Size`), "Compressed batches have different sizes in Gregor and Kafka, because the compression libraries differ.", nil},
 }

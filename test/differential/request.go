@@ -57,6 +57,12 @@ func (g *generator) request(key, version int16) kmsg.Request {
 	if f, ok := r.(*kmsg.FindCoordinatorRequest); ok && f.CoordinatorType > 0 { // Kafka would create its topics for transactions or share groups
 		f.CoordinatorType = -1
 	}
+	if f, ok := r.(*kmsg.ShareFetchRequest); ok && f.ShareSessionEpoch == 0 { // a new session has nothing to forget
+		f.ForgottenTopicsData = nil
+	}
+	if f, ok := r.(*kmsg.ShareFetchRequest); ok { // Kafka omits the partitions if it is asked for no records
+		f.MaxRecords = max(f.MaxRecords, 1)
+	}
 	if u, ok := r.(*kmsg.UnregisterBrokerRequest); ok && u.BrokerID == 1 { // Kafka's only broker would not register again
 		u.BrokerID = 77
 	}
@@ -163,13 +169,14 @@ func (g *generator) slice(name string, field reflect.Value) {
 var once = map[string]bool{"Produce.Topics": true, "Produce.Partitions": true, "JoinGroup.Protocols": true, "OffsetFetch.Groups": true, "Fetch.Topics": true,
 	"Fetch.Partitions": true, "DeleteRecords.Topics": true, "DeleteRecords.Partitions": true, "DescribeConfigs.Resources": true,
 	"DescribeLogDirs.Topics": true, "AddPartitionsToTxn.Transactions": true, "WriteTxnMarkers.Markers": true,
-	"AlterClientQuotas.Entity": true}
+	"AlterClientQuotas.Entity": true, "DescribeShareGroupOffsets.Groups": true}
 
 func (g *generator) removeDuplicates(field reflect.Value) {
 	seen, kept := map[string]bool{}, reflect.MakeSlice(field.Type(), 0, field.Len())
 	for i := range field.Len() {
 		duplicate := false
-		for _, name := range []string{"Topic", "TopicID", "Partition", "Name", "Group", "ResourceName", "TransactionalID", "ProducerID", "Type"} {
+		for _, name := range []string{"Topic", "TopicID", "Partition", "Name", "Group", "GroupID", "ResourceName",
+			"TransactionalID", "ProducerID", "Type"} {
 			if f := field.Index(i).FieldByName(name); f.IsValid() { // some versions send the topic's name, others its id
 				id := fmt.Sprint(name, f.Interface())
 				duplicate = duplicate || seen[id]
@@ -242,7 +249,7 @@ func (g *generator) value(name string) any {
 		return g.quotaValue(name)
 	}
 	switch name {
-	case "Topic", "TopicName":
+	case "Topic", "TopicName", "SourceTopic":
 		if g.api == "Metadata" && g.IntN(20) == 0 {
 			return nil
 		}
@@ -255,10 +262,13 @@ func (g *generator) value(name string) any {
 		return topicID(g.topic)
 	case "Partition", "Partitions":
 		return pick(g, 0, 0, 0, 1)
-	case "Group":
+	case "Group", "GroupID":
 		g.group = g.IntN(groups)
 		return "~g" + string(rune('0'+g.group))
 	case "MemberID":
+		if strings.HasPrefix(g.api, "Share") || strings.HasPrefix(g.api, "Streams") { // the client chooses the id
+			return pick(g, "AAAAAAAAAAAAAAAAAAAAAg", "AAAAAAAAAAAAAAAAAAAAAw")
+		}
 		if g.api == "OffsetFetch" || g.api == "OffsetCommit" && g.IntN(2) == 0 {
 			return ""
 		}
@@ -321,6 +331,8 @@ func (g *generator) value(name string) any {
 		return 5000
 	case "MaxWaitMillis":
 		return pick(g, 0, 50)
+	case "MaxRecords", "BatchSize":
+		return 500
 	case "MinBytes":
 		return pick(g, 0, 1)
 	case "MaxBytes", "PartitionMaxBytes":
@@ -364,7 +376,7 @@ func (g *generator) value(name string) any {
 	case "StatesFilter":
 		return pick(g, "Stable", "Empty", "PreparingRebalance", "Dead", "stable")
 	case "TypesFilter":
-		return pick(g, "classic", "consumer", "Classic", "share")
+		return pick(g, "classic", "consumer", "Classic", "share", "streams")
 	case "ElectionType":
 		return pick(g, 0, 0, 1)
 	case "Feature":
@@ -377,7 +389,7 @@ func (g *generator) value(name string) any {
 		return 1
 	case "ResponsePartitionLimit":
 		return pick(g, 2000, 2000, 1, 2)
-	case "BrokerID", "VoterID":
+	case "BrokerID", "VoterID", "ControllerID":
 		return 77
 	case "NodeID":
 		return -1
