@@ -30,7 +30,7 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
   ['share group', '/consumers/packers', 'gregor group redrive packers'],
   ['share group configuration', '/consumers/packers/config', 'Set for this group'],
   ['schemas', '/schemas', 'payments-value'],
-  ['schema', '/schemas/payments-value/changes', 'Producers first would break v1'],
+  ['schema', '/schemas/payments-value/changes', 'Upgrading producers first would break v1'],
   ['new schema', '/schemas/payments-value?do=new', 'Compatible (backward)'],
   ['connectors', '/connectors', 'is a directory'],
   ['connector', '/connectors/web-clicks', 'max.interval'],

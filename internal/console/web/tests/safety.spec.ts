@@ -226,3 +226,12 @@ test('a role can be created, given a rule, and deleted', async ({ page }) => {
   await button(page, 'Delete the role').click()
   await expect(button(page, 'Delete couriers')).toBeHidden()
 })
+
+test('a denied name cannot smuggle other rights into a grant', async ({ page }) => {
+  const group = 'x alter=cluster'
+  const ann = { Authorization: `Basic ${btoa(`ann:${password}`)}` }
+  expect((await page.request.get(`/v1/groups/${encodeURIComponent(group)}`, { headers: ann })).status()).toBe(403)
+  await page.goto('/access/ann')
+  await button(page, `Allow… see the group ${group}`).click()
+  await expect(page.getByRole('dialog')).toContainText(`ann may see the group ${group}.`)
+})

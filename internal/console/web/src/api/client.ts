@@ -40,7 +40,8 @@ export function useSession() {
       feature === 'access'
         ? session.kafka !== '' // only Gregor's nodes tell whether they check permissions
         : session.features.includes(feature) &&
-          (session.may.includes('describe') || ['messages', 'schemas'].includes(feature)),
+          (session.may.includes(feature === 'audit' ? 'alter' : 'describe') ||
+            ['messages', 'schemas'].includes(feature)),
     /** can reports whether the user may make a change. The operations are those on the cluster, unless given. */
     can: (operation: string, operations = session.may) => !session.read_only && operations.includes(operation),
   }

@@ -196,8 +196,8 @@ export function Trouble({ status }: { status: Status }) {
           <p>
             It ran on {first.worker_id}.{' '}
             {others.length > 0 && `${f.plural(others.length, 'other task has', 'other tasks have')} failed too. `}
-            {running > 0 && `${f.plural(running, 'task goes', 'tasks go')} on. `}After a restart, it continues from its
-            last saved offset.
+            {running > 0 && `${f.plural(running, 'task is', 'tasks are')} still running. `}After a restart, it continues
+            from its last saved offset.
           </p>
         </div>
         {useSession().can('alter') && (

@@ -103,7 +103,7 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
       {group.members > 0 && (
         <Note>
           <b>{f.plural(group.members, 'member is', 'members are')} connected.</b> Offsets can move only while a group
-          has none. Stop them, and this goes on.
+          has none. Stop them, and the offsets move.
         </Note>
       )}
     </Dialog>

@@ -266,7 +266,7 @@ function Status({ stream, order }: { stream: Records; order: string }) {
       )}
       {!running && stream.next && (
         <button type="button" className="button small" onClick={stream.more}>
-          Search on
+          Continue the search
         </button>
       )}
       {failure && records.length === 0 && (
@@ -399,7 +399,7 @@ function NoRecords({
     )
   }
   const text = topic.deleted
-    ? `${f.plural(topic.deleted, 'was', 'were')} here, and retention or a user deleted them.`
+    ? `Retention or a user has deleted ${f.plural(topic.deleted, 'message')}.`
     : 'Produce one here, or from a terminal:'
   return <Empty title="No messages" text={text} command={produce} />
 }

@@ -101,7 +101,7 @@ function ProblemRow({ problem, hidden }: { problem: Problem; hidden: boolean }) 
             Look into it
           </Link>
         )}
-        {session.has('dismiss') && session.can('alter') && (
+        {session.has('dismiss') && session.can('alter_configs') && (
           <Menu label="Hide for all users" className="button plain small" items={choices}>
             <EyeOff />
             <span className="unseen">Hide for all users</span>

@@ -55,7 +55,8 @@ export function Produce({ ready = true, ...p }: Props & { ready?: boolean }) {
 function Form({ topic, replace, done, ...p }: Props) {
   // The form keeps the message that it was opened with. A part of a message must not be sent as if it were whole.
   const [source] = useState(p.like)
-  const like = source?.truncated ? undefined : source
+  const masked = JSON.stringify(source ?? '').includes('•••')
+  const like = source?.truncated || masked ? undefined : source
   const [key, setKey] = useState(like?.key?.text ?? '')
   const [partition, setPartition] = useState('')
   const [format, setFormat] = useState(initialFormat(topic, like))
@@ -109,6 +110,7 @@ function Form({ topic, replace, done, ...p }: Props) {
       </div>
       <HeaderFields headers={headers} set={setHeaders} />
       {like && <Origin like={like} text={text} />}
+      {masked && <Note>The chosen message has masked fields, so the form starts empty.</Note>}
       {source?.truncated && <Note>The chosen message is too large to edit here, so the form starts empty.</Note>}
       {preview.data?.warnings.map((warning) => (
         <Note key={warning}>{warning}</Note>

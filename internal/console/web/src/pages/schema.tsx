@@ -211,13 +211,13 @@ function Meaning({ version, before, level = 'NONE' }: { version: Version; before
           backward,
           'Consumers can upgrade first',
           `With ${v} they read all that ${old} wrote.`,
-          'Consumers first would fail',
+          'Upgrading consumers first would fail',
         )}
         {verdict(
           forward,
           'Producers can upgrade first',
           `Consumers with ${old} read all that ${v} writes.`,
-          `Producers first would break ${old}`,
+          `Upgrading producers first would break ${old}`,
         )}
       </div>
     </Section>
