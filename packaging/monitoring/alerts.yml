@@ -44,6 +44,13 @@ groups:
           console: >-
             http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
             }}/nodes
+      - alert: GregorClusterDown
+        expr: >-
+          count by (job) (max_over_time(gregor_build_info[1h])) unless count by (job) (gregor_build_info)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node answers."
       - alert: GregorUnderReplicated
         expr: >-
           sum by (job) (gregor_under_replicated_partitions) > 0

@@ -8,6 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"text/template"
@@ -27,7 +31,8 @@ func (r *release) archive(t target) error {
 	if err != nil {
 		return err
 	}
-	files = append(files, file{name: "gregor", mode: 0o755, data: t.binary}, text("sbom.cdx.json", t.sbom))
+	files = append(files, file{name: "gregor", mode: 0o755, data: t.binary}, text("sbom.cdx.json", t.sbom),
+		text(noticesFile, t.notices))
 	for _, page := range r.manual {
 		files = append(files, text("man/"+page.name, page.data))
 	}
@@ -35,6 +40,45 @@ func (r *release) archive(t target) error {
 		files = append(files, text("completions/gregor."+shell, r.shells[shell]))
 	}
 	return r.write(r.baseName(t)+".tar.gz", compress(r.tar(r.baseName(t)+"/", files), gzip.DefaultCompression))
+}
+
+// noticesFile contains the licences of the libraries in a binary. Most of them require that.
+const noticesFile = "third-party.txt"
+
+// notices returns the contents of noticesFile.
+func notices(binary []byte) ([]byte, error) {
+	info, err := buildinfo.Read(bytes.NewReader(binary))
+	if err != nil {
+		return nil, err
+	}
+	arguments := []string{"list", "-m", "-f", "{{.Path}} {{.Dir}}"}
+	for _, module := range info.Deps {
+		arguments = append(arguments, module.Path)
+	}
+	modules, err := exec.Command("go", arguments...).Output()
+	root, err2 := exec.Command("go", "env", "GOROOT").Output()
+	if err = errors.Join(err, err2); err != nil {
+		return nil, fmt.Errorf("find the sources of the libraries: %w", err)
+	}
+	var all []byte
+	isNotice := regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([-._][a-z0-9-]{3,}|\.md|\.txt)*$`).MatchString
+	for line := range strings.Lines("Go " + string(root) + string(modules)) {
+		name, dir, _ := strings.Cut(strings.TrimSpace(line), " ")
+		entries, err := os.ReadDir(dir)
+		if err != nil {
+			return nil, fmt.Errorf("read the licence of %s: %w", name, err)
+		}
+		for _, e := range entries {
+			if !e.IsDir() && isNotice(e.Name()) {
+				text, err := os.ReadFile(filepath.Join(dir, e.Name()))
+				if err != nil {
+					return nil, err
+				}
+				all = fmt.Appendf(all, "== %s: %s ==\n\n%s\n", name, e.Name(), text)
+			}
+		}
+	}
+	return all, nil
 }
 
 // sbom lists the modules in a binary, in the format of CycloneDX.

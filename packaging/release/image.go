@@ -54,6 +54,7 @@ func (r *release) layer(t target) []byte {
 		text("etc/group", fmt.Appendf(nil, "gregor:x:%d:\n", imageUser)),
 		{name: "tmp/", mode: 0o1777},
 		dir("usr/"), dir("usr/bin/"), {name: "usr/bin/gregor", mode: 0o755, data: t.binary},
+		dir("usr/share/"), text("usr/share/"+noticesFile, t.notices),
 	})
 }
 

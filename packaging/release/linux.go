@@ -71,7 +71,11 @@ func (r *release) describe(t target, format string) *nfpm.Info {
 		Priority: "optional", Maintainer: maintainer, Description: description, Homepage: homepage,
 		License: "Apache-2.0"}
 	add := func(source, destination, kind string) {
-		info.Contents = append(info.Contents, r.content(source, destination, kind, 0o644))
+		mode := int64(0o644)
+		if strings.HasPrefix(destination, "/etc/") {
+			mode = 0o600 // it may contain an invitation or a password, and only systemd reads it
+		}
+		info.Contents = append(info.Contents, r.content(source, destination, kind, mode))
 	}
 	switch format {
 	case "deb":
@@ -108,6 +112,7 @@ func (r *release) generated(t target, format string) []file {
 	all := []file{
 		{name: "/usr/bin/gregor", mode: 0o755, data: t.binary},
 		text("/usr/share/doc/gregor/sbom.cdx.json", t.sbom),
+		text("/usr/share/doc/gregor/"+noticesFile, t.notices),
 		text("/usr/share/bash-completion/completions/gregor", r.shells["bash"]),
 		text("/usr/share/fish/vendor_completions.d/gregor.fish", r.shells["fish"]),
 		text("/usr/share/zsh/"+zsh+"/_gregor", r.shells["zsh"]),

@@ -33,8 +33,8 @@ type release struct {
 
 // target is the binary for one platform.
 type target struct {
-	os, arch     string
-	binary, sbom []byte
+	os, arch              string
+	binary, sbom, notices []byte
 }
 
 // output is the directory for the results. Like all paths here, it is relative to the repository's root.
@@ -114,6 +114,9 @@ func (r *release) load(platform string) (t target, err error) {
 	}
 	if t.binary, err = os.ReadFile("dist/gregor-" + t.os + "-" + t.arch); err == nil {
 		t.sbom, err = r.sbom(t.binary)
+	}
+	if err == nil {
+		t.notices, err = notices(t.binary)
 	}
 	return t, err
 }
