@@ -128,7 +128,7 @@ func (d *Daemon) serveHTTP(address string, layers config.Layers, listens []liste
 	if i := slices.IndexFunc(listens, func(l listener) bool { return usesTLS(l.protocol) && d.authenticates(l) }); i >= 0 {
 		d.http.access = &httpAccess{d, listens[i]}
 	}
-	d.http.handle("GET /metrics", auth.Describe, (&collector{d: d}).serve)
+	d.http.handle("GET /metrics", auth.Describe, (&collector{d: d, large: make(chan struct{}, maxLargeScrapes)}).serve)
 	d.http.handle("GET /livez", 0, alive)
 	d.http.handle("GET /healthz", 0, d.healthz)
 	d.http.handle("GET /readyz", 0, d.readyz)

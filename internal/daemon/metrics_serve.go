@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -19,12 +20,17 @@ import (
 
 // collector reads the node's counters only when Prometheus scrapes them, so that counting costs just an addition.
 type collector struct {
-	d *Daemon
+	d     *Daemon
+	large chan struct{} // has an element for each running scrape that asks for more than the node's own metrics
 
 	mu             sync.Mutex // held while the node's own metrics are collected; guards the fields below
 	succeeded      [128]int64 // requests by API, as last reported
 	topics, groups overflow
 }
+
+// A scrape with series for all partitions can take tens of megabytes. maxLargeScrapes of them may run at once, and each
+// client has largeScrapeTime to read its response.
+const maxLargeScrapes, largeScrapeTime = 2, 30 * time.Second
 
 // serve serves the node's metrics, and those that the parameters "names" and "detail" ask for.
 func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
@@ -39,6 +45,15 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 	if detail != "" && detail != "partition" {
 		http.Error(w, fmt.Sprintf("unknown detail %.50q: use partition", detail), http.StatusBadRequest)
 		return
+	}
+	if detail != "" || len(names) > 0 {
+		select {
+		case c.large <- struct{}{}:
+			defer func() { <-c.large }()
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(largeScrapeTime))
+		case <-r.Context().Done():
+			return
+		}
 	}
 	own := gatherOnce(collect(c.own), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

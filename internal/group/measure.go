@@ -19,6 +19,8 @@ func (m *Machine) epochs(visit func(group string, epoch int32)) {
 			visit(id, g.epoch)
 		case *shareGroup:
 			visit(id, g.epoch)
+		case *streamsGroup:
+			visit(id, g.epoch)
 		}
 	}
 }
