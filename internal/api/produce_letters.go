@@ -15,7 +15,8 @@ import (
 // With schema.validation.on.error=dead-letter, the records that fail schema validation go to the topic TOPIC.dlq
 // instead of failing their batch. The partition gets the rest of the batch. Once that is acknowledged, the node writes
 // the dead letters, and only then answers the producer. If they cannot be written, the producer gets a retriable error.
-// Its retry is a duplicate for the partition, but writes the dead letters again, so none is lost.
+// Its retry is a duplicate for the partition, but writes the dead letters again. That assumes that the records are still
+// invalid; docs/integration.md describes the exception.
 
 const (
 	letterSuffix = ".dlq"
