@@ -192,6 +192,10 @@ func (s *Directories) follow(at placement, tp kafka.TopicPartition, name logName
 		if d.Failed() != nil {
 			return nil, fmt.Errorf("%w: %s", ErrDirectoryOffline, d.path)
 		}
+		if has && at.path != d.path {
+			// The directory has been mounted elsewhere. The next process needs the new path to notice if it is missing.
+			_ = s.placements.set(name, d) // after an error, the placement still names d
+		}
 		if has || err != nil {
 			return d, err
 		}

@@ -205,3 +205,22 @@ func TestTopicWithLongestNameCanBeMovedAndDeleted(t *testing.T) {
 	check(t, errors.Join(err, l.dir.DeleteLog(l)))
 	check(t, errors.Join(set.DeleteLog(moved), moved.dir.Failed(), set.Close()))
 }
+
+func TestDirectoryThatIsMissingFromItsNewPathIsOffline(t *testing.T) {
+	rt, fs := newManualRuntime(1), vfs.NewMemory()
+	open := func(other string) error {
+		set := openSet(t, rt, fs, "/a", other)
+		_, _, err := set.OpenLog(kafka.TopicPartition{Topic: "other"}, kafka.TopicID{9}, smallSegments())
+		check(t, err)
+		_, _, err = set.OpenLog(orders, ordersA, smallSegments())
+		check(t, set.Close())
+		return err
+	}
+	check(t, open("/b"))
+	check(t, fs.Rename("/b", "/c"))
+	check(t, open("/c"))
+	check(t, fs.RemoveAll("/c"))
+	if err := open("/c"); !errors.Is(err, ErrDirectoryOffline) {
+		t.Errorf("got %v, want %v", err, ErrDirectoryOffline)
+	}
+}
