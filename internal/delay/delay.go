@@ -26,8 +26,8 @@ const MaxVisibleBytes = 1 << 20
 // Visible returns a range of a log as consumers may see it at the given time. It takes over the caller's reference.
 // The result is the same range or a vfs.Buffer.
 //
-// Visible leaves out the batches that are or become empty, because several clients mishandle empty batches. If no batch is
-// left, it returns a placeholder.
+// Visible leaves out the batches that are or become empty, because several clients mishandle empty batches. If no
+// batch is left, it returns a placeholder.
 func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, error) {
 	filtered := false
 	if found.File == nil {
