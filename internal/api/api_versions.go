@@ -98,5 +98,6 @@ func SupportedFeatures() []metadata.FeatureRange {
 		{Name: ShareVersion, Min: 0, Max: 2}, {Name: StreamsVersion, Min: 0, Max: 1},
 		{Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
-		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}, {Name: kafka.StreamsTagsFeature}}
+		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}, {Name: kafka.StreamsTagsFeature},
+		{Name: metadata.TimedFeature}}
 }

@@ -125,16 +125,18 @@ func (k *Key) holdsSecret() bool {
 // TimedDelivery is the topic config that enables the deliver-at and expires-at headers.
 const TimedDelivery = "timed.delivery.enable"
 
+// IsTimed reports whether a topic's own configs enable timed delivery.
+func IsTimed(topic Layer) bool { return Layers{Topic: topic}.TopicBool(TimedDelivery) }
+
 // CheckTopicConfigs checks the rules that involve more than one value, when a topic's own configs change from before to
 // after.
 func CheckTopicConfigs(before, after Layer) error {
-	timed := func(l Layer) bool { return Layers{Topic: l}.TopicBool(TimedDelivery) }
 	policy, _ := after("cleanup.policy")
 	switch {
-	case timed(before) && !timed(after):
+	case IsTimed(before) && !IsTimed(after):
 		return errors.New(TimedDelivery + " cannot be turned off, because consumers would get the delayed records " +
 			"again, or early: create a new topic")
-	case timed(after) && strings.Contains(policy, "compact"):
+	case IsTimed(after) && strings.Contains(policy, "compact"):
 		return errors.New("a topic with " + TimedDelivery + "=true cannot be compacted: use cleanup.policy=delete")
 	}
 	return nil

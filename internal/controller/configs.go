@@ -185,15 +185,15 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *apiError) {
 	if added > 0 && set.Len()+added > maxConfigs {
 		return nil, errorf(kafka.PolicyViolation, "%q would have more than %d configs", r.name, maxConfigs)
 	}
-	if apiErr := checkTogether(set, records); apiErr != nil {
+	if apiErr := m.checkTogether(set.Get, changedBy(set, records)); apiErr != nil {
 		return nil, apiErr
 	}
 	return records, nil
 }
 
-// checkTogether returns an error if a resource's configs would contradict each other after the changes in records.
-func checkTogether(before *metadata.Configs, records []metadata.Record) *apiError {
-	err := config.CheckTopicConfigs(before.Get, func(key string) (string, bool) {
+// changedBy returns a resource's configs after the changes in records.
+func changedBy(before *metadata.Configs, records []metadata.Record) config.Layer {
+	return func(key string) (string, bool) {
 		for _, r := range records {
 			if c := r.(*metadata.ConfigRecord); c.Key == key && c.Value == nil {
 				return "", false
@@ -202,9 +202,21 @@ func checkTogether(before *metadata.Configs, records []metadata.Record) *apiErro
 			}
 		}
 		return before.Get(key)
-	})
-	if err != nil {
+	}
+}
+
+// checkTogether returns an error if a resource's configs would contradict each other after a change, or if a node could
+// not apply them. before is nil for a new resource.
+func (m *machine) checkTogether(before, after config.Layer) *apiError {
+	if err := config.CheckTopicConfigs(before, after); err != nil {
 		return errorFrom(kafka.InvalidConfig, err)
+	}
+	if config.IsTimed(after) && !config.IsTimed(before) {
+		// An older node would deliver delayed records early, and its retention would delete pending ones.
+		if apiErr := m.checkLevel(metadata.TimedFeature, 0, upgrade); apiErr != nil {
+			return errorf(kafka.InvalidConfig, "upgrade all nodes before you set %s: %s", config.TimedDelivery,
+				apiErr.message)
+		}
 	}
 	return nil
 }

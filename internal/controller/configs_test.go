@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
 )
@@ -203,4 +204,32 @@ func TestControllerRetriesUnreadableLog(t *testing.T) {
 	if !c.Active() {
 		t.Error("not active although the log can be read again")
 	}
+}
+
+func TestTimedDeliveryNeedsNewBrokers(t *testing.T) {
+	c, feature := newCluster(t, 1), metadata.FeatureRange{Name: metadata.TimedFeature}
+	c.options.Features = append(c.options.Features, feature)
+	c.mustCreate(topic("t", 1, 1))
+	expect := func(want kafka.ErrorCode) {
+		t.Helper()
+		if got := c.alter(metadata.TopicResource, "t", true, config.TimedDelivery, set, "true"); got != want.Error() {
+			t.Errorf("alter a topic: got %s, want %v", got, want)
+		}
+		timed := topic("timed", 1, 1)
+		timed.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: config.TimedDelivery, Value: new("true")}}
+		if got := kafka.ErrorCode(c.createAs(true, timed).Topics[0].ErrorCode); got != want {
+			t.Errorf("create a topic: got %v, want %v", got, want)
+		}
+	}
+	expect(kafka.InvalidConfig)
+	b := c.broker(1)
+	b.BootSequence, b.Incarnation, b.Features = b.BootSequence+1, [16]byte{9}, append(b.Features, feature)
+	epoch, err := c.register(b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.heartbeat(Heartbeat{Broker: 1, Epoch: epoch, Applied: 1 << 40}); err != nil {
+		t.Fatal(err)
+	}
+	expect(kafka.None)
 }

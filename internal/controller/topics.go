@@ -226,7 +226,7 @@ func (m *machine) checkNewConfigs(t *kmsg.CreateTopicsRequestTopic) (*metadata.C
 		entries = append(entries, metadata.ConfigEntry{Key: c.Name, Value: *c.Value})
 	}
 	set := metadata.NewConfigs(entries)
-	if apiErr := checkTogether(set, nil); apiErr != nil {
+	if apiErr := m.checkTogether(nil, set.Get); apiErr != nil {
 		return nil, apiErr
 	}
 	return set, nil

@@ -260,6 +260,10 @@ func (i *Image) ACLChanges(version int64) (changes []auth.Change, ok bool) {
 // level 0.
 const QuotaFeature = "client.quotas"
 
+// TimedFeature is the feature that a broker advertises if it supports timed delivery. Like UserCredentials, it has only
+// level 0.
+const TimedFeature = "timed.delivery"
+
 // QuotaVersion returns a number that changes whenever client quotas change. It is 0 only if there are no quotas.
 func (i *Image) QuotaVersion() int64 { return i.quotaVersion }
 

@@ -23,8 +23,8 @@ var known = []struct {
 	when    func(kmsg.Request) bool // nil for all requests
 }{
 	{regexp.MustCompile(`^ApiVersions (ApiKeys|SupportedFeatures|FinalizedFeatures) \[.*\]: present -> missing$`), "Gregor does not support all APIs and features yet.", nil},
-	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[(acls|user\.credentials|delegation\.tokens|invitations|roles|client\.quotas)\]: missing -> present$`),
-		"Only Gregor has the features acls, user.credentials, delegation.tokens, invitations, roles and client.quotas. Each indicates that a node can read certain metadata records.", nil},
+	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[(acls|user\.credentials|delegation\.tokens|invitations|roles|client\.quotas|timed\.delivery)\]: missing -> present$`),
+		"Only Gregor has the features acls, user.credentials, delegation.tokens, invitations, roles, client.quotas and timed.delivery. Each indicates that a node can read certain metadata records.", nil},
 	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[streams\.client\.tags\]: missing -> present$`),
 		"Only Gregor has the feature streams.client.tags, which lets members of streams groups choose their settings.", nil},
 	{regexp.MustCompile(`^ApiVersions FinalizedFeaturesEpoch`),
