@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -183,7 +182,7 @@ func (s *Source) visitBatches(ctx context.Context, p *fetched, from, to int64, v
 		}
 		return ctx.Err()
 	}
-	for data := p.RecordBatches; len(data) > 0 && next < to; runtime.Gosched() { // yields to the node's own clients
+	for data := p.RecordBatches; len(data) > 0 && next < to; {
 		b, rest, err := batch.Next(data)
 		if errors.Is(err, batch.ErrShort) && next > from {
 			break

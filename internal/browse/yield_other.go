@@ -2,4 +2,6 @@
 
 package browse
 
-func yield() {}
+import "runtime"
+
+func yield() { runtime.Gosched() }
