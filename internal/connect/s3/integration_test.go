@@ -84,8 +84,8 @@ func (b *bucket) files() map[string][]byte {
 }
 
 // produce writes the records with numbers in [from, to) to partition 0 of the orders topic. The argument named "wider"
-// is the number of the first record that has an additional field. The timestamps start at midnight yesterday and are
-// one minute apart.
+// is the number of the first record that has an additional field. The timestamps start at midnight two days ago,
+// and are one minute apart. The last one must not be in the future, which brokers refuse.
 func produce(t testing.TB, broker string, from, to, wider int) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -93,14 +93,14 @@ func produce(t testing.TB, broker string, from, to, wider int) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	yesterday := time.Now().UTC().Truncate(24 * time.Hour).Add(-24 * time.Hour)
+	start := time.Now().UTC().Truncate(24 * time.Hour).Add(-48 * time.Hour)
 	for i := from; i < to; i++ {
 		fields, more := `{"type":"int64","optional":false,"field":"id"},{"type":"string","optional":false,"field":"country"}`, ""
 		if i >= wider {
 			fields, more = fields+`,{"type":"string","optional":true,"field":"note"}`, `,"note":"new"`
 		}
 		value := fmt.Sprintf(`{"schema":{"type":"struct","optional":false,"fields":[%s]},"payload":{"id":%d,"country":"%c"%s}}`, fields, i, 'a'+i%3, more)
-		client.Produce(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value), Timestamp: yesterday.Add(time.Duration(i) * time.Minute)}, func(_ *kgo.Record, err error) {
+		client.Produce(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value), Timestamp: start.Add(time.Duration(i) * time.Minute)}, func(_ *kgo.Record, err error) {
 			if err != nil {
 				t.Error(err)
 			}
