@@ -104,6 +104,7 @@ type Worker struct {
 
 	mu        sync.Mutex
 	held      []taskID // the tasks that the group has assigned to this worker
+	ending    bool     // the worker is stopping, so a late assignment must not start tasks
 	leading   bool
 	leaderURL string
 	running   map[taskID]*run
@@ -251,7 +252,9 @@ func (w *Worker) joined(ctx context.Context, r round, held []taskID) <-chan stru
 	if r.leading && !w.leading {
 		w.logger.Info("became the leader of the worker group", "group", w.options.Group)
 	}
-	w.held, w.leading, w.leaderURL = held, r.leading, r.LeaderURL
+	if w.leaderURL = r.LeaderURL; !w.ending {
+		w.held, w.leading = held, r.leading
+	}
 	var stopping []*run
 	for _, t := range r.Revoked {
 		if task := w.running[t]; task != nil {
@@ -303,7 +306,7 @@ func (w *Worker) reconcileUntil(ctx context.Context) {
 		}
 	}
 	w.mu.Lock()
-	w.held, w.leading = nil, false
+	w.held, w.leading, w.ending = nil, false, true
 	w.mu.Unlock()
 	w.reconcile()
 	w.mu.Lock()
