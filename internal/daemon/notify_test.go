@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -35,6 +36,7 @@ func TestStoppedControllerIsReportedOnce(t *testing.T) {
 			configs[i].Static["join"] = nodes[0].Addresses()[0].String()
 		}
 		nodes = append(nodes, startHTTP(t, configs[i]))
+		configs[i].Static = maps.Clone(configs[i].Static) // the running node reads the original
 		configs[i].Static["listeners"] = nodes[i].Addresses()[0].String()
 	}
 	b := &browser{t: t, d: nodes[1], web: new(http.Client)}
