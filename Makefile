@@ -48,7 +48,7 @@ console-test: console ## drive the console with Chromium against a real cluster;
 run: build ## start a node that keeps its data in ./data
 	./bin/gregor start --data-dir data
 
-test: ## run the tests; takes about 100 seconds on two cores
+test: ## run the tests; takes about four minutes on two cores, after the first build
 	$(GO) test ./...
 
 test-long: ## run the tests with ten times as many random inputs
