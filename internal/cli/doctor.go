@@ -159,12 +159,12 @@ func (d *doctor) checkSettings() {
 	}
 }
 
-// slowFlush is the time to flush above which producers that wait for the disk notice it.
+// slowFlush is the flush time above which the disk noticeably slows down producers.
 const slowFlush = 20 * time.Millisecond
 
 func (d *doctor) checkDisk() {
 	if d.dataDir == "" {
-		d.dataDir, _ = daemon.DataDir() // after an error, the current directory stands in
+		d.dataDir, _ = daemon.DataDir() // after an error, use the current directory
 	}
 	dir := d.dataDir
 	for _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && dir != filepath.Dir(dir); _, err = os.Stat(dir) {
@@ -210,7 +210,8 @@ func timeFlushes(dir string) (median, worst time.Duration, err error) {
 }
 
 func (d *doctor) checkLimits(partitions int) {
-	// Half of the files are for logs, which need about three each. The other half should fit a thousand connections.
+	// Half of the file descriptors are for logs, which need about three each. The other half should fit a thousand
+	// connections.
 	if files, needed := vfs.MaxOpenFiles(), int64(2*max(3*partitions, 1000)); files < needed {
 		d.add("files", "warning", "may open %s, but needs about %s. Raise the limit, for example with LimitNOFILE",
 			countText(files), countText(needed))
@@ -228,7 +229,7 @@ func (d *doctor) checkLimits(partitions int) {
 	}
 }
 
-// hangingAfter is how long a transaction that no coordinator knows has to be quiet to count as hanging.
+// hangingAfter is how long a transaction must be idle to count as hanging, if no coordinator knows it.
 const hangingAfter = 15 * time.Minute
 
 func (d *doctor) checkCluster(ctx context.Context) {
@@ -244,8 +245,8 @@ func (d *doctor) checkCluster(ctx context.Context) {
 	}
 	for _, n := range d.view.Nodes {
 		if n.State == string(admin.Unreachable) {
-			d.add("address", "error", "clients are told %s for node %d, which does not answer from here. "+
-				"If the node is running, set --advertise", n.Address, n.ID)
+			d.add("address", "error", "node %d advertises the address %s, which does not answer from here. "+
+				"If the node is running, set --advertise", n.ID, n.Address)
 		}
 	}
 	if len(problems) == 0 {

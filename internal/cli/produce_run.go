@@ -199,7 +199,8 @@ func (p *production) failure(err error, acknowledged string) error {
 		return fmt.Errorf("%s; %s; the topic may contain some of the other records", reason, acknowledged)
 	case errors.Is(err, kerr.InvalidRecord) && p.rules.Timed:
 		return fmt.Errorf("a record was rejected: %w; deliver-at and expires-at must be in "+
-			"Unix milliseconds or RFC 3339, in this order, and within timed.delivery.max.delay.ms; %s",
+			"Unix milliseconds or RFC 3339, and deliver-at must be before expires-at and within "+
+			"timed.delivery.max.delay.ms; %s",
 			admin.Explain(err, ""), acknowledged)
 	case errors.Is(err, kerr.InvalidRecord) && p.o.valueSchema == "":
 		return fmt.Errorf("a record was rejected: %w; if the topic accepts only records with a schema, use --value-schema; %s", admin.Explain(err, ""), acknowledged)

@@ -36,7 +36,7 @@ Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachabl
 
 JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, disks, leaders, replicas),
 topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, problems, warnings, and details,
-which has both with their causes and remedies.`,
+which lists the problems and warnings with their causes and remedies.`,
 		Example: `  gregor status
   gregor status -b kafka.example.org:9092 -o json
   gregor status > status.txt || mail -s kafka ops@example.org < status.txt`,
@@ -94,7 +94,7 @@ type brokerStatus struct {
 }
 
 // degrades reports whether a problem makes a cluster unhealthy. Scripts that restart one node after the other wait for
-// health, so replicas that are catching up count, too.
+// the cluster to be healthy, so replicas that are catching up count, too.
 func degrades(p diagnose.Problem) bool {
 	return p.Severity == diagnose.Critical || p.Kind == "out_of_sync"
 }

@@ -90,7 +90,7 @@ func (l *lag) partition() string {
 }
 
 func (l *lag) noMembers() bool {
-	if len(l.group.Members) > 0 || l.group.Type == "offsets" && l.total.Read > 0 { // such consumers never join
+	if len(l.group.Members) > 0 || l.group.Type == "offsets" && l.total.Read > 0 { // these commit without joining
 		return false
 	}
 	l.Cause = fmt.Sprintf("No consumer is running, and %s %s waiting.",
@@ -110,7 +110,7 @@ func (l *lag) noLeader() bool {
 	if p := l.s.Partition(l.worst.Topic, l.worst.Partition); p == nil || p.Leader >= 0 {
 		return false
 	}
-	l.Severity = Info // the partition is the problem
+	l.Severity = Info // the offline partition is reported as its own problem
 	l.Cause = fmt.Sprintf("It cannot read %s, which has no leader.", l.partition())
 	l.remedy(Remedy{Text: "Start the nodes that are down.", Label: "See the nodes", Link: "/nodes"})
 	return true
@@ -138,7 +138,7 @@ func (l *lag) queue() bool {
 	case l.group.Type != "share":
 		return false
 	case l.stalled():
-		l.Cause = fmt.Sprintf("No worker has finished offset %d in %s for %s. The group can get only "+
+		l.Cause = fmt.Sprintf("No worker has finished offset %d in %s for %s. The group can read only "+
 			"share.partition.max.record.locks records ahead of it.", w.Committed+w.Lost, l.partition(), Duration(w.Stalled))
 		l.remedy(Remedy{Text: "Check the workers' logs. They may be releasing this record, or renewing its lock.",
 			Label: "See the record", Link: fmt.Sprintf("/topics/%s/%d/%d", w.Topic, w.Partition, w.Committed+w.Lost)})
