@@ -46,7 +46,7 @@ type Committer interface {
 	Commit(ctx context.Context) error
 }
 
-// Reporter is a Source that tells people how far it has got with a long job, such as a snapshot. The worker calls
+// Reporter is a Source that reports its progress on a long job, such as a snapshot. The worker calls
 // Progress between calls to Poll, and shows the text in the task's status. The text is empty if there is no such job.
 // Reporter has no effect in plugins.
 type Reporter interface {

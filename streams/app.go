@@ -176,7 +176,8 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 	return a.process(ctx)
 }
 
-// features returns the features of the cluster. It waits for the brokers, which may be why the last session has ended.
+// features returns the features of the cluster. It waits until the brokers respond, because the last session may have
+// ended when they became unreachable.
 func (a *App) features(ctx context.Context, client *kgo.Client) (*kmsg.ApiVersionsResponse, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "gregor-streams", "1"

@@ -84,8 +84,8 @@ func featureLevel(features *kmsg.ApiVersionsResponse, name string) int16 {
 	return 0
 }
 
-// joinStreamsGroup joins the application's streams group. It returns nil if the app has to use the classic protocol: if
-// the group's members do, or if the broker does not accept the topology.
+// joinStreamsGroup joins the application's streams group. It returns nil if the app has to use the classic protocol,
+// because the group's members use it or because the broker does not accept the topology.
 func (a *App) joinStreamsGroup(ctx context.Context, client *kgo.Client) (*member, error) {
 	if a.memberID == "" { // an instance that joins again replaces its old membership
 		a.memberID = rand.Text()
@@ -187,7 +187,7 @@ func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks =
 		taskLists(m.held.active), taskLists(m.held.standby), taskLists(nil)
 	req.EndpointInformationEpoch = m.endpointEpoch
-	if config.QueryURL != "" { // a host and a port cannot express a URL
+	if config.QueryURL != "" { // the whole URL goes into Host, because a host and a port cannot express it
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: config.QueryURL}
 	}
 	if m.epoch == 0 {
@@ -230,8 +230,8 @@ func (m *member) assignment() (*taskAssignment, error) {
 	return m.latest, m.err
 }
 
-// applied notes that the app has only the tasks of an assignment. If that is the latest one, the member tells the
-// broker which tasks it has given up.
+// applied records that the app has given up all tasks that are not in an assignment. If that is the latest assignment,
+// the member tells the broker which tasks it has given up.
 func (m *member) applied(assignment *taskAssignment) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

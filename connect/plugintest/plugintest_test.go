@@ -83,7 +83,8 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// TestLargeBacklog makes the worker convert batches ahead, with invalid records at the start and in the middle of them.
+// TestLargeBacklog makes the worker convert batches ahead of the sink. The batches have invalid records at their start
+// and in their middle.
 func TestLargeBacklog(t *testing.T) {
 	t.Parallel()
 	sink := new(listSink)

@@ -1,5 +1,5 @@
-// Command workqueue is a work queue with retries and dead letters, built on a share group. Eight workers send the
-// emails of one partition. README.md explains it.
+// Command workqueue is a work queue with retries and dead letters, built on a share group. Eight workers send emails
+// that are queued in a single partition. See README.md.
 package main
 
 import (
@@ -161,7 +161,7 @@ func address(n int) string {
 
 var errInvalidAddress = errors.New("invalid address")
 
-// send stands for the real work. A busy server accepts the second attempt.
+// send simulates the real work. A busy server accepts the second attempt.
 func send(to string, attempt int32) error {
 	time.Sleep(10 * time.Millisecond)
 	switch _, server, ok := strings.Cut(to, "@"); {

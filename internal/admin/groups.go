@@ -380,7 +380,7 @@ func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicP
 	return c.planReset(ctx, g, partitions, to)
 }
 
-// PreviewReset is like PlanReset, but also works while the group has members. It returns their number.
+// PreviewReset is like PlanReset, but also works while the group has members. It also returns the number of members.
 func (c *Client) PreviewReset(ctx context.Context, name string, partitions []TopicPartition, to Position) (
 	plan []OffsetReset, members int, err error) {
 	g, err := c.Group(ctx, name)

@@ -72,7 +72,7 @@ func (q *Quota) Entity() (parts []string) {
 	return parts
 }
 
-// SetLimit sets the key, and the value from a text such as 10MB. For "none", the value is 0.
+// SetLimit sets the key, and parses the value from a text such as 10MB. For "none", the value is 0.
 func (q *Quota) SetLimit(kind quota.Kind, text string) error {
 	if (kind == quota.Connections) != (q.IP != nil) {
 		return errors.New("only ip=ADDRESS can have a quota for connections, and it can have no other quota")

@@ -26,7 +26,7 @@ func (c *Client) Delayed(ctx context.Context, topic Topic) map[int32]Delayed {
 		request.Topics[0].Partitions = append(request.Topics[0].Partitions, want)
 	}
 	all := map[int32]Delayed{}
-	response, _ := request.RequestWith(ctx, c.kafka) // after an error, it has the answers of the other leaders
+	response, _ := request.RequestWith(ctx, c.kafka) // if a leader fails, the others' answers are still returned
 	if response == nil {
 		return all
 	}

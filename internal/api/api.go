@@ -175,7 +175,7 @@ func (r *request) reply(response kmsg.Response) {
 	}
 	depth := 2 // topics and their partitions
 	if r.header.Key == int16(kmsg.Metadata) {
-		depth = 1 // it lists all partitions, and their errors are not those of the request
+		depth = 1 // the response lists all partitions, whose errors do not mean that the request failed
 	}
 	r.session.api.Stats.count(r.header.Key, firstError(reflect.ValueOf(response).Elem(), depth), r.throttle)
 	r.slot.Send(wire.AppendResponse(r.slot.Buffer(), r.header.Correlation, response), nil)
@@ -216,7 +216,7 @@ type session struct {
 
 	client Client
 	listed bool // list has been called
-	counts bool // the connection is counted for client
+	counts bool // the connection is included in the count for s.client
 
 	transactionalID string // from the last produce request that had one
 

@@ -8,7 +8,7 @@ import (
 
 // Client describes a program that is connected.
 type Client struct {
-	Software, Version string // as it has said in ApiVersions (KIP-511)
+	Software, Version string // as reported in ApiVersions (KIP-511)
 	ID, Host          string
 }
 
@@ -36,12 +36,12 @@ func (c *clientCounts) add(client Client, n int) {
 	}
 }
 
-// clientText returns a short copy of text that a client has chosen.
+// clientText returns a truncated copy of a string that a client has sent.
 func clientText(text string) string {
 	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), 64)], ""))
 }
 
-// list counts the connection when its first request from a client arrives.
+// list adds the connection to the counts that Clients returns. It is called for the connection's first client request.
 func (s *session) list(id []byte) {
 	if s.listed = true; s.forwarded || s.peer.RemotePort == 0 { // the session has no connection of its own
 		return

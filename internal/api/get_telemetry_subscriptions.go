@@ -37,7 +37,8 @@ func (s *subscriptions) in(image *metadata.Image) []*telemetry.Subscription {
 	if !slices.Equal(configs, s.configs) {
 		s.configs, s.parsed = configs, nil
 		for _, c := range configs {
-			if parsed, err := telemetry.NewSubscription(c.All); err == nil { // a newer release may accept more
+			// Skip invalid subscriptions. A newer release may have accepted configs that this one cannot parse.
+			if parsed, err := telemetry.NewSubscription(c.All); err == nil {
 				s.parsed = append(s.parsed, parsed)
 			}
 		}

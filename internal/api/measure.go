@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/loop"
 )
 
-// Stats counts the requests that did not simply succeed, and logins.
+// Stats counts logins, and the requests that failed, were denied or were throttled.
 type Stats struct {
 	// Results is indexed by API key. A request counts at most once, by the first error in its response.
 	Results [128]struct{ Failed, Denied, Throttled atomic.Int64 }
@@ -19,7 +19,7 @@ type Stats struct {
 	Logins, FailedLogins loop.Tally[string]
 }
 
-// count counts the result of a request. It does nothing for one that succeeded without a delay.
+// count counts the result of a request. It does nothing for a request that succeeded without a delay.
 func (s *Stats) count(key int16, code kafka.ErrorCode, throttle int32) {
 	if code == kafka.None && throttle == 0 || key < 0 || int(key) >= len(s.Results) {
 		return

@@ -33,7 +33,7 @@ type produceRequest struct {
 	confirmed   bool // see mustConfirm
 	// transactional is set if a transactional batch targets a topic that the client may not write to.
 	transactional bool
-	letters       []deadLetters // that have not been sent yet
+	letters       []deadLetters // the dead letters that have not been sent yet
 	letterBytes   int           // see maxLetterBytes
 }
 

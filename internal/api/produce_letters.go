@@ -15,15 +15,16 @@ import (
 // With schema.validation.on.error=dead-letter, the records that fail schema validation go to the topic TOPIC.dlq
 // instead of failing their batch. The partition gets the rest of the batch. Once that is acknowledged, the node writes
 // the dead letters, and only then answers the producer. If they cannot be written, the producer gets a retriable error.
-// Its retry is a duplicate for the partition, but writes the dead letters again. That assumes that the records are still
-// invalid; docs/integration.md describes the exception.
+// The partition ignores the retry as a duplicate, but the node tries again to write the dead letters. That assumes that
+// the records are still invalid; docs/integration.md describes the exception.
 
 const (
 	letterSuffix = ".dlq"
-	// acceptsLetters is the config with which a topic agrees to get dead letters. Without it, permission to configure one
-	// topic would be enough to write to another.
+	// acceptsLetters is the config that allows dead letters to be written to a topic. Without it, permission to
+	// configure one topic would be enough to write to another.
 	acceptsLetters = "errors.deadletterqueue.group.enable"
-	// maxLetterBytes limits the dead letters of one request before compression. Tiny records get much larger headers.
+	// maxLetterBytes limits the dead letters of one request before compression. The dead letter of a tiny record is
+	// much larger than the record, because of its headers.
 	maxLetterBytes = 8 << 20
 	// letterTimeout is how long the leader of the dead letter topic waits for its followers, in milliseconds.
 	letterTimeout = 10_000
@@ -41,7 +42,7 @@ type deadLetters struct {
 func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now int64) {
 	image, name, index := r.api.Image(), p.Topic+letterSuffix, len(r.Batches)-1
 	s, own, target := &r.Batches[index], r.api.Layers(image, p.Topic), r.api.Layers(image, name)
-	// A dead letter topic has no dead letters itself: they would wait behind the request that caused them.
+	// A dead letter topic cannot have dead letters of its own: they would wait behind the request that caused them.
 	if limits := &p.Settings().Limits; limits.Check == nil || !limits.Diverts || own.TopicBool(acceptsLetters) {
 		return
 	}

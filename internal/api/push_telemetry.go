@@ -17,7 +17,7 @@ func (a *API) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) kafka.Er
 		return kafka.InvalidRequest
 	}
 	client, plan := r.telemetryPlan(req.ClientInstanceID)
-	// Only one last push per connection is exempt from the rate limit.
+	// Only the first terminating push on a connection is exempt from the rate limit.
 	exempt := req.Terminating && state.terminated == [16]byte{}
 	// The wait is longer than an interval if the clock was set back.
 	if wait := state.nextPush.Sub(now); !exempt && wait > 0 && wait <= plan.Interval {
@@ -34,7 +34,8 @@ func (a *API) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) kafka.Er
 	case len(req.Metrics) > int(a.maxTelemetry()):
 		return kafka.TelemetryTooLarge
 	}
-	// The errors above cost nothing, so the client may fetch its subscription and push again immediately.
+	// The errors above do not count against the rate limit, so the client may fetch its subscription and push again
+	// immediately.
 	state.nextPush = now.Add(plan.Interval / 2) // clients' timers are not exact
 	if a.Telemetry.Push(client, &plan, req.Metrics, now) != nil {
 		return kafka.InvalidRecord

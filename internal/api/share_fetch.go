@@ -141,8 +141,8 @@ func (q *shareRequest) partition(topic kafka.TopicID, number int32) *share.Reque
 	return &q.Partitions[i]
 }
 
-// otherLeader returns the leader of a partition that has failed because another node leads it, and adds the leader's
-// address to endpoints (KIP-951). Otherwise, it returns -1 twice.
+// otherLeader returns a partition's leader and leader epoch if the request failed because another node leads the
+// partition. It also adds the leader's address to endpoints (KIP-951). Otherwise, both results are -1.
 func (r *request) otherLeader(result *share.Result, endpoints *[]wire.Endpoint) (leader kafka.NodeID, epoch int32) {
 	if result.Fetch.Code != kafka.NotLeaderOrFollower && result.Acknowledge.Code != kafka.NotLeaderOrFollower {
 		return -1, -1

@@ -36,10 +36,10 @@ type ThrottleStats struct{ Count, Nanoseconds atomic.Int64 }
 // throttle is the quota state of a connection. Only the connection's goroutine uses it, except for until.
 type throttle struct {
 	quotas   quota.Quotas
-	resolved bool              // quotas belongs to the session's principal, to clientID and to version
+	resolved bool              // quotas is up to date for the session's principal, clientID and version
 	version  int64             // see Image.QuotaVersion
 	clientID []byte            // of the last request
-	checked  [quota.Kinds]bool // the connection has waited for the debt that it found at its first request of this kind
+	checked  [quota.Kinds]bool // the connection's first request of this kind has waited for any existing debt
 	spent    time.Duration     // processing time that has not been charged
 	until    atomic.Int64      // the connection is muted until this time, in Unix nanoseconds
 }
@@ -154,7 +154,8 @@ func (a *API) AdmitConnection(peer server.Peer) (delay time.Duration, ok bool) {
 }
 
 // mutations applies the controller_mutation_rate quota to one request (KIP-599). It charges for each topic before the
-// controller decides, so that concurrent requests see each other. If the change fails, the client gets a refund.
+// controller decides, so that concurrent requests cannot all use the same allowance. If the change fails, the client
+// gets a refund.
 type mutations struct {
 	r       *request
 	quota   quota.Quota
@@ -213,8 +214,8 @@ func (m *mutations) finish() int32 {
 	return int32((delay + time.Millisecond - 1).Milliseconds())
 }
 
-// muteFor mutes the connection for the throttle time in the controller's response to a request. The response is still
-// encoded if another node has sent it.
+// muteFor mutes the connection for the throttle time in the controller's response to a request. If the controller is
+// another node, resp is still encoded, and muteFor decodes it.
 func (r *request) muteFor(resp kmsg.Response) {
 	if remote, ok := resp.(*wire.ForwardResponse); ok {
 		resp = r.body.ResponseKind()

@@ -144,7 +144,7 @@ func (s fairShare) limit() int {
 	return (s.tasks + s.members - 1) / s.members
 }
 
-// reached notes that a member now has count tasks.
+// reached records that a member now has count tasks.
 func (s *fairShare) reached(count int) {
 	if count == s.limit() {
 		s.tasks, s.members = s.tasks-count, s.members-1
@@ -179,7 +179,7 @@ func newTaskPlan(members []StreamsMember, subtopologies []Subtopology, result []
 	return p
 }
 
-// remember notes which tasks a member has state for.
+// remember records which tasks a member has state for.
 func (w *worker) remember(m *StreamsMember, tasks map[Task]*plannedTask) {
 	for _, id := range m.Previous.Active {
 		if t := tasks[id]; t != nil {

@@ -27,7 +27,7 @@ const (
 	maxInstructions = 300     // of all regular expressions
 	maxCost         = 100_000 // of expressions with loops, in CEL's units
 	maxFailures     = 8       // the number of different fields or errors that are counted
-	// maxWork limits the bytes that an expression goes through. CEL's cost ignores the size of the record, but a loop
+	// maxWork limits the bytes that an expression scans. CEL's cost ignores the size of the record, but a loop
 	// can scan all of it in each round. Each converted value and each header counts as valueWork bytes.
 	maxWork, valueWork = 256 << 20, 1 << 10
 )
@@ -113,7 +113,7 @@ func limits(root ast.Expr) (options []cel.ProgramOption, err error) {
 	additions, instructions := 0, 0
 	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() == ast.ComprehensionKind {
-			options = []cel.ProgramOption{cel.CostLimit(maxCost)} // tracking the cost is slow, so others go without
+			options = []cel.ProgramOption{cel.CostLimit(maxCost)} // cost tracking is slow, so only loops get it
 		}
 		if e.Kind() != ast.CallKind {
 			return
@@ -148,7 +148,7 @@ func stringLiteral(e ast.Expr) (string, bool) {
 	return string(s), ok
 }
 
-// isPlain reports whether JSON can escape a character only with \u.
+// isPlain reports whether a character has no JSON escape sequence other than \u.
 func isPlain(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_'
 }
@@ -203,7 +203,7 @@ func (e *expression) match(r *Record, key, value content) bool {
 	return result == types.True
 }
 
-// spend adds to the work on the current record. After it has returned false, match ignores the expression's result.
+// spend adds to the work on the current record. Once spend has returned false, match ignores the expression's result.
 func (e *expression) spend(work int) bool {
 	if e.work <= maxWork {
 		e.work += work
@@ -270,7 +270,8 @@ func (e *expression) variable(name string, c content) ref.Val {
 // Time returns the record's timestamp.
 func (r *Record) Time() time.Time { return Time(r.Timestamp) }
 
-// Time converts a timestamp. Producers can send any number, so it limits the result to the years that RFC 3339 has.
+// Time converts a timestamp. Producers can send any number, so it limits the result to the years that RFC 3339 can
+// express.
 func Time(ms int64) time.Time {
 	const endOf9999 = 253402300799999
 	return time.UnixMilli(min(max(ms, -1), endOf9999)).UTC()

@@ -119,7 +119,7 @@ func (f *Filter) Kind() string {
 }
 
 // Failures counts the records for which the expression had no result. Such records do not match. The keys of missing
-// are the fields that records lacked, and those of other are error messages. The filter keeps changing both maps.
+// are the fields that records lacked, and those of other are error messages. Later calls to Match update both maps.
 func (f *Filter) Failures() (missing, other map[string]int64) {
 	if f == nil || f.expression == nil {
 		return nil, nil

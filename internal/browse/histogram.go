@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// A histogram starts with few intervals, and halves them for as long as it expects to finish within histogramTime.
-	// Each lookup of an offset by time makes a broker read a batch, which can be large.
+	// A histogram starts with few intervals, and keeps splitting them in half for as long as it expects to finish
+	// within histogramTime. Each lookup of an offset by time makes a broker read a batch, which can be large.
 	fewIntervals, histogramTime = 8, time.Second
 )
 

@@ -14,8 +14,8 @@ import (
 
 // The functions in this file find parts of JSON text without parsing or validating the rest.
 
-// maxElements limits the length of the arrays and objects that an expression can go through, and maxDepth limits how
-// far down it can go.
+// maxElements limits the length of the arrays and objects that an expression can iterate over, and maxDepth limits
+// their nesting.
 const (
 	maxElements = 10_000
 	maxDepth    = 32
@@ -109,8 +109,8 @@ func Field(text []byte, path string) []byte {
 	return text
 }
 
-// fromJSON converts JSON text to a CEL value. Whole numbers become integers, because a double would make large ids
-// equal. parent and name say where the text is in the record.
+// fromJSON converts JSON text to a CEL value. Whole numbers become integers, because different large ids could round to
+// the same double. parent and name say where the text is in the record.
 func (e *expression) fromJSON(text []byte, parent *object, name string) ref.Val {
 	if !e.spend(valueWork + len(text)) {
 		return types.NewErr("too much work")
@@ -157,7 +157,7 @@ type object struct {
 	depth  int
 }
 
-// list converts o, which is an array.
+// list converts o to a CEL list. The text of o must be a JSON array.
 func (o *object) list() ref.Val {
 	var elements []ref.Val
 	for element, rest := cutValue(skipSpace(o.text[1:])); len(element) > 0; element, rest = cutValue(rest) {

@@ -13,11 +13,11 @@ import (
 )
 
 // Kafka reads only forwards and one partition at a time, but people want the newest matches of a whole topic first.
-// Reading everything and sorting it would take too long, and cutting the topic by time would trust timestamps that
-// producers choose. A Search instead reads each partition in chunks of offsets, and merges the partitions by time. It
-// always continues with the partition whose next record is the newest, as far as it knows. Each partition's matches
-// come in offset order, so what is left to search is one range for each partition, whatever the timestamps are. Those
-// ranges are the cursor: no record is found twice or left out.
+// Reading everything and sorting it would take too long, and splitting the topic into time ranges would rely on
+// timestamps, which producers choose. A Search instead reads each partition in chunks of offsets, and merges the
+// partitions by time. It always continues with the partition whose next record is the newest, as far as it knows. Each
+// partition's matches come in offset order, so what is left to search is one range for each partition, whatever the
+// timestamps are. Those ranges are the cursor: no record is found twice or left out.
 
 const (
 	// maxPending limits the number of matches that have been found but not returned, in all partitions together.
@@ -68,7 +68,7 @@ func (h *strands[T]) Swap(i, j int)      { h.list[i], h.list[j] = h.list[j], h.l
 func (h *strands[T]) Push(x any)         { h.list = append(h.list, x.(*strand[T])) }
 func (h *strands[T]) Pop() any           { h.list = h.list[:len(h.list)-1]; return nil }
 
-// rank converts between a timestamp and its rank, in either direction.
+// rank converts between a timestamp and its rank, in either direction. The search returns lower ranks first.
 func (h *strands[T]) rank(n int64) int64 {
 	if h.backwards {
 		return ^n
@@ -162,8 +162,8 @@ func (s *Search[T]) read(ctx context.Context, p *strand[T]) error {
 	return nil
 }
 
-// Newest appends the newest n matches in the ranges to found, newest first. It returns the number of all matches.
-// Without a filter, that is the number of offsets, and the other records are not read.
+// Newest appends the newest n matches in the ranges to found, newest first. It returns the total number of matches.
+// Without a filter, that is the number of offsets in the ranges, and only the newest records are read.
 func Newest[T any](ctx context.Context, source *Source, ranges []admin.Range, filter *Filter, n int,
 	convert func(*Record) (T, error), found *[]T) (matches int64, err error) {
 	s := NewSearch(source, ranges, filter, true, n, convert)

@@ -19,7 +19,7 @@ const (
 	minFetch, maxFetch = 8 << 10, 1 << 20
 	// maxBatch limits the size of a decompressed batch.
 	maxBatch = 32 << 20
-	// yieldInterval is the number of records between two calls to yield. They take about 0.1 ms.
+	// yieldInterval is the number of records between two calls to yield. Visiting that many takes about 0.1 ms.
 	yieldInterval = 256
 	// A fetch that fails for a temporary reason, such as a new leader, is retried after retryPause.
 	retryPause = 100 * time.Millisecond
@@ -52,14 +52,14 @@ func NewSource(client *kgo.Client, topic admin.Topic, timeout time.Duration) *So
 }
 
 func (s *Source) locate(t admin.Topic) {
-	s.id, _ = kafka.ParseTopicID(t.ID) // brokers that have no ids take the name
+	s.id, _ = kafka.ParseTopicID(t.ID) // brokers without topic ids use the name
 	s.leaders = map[int32]int32{}
 	for _, p := range t.Partitions {
 		s.leaders[p.Partition] = p.Leader
 	}
 }
 
-// ErrStop makes Scan return nil at once when the function that visits records returns it.
+// ErrStop can be returned by a visit function to end a scan early. Scan then returns nil.
 var ErrStop = errors.New("stop reading")
 
 // Scan calls visit for the records of a partition from offset from up to, but not including, offset to. It skips

@@ -17,7 +17,7 @@ import (
 	"golang.org/x/term"
 )
 
-// interview asks a person questions.
+// interview prompts the user for answers.
 type interview struct {
 	ctx      context.Context
 	out      io.Writer
@@ -57,7 +57,7 @@ func (i *interview) ask(prompt string, secret bool) (string, error) {
 	}
 }
 
-// checkedOption is an option of a connector, with the worker's verdict on its value.
+// checkedOption is an option of a connector, with the result of the worker's validation.
 type checkedOption struct {
 	Definition struct {
 		Name, Type, Importance, Documentation string

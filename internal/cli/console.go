@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/server"
 )
 
-// defaultConsole is next to a node's HTTP port, so that both can run on one machine.
+// defaultConsole uses the port after a node's HTTP port, so that a console and a node can run on one machine.
 const defaultConsole = "127.0.0.1:9465"
 
 func consoleCommand() *cobra.Command {

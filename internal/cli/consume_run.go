@@ -76,7 +76,8 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	return err
 }
 
-// reportFailures says for which records the filter had no result, so that a misspelt field does not go unnoticed.
+// reportFailures reports how many records the filter could not evaluate, so that a misspelt field does not go
+// unnoticed.
 func (c *consumption) reportFailures(w io.Writer) {
 	missing, other := c.o.filter.Failures()
 	for _, field := range slices.Sorted(maps.Keys(missing)) {

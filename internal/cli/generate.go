@@ -48,7 +48,7 @@ func manName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(
 // writeManual writes the man pages of a command and its subcommands.
 func writeManual(c *cobra.Command, dir string) error {
 	for _, m := range c.Commands() {
-		if m.IsAvailableCommand() && c.Name() != "completion" { // the texts for the shells are cobra's, in Markdown
+		if m.IsAvailableCommand() && c.Name() != "completion" { // cobra writes the help for each shell, in Markdown
 			if err := writeManual(m, dir); err != nil {
 				return err
 			}

@@ -99,7 +99,7 @@ func (r *redrive) run() error {
 	return err
 }
 
-// plan finds the dead letters that earlier runs have not returned.
+// plan finds the dead letters that earlier runs have not redriven.
 func (r *redrive) plan() (*browse.Reader, error) {
 	s := r.session
 	ctx, cancel := context.WithTimeout(s.ctx, s.flags.timeout)
@@ -140,7 +140,7 @@ func (r *redrive) plan() (*browse.Reader, error) {
 		Resume: resume, Timeout: s.flags.timeout})
 }
 
-// returnAll returns the records of some dead letters, and then stores the progress.
+// returnAll produces the original records of some dead letters to their topics again, and then stores the progress.
 func (r *redrive) returnAll(producer *kgo.Client, letters browse.Batch) error {
 	s := r.session
 	var records []*kgo.Record

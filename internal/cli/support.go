@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/monitor"
 )
 
-// partTimeout is how long each part of a support archive may take, in addition to the time that it measures.
+// partTimeout is how long each part of a support archive may take, in addition to any time spent profiling.
 const partTimeout = 10 * time.Second
 
 // part is a file in a support archive.
@@ -111,7 +111,7 @@ func (d *doctor) localParts() []*part {
 		return parts
 	}
 	parts = append(parts, &part{name: "cluster.json", get: func(context.Context) ([]byte, error) {
-		return json.MarshalIndent(d.view, "", " ") // a single snapshot has no frequent keys
+		return json.MarshalIndent(d.view, "", " ") // a single snapshot does not sample record keys, so it reveals none
 	}})
 	for _, n := range d.view.Nodes {
 		if n.Up() {
@@ -135,7 +135,7 @@ func (d *doctor) localParts() []*part {
 }
 
 // nodeParts returns the parts that come from a node's HTTP port. They are tried even if no broker answers, because a
-// node that hangs may still tell why.
+// node that hangs may still show why it hangs.
 func (d *doctor) nodeParts(measure time.Duration) (parts []*part) {
 	if d.view != nil && d.http != nil {
 		return []*part{{name: "metrics and profiles", get: func(context.Context) ([]byte, error) { return nil, d.http }}}

@@ -64,7 +64,7 @@ func groupBounds(name string) (low, high string) {
 	return "group." + protocol + ".min." + setting, "group." + protocol + ".max." + setting
 }
 
-// checkGroupText validates the values that the table cannot describe.
+// checkGroupText validates the values that keys.tsv cannot describe.
 func checkGroupText(name, value string) error {
 	switch name {
 	case "share.auto.offset.reset":

@@ -209,10 +209,10 @@ func (c *call) user() (UserDetail, error) {
 			return UserDetail{}, err
 		}
 	}
-	if users[name] == nil && len(needs) == 0 { // a user with a certificate or a token may have nothing but denials
+	if users[name] == nil && len(needs) == 0 { // certificate and token users may be known only from denials
 		return UserDetail{}, &admin.NotFoundError{Kind: "user", Name: name, Known: slices.Collect(maps.Keys(users))}
 	}
-	// A grant would take a name that ends in * for a prefix, and the client has chosen the name.
+	// The denied client chose these names. Leave out those that end in *, which a grant would treat as prefixes.
 	needs = slices.DeleteFunc(needs, func(n admin.Need) bool { return strings.HasSuffix(n.Name, "*") })
 	return UserDetail{*cmp.Or(users[name], &User{Name: name, Roles: []string{}, Rules: []Rule{}}),
 		convert(needs, func(n *admin.Need) Denial {
@@ -335,7 +335,7 @@ func (c *call) acls() (List[Rule], error) {
 		ordering[Rule]{(*Rule).name, "principal", map[string]func(*Rule) float64{"principal": nil}})
 }
 
-// parse returns the grant, and what it is about in words.
+// parse returns the grant, and a description of its rights.
 func (g *Grant) parse() (parsed admin.Grant, words []string, err error) {
 	if p, err := auth.ParsePrincipal(g.Principal); err != nil || p.Name == "" {
 		return parsed, nil, invalid("principal", "invalid principal %q: use User:NAME or Role:NAME", g.Principal)
@@ -357,7 +357,7 @@ func (g *Grant) parse() (parsed admin.Grant, words []string, err error) {
 	return parsed, words, nil
 }
 
-// grant allows, denies or revokes, as the last element of the path says.
+// grant allows, denies or revokes rights, depending on the last element of the URL path.
 func (c *call) grant(g *Grant) (Change, error) {
 	parsed, words, err := g.parse()
 	if err != nil {

@@ -35,7 +35,7 @@ var pageRoots = []string{
 }
 
 // assets returns a handler that serves the front end. The files are under /-/HASH/, so browsers can keep them until
-// the next version. The address of any page returns index.html. The handler does no work before its first request.
+// the next version. The URL of any page returns index.html. The handler does no work before its first request.
 func assets() http.Handler {
 	load := sync.OnceValue(loadSite)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { load().serve(w, r) })
@@ -94,7 +94,7 @@ func (s *site) serve(w http.ResponseWriter, r *http.Request) {
 	header := w.Header()
 	header.Set("Content-Security-Policy", contentPolicy)
 	header.Set("X-Content-Type-Options", "nosniff")
-	header.Set("Referrer-Policy", "same-origin") // addresses contain searches
+	header.Set("Referrer-Policy", "same-origin") // the console's URLs contain search terms
 	root, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	switch f := s.files[r.URL.Path]; {
 	case f == nil && !slices.Contains(pageRoots, root):
@@ -147,8 +147,8 @@ func acceptsGzip(r *http.Request) bool {
 	return false
 }
 
-// BasePath returns the path under which the browser sees the console, with a slash at each end. A reverse proxy names
-// it in X-Forwarded-Prefix. A prefix that could name another host or end the HTML attribute is ignored.
+// BasePath returns the path under which the browser sees the console, with a slash at each end. A reverse proxy sends
+// that path in X-Forwarded-Prefix. A prefix that could name another host or end the HTML attribute is ignored.
 func BasePath(r *http.Request) string {
 	prefix := path.Clean("/" + r.Header.Get("X-Forwarded-Prefix"))
 	unsafe := func(c rune) bool {

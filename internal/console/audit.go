@@ -84,7 +84,8 @@ func (l *auditLine) entry(node int32) AuditEntry {
 	return e
 }
 
-// namesIn returns what a logged request is about. named means that the strings in change are such names.
+// namesIn returns the names of the topics, groups and other resources in a logged request. If named is set, change is
+// the value of a field that holds such names.
 func namesIn(change any, named bool) (names []string) {
 	switch change := change.(type) {
 	case string:

@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/monitor"
 )
 
-// configSubjects sorts configs into subjects. The first word that a key contains decides.
+// configSubjects groups configs by subject. A key belongs to the first entry with a word that the key contains.
 var configSubjects = []struct {
 	subject string
 	words   []string
@@ -43,7 +43,7 @@ func (c *call) config() (List[Setting], error) {
 	return c.settings(admin.TopicResource(name), config.TopicKey)
 }
 
-// groupConfig leaves out the configs that apply only to other types of groups.
+// groupConfig lists a group's configs. It leaves out those that apply only to other types of groups.
 func (c *call) groupConfig() (List[Setting], error) {
 	name := c.r.PathValue("group")
 	if err := c.need(auth.DescribeConfigs, auth.Group, name); err != nil {

@@ -1,9 +1,9 @@
 // Package console serves the web console and /v1, the JSON API that the console uses.
 //
-// Pages are answered from the latest snapshot of package monitor, so their cost to the cluster does not depend on how
-// many browsers are open. A user sees only the part of the snapshot that the cluster's ACLs let that user describe.
-// Everything else, such as reading records and all changes, runs through a Kafka client with the user's own
-// permissions, so the brokers decide.
+// Requests for pages' data are answered from the latest snapshot of package monitor, so their cost to the cluster does
+// not depend on how many browsers are open. A user sees only the part of the snapshot that the cluster's ACLs let that
+// user describe. Everything else, such as reading records or making changes, runs through a Kafka client with the
+// user's own permissions, so the brokers authorize it.
 //
 // The caller authenticates requests. Package daemon does so for a node, and Standalone for any other Kafka cluster.
 package console
@@ -62,7 +62,7 @@ type Caller struct {
 type Host interface {
 	// May reports whether the ACLs allow an operation. Unless quiet is set, a denial is recorded.
 	May(c Client, o auth.Operation, resource auth.ResourceType, name string, quiet bool) bool
-	// Features returns those of schemas, connectors, acls and audit that the node offers.
+	// Features returns the features that the node offers, out of schemas, connectors, acls and audit.
 	Features() []string
 	// Roles returns the roles of a user.
 	Roles(auth.Principal) []string
@@ -103,8 +103,8 @@ type Console struct {
 	bodies  *server.Bodies
 	closing context.Context // canceled by Close
 	stop    context.CancelFunc
-	// These limit the requests that read the snapshot, that use a Kafka client briefly, that go through many records,
-	// and that wait for records or for a group.
+	// These limit four kinds of requests. In order: those that read the snapshot, use a Kafka client briefly, scan many
+	// records, and wait for records or for a group.
 	views, calls, searches, waits *limit
 	// encoding is held while a value is encoded with a schema, which can take 50 times its size in memory.
 	encoding  sync.Mutex
@@ -244,7 +244,7 @@ func (c *call) connect() (*admin.Client, error) {
 	return c.connectEntered()
 }
 
-// connectEntered is like connect, for a request that has entered a limit.
+// connectEntered is like connect, for a request that has already called enter.
 func (c *call) connectEntered() (*admin.Client, error) {
 	if c.kafka == nil {
 		client, err := c.Connect(c.Client)(kgo.ClientID(monitor.ClientID), kgo.ProducerLinger(0),
@@ -258,7 +258,8 @@ func (c *call) connectEntered() (*admin.Client, error) {
 	return admin.New(c.kafka, timeout), nil
 }
 
-// reply sends a result. The answer to a GET request has an ETag, so that a page that asks again gets only a status.
+// reply sends a result. The answer to a GET request has an ETag, so that a page that polls gets no body if nothing has
+// changed.
 func (c *call) reply(result any) {
 	text, err := json.Marshal(result)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 const (
 	// A list shows listBytes of a record's key, of its value, and of its headers. A single record shows detailBytes.
 	listBytes, detailBytes = 2 << 10, 1 << 20
-	// headerBytes is what a header counts in addition to its text.
+	// headerBytes is what each header counts toward these limits, in addition to its text.
 	headerBytes = 32
 	// maxColumns and columnBytes limit Record.Columns.
 	maxColumns, columnBytes = 20, 200
@@ -33,7 +33,7 @@ func (c *call) schemas() browse.Schemas {
 	return func(ctx context.Context, id int) (*schema.Schema, error) { return c.Host.Schema(ctx, c.Client, id) }
 }
 
-// presenter converts records for people.
+// presenter converts records for display.
 type presenter struct {
 	ctx     context.Context
 	decoder browse.Decoder
@@ -115,7 +115,7 @@ func headerOf(key string, value []byte) Header {
 	return Header{key, new(base64.StdEncoding.EncodeToString(value)), true}
 }
 
-// content also returns all of the decoded data.
+// content converts a key or value for display. It also returns the decoded data in full.
 func (p *presenter) content(data []byte) (*Content, []byte, error) {
 	decoded, hasSchema, err := p.decoder.Decode(p.ctx, data)
 	if data == nil || err != nil {

@@ -54,7 +54,7 @@ func (c *call) download() error {
 		err = c.downloadLines(s)
 	}
 	if err != nil {
-		panic(http.ErrAbortHandler) // closes the connection, so that a part of the file does not pass for all of it
+		panic(http.ErrAbortHandler) // closes the connection, so that a partial file does not look complete
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func (c *call) downloadLines(s *selection) error {
 
 func (c *call) downloadCSV(s *selection, p *presenter) error {
 	out := csv.NewWriter(bufio.NewWriterSize(&stream{call: c, mediaType: "text/csv; charset=utf-8"}, 64<<10))
-	_ = out.Write(append([]string{"time", "partition", "offset", "key", "value"}, p.columns...)) // Error reports it
+	_ = out.Write(append([]string{"time", "partition", "offset", "key", "value"}, p.columns...)) // see out.Error
 	err := c.eachMatch(s, func(r *browse.Record) error {
 		shown, err := p.record(r)
 		if err != nil {
@@ -89,7 +89,7 @@ func (c *call) downloadCSV(s *selection, p *presenter) error {
 			cell(cmp.Or(shown.Key, &Content{}).Text), cell(cmp.Or(shown.Value, &Content{}).Text)}
 		for _, name := range p.columns {
 			text := shown.Columns[name]
-			_ = json.Unmarshal([]byte(text), &text) // only strings change
+			_ = json.Unmarshal([]byte(text), &text) // unquotes a string, and leaves other values unchanged
 			row = append(row, cell(text))
 		}
 		return out.Write(row)

@@ -50,7 +50,7 @@ func conflict(code, hint, format string, args ...any) *Error {
 	return &Error{Status: http.StatusConflict, Code: code, Message: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// unsupported returns the error for something that only a node of Gregor offers.
+// unsupported returns the error for something that only a Gregor node offers.
 func unsupported(what string) *Error {
 	return &Error{Status: http.StatusNotImplemented, Code: "unsupported",
 		Message: what + " needs a console that runs in a node of Gregor"}
@@ -64,7 +64,7 @@ func nearest(name string, known []string) string {
 	return config.Nearest(name, known)
 }
 
-// kafkaErrors maps the errors of brokers that have a code of their own.
+// kafkaErrors lists the Kafka errors that have their own error code in the API.
 var kafkaErrors = map[*kerr.Error]Error{
 	kerr.TopicAlreadyExists: {Status: http.StatusConflict, Code: "topic_exists", Field: "name",
 		Hint: "choose another name"},
@@ -88,7 +88,7 @@ func (c *call) explain(err error) *Error {
 	return explain(err)
 }
 
-// explain converts an error to one for the client.
+// explain converts an error to the form that is sent to the client.
 func explain(err error) *Error {
 	var own *Error
 	var missing *admin.NotFoundError

@@ -182,7 +182,7 @@ func (c *call) moveOffsets(m *OffsetMove) (result MovedOffsets, err error) {
 		var inUse *admin.InUseError
 		if err == nil {
 			c.settle(nil)
-			// The command reads -N as a distance from the committed offset, and cannot count from the end.
+			// "gregor group reset" reads -N as a distance from the committed offset, and cannot count from the end.
 			if result = c.moved(plan, members); to.Kind != admin.FromEnd {
 				result.Command = diagnose.Command(append([]string{"group", "reset", name}, arguments...)...)
 			}
@@ -229,8 +229,8 @@ func position(field, text string) (admin.Position, error) {
 	return p, nil
 }
 
-// choosePartitions asks the brokers for a topic, and returns the given partitions of it, or all. The request must have
-// entered a limit.
+// choosePartitions asks the brokers for a topic, and returns the given partitions, or all partitions if none are given.
+// The request must have called enter.
 func (c *call) choosePartitions(name string, numbers []int32) (admin.Topic, []admin.TopicPartition, error) {
 	brokers, err := c.connectEntered()
 	if err != nil {

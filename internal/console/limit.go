@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// limit bounds the number of requests of one kind that run at the same time, in all and for each user. Further
-// requests wait. The HTTP server's limit on connections bounds how many do.
+// limit bounds the number of requests of one kind that run at the same time, in total and per user. Further
+// requests wait. The HTTP server's limit on connections bounds how many can wait.
 type limit struct {
 	most, each int
 
@@ -20,7 +20,7 @@ func newLimit(most, each int) *limit {
 	return &limit{most: most, each: each, users: map[Client]int{}, freed: make(chan struct{})}
 }
 
-// try returns nil if the request may run, and otherwise a channel that says when to try again.
+// try returns nil if the request may run, and otherwise a channel that is closed when it should try again.
 func (l *limit) try(c Client) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -43,8 +43,8 @@ func (l *limit) leave(c Client) {
 	l.freed = make(chan struct{})
 }
 
-// enter waits until the request may run, and makes it leave the limit at its end. If waiting is nil, enter gives up
-// after the usual timeout. Otherwise, it calls waiting once a second until that returns an error.
+// enter waits until the request may run, and takes a slot in the limit until the request ends. If waiting is nil, enter
+// gives up after the usual timeout. Otherwise, it calls waiting once a second until that returns an error.
 func (c *call) enter(l *limit, waiting func() error) error {
 	for began := time.Now(); ; {
 		freed := l.try(c.Client)

@@ -143,7 +143,7 @@ func dismissed(config string) map[string]int64 {
 	return until
 }
 
-// SplitDismissed separates the problems that the value of DismissedKey hides.
+// SplitDismissed splits problems into those that are shown and those that the value of DismissedKey hides.
 func SplitDismissed(all []diagnose.Problem, config string) (shown, hidden []diagnose.Problem) {
 	until := dismissed(config)
 	return keep(all, func(p *diagnose.Problem) bool { return until[p.ID] == 0 }),
@@ -237,7 +237,7 @@ func (c *call) changes() (List[diagnose.Event], error) {
 // maxFound limits the results of find.
 const maxFound = 20
 
-// closeness returns how well a name matches q, which is in lower case. Less is better; -1 means no match.
+// closeness returns how well a name matches q, which is in lower case. Lower is better; -1 means no match.
 func closeness(name, q string) int {
 	switch name = strings.ToLower(name); {
 	case name == q:

@@ -74,7 +74,7 @@ func (c *call) newRecord(topic string, n *NewRecord) (r *kgo.Record, fits string
 	return r, fits, nil
 }
 
-// produceCommand returns the command that writes a record. A short and simple record is a part of the command.
+// produceCommand returns the command that writes a record. The command includes the record if it is short and simple.
 func produceCommand(r *kgo.Record) string {
 	arguments := []string{"produce", r.Topic}
 	if len(r.Key)+len(r.Value) > 200 || len(r.Value) == 0 || r.Value[0] == '-' || len(r.Headers) > 0 || r.Partition >= 0 ||
@@ -202,7 +202,7 @@ func (r *replaying) addTarget(topic string) error {
 		return nil
 	} else if len(r.line.Topics) == maxTargets {
 		return invalid("topic", "the records came from more than %d topics: narrow the search", maxTargets)
-	} else if strings.HasPrefix(topic, "_") && r.Topic == "" { // a record's header may have chosen it
+	} else if strings.HasPrefix(topic, "_") && r.Topic == "" { // the topic may come from a record's header
 		return invalid("topic", "%s looks like an internal topic: name it in the request if you mean it", topic)
 	} else if err := r.need(auth.Write, auth.Topic, topic); err != nil {
 		return err

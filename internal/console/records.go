@@ -64,7 +64,7 @@ func (c *call) selectRecords(q, from, until string, partitions []int32) (s *sele
 	return s, err
 }
 
-// partitionParameter returns nil for all partitions.
+// partitionParameter returns the partitions that the query selects, or nil for all partitions.
 func (c *call) partitionParameter() ([]int32, error) {
 	text := c.parameter("partition")
 	if text == "" {
@@ -86,7 +86,7 @@ func (c *call) selectByQuery() (*selection, error) {
 	return c.selectRecords(c.parameter("q"), c.parameter("from"), c.parameter("until"), partitions)
 }
 
-// open finds the offsets of a selection. The request must have entered a limit.
+// open finds the offsets of a selection. The request must have called enter.
 func (c *call) open(s *selection) (err error) {
 	if s.topic, s.partitions, err = c.choosePartitions(s.name, s.numbers); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (c *call) open(s *selection) (err error) {
 	return err
 }
 
-// mask returns nil if the user may see all fields of a topic's records.
+// mask returns the mask for a topic's records, or nil if the user may see all their fields.
 func (c *call) mask(topic string) *browse.Mask {
 	m := browse.NewMask(c.Masks, topic, c.schemas())
 	if m != nil && c.Host != nil && slices.Contains(c.Host.Roles(c.Principal), "unmasked") {
@@ -108,7 +108,7 @@ func (c *call) mask(topic string) *browse.Mask {
 	return m
 }
 
-// stream is a response that is sent while it is being made.
+// stream is a response that is sent incrementally.
 type stream struct {
 	*call
 	mediaType string
@@ -180,7 +180,7 @@ func (c *call) records() (err error) {
 	return s.end(err, func(e *Error) any { return RecordsLine{Records: s.found, Error: e} })
 }
 
-// flush sends the matches that have been found, together with the rest of a line.
+// flush adds the matches that have been found to a line, and sends the line.
 func (s *search) flush(line RecordsLine) error {
 	if !s.announced {
 		s.announced, line.Filter = true, s.filter.Kind()
@@ -202,7 +202,7 @@ func (s *search) report() *Progress {
 
 // begin waits for the search's turn, and finds the ranges to read.
 func (s *search) begin() (err error) {
-	if s.filter == nil { // reads little more than it returns
+	if s.filter == nil { // without a filter, the request is cheap: it reads little more than it returns
 		err = s.enter(s.calls, nil)
 	} else {
 		err = s.enter(s.searches, func() error { return s.flush(RecordsLine{Progress: &Progress{Waiting: true}}) })
@@ -369,7 +369,7 @@ func (c *call) value() error {
 	})
 }
 
-// attach makes browsers save the response. The name must be made of the characters of a topic's name.
+// attach makes browsers save the response. The name may contain only characters that are valid in topic names.
 func (c *call) attach(name string) {
 	c.w.Header().Set("Content-Disposition", `attachment; filename="`+name+`"`)
 }

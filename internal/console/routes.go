@@ -138,7 +138,7 @@ func withBody[Body, Result any](pattern, summary string, serve func(*call, *Body
 	}))
 }
 
-// lines returns a route that answers with lines of JSON.
+// lines returns a route that answers with newline-delimited JSON.
 func lines[Line any](pattern, summary string, serve func(*call) error) route {
 	r := streaming(raw(pattern, summary, ndjson, serve))
 	r.result = reflect.TypeFor[Line]()

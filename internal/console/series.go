@@ -104,7 +104,8 @@ func fromNodes[T any](c *call, v *monitor.View, ask func(context.Context, int32)
 // maxSamples limits the length of a series, even if a node's clock is far off.
 const maxSamples = 720
 
-// merge adds up the parts of each series. For shares and latencies, it takes the highest value instead.
+// merge adds up the parts of each series. For fractions, such as CPU usage, and for latencies, it takes the highest
+// value instead.
 func merge(names []string, parts []map[string]monitor.Samples) Series {
 	first, end, step := int64(math.MaxInt64), int64(0), int64(monitor.RecordInterval.Seconds())
 	for _, part := range parts {

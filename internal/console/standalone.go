@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// CheckOrigin returns an error if another site's page may have sent a request to /v1. It also refuses GET requests:
-// such a page cannot read their answers, but it could start searches.
+// CheckOrigin returns an error if another site's page may have sent a request to /v1. This applies even to GET
+// requests: such a page cannot read their answers, but it could start searches.
 func CheckOrigin(r *http.Request) *Error {
 	strict := r.WithContext(r.Context())
 	strict.Method = http.MethodPost

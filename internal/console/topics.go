@@ -70,7 +70,7 @@ func topicOf(v *monitor.View, t *diagnose.Topic, readers []Reader) Topic {
 	return s
 }
 
-// subject returns the name if the registry has such a subject.
+// subject returns name if the registry has a subject with that name, and "" otherwise.
 func subject(v *monitor.View, name string) string {
 	if _, found := slices.BinarySearch(v.Subjects, name); found {
 		return name

@@ -23,7 +23,8 @@ func (c *call) view() (*monitor.View, error) {
 	return c.viewWith(func(*monitor.View) bool { return true })
 }
 
-// viewWith is like view, but takes a new snapshot if the latest lacks something that may be newer than it.
+// viewWith is like view, but takes a new snapshot if has returns false for the latest one. What the caller is looking
+// for may have been created since that snapshot.
 func (c *call) viewWith(has func(*monitor.View) bool) (*monitor.View, error) {
 	v, err := c.Monitor.View(c.ctx)
 	if err == nil && v.Failure == "" && !has(v) {
@@ -159,7 +160,7 @@ func convert[From, To any](list []From, f func(*From) To) []To {
 	return converted
 }
 
-// known returns nil for diagnose.Unknown.
+// known returns a pointer to a number, or nil if the number is diagnose.Unknown.
 func known[N int | int64 | float64](n N) *N {
 	if n < 0 {
 		return nil
@@ -196,8 +197,8 @@ type ordering[T any] struct {
 	keys      map[string]func(*T) float64 // by field; nil for a field that sorts by name
 }
 
-// place is the position of an item in a sorted list. A cursor holds that of the last item of a page, so items that are
-// added or deleted between two requests make no other item repeat or go missing.
+// place is the position of an item in a sorted list. A cursor holds the place of the last item on a page. If items are
+// added or deleted between two requests, no other item is therefore repeated or skipped.
 type place struct {
 	key   float64
 	name  string

@@ -55,7 +55,7 @@ func (d *Daemon) newConsole(l config.Layers, endpoints []metadata.Endpoint) *web
 	own := endpoints[0]
 	c := &webConsole{Daemon: d, name: cmp.Or(l.String("console.name"), "gregor"), connect: d.clientsAsNode(own),
 		names: slices.Concat(l.List("console.hosts"), d.hosts), clients: endpoints[min(1, len(endpoints)-1)]}
-	c.super, _ = auth.ParseSuperUsers(l.String("super.users")) // the node reports a mistake
+	c.super, _ = auth.ParseSuperUsers(l.String("super.users")) // the node itself reports an invalid value
 	for _, e := range endpoints {
 		c.names = append(c.names, e.Host)
 	}
@@ -73,7 +73,7 @@ func gatewayClient(c console.Client) gateway.Client {
 	return gateway.Client{Principal: c.Principal, Host: c.Address}
 }
 
-// get returns nil after close.
+// get returns the console, and creates it on first use. It returns nil if close was called before the first use.
 func (c *webConsole) get() *console.Console {
 	c.once.Do(func() { c.console = console.New(c.options); c.used.Store(true) })
 	return c.console
@@ -227,7 +227,7 @@ func getFrom(ctx context.Context, path string, handler http.HandlerFunc) (int, [
 
 // Schema implements console.Host.
 func (c *webConsole) Schema(ctx context.Context, client console.Client, id int) (*schema.Schema, error) {
-	if c.node.Image().Topic(registry.Topic) == nil { // binary values often start like ones with a schema
+	if c.node.Image().Topic(registry.Topic) == nil { // binary values often seem to start with a schema id
 		return nil, nil
 	}
 	return c.gateway.Schema(ctx, gatewayClient(client), id)
@@ -267,7 +267,7 @@ func (c *webConsole) subjects(ctx context.Context) (subjects []string, err error
 	_, body := getFrom(ctx, "/subjects", func(w http.ResponseWriter, r *http.Request) {
 		c.registry.Serve(w, r, r.URL.Path, nil)
 	})
-	err = json.Unmarshal(body, &subjects) // fails for an error, which is an object
+	err = json.Unmarshal(body, &subjects) // fails for an error response, which is a JSON object
 	slices.Sort(subjects)
 	return subjects, err
 }

@@ -47,7 +47,8 @@ func (b *browser) logIn(user, password string) *browser {
 	return b.with("Cookie", cookies[0].Name+"="+cookies[0].Value)
 }
 
-// startSecureConsole returns a browser without a login, and one of the admin. The user ann has the password "secret".
+// startSecureConsole returns a browser without a login, and one that is logged in as the admin. The user ann has the
+// password "secret".
 func startSecureConsole(t *testing.T) (stranger, admin *browser) {
 	c := secure(t, "")
 	c.Static["connection.failed.authentication.delay.ms"] = "0"

@@ -137,7 +137,7 @@ func (b *browser) kafka(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// fill creates a topic with three partitions. Record i is i seconds younger than an hour.
+// fill creates a topic with three partitions. The first record is an hour old, and the records are a second apart.
 func (b *browser) fill(topic string, n int) {
 	b.t.Helper()
 	b.want("POST /v1/topics", `{"name":"`+topic+`","partitions":3}`, "200")

@@ -96,7 +96,7 @@ type Config struct {
 	Secure bool
 	// Insecure allows a new cluster to have listeners that clients on other machines can use without a login.
 	Insecure bool
-	// Create lets the node that the join setting names first create the cluster, so that all nodes can have the same
+	// Create lets the first node in the join setting create the cluster, so that all nodes can have the same
 	// settings.
 	Create bool
 	// AdminPasswordFile holds the admin's password for a new secure cluster. If it is empty, the password is random.

@@ -199,8 +199,9 @@ func (d *Daemon) readyz(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ready")
 }
 
-// notReady returns "" if the node serves clients and has had all its replicas in sync once since it started. An
-// orchestrator that waits for this before it restarts the next node never takes two replicas of a partition away.
+// notReady returns "" if the node serves clients and all its replicas have caught up since it started. An
+// orchestrator that waits for this before it restarts the next node never has two replicas of a partition unavailable
+// at once.
 func (d *Daemon) notReady() string {
 	select {
 	case <-d.ready:

@@ -161,7 +161,8 @@ func (a *httpAccess) checkPassword(w http.ResponseWriter, r *http.Request, c *ht
 	return true
 }
 
-// askForLogin refuses a request. The console has its own form, so its requests must not make the browser show one.
+// askForLogin refuses a request. The console has its own form, so its requests must not make the browser show its login
+// dialog.
 func askForLogin(w http.ResponseWriter, r *http.Request, reason string) {
 	if r.Header.Get("X-Requested-With") == "" {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Gregor", charset="UTF-8"`)

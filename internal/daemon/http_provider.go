@@ -19,7 +19,8 @@ import (
 )
 
 // providerLogin logs browsers in through the OAuth provider whose tokens the Kafka listener accepts, with OpenID
-// Connect's authorization code flow and PKCE. A login in progress is only a cookie, so it costs the node no memory.
+// Connect's authorization code flow and PKCE. A login in progress is stored only in a cookie, so it costs the node no
+// memory.
 type providerLogin struct {
 	*httpAccess
 	issuer         *tokenIssuer
@@ -28,10 +29,10 @@ type providerLogin struct {
 	asking         chan struct{}                // limits the requests to the provider, which any client can cause
 }
 
-// loginSeconds is how long a user has for the provider's forms.
+// loginSeconds is how long a user has to fill in the provider's forms.
 const loginSeconds = 600
 
-// newProviderLogin returns nil if the settings do not ask for such logins. a may be nil.
+// newProviderLogin returns nil if logins through a provider are not configured. a may be nil.
 func newProviderLogin(a *httpAccess, l config.Layers) (*providerLogin, error) {
 	p := &providerLogin{httpAccess: a, client: l.String("console.oidc.client.id"), asking: make(chan struct{}, 4)}
 	if p.client == "" {
@@ -54,7 +55,7 @@ func (p *providerLogin) register(h *httpHost) {
 	h.handle("GET /login/callback", 0, p.finish)
 }
 
-// ask runs a request to the provider when it is that request's turn.
+// ask runs a request to the provider, as soon as the limit on concurrent requests allows.
 func (p *providerLogin) ask(ctx context.Context, request func() error) error {
 	select {
 	case p.asking <- struct{}{}:

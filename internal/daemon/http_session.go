@@ -48,7 +48,8 @@ func (a *httpAccess) sign(user string, end int64, o origin) string {
 	if secrets == nil {
 		return ""
 	}
-	// In a secure cluster, the token secret keeps a copy of the metadata from being enough to forge a cookie.
+	// In a secure cluster, the key includes the token secret, so a copy of the metadata is not enough to forge a
+	// cookie.
 	code := hmac.New(sha256.New, append([]byte(image.LoginSecret()), a.daemon.node.API.TokenSecret...))
 	claim := base64.RawURLEncoding.EncodeToString([]byte(user)) + "." + strconv.FormatInt(end, 10)
 	code.Write([]byte("console session " + claim))
@@ -87,7 +88,8 @@ func (a *httpAccess) setCookie(w http.ResponseWriter, user string, o origin) *ht
 	return cookie
 }
 
-// renewSession extends a session that is an hour old. It reports whether the request has a session.
+// renewSession extends a session that was started or last extended over an hour ago. It reports whether the request has
+// a session.
 func (a *httpAccess) renewSession(w http.ResponseWriter, r *http.Request) bool {
 	user, end, o := a.session(r)
 	if user != "" && o == byPassword && time.Until(end) < sessionLifetime-time.Hour {

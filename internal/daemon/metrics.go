@@ -67,8 +67,8 @@ func (c *collector) requests(e *emitter) {
 		if total == 0 {
 			continue
 		}
-		// A request that succeeds is counted only when it arrives. One that is still running may fail later, but a
-		// counter must not go down.
+		// Successes are not counted separately: they are the requests that have arrived, minus those with other
+		// results. A running request may still fail, which lowers that difference, but a counter must not go down.
 		c.succeeded[key] = max(c.succeeded[key], total-counts["error"]-counts["denied"]-counts["throttled"])
 		counts["ok"] = c.succeeded[key]
 		for result, n := range counts { // any order

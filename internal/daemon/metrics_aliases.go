@@ -105,7 +105,8 @@ func (a alias) convert(source []*dto.Metric) (converted []*dto.Metric) {
 	return converted
 }
 
-// forAliases reports values that only other dashboards ask for. They are served only under the names of aliases.
+// forAliases reports values that only the dashboards for other brokers ask for. They are served only under the names of
+// aliases.
 func (c *collector) forAliases(e *emitter) {
 	n := c.d.node
 	quorum := n.Quorum()

@@ -101,7 +101,7 @@ func (c *collector) cluster(e *emitter, v *monitor.View) {
 	e.emit("gregor_transaction_oldest_seconds", "Age of the oldest open transaction, or 0.", oldest)
 }
 
-// groupProgress reports the groups that are furthest behind, and sums up the rest.
+// groupProgress reports the groups that are furthest behind, and reports the others as one sum.
 func (c *collector) groupProgress(e *emitter, v *monitor.View) {
 	groups, progress := make([]*diagnose.Group, len(v.Groups)), map[*diagnose.Group]diagnose.Progress{}
 	for i := range v.Groups {

@@ -81,7 +81,7 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 // fromMonitor gathers metrics about the whole cluster. A node runs the monitor only if it has to. Only the active
-// controller reports these metrics, so that Prometheus can ask all nodes and gets each series once.
+// controller reports these metrics, so that Prometheus gets each series once even if it scrapes all nodes.
 func (c *collector) fromMonitor(r *http.Request, report func(*emitter, *monitor.View)) prometheus.Gatherer {
 	return gatherOnce(collect(func(e *emitter) {
 		if c.d.node.Quorum().Leads && c.d.notReady() != "starting" {
@@ -137,7 +137,7 @@ func (e *emitter) count(name, help string, value int64, labels ...string) {
 	e.emit("gregor_"+name, help, float64(value), labels...)
 }
 
-// histogram sends a histogram with every step-th of the buckets. The name lacks the prefix "gregor_".
+// histogram sends a histogram with one bucket for every step buckets of l. The name lacks the prefix "gregor_".
 func (e *emitter) histogram(name, help string, l loop.Latencies, step int, labels prometheus.Labels) {
 	buckets, count := map[float64]uint64{}, uint64(0)
 	for i, n := range l.Counts {

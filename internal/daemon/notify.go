@@ -52,8 +52,8 @@ func (c *webConsole) notify(ctx context.Context, l config.Layers) {
 	}
 }
 
-// notifyOnce reports problems if this node is the active controller. If there is none, the running node with the
-// lowest id stands in.
+// notifyOnce reports problems if this node is the active controller. If there is no controller, the running node with
+// the lowest id reports them.
 func (c *webConsole) notifyOnce(ctx context.Context, n *monitor.Notifier) error {
 	quorum := c.node.Quorum()
 	if !quorum.Leads && quorum.LeaderNode != kafka.NoNode {

@@ -79,11 +79,11 @@ func kafkaVariables(environ []string) (settings config.Static, sources map[strin
 const probeTime = 3 * time.Second
 
 // createsCluster reports whether a node with Config.Create and an empty data directory has to create the cluster. Only
-// the node that the join setting names first does, so nodes with equal settings never create two clusters at once. That
-// node may also have lost its disk. It therefore joins if any other node answers, with or without a controller. Nodes
-// that are still waiting to join do not answer.
+// the first node in the join setting may, so nodes with equal settings never create two clusters at once. But that
+// node's directory may be empty because it has lost its disk. The node therefore joins instead if any other node
+// answers, even if the cluster has no controller. Nodes that are still waiting to join do not answer.
 func createsCluster(ctx context.Context, l config.Layers, self []metadata.Endpoint, others []peer.Address) bool {
-	first, _ := node.ParseAddress(l.List("join")[0]) // seeds has checked it
+	first, _ := node.ParseAddress(l.List("join")[0]) // the function seeds has validated the address
 	isFirst := func(e metadata.Endpoint) bool { return e.Host == first.Host && e.Port == first.Port }
 	if !slices.ContainsFunc(self, isFirst) {
 		return false

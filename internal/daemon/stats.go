@@ -29,7 +29,7 @@ const (
 	statsPath = "/console/"
 	// ownClients is the prefix of the client ids that nodes use. The console does not count them as clients.
 	ownClients = "gregor-"
-	// historyFile keeps the node's samples over a restart. It is written every saveInterval.
+	// historyFile keeps the node's samples across restarts. It is written every saveInterval.
 	historyFile, maxHistoryFile, saveInterval = "history", 1 << 20, 10 * time.Minute
 	// maxClients limits the programs that a node lists, and auditTail limits how much of its audit log it returns.
 	maxClients, auditTail = 500, 256 << 10
@@ -158,7 +158,8 @@ func (d *Daemon) askNode(ctx context.Context, id int32, question string, into an
 	return json.Unmarshal(response.Body, into)
 }
 
-// answerQuestion answers a node's console. That console has checked its user's permissions.
+// answerQuestion answers a request from the console of this or another node. That console has checked its user's
+// permissions.
 func (d *Daemon) answerQuestion(question string) *wire.RegistryResponse {
 	var answer any
 	u, err := url.Parse(question)

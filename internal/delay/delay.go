@@ -1,5 +1,5 @@
-// Package delay implements timed delivery: records that consumers get only after their deliver-at header, and not
-// after their expires-at header. docs/decisions/0072 explains the design.
+// Package delay implements timed delivery: consumers get a record only after the time in its deliver-at header, and not
+// after the time in its expires-at header. docs/decisions/0072 explains the design.
 //
 // Visible removes delayed and expired records from what a consumer reads. A Scheduler runs on the leader of a
 // partition, and releases each delayed record when it is due: it appends a copy that Visible does not remove.

@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// progress says which delayed records have been released: those below floor, and those below scanned whose keys are
-// not after released. docs/format/log.md describes its encoding.
+// progress says which delayed records have been released: those with an offset below p.floor, and those with an offset
+// below p.scanned and a key of at most p.released. docs/format/log.md describes its encoding.
 type progress struct {
 	floor, scanned int64
 	released       key

@@ -58,8 +58,9 @@ func (q queue) sink(i int) {
 	}
 }
 
-// trim removes about the last quarter of at least two entries. It returns the last key that is left, and the lowest
-// offset that it removed. It picks that key from a sample, because sorting a large queue would delay releases.
+// trim removes about the last quarter of the queue, which must have at least two entries. It returns the last key that
+// is left, and the lowest offset that it removed. It picks that key from a sample, because sorting a large queue would
+// delay releases.
 func (q *queue) trim() (last key, lowest int64) {
 	h := *q
 	sample := make([]key, min(len(h), 64))

@@ -32,7 +32,7 @@ const (
 	// retryDelay is the pause after an error, such as a full disk.
 	retryDelay = 250 * time.Millisecond
 	// saveEvery is the number of scanned bytes after which the progress is written even if no record is due. It bounds
-	// the search of the next leader.
+	// how far the next leader has to search for the last progress record.
 	saveEvery = 64 << 20
 	// minQueue is the number of entries that a queue may always have.
 	minQueue = 8
@@ -100,7 +100,7 @@ type state struct {
 
 	floorAt    time.Time // when floor was computed
 	floorStale bool      // records have been released since then
-	// nextHold becomes the hold when the high watermark reaches holdNeeds.
+	// nextHold becomes the result of Hold when the high watermark reaches holdNeeds.
 	nextHold, holdNeeds int64
 }
 
@@ -180,7 +180,8 @@ func (c *Scheduler) step() {
 	}
 }
 
-// work returns the time until there is more to do, which is negative if only new records can change that.
+// work returns the time until there is more to do. The result is negative if there is nothing to do until new records
+// arrive.
 func (c *Scheduler) work(now time.Time) (wait time.Duration, err error) {
 	if c.search != nil {
 		return 0, c.load()
@@ -235,7 +236,7 @@ func (c *Scheduler) sleep(now time.Time) time.Duration {
 	return max(time.UnixMilli(until).Sub(c.service.rt.Now()), time.Millisecond)
 }
 
-// add adds a pending record to the queue, if it is among the first ones.
+// add adds a pending record to the queue, if it is among the records that are due first.
 func (c *Scheduler) add(e entry) {
 	if e.after(c.admits) {
 		c.spilled = min(c.spilled, e.offset)
@@ -307,7 +308,7 @@ func (c *Scheduler) raiseFloor(now time.Time) {
 	switch since := now.Sub(c.floorAt); {
 	case c.refill != nil:
 	case c.pending == 0:
-		// Starting over with the first key ends the effect of a clock that was ahead.
+		// If a clock was ahead, c.released may be in the future. Resetting it to the first key corrects that.
 		c.floor, c.released = c.scanned, firstKey
 		c.horizon, c.admits, c.spilled = lastKey, lastKey, math.MaxInt64
 	case (c.floorStale || c.floorAt.IsZero()) && (since >= maxSleep || since < 0):

@@ -14,7 +14,7 @@ import (
 
 const (
 	certificateWarning = 7 * 24 * time.Hour
-	diskWarning        = 2 * 24 * time.Hour // how soon a disk has to be full for a warning
+	diskWarning        = 2 * 24 * time.Hour // warn if a disk will be full within this time
 	maxClockDifference = 2 * time.Second
 )
 
@@ -374,7 +374,7 @@ func (s *Snapshot) Advice() (all []Problem) {
 	return all
 }
 
-// Headline sums up a number of problems.
+// Headline returns a headline for the given number of problems.
 func Headline(problems int) string {
 	words := []string{"Everything is fine", "One thing needs attention", "Two", "Three", "Four", "Five"}
 	switch {

@@ -49,7 +49,7 @@ type Node struct {
 	Version            string
 	DiskFullAt         time.Time
 	CertificateExpires time.Time
-	ClockAhead         time.Duration // of the clock that took the snapshot
+	ClockAhead         time.Duration // how far the node's clock is ahead of the clock that took the snapshot
 }
 
 // Up reports whether clients can use the node.
@@ -118,15 +118,15 @@ type Position struct {
 	Waiting        time.Duration // how long the oldest unread record has been waiting
 	Stalled        time.Duration // how long Committed has been seen unchanged while there was lag
 	Written, Read  float64       // records per second
-	// Unfinished is the lag that the brokers report for a share group, and not positive for other groups. Such a group
-	// can finish records that come after Committed, which is its oldest unfinished record.
+	// Unfinished is the lag that the brokers report for a share group. It is 0 or negative for other groups. A share
+	// group can finish records that come after Committed, which is its oldest unfinished record.
 	Unfinished int64
 	// HotKey is the most frequent key among the newest records, and HotShare is its share of them, from 0 to 1.
 	HotKey   string
 	HotShare float64
 }
 
-// Progress sums up positions.
+// Progress is the total of several positions.
 type Progress struct {
 	Lag           int64
 	Waiting       time.Duration
@@ -241,8 +241,8 @@ func find[T any, K cmp.Ordered](sorted []T, want K, key func(*T) K) *T {
 	return &sorted[i]
 }
 
-// Sort is like slices.SortStableFunc, for lists that are short or sorted rarely. That function adds 25 kB to the binary
-// for each type that it sorts.
+// Sort is like slices.SortStableFunc, for lists that are short or sorted rarely. slices.SortStableFunc adds 25 kB to
+// the binary for each type that it sorts.
 func Sort[T any](list []T, compare func(a, b T) int) {
 	sort.SliceStable(list, func(i, j int) bool { return compare(list[i], list[j]) < 0 })
 }

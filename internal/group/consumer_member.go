@@ -21,7 +21,7 @@ type consumerMember struct {
 	bytes  int64 // memory charged to the group for this member
 }
 
-// standing may be called on a nil member.
+// standing returns the member's id and epochs. m may be nil.
 func (m *consumerMember) standing() standing {
 	if m == nil {
 		return standing{}

@@ -319,7 +319,7 @@ func optionalInt64(n int64) []byte {
 
 func readOptionalInt64(field []byte) int64 { return (&kbin.Reader{Src: field}).Int64() }
 
-// optional returns "" for nil.
+// optional returns the string that its argument points to, or "" for nil.
 func optional(s *string) string {
 	if s == nil {
 		return ""

@@ -8,7 +8,8 @@ import (
 
 // This file contains the rules that members of consumer groups and streams groups have in common.
 
-// standing is a member's position in its group. The zero value stands for a client that is not a member.
+// standing holds the id and the epochs against which a member's requests are checked. The zero value stands for a
+// client that is not a member.
 type standing struct {
 	id                   string
 	epoch, previousEpoch int32

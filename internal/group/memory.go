@@ -44,7 +44,7 @@ const (
 // maxForGroups.
 func (m *Machine) hasMemory(share int64, group string) bool { return m.hasMemoryFor(0, share, group) }
 
-// hasMemoryFor is like hasMemory, but counts the given number of bytes as used.
+// hasMemoryFor is like hasMemory, but assumes that the given number of bytes is also in use.
 func (m *Machine) hasMemoryFor(bytes, share int64, group string) bool {
 	if m.config.Memory == nil {
 		return true

@@ -88,7 +88,7 @@ func (s *Service) decideOrFail(id string, decide func(*Machine, *decision) error
 	}, func(code kafka.ErrorCode) { fail(code) })
 }
 
-// whenCommitted calls reply once the decision is committed, or fail if that fails.
+// whenCommitted calls reply once the decision is committed, or calls fail if the commit fails.
 func whenCommitted(d *decision, reply func(), fail func(error)) {
 	d.Answer(func(err error) {
 		if err != nil {

@@ -186,7 +186,8 @@ func (s *Service) AlterShareGroupOffsets(
 // maxStartOffset is above the end of any log.
 const maxStartOffset = 1 << 61
 
-// checkStartOffsets returns the response to a request that succeeds, and its valid partitions with their start offsets.
+// checkStartOffsets returns the response to send if the change succeeds, and the request's valid partitions with their
+// start offsets.
 func (m *Machine) checkStartOffsets(req *kmsg.AlterShareGroupOffsetsRequest) (
 	resp *kmsg.AlterShareGroupOffsetsResponse, partitions []assign.Partition, starts []int64,
 ) {

@@ -11,9 +11,9 @@ import (
 )
 
 // The state of a share group's partitions is in another log, so the group coordinator changes it in three steps. It
-// records its intent, calls the share coordinator once that record is committed, and then records the result. After a
-// failure in between, the record of the intent still names every partition that may have state. A later heartbeat
-// initializes such partitions again, and deleting the group deletes them.
+// records its intent, calls the share coordinator once that record is committed, and then records the result. If the
+// coordinator fails between these steps, the record of the intent still names every partition that may have state. A
+// later heartbeat initializes such partitions again, and deleting the group deletes them.
 //
 // A group has one such change in progress at a time (Machine.changingState).
 
@@ -153,8 +153,8 @@ func (m *Machine) afterChange(change *stateChange, decide func(*decision), faile
 	m.host.After(maxStateWait, func(*decision) { resume() })
 }
 
-// initialize initializes sorted partitions, and returns the record of the intent. The epoch must be higher than that of
-// any earlier call for these partitions with other start offsets. If adopt is set, a partition that already has state
+// initialize initializes sorted partitions, and returns the record of the intent. The epoch must be higher than in any
+// earlier call that gave these partitions different start offsets. If adopt is set, a partition that already has state
 // with a higher epoch keeps it.
 func (g *shareGroup) initialize(
 	d *decision, partitions []assign.Partition, epoch int32, starts []int64, adopt bool, done func(kafka.ErrorCode),

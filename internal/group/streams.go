@@ -146,7 +146,7 @@ func (g *streamsGroup) tombstones() []Record {
 }
 
 func (g *streamsGroup) loaded() {
-	if g.endpointEpoch > 0 { // the members have the epochs of the previous coordinator, which must not match by chance
+	if g.endpointEpoch > 0 { // the new epoch must not happen to match one that the previous coordinator sent
 		g.endpointEpoch = int32(g.machine.host.Uint64() >> 34)
 	}
 	for _, id := range g.memberIDs() {

@@ -118,7 +118,7 @@ func (c *streamsChange) prepare(from Client, req *kmsg.StreamsGroupHeartbeatRequ
 	switch {
 	case g.topology == nil && t == nil:
 		return refuse(kafka.UnknownMemberID, "Group %s has no topology. The member must rejoin.", g.id)
-	case g.topology == nil, len(g.members) == 0 && t.value != g.topology.value: // Kafka refuses the latter
+	case g.topology == nil, len(g.members) == 0 && t.value != g.topology.value: // Kafka refuses a new topology
 		c.write(Record{Key: consumerKey(keyTopology, g.id), Value: []byte(t.value)})
 		need += t.bytes
 	case t != nil && t.Epoch >= g.topology.Epoch && t.value != g.topology.value:
@@ -188,8 +188,8 @@ func (c *streamsChange) replaceStatic(old *streamsMember, id string) {
 	c.write(g.memberRecord(&m), g.memberTargetRecord(id, m.target), g.assignmentRecord(id, m.taskAssignment))
 }
 
-// takeOffsets copies the task offsets from the request to the member. They only improve assignments, so it ignores them
-// if memory is short.
+// takeOffsets copies the task offsets from the request to the member. The offsets only improve assignments, so
+// takeOffsets ignores them if memory is short.
 func (c *streamsChange) takeOffsets(req *kmsg.StreamsGroupHeartbeatRequest) {
 	m, reported := c.member, len(req.TaskOffsets)+len(req.TaskEndOffsets)
 	if reported > 0 && !c.group.machine.hasMemoryFor(ownedBytes*int64(reported), maxForOffsets, c.group.id) {
@@ -341,7 +341,8 @@ func (c *streamsChange) growth(members []*streamsMember, standbys int) int64 {
 	return tasks * taskBytes
 }
 
-// assignorInput uses the current assignments, because a member has no state yet for the other tasks in its target.
+// assignorInput returns the input for the assignor. It uses the members' current assignments rather than their targets,
+// because a member has no state yet for tasks that are only in its target.
 func assignorInput(all []*streamsMember) []assign.StreamsMember {
 	members := make([]assign.StreamsMember, len(all))
 	for i, m := range all {
@@ -422,8 +423,8 @@ func (c *streamsChange) response(
 	resp.HeartbeatIntervalMillis = int32(c.settings.HeartbeatInterval.Milliseconds())
 	resp.TaskOffsetIntervalMillis = int32(c.settings.TaskOffsetInterval.Milliseconds())
 	resp.AcceptableRecoveryLag = c.settings.AcceptableRecoveryLag
-	// Unlike in Kafka, a member that reports other tasks gets its assignment again, because it may have missed a
-	// response.
+	// Unlike in Kafka, a member whose reported tasks differ from its assignment gets the assignment again, because it
+	// may have missed a response.
 	if req.MemberEpoch == joinEpoch || !m.assigned.sameTasks(c.before.assigned) ||
 		owned != nil && !m.assigned.sameTasks(owned) {
 		resp.ActiveTasks, resp.StandbyTasks = m.assigned.list(active), m.assigned.list(standby)

@@ -108,8 +108,8 @@ func summarize(names []string) string {
 // sizeRepartitionTopics gives each repartition topic the partition count that the topology asks for, or else one
 // partition for each task of the subtopology that writes it.
 func (l *layout) sizeRepartitionTopics() {
-	// known[i] says that subtopology i has an input with a known partition count. It saves a visit to all inputs in
-	// each pass, of which there can be as many as subtopologies.
+	// known[i] says that subtopology i has an input with a known partition count. It avoids visiting all inputs in each
+	// pass. There can be as many passes as subtopologies.
 	known, done := make([]bool, len(l.Subtopologies)), make([]bool, len(l.Subtopologies))
 	readers := map[string][]int{}
 	for i, s := range l.Subtopologies {
@@ -168,7 +168,8 @@ func (l *layout) copartition() {
 	}
 }
 
-// align gives the flexible topics the partition count of the fixed ones, or else the largest count among them.
+// align gives the flexible topics the partition count of the fixed ones, or, if there are no fixed topics, the largest
+// count among the flexible ones.
 func (l *layout) align(fixed, flexible []string) *status {
 	var n int32
 	for _, topic := range flexible {
@@ -231,7 +232,7 @@ func (l *layout) findInternalTopics() {
 	}
 }
 
-// TopicCreator creates the internal topics of a streams group in the name of a client. The coordinator calls its
+// TopicCreator creates the internal topics of a streams group on behalf of a client. The coordinator calls its
 // methods on its own goroutine, so they must not block.
 type TopicCreator interface {
 	MayCreate(topic string) bool

@@ -53,7 +53,7 @@ func newStreamsMember(id string) *streamsMember {
 		streamsMetadata: streamsMetadata{rebalanceTimeoutMs: -1, topologyEpoch: -1, clientTags: encodePairs(nil)}}
 }
 
-// standing may be called on a nil member.
+// standing returns the member's id and epochs. m may be nil.
 func (m *streamsMember) standing() standing {
 	if m == nil {
 		return standing{}
@@ -165,7 +165,7 @@ func (g *streamsGroup) countMember(m *streamsMember) {
 // size estimates the memory for a member without its tasks.
 func (m *streamsMember) size() int64 {
 	size := memberBytes + len(m.id) + len(m.instanceID) + len(m.rackID) + len(m.clientID) + len(m.clientHost) +
-		len(m.processID) + len(m.endpoint.host) + 16*len(m.clientTags) // a description decodes the tags
+		len(m.processID) + len(m.endpoint.host) + 16*len(m.clientTags) // describing the member decodes its tags
 	return int64(size + ownedBytes*(len(m.offsets)+len(m.endOffsets)))
 }
 

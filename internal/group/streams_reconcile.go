@@ -156,8 +156,8 @@ func (a taskAssignment) next(r *taskReconciliation, revokingEpoch int32) taskAss
 	return result
 }
 
-// keep returns the tasks that the member has while it revokes, and those that it has to revoke. A task that only
-// changes its role never leaves the member, because the member would close its state in between.
+// keep returns the tasks that the member keeps during a revocation, and those that it has to revoke. A task that only
+// changes its role never leaves the member, because the member would otherwise close the task's state stores.
 func (a taskAssignment) keep(r *taskReconciliation) (kept, revoked taskSet) {
 	for _, t := range a.assigned {
 		role, wanted := r.target.roleOf(t.Task)

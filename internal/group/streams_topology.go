@@ -16,8 +16,8 @@ type (
 	copartitionGroup = kmsg.StreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup
 )
 
-// The limits for a topology. It must fit into one record, and so must the tasks of a member. The coordinator also goes
-// through all its parts whenever a topic is created.
+// These are the limits for a topology. A topology must fit into one record, and so must the tasks of a member. The
+// coordinator also visits all parts of each topology whenever a topic is created.
 const (
 	maxSubtopologies  = 1000
 	maxSubtopologyID  = 100
@@ -145,7 +145,7 @@ func invalidTopology(format string, args ...any) error {
 	return refuse(kafka.StreamsInvalidTopology, format, args...)
 }
 
-// check returns an error if the topology is invalid, whatever topics exist.
+// check returns an error if the topology is invalid regardless of which topics exist.
 func (t *topology) check() error {
 	if t.Epoch < 0 {
 		return invalidTopology("The topology epoch must not be negative.")

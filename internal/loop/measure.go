@@ -9,13 +9,13 @@ import (
 
 // Latencies is a histogram of durations.
 type Latencies struct {
-	// Counts[i] counts the durations of at most LatencyBound(i) that no earlier element counts. The last element also
-	// counts all longer ones.
+	// Counts[i] counts the durations above LatencyBound(i-1), up to and including LatencyBound(i). Counts[0] has no
+	// lower bound. The last element also counts all longer ones.
 	Counts [40]uint64
 	Sum    time.Duration
 }
 
-// LatencyBound returns the upper bound of a bucket in seconds. Every second bucket doubles it.
+// LatencyBound returns the upper bound of a bucket in seconds. The bound doubles every two buckets.
 func LatencyBound(i int) float64 { return 62.5e-6 * math.Exp2(float64(i)/2) }
 
 // Add counts a duration.

@@ -18,7 +18,8 @@ import (
 )
 
 // collection is a snapshot that is being taken. It asks each broker directly for what that broker leads or coordinates.
-// The number of requests therefore does not grow with the cluster, and a broker that is down delays no other.
+// The number of requests therefore does not grow with the cluster, and a broker that is down does not delay the
+// requests to the others.
 type collection struct {
 	*tracker
 	*View
@@ -82,7 +83,7 @@ func (c *collection) layout(ctx context.Context) error {
 			c.Voters = append(c.Voters, b.ID)
 		}
 	}
-	// Always asking the same broker keeps a new topic from coming and going.
+	// Always ask the same broker. Otherwise a new topic, which not all brokers know yet, could appear and disappear.
 	request := kmsg.NewPtrMetadataRequest()
 	response, err := request.RequestWith(ctx, c.client.SeedBrokers()[0])
 	if err != nil {

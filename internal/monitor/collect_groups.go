@@ -64,7 +64,7 @@ func (c *collection) groups(ctx context.Context, n *diagnose.Node) {
 	}
 }
 
-// connectGroup is the group in which Gregor's nodes share out connectors.
+// connectGroup is the group in which Gregor's nodes distribute connectors among themselves.
 const connectGroup = "gregor-connect"
 
 func typeOf(l kmsg.ListGroupsResponseGroup) string {

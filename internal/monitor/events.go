@@ -98,7 +98,7 @@ func (c *changes) topics() {
 	}
 }
 
-// members reports whether a member has left the group.
+// members adds events for changes to a group's members, and reports whether a member has left.
 func (c *changes) members(g *diagnose.Group) bool {
 	before, about := c.before.Group(g.Name), diagnose.Subject{Kind: "group", Name: g.Name}
 	if before == nil {

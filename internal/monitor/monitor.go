@@ -20,7 +20,7 @@ import (
 
 const (
 	// A monitor takes a snapshot every busyInterval while it is in use, and every idleInterval otherwise. In a large
-	// cluster it waits longer, up to maxInterval, so that it works only one part in dutyCycle of the time.
+	// cluster it waits longer, up to maxInterval, so that it is busy for only 1/dutyCycle of the time.
 	busyInterval, idleInterval, maxInterval = 2 * time.Second, 10 * time.Second, 20 * time.Second
 	dutyCycle                               = 100
 	// linger is how long a monitor keeps its history after its last use.
@@ -47,7 +47,7 @@ type Options struct {
 	Subjects func(context.Context) ([]string, error)
 }
 
-// View is a snapshot, with the facts that no rule needs. It must not be changed.
+// View is a snapshot, plus the facts that the rules in package diagnose do not need. It must not be changed.
 type View struct {
 	diagnose.Snapshot
 	Brokers  []admin.Broker // as the cluster lists them
@@ -77,7 +77,7 @@ type Monitor struct {
 	used     time.Time
 	current  *View
 	interval time.Duration // between snapshots while the monitor is in use
-	next     chan struct{} // closed when a snapshot that has not begun yet is finished
+	next     chan struct{} // closed when the next snapshot to begin has finished
 	history  history
 }
 
@@ -166,7 +166,7 @@ func (m *Monitor) watch(client *kgo.Client) {
 			return
 		}
 		v := t.snapshot(m.ctx)
-		cost = min(time.Since(began), 2*cost+time.Millisecond) // one timeout does not make a cluster large
+		cost = min(time.Since(began), 2*cost+time.Millisecond) // a single timeout must not lengthen the interval much
 		interval := m.publish(v, min(max(cost*dutyCycle, busyInterval), maxInterval))
 		close(finished)
 		rest := min(2*cost, time.Second) // callers of Refresh must not keep the monitor busy
@@ -206,7 +206,7 @@ func (m *Monitor) publish(v *View, interval time.Duration) time.Duration {
 	return interval
 }
 
-// sleep returns false if the monitor is closed.
+// sleep waits, and returns false if the monitor is closed.
 func (m *Monitor) sleep(d time.Duration, wake <-chan struct{}) bool {
 	select {
 	case <-m.ctx.Done():

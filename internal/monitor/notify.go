@@ -16,10 +16,10 @@ import (
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
-// One node at a time sends notifications, and which one changes exactly when something fails. If each node remembered
-// what it had sent, the next one would report the same problem again and never report its end. The list of reported
-// problems is therefore part of the cluster's metadata. A node changes it after the webhook has accepted a
-// notification, so a failure in between repeats a notification rather than losing it.
+// Only one node sends notifications at a time, and the failures that need reporting can also move that job to another
+// node. If each node remembered what it had sent, the next one would report the same problem again and never report its
+// end. The list of reported problems is therefore part of the cluster's metadata. A node changes it after the webhook
+// has accepted a notification, so a failure in between repeats a notification rather than losing it.
 
 const (
 	// maxReported limits the number of problems that have been reported and have not ended.
@@ -51,7 +51,8 @@ type Notifier struct {
 	differs  map[string]time.Time // since when each problem has differed from what was reported
 }
 
-// Pause tells the notifier that another node is responsible. It still shares what it has reported.
+// Pause tells the notifier that another node is responsible. The notifier still stores what it has reported, so that
+// the other node can load it.
 func (n *Notifier) Pause(ctx context.Context) error {
 	n.differs = nil
 	return n.save(ctx)
@@ -105,7 +106,7 @@ func (n *Notifier) report(ctx context.Context, p diagnose.Problem) error {
 	} else if len(n.reported) >= maxReported || len(p.ID) > 300 {
 		return nil
 	}
-	// Chat services take <…> for links and mentions, and clients choose some of these names.
+	// Chat services interpret <…> as links and mentions, and clients choose some of these names.
 	note.Text = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(note.Text)
 	if err := n.post(ctx, note); err != nil {
 		return err

@@ -24,7 +24,7 @@ type Counters struct {
 	RecordsIn, BytesIn, BytesOut int64
 }
 
-// Stats is what a node tells about itself. Nodes exchange it as JSON, so fields must keep their names. A number that
+// Stats is what a node reports about itself. Nodes exchange it as JSON, so fields must keep their names. A number that
 // the node cannot determine is diagnose.Unknown.
 type Stats struct {
 	Counters
@@ -45,7 +45,7 @@ type Client struct {
 	Connections                 int
 }
 
-// rates returns the share of all cores, and the bytes and records per second, since an earlier time.
+// rates returns the CPU usage as a fraction of all cores, and the bytes and records per second, since an earlier time.
 func (c *Counters) rates(before *Counters) (cpu, bytesIn, bytesOut, recordsIn float64) {
 	seconds := c.Time.Sub(before.Time).Seconds()
 	if before.Time.IsZero() || seconds <= 0 {
@@ -89,8 +89,8 @@ func (r *Recorder) Samples(name string, now time.Time, span time.Duration) Sampl
 	return r.series[name].since(now, span, len(resolutions))
 }
 
-// DiskFullAt extends the growth of the disk's use during the last day. It returns the zero time if the disk has been
-// watched for less than ten minutes, or would not be full within ten years.
+// DiskFullAt predicts when the disk will be full, from the growth of its usage during the last day. It returns the zero
+// time if the disk has been watched for less than ten minutes, or would not be full within ten years.
 func (r *Recorder) DiskFullAt(now time.Time) time.Time {
 	s := r.Samples("disk_used", now, 24*time.Hour)
 	known := func(v float32) bool { return v >= 0 }

@@ -16,7 +16,7 @@ const MaxSpan = 14 * 24 * time.Hour
 // maxFill is the longest time between two values that does not leave a gap, in seconds.
 const maxFill = 45
 
-// Samples is a number at regular times. It is never negative, except that diagnose.Unknown marks a gap.
+// Samples holds values at regular intervals. A value is never negative, except that diagnose.Unknown marks a gap.
 type Samples struct {
 	First  int64 // the time of the first value, in seconds since 1970
 	Step   int64 // in seconds
@@ -37,15 +37,15 @@ func (s Samples) End() int64 { return s.First + s.Step*int64(len(s.Values)) }
 // tier is one resolution of a series. It grows only as values come.
 type tier struct {
 	Samples
-	count int // how many values the last one is the average of
+	count int // the number of samples averaged into the last value
 }
 
-// series is a number over time, at several resolutions.
+// series is a time series, at several resolutions.
 type series struct {
 	Tiers [len(resolutions)]tier
 }
 
-// add records a value in the first tiers of the series.
+// add records a value in the given number of tiers, starting with the finest.
 func (s *series) add(now time.Time, value float64, tiers int) {
 	if value < 0 {
 		return
@@ -75,8 +75,8 @@ func (s *series) add(now time.Time, value float64, tiers int) {
 	}
 }
 
-// since returns a copy of the values for the given time before now, from the finest tier that goes back so far. It uses
-// only the first tiers. The series may be nil.
+// since returns a copy of the values for the given time before now, from the finest tier that goes back so far. It
+// considers only the given number of tiers. The series may be nil.
 func (s *series) since(now time.Time, span time.Duration, tiers int) Samples {
 	i, seconds := 0, int64(span.Seconds())
 	for i < tiers-1 && resolutions[i].step*resolutions[i].length < seconds {
@@ -97,7 +97,8 @@ var (
 	GroupSeries = []string{"written", "read", "lag", "lag_seconds"}
 )
 
-// maxCharted is the number of topics, and of groups, that have series. subjectTiers makes them go back a day.
+// maxCharted is the number of topics, and of groups, that have series. These series have subjectTiers tiers, so they go
+// back a day.
 const maxCharted, subjectTiers = 200, 2
 
 // history contains the series of the busiest topics, and of the groups that are furthest behind.
@@ -109,7 +110,7 @@ type charted struct {
 }
 
 type chart struct {
-	weight float64 // says how much the subject deserves its series
+	weight float64 // the subjects with the highest weights keep their series
 	series []series
 }
 
@@ -180,8 +181,8 @@ func (h *history) samples(of diagnose.Subject, name string, now time.Time, span 
 	return s.since(now, span, subjectTiers)
 }
 
-// TopicRates returns the records and bytes that a topic gets per second. Kafka's protocol does not tell the bytes, so
-// they are estimated from the average size of a record in each partition.
+// TopicRates returns the records and bytes that a topic gets per second. Kafka's protocol does not report byte rates,
+// so they are estimated from the average size of a record in each partition.
 func TopicRates(t *diagnose.Topic) (records, bytes float64) {
 	records, bytes = diagnose.Unknown, diagnose.Unknown
 	for i := range t.Partitions {

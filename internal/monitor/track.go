@@ -15,12 +15,14 @@ import (
 )
 
 // Lag in time is how long the oldest unread record has been waiting. The record's timestamp is a poor measure, because
-// producers set it: a group that reads an import of last year's data would be a year behind. Dividing the lag by a
-// rate jumps with the traffic. So a tracker notes where each partition ended at which time, and looks up when the
-// committed offset was the end. Only for records from before its first note does it fall back to their timestamps.
+// producers set it: a group that reads an import of last year's data would be a year behind. Dividing the lag by a rate
+// gives a result that jumps whenever the traffic changes. So a tracker records each partition's end offset over time
+// (see mark), and looks up when the end offset passed the committed offset. It falls back to timestamps only for
+// records that are older than its first mark.
 
 const (
-	// A rate covers between one and two windows. That of groups is long, because they commit only now and then.
+	// A rate is measured over a period of one to two windows. The window for groups is long, because they commit only
+	// now and then.
 	topicWindow, groupWindow = 10 * time.Second, time.Minute
 	// minGroupSpan is how long a group has to be watched before its rates mean anything.
 	minGroupSpan = 10 * time.Second
@@ -32,7 +34,7 @@ const (
 	hotKeySample, hotKeyInterval = 1000, time.Minute
 )
 
-// tracker takes snapshots, and derives what takes more than one.
+// tracker takes snapshots, and derives the values that need more than one snapshot, such as rates.
 type tracker struct {
 	options  Options
 	client   *kgo.Client
@@ -116,7 +118,7 @@ func (t *tracker) partitionRates(v *View) {
 
 // track is what a tracker remembers about a group in a partition.
 type track struct {
-	ends          []mark // oldest first; begins with the last one that the group has read
+	ends          []mark // oldest first; begins with the last mark that the group has read up to
 	written, read rate
 	next          int64 // the first unread offset
 	stalled       int64 // since when next has not changed although there was lag
@@ -169,7 +171,7 @@ func (k *track) arrival() (ms int64, exact bool) {
 	return a.time + int64(float64(b.time-a.time)*float64(k.next+1-a.offset)/float64(b.offset-a.offset)), true
 }
 
-// update sets a position's lag and rates. It reports whether the records could tell more.
+// update sets a position's lag and rates. It reports whether reading the records would make them more accurate.
 func (k *track) update(p *diagnose.Position, partition *diagnose.Partition, now int64, minSpan time.Duration) bool {
 	p.End, p.Written, p.Read = partition.End, diagnose.Unknown, diagnose.Unknown
 	if p.End < 0 && len(k.ends) == 0 {
@@ -178,7 +180,7 @@ func (k *track) update(p *diagnose.Position, partition *diagnose.Partition, now 
 		p.End = k.ends[len(k.ends)-1].offset
 	}
 	next := p.Committed
-	if next < 0 { // where such a consumer started is unknown, so only records that came later count
+	if next < 0 { // without a committed offset, count only the records that arrived since the first mark
 		if next = k.next; len(k.ends) == 0 {
 			next = p.End
 		}
@@ -309,7 +311,7 @@ func (t *tracker) probe(ctx context.Context, v *View, unsure, all []tracked) {
 	}
 }
 
-// source returns nil if the position's partition has no leader.
+// source returns a source for the position's records, or nil if its partition has no leader.
 func (t *tracker) source(v *View, p *diagnose.Position) *browse.Source {
 	leader := v.Partition(p.Topic, p.Partition).Leader
 	if leader < 0 {
@@ -354,7 +356,8 @@ func isHot(v *View, p *diagnose.Position) bool {
 	return own*float64(len(partitions)-1) > 2*(sum-own)
 }
 
-// hotKey returns the most frequent key among the newest records that is short text, and its share of them.
+// hotKey returns the most frequent key among the newest records, and the fraction of them that have it. It considers
+// only keys that are short text.
 func hotKey(ctx context.Context, source *browse.Source, p *diagnose.Position) (key string, share float64) {
 	counts, total := map[string]int{}, 0
 	_ = source.Scan(ctx, p.Partition, max(p.End-hotKeySample, 0), p.End, func(r *browse.Record) error {

@@ -9,8 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// Changes counts the changes to partitions that a node leads after the change. The sum over all nodes therefore has
-// each change once.
+// Changes counts changes to partitions. Only the node that leads a partition after a change counts that change, so the
+// sum over all nodes includes each change once.
 type Changes struct {
 	Shrinks, Expands             atomic.Int64 // of the in-sync replicas
 	Preferred, Failover, Unclean atomic.Int64 // elections

@@ -421,7 +421,7 @@ func (n *Node) onLeader(epoch int32, leads bool) {
 	}
 }
 
-// directoryFailed is called when a log directory has failed. The node can continue without any but the first one, whose
+// directoryFailed is called when a log directory has failed. The node continues unless it is the first directory, whose
 // disk also holds the metadata.
 func (n *Node) directoryFailed(error) {
 	n.Replicas.DirectoryFailed()

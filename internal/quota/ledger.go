@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Each account is a token bucket. It fills at the quota's rate, up to a burst. A client takes what it has used, even if
-// the bucket does not contain that much, because the node learns the size of a request only when it has received it.
-// The bucket is then in debt, and the client must wait until the debt is paid.
+// Each account is a token bucket. It fills at the quota's rate, up to a burst. The node takes what a client has used
+// out of the bucket, even if the bucket does not contain that much, because the node learns the size of a request only
+// when it has received it. The bucket is then in debt, and the client must wait until the debt is paid.
 //
 // Kafka instead measures a rate over the last eleven seconds. That lets a new client send ten seconds' worth of data at
 // once, and then stalls it for seconds at a time. A bucket with a small burst keeps the client close to its rate.

@@ -150,10 +150,10 @@ type Quotas [Kinds]Quota
 // Store returns the quotas that are set on an entity, as pairs of a kind's name and a decimal number.
 type Store func(entity string) iter.Seq2[string, string]
 
-// Resolve returns the quotas of a client. For each kind, the most specific entity that has such a quota decides.
+// Resolve returns the quotas of a client. For each kind, the most specific entity that has such a quota applies.
 //
 // This entity also determines which clients share the quota. A quota on a user is shared by all connections of that
-// user. A quota on the default user gives each user that much.
+// user. A quota on the default user gives each user a separate quota of that size.
 func Resolve(store Store, user, clientID string) (quotas Quotas) {
 	users := []Entity{{{User, &user}}, {{User, nil}}, nil}
 	clients := []Entity{{{ClientID, &clientID}}, {{ClientID, nil}}, nil}

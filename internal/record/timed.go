@@ -60,14 +60,14 @@ func parseTimes(headers []byte) (t Times, reason string) {
 
 const (
 	maxTimeLength = 40
-	// minTime is in 1973. A smaller number is a duration, or a time in seconds.
+	// minTime is in 1973. A smaller number is probably a duration, or a time in seconds.
 	minTime = 1e11
-	// maxTime is in the year 33658. A larger number is a time in microseconds or nanoseconds.
+	// maxTime is in the year 33658. A larger number is probably a time in microseconds or nanoseconds.
 	maxTime = 1e15
 )
 
-// parseTime parses Unix milliseconds, or a time in RFC 3339, to which it adds round before it drops the fraction of a
-// millisecond.
+// parseTime parses Unix milliseconds, or a time in RFC 3339. It adds round to an RFC 3339 time, and then truncates the
+// result to milliseconds.
 func parseTime(text []byte, round time.Duration) (ms int64, ok bool) {
 	if len(text) > maxTimeLength {
 		return 0, false

@@ -62,8 +62,8 @@ func (g *Registry) Checker(r Rules) func(key, value []byte) (reason string, unde
 	}
 }
 
-// Counts returns the number of schema versions, and of records that have failed a check. The first is -1 until the
-// registry has been used, because it reads its topic only then.
+// Counts returns the number of schema versions, and of records that have failed a check. The number of versions is -1
+// until the registry is first used, because it reads its topic only then.
 func (g *Registry) Counts() (versions int, rejects int64) {
 	if versions = -1; g.log.current().complete {
 		versions = g.log.current().subjects.Len()

@@ -213,7 +213,8 @@ func (m *Manager) deleteReplica(p *Partition) {
 	}
 }
 
-// deleteLog deletes a partition's log. If the log could not be opened, it is nil, and only its placement is deleted.
+// deleteLog deletes a partition's log. If the log could not be opened, the argument is nil, and only the log's
+// placement is deleted.
 func (m *Manager) deleteLog(p *Partition, log *storage.Log) error {
 	if log == nil {
 		return m.directories.Forget(p.TopicID, p.TopicPartition.Partition)

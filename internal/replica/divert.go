@@ -5,9 +5,9 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// Divert validates a batch that Stage has refused with INVALID_RECORD again, as record.Divert does. It returns a
-// function that stages what is left of the batch, or nil if the refusal stands. If that function is called with later
-// set, the producer has to send the batch again.
+// Divert takes a batch that Stage has refused with INVALID_RECORD, and validates it again with record.Divert. It
+// returns a function that stages what is left of the batch, or nil if the refusal stands. If that function is called
+// with later=true, the producer has to send the batch again.
 func (s *Staged) Divert(p *Partition, batch record.Batch, nowMs int64, take func(record.Record, string) bool) (stage func(later bool)) {
 	verdict := record.Divert(batch, &p.settings.Load().Limits, p.manager.Directory().Decompression(), nowMs, take)
 	if verdict.Code != kafka.None {

@@ -84,7 +84,7 @@ func (m *Manager) Checkpoint() {
 // saveLogStarts makes the partitions' log start offsets durable, so that deleted records do not come back after a
 // crash. It returns the error for each partition.
 func saveLogStarts(partitions []*Partition) []error {
-	// A log that is moved after its directory is noted here has its start saved by the move.
+	// If a log moves to another directory after this lookup, the move saves its start offset.
 	directories := make([]*storage.Directory, len(partitions))
 	for i, p := range partitions {
 		directories[i] = p.log.Load().Directory()

@@ -9,12 +9,12 @@ import (
 	"github.com/gregorhq/gregor/internal/loop"
 )
 
-// timingInterval is the minimum time between two produce requests that are timed. Timing all of them would cost each a
-// second look at the clock.
+// timingInterval is the minimum time between two produce requests that are timed. Timing all of them would cost each
+// request an extra clock read.
 const timingInterval = 5 * time.Millisecond
 
-// Acknowledgements returns how long a sample of the produce requests with acks=all waited. A request counts for
-// replicas if a follower was the last to store one of its batches, and otherwise for the disk.
+// Acknowledgements returns how long a sample of the produce requests with acks=all waited. A request counts as waiting
+// for replicas if a follower was the last to store one of its batches, and otherwise as waiting for the disk.
 func (m *Manager) Acknowledgements() (disk, replicas loop.Latencies) {
 	m.deadlines.mu.Lock()
 	defer m.deadlines.mu.Unlock()

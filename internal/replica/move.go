@@ -25,8 +25,9 @@ type mover struct {
 // finishRetry is the pause before a move tries to finish again, for example because the log is being compacted.
 const finishRetry = 100 * time.Millisecond
 
-// Move starts to move a replica to another log directory, instead of any earlier move. If the replica is in that
-// directory, Move only cancels the earlier move. It calls done when a restart would resume the move.
+// Move starts to move a replica to another log directory, and cancels any earlier move. If the replica is already in
+// that directory, Move only cancels the earlier move. It calls done once the new move is recorded on disk, so that a
+// restart would resume it.
 func (m *Manager) Move(p *Partition, to *storage.Directory, done func(kafka.ErrorCode)) {
 	m.mover.loop.Do(func() { done(m.mover.start(p, to)) })
 }
@@ -133,7 +134,7 @@ func (p *Partition) finishMove(move *storage.Move) error {
 	return nil
 }
 
-// resumeMoves starts the moves again that the previous process did not finish.
+// resumeMoves restarts the moves that the previous process did not finish.
 func (m *Manager) resumeMoves() {
 	for _, d := range m.directories.Online() {
 		for _, f := range d.Futures() {

@@ -32,7 +32,7 @@ type Partition struct {
 	replicas    int         // the number of assigned replicas
 	deleted     bool
 	failed      string              // why the log could not be opened; empty if it could
-	absent      error               // storage.ErrLogLost or storage.ErrDirectoryOffline if that is why; otherwise nil
+	absent      error               // the cause, if it is storage.ErrLogLost or storage.ErrDirectoryOffline; else nil
 	damage      damage              // of the current log
 	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
 	state       *metadata.Partition // from the most recently applied metadata

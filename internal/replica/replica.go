@@ -131,7 +131,8 @@ type Manager struct {
 	creator   loop.Loop
 	deadlines deadlines
 	timed     *delay.Service
-	// timedReads reads for the waiting fetch requests that have to filter records. copying is for Manager.visible.
+	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds copying
+	// while it filters a large range.
 	timedReads loop.Loop
 	copying    sync.Mutex
 

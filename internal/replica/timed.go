@@ -75,7 +75,7 @@ const maxCopiedBytes = 2 * delay.MaxVisibleBytes
 //
 // If no record is left, a placeholder moves the consumer past the hidden ones. Old clients, such as kafka-go and
 // kafka-python 2.0, would deliver the placeholder as a record. They get no batch, and keep fetching from the same
-// offset. Their connection remembers how far the records are hidden, so that each fetch continues there.
+// offset. Their connection remembers how far the records are hidden, so that each fetch continues from that offset.
 func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPartition, result *wire.FetchResult,
 	maxBytes int, limit int64, atLeastOne bool) {
 	id := metadata.PartitionID{Topic: p.TopicID, Partition: want.Number}

@@ -216,8 +216,8 @@ const (
 	notReadyRetry   = 10 * time.Millisecond
 )
 
-// One in timedRequests requests is timed, so that the others need no look at the clock. The number is prime, because
-// clients repeat short sequences of requests.
+// One in timedRequests requests is timed, so that the others do not have to read the clock. The number is prime,
+// because clients repeat short sequences of requests.
 const timedRequests = 17
 
 // request passes one request to the session.

@@ -117,7 +117,7 @@ type Stats struct {
 	BytesOut       atomic.Int64
 	// ByListener counts the accepted connections.
 	ByListener loop.Tally[string]
-	// Times has, by API key, how long a sample of the requests took until their responses were ready.
+	// Times holds the latencies of a sample of the requests, by API key. A latency ends when the response is ready.
 	Times [128]loop.Timings
 }
 

@@ -213,8 +213,8 @@ func (a *acquisition) takeVisible(file vfs.File, position int64, header record.B
 	return took
 }
 
-// takeTo acquires the candidates of a batch up to offset last. took reports whether any records of the batch have been
-// acquired, before the call and after it.
+// takeTo acquires the candidates of a batch up to offset last. took says whether any records of the batch were acquired
+// before the call, and the result says whether any have been acquired after it.
 func (a *acquisition) takeTo(last int64, took bool) bool {
 	for !a.done && len(a.runs) > 0 && a.runs[0].first <= last {
 		r := a.runs[0]
@@ -238,9 +238,10 @@ func (a *acquisition) takeTo(last int64, took bool) bool {
 	return took
 }
 
-// isolate reports whether records that have failed count times must be delivered without any others, and reduces their
-// number. A record that crashes its consumer fails the records that are delivered with it. As in Kafka, such records
-// are therefore delivered in halves, then in quarters, and on their last attempt one by one.
+// isolate reports whether records that have failed count times must be delivered without any others, and if so, reduces
+// *n, the number of records to deliver. If a record crashes its consumer, the records that were delivered with it fail
+// too. As in Kafka, such records are therefore delivered in halves, then in quarters, and on their last attempt one by
+// one.
 func (a *acquisition) isolate(count int16, n *int64) bool {
 	limit := a.settings.DeliveryLimit
 	threshold := max(2, (limit+1)/2)

@@ -22,8 +22,8 @@ import (
 // attempts. Gregor gives up only on errors that need an operator, because the group would otherwise stop for good.
 
 const (
-	// maxLetterFailures is the number of attempts after an error that needs an operator. The error may also mean that
-	// this node's metadata is a moment behind.
+	// maxLetterFailures is the number of attempts after an error that needs an operator. It is more than one, because
+	// the same error occurs if this node's metadata is slightly out of date.
 	maxLetterFailures = 10
 	letterRetryDelay  = 500 * time.Millisecond
 	letterTimeout     = 5 * time.Second
@@ -31,11 +31,11 @@ const (
 	maxLetterBytes = 256 << 10
 )
 
-// errUnavailable is an error that ends by itself.
+// errUnavailable is a temporary error, which needs no operator.
 var errUnavailable = errors.New("the dead letter topic is unavailable")
 
-// sendLetters produces the dead letters of the first archiving records. It must be called only when all archiving
-// records are stored as such, apart from those that are marked dirty.
+// sendLetters produces the dead letters of the first archiving records. It must be called only when the share
+// coordinator has stored the state of all archiving records, apart from those that are marked dirty.
 func (p *partition) sendLetters() {
 	if p.sendingLetters || !p.open() {
 		return
@@ -196,6 +196,6 @@ func (p *partition) lettersSent(spans []span, last int64, err error) {
 			*st = status{state: archived, count: st.count, dirty: true}
 		})
 	}
-	p.sendingLetters, p.letterFailures = false, 0 // the write of this change starts the next batch
+	p.sendingLetters, p.letterFailures = false, 0 // the next batch starts once this change is stored
 	p.settle()
 }

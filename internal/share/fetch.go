@@ -206,7 +206,7 @@ func (f *fetch) replica(id PartitionID) (*replica.Partition, Failure) {
 }
 
 // stored counts one more partition whose acknowledgements have a result. After the last one, the fetch starts reading.
-// It does not read earlier, because the new locks would run while the response waits.
+// It does not read earlier, because the new locks would start to time out while the response waits.
 func (f *fetch) stored() {
 	if f.unstored--; f.unstored > 0 {
 		return
@@ -263,7 +263,7 @@ func (f *fetch) try() {
 }
 
 // hasMinBytes reports whether the fetch would get MinBytes or an error. It must be checked before records are acquired,
-// because their locks start running.
+// because their locks start to time out at once.
 func (f *fetch) hasMinBytes() bool {
 	missing := int(f.MinBytes)
 	if missing <= 1 {

@@ -199,7 +199,8 @@ func (p *partition) changed() {
 	})
 }
 
-// serve lets the waiting fetches acquire records. Members take turns: those that get records go to the end of the line.
+// serve lets the waiting fetches acquire records. Members take turns: those that get records go to the end of the
+// queue.
 func (p *partition) serve() {
 	for i, left := 0, len(p.subscribers); left > 0 && i < len(p.subscribers); left-- {
 		sub := p.subscribers[i]

@@ -190,7 +190,7 @@ func (g *group) settings() *Settings {
 
 // The memory estimates, in bytes.
 const (
-	sessionBytes      = 1500 // with its group
+	sessionBytes      = 1500 // includes the session's group
 	subscriptionBytes = 200
 	partitionBytes    = 1500
 	offsetBytes       = 64 // for each offset in a window, because each can become a span of its own
@@ -203,7 +203,7 @@ const (
 	maxForSessions = 95
 )
 
-// hasMemory reports whether the pool is less full than the given share, in percent.
+// hasMemory reports whether the pool usage is below the given percentage.
 func (m *Manager) hasMemory(share int64) bool {
 	return m.Memory == nil || m.Memory.Used() < m.Memory.Limit()/100*share
 }

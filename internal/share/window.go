@@ -34,7 +34,7 @@ type status struct {
 	count    int16 // deliveries so far
 	state    sharestate.Delivery
 	dirty    bool // the share coordinator does not know this status yet
-	rejected bool // archiving records were rejected, and have not reached the delivery limit
+	rejected bool // the records are archiving because of a rejection, not the delivery limit
 }
 
 const (
@@ -151,7 +151,8 @@ func (st *status) release(s *Settings, now time.Time) {
 	*st = status{state: available, count: st.count, until: redeliveryTime(st.count, s, now), dirty: true}
 }
 
-// giveUp archives records, after their dead letters if the group has a topic for them.
+// giveUp archives records. If the group has a dead letter topic, they stay in the archiving state until their dead
+// letters are written.
 func (st *status) giveUp(s *Settings, rejected bool) {
 	*st = status{state: archived, count: st.count, dirty: true}
 	if s.DeadLetters != "" {

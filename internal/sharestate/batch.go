@@ -54,7 +54,7 @@ func merge(known, change []Batch, start int64) []Batch {
 	}
 }
 
-// firstPiece returns the lowest range of offsets for which the same one of two batches wins.
+// firstPiece returns the first range of offsets in the merge of two batches: it ends where the winner may change.
 func firstPiece(a, b Batch) Batch {
 	if b.First < a.First || b.First == a.First && b.newer(a) {
 		a, b = b, a

@@ -54,7 +54,7 @@ func (m *Machine) use(bytes int64) {
 	m.service.config.Memory.Add(bytes)
 }
 
-// hasMemory reports whether the memory pool is less full than the given share, in percent.
+// hasMemory reports whether the memory pool usage is below the given percentage.
 func (m *Machine) hasMemory(share int64) bool {
 	pool := m.service.config.Memory
 	return pool == nil || pool.Used() < pool.Limit()/100*share
@@ -168,7 +168,8 @@ func (m *Machine) write(d *decision, s *stored, change State) kafka.ErrorCode {
 	return kafka.None
 }
 
-// update writes a change, as a snapshot if the last snapshot has enough updates.
+// update writes a change. If enough updates have been written since the last snapshot, it writes a new snapshot
+// instead.
 func (m *Machine) update(d *decision, s *stored, change State) {
 	if s.updates >= m.service.config.UpdatesPerSnapshot {
 		d.Append(m.snapshotOf(s, s.with(change)))

@@ -33,7 +33,7 @@ type Directories struct {
 	unopened   []Unopened
 	placements *placements
 
-	creating sync.Mutex // held while a directory is chosen for a new log, until that log counts
+	creating sync.Mutex // held while a directory is chosen for a new log, until logCount includes that log
 }
 
 // Unopened is a log directory that could not be opened.
@@ -275,7 +275,7 @@ func (s *Directories) ForgetOthers(wanted func(id kafka.TopicID, partition int32
 	return nil
 }
 
-// Probe takes the directories offline that have been removed or unmounted. Writes to their open files would not fail.
+// Probe takes directories offline if they have been removed or unmounted. Writes to their open files would not fail.
 func (s *Directories) Probe() {
 	for _, d := range s.Online() {
 		if _, err := d.fs.Size(path.Join(d.path, metaFile)); err != nil && !d.stopping.Load() {

@@ -338,8 +338,8 @@ func (d *Directory) discard(tp kafka.TopicPartition, delayMs int64) error {
 // maxNameBytes is the longest name that file systems allow.
 const maxNameBytes = 255
 
-// uniqueName returns a path such as orders-0.<random>-delete. If the topic's name is too long for that, it is cut and
-// ends with a character that topic names do not have.
+// uniqueName returns a path such as orders-0.<random>-delete. If the topic's name is too long for that, it is truncated
+// and ends with a character that topic names do not have.
 func (d *Directory) uniqueName(tp kafka.TopicPartition, suffix string) (name string, shortened bool) {
 	id := newUUID(d.runtime.Rand())
 	rest := fmt.Sprintf("-%d.%x%s", tp.Partition, id[:], suffix)

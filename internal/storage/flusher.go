@@ -65,7 +65,7 @@ type flusher struct {
 	expected  atomic.Int32 // the number of waiting appends at which a round starts immediately
 	lingering atomic.Bool
 
-	times loop.Timings // of the rounds
+	times loop.Timings // how long each round of syncs took
 	bytes atomic.Int64 // see Directory.Flushes
 
 	// Used by rounds only.

@@ -15,11 +15,12 @@ import (
 
 // A move copies a log's files into a future directory (KIP-113) in another log directory, while the log is in use.
 //
-// The bytes of a segment value never change: appends only add bytes, and a truncation or a compaction replaces the
-// value. So the move remembers how much it has copied of each value, and starts a file again if its value has been
-// replaced. When little is left, the caller stops the writer, and Finish copies the rest, opens the copy and changes
-// the placement. That change is the only step that counts after a crash. Before it, the source has everything and the
-// copy is a stray. After it, the copy has everything on disk and the source is a stray.
+// The existing bytes of a segment never change: appends only add bytes, and a truncation or a compaction replaces the
+// segment object with a new one. So the move remembers how much it has copied of each segment object, and copies a file
+// again from its start if the object has been replaced. When little is left, the caller stops the writer, and Finish
+// copies the rest, opens the copy and changes the placement. That change is the commit point: it alone decides which
+// log is used after a crash. Before it, the source has everything and the copy is a stray. After it, the copy has
+// everything on disk and the source is a stray.
 
 const (
 	futureSuffix = "-future"
@@ -240,7 +241,8 @@ func (m *Move) Finish() (*Log, error) {
 		_ = m.to.DeleteLog(l) // if it stays, it is a stray
 		return nil, err
 	}
-	// The files lack the transactions that have ended above the high watermark, and an epoch without batches.
+	// Some state is only in memory: the transactions that ended above the high watermark, and a leader epoch that has
+	// no batches yet.
 	l.producers = old.producers
 	l.limitProducers()
 	l.setEpochs(old.epochList())

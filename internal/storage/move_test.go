@@ -166,7 +166,7 @@ func TestMissingDirectoryDoesNotBecomeAnEmptyLog(t *testing.T) {
 	} {
 		disk := fs.Crash(rt.rand)
 		check(t, c.change(disk))
-		for range 2 { // the first start must not hide the loss from the second
+		for range 2 { // the second start must still notice the loss
 			set := openSet(t, rt, disk, c.paths...)
 			l, _, err := set.OpenLog(second, ordersA, smallSegments())
 			if !errors.Is(err, c.want) || err == nil && l.End() != 1 {

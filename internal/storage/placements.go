@@ -26,7 +26,7 @@ type logName struct {
 
 func (l *Log) name() logName { return logName{l.id, l.tp.Partition} }
 
-// placement is the directory that holds a log. The path says whether a directory that cannot be read is the same one.
+// placement is the directory that holds a log. The path identifies the directory if its id cannot be read.
 type placement struct {
 	directory kafka.TopicID
 	path      string

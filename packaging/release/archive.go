@@ -42,7 +42,7 @@ func (r *release) archive(t target) error {
 	return r.write(r.baseName(t)+".tar.gz", compress(r.tar(r.baseName(t)+"/", files), gzip.DefaultCompression))
 }
 
-// noticesFile contains the licences of the libraries in a binary. Most of them require that.
+// noticesFile contains the licences of the libraries in a binary. Most of these licences must be distributed with it.
 const noticesFile = "third-party.txt"
 
 // notices returns the contents of noticesFile.

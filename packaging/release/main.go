@@ -121,7 +121,7 @@ func (r *release) load(platform string) (t target, err error) {
 	return t, err
 }
 
-// generate asks the binary for this machine for the man pages and the completions.
+// generate runs this machine's gregor binary to get the man pages and the completions.
 func (r *release) generate() error {
 	dir, err := os.MkdirTemp("", "gregor-man")
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// pushTelemetry pushes the largest allowed metrics (KIP-714) under ever new instance ids. It tries to escape the rate
-// limit with new subscription requests, with terminating pushes, and with new connections.
+// pushTelemetry pushes the largest allowed metrics (KIP-714) with a new instance id each time. It tries to escape the
+// rate limit with new subscription requests, with terminating pushes, and with new connections.
 func pushTelemetry(ctx context.Context, t *target) error {
 	c, err := t.dial(ctx)
 	if err != nil {

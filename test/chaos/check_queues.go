@@ -56,7 +56,7 @@ func (h *history) unfinishedJobs() (open []string) {
 	return open
 }
 
-// checkQueues checks that each group finishes every job, and never gets a job again that it has finished.
+// checkQueues checks that each group finishes every job, and never gets a finished job again.
 func (c *checker) checkQueues() {
 	for _, text := range c.unfinishedJobs() {
 		c.report("lost-job", "%s was never accepted, and has no dead letter", text)

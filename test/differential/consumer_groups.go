@@ -60,8 +60,8 @@ func (r *runner) playSequences(play func(*rand.Rand) (trace string)) (found int)
 	return found
 }
 
-// step adds a request and its results to a trace. It reports whether the sequence has to end, and then leaves the trace
-// empty unless the results differ before their first semicolon.
+// step adds a request and its results to a trace. It reports whether the results differ, which ends the sequence. If
+// they differ only after their first semicolon, it clears the trace, so that nothing is reported.
 func (r *runner) step(trace *string, name, got, want string) (end bool) {
 	r.requests++
 	*trace += fmt.Sprintf("%-42s %s\n", name, want)

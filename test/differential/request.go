@@ -224,7 +224,8 @@ func (g *generator) internalTopic() string {
 	return "~internal"
 }
 
-// quotaValue is value for the quota APIs. The quotas are so high that they never delay this test's own requests.
+// quotaValue is like generator.value, for the quota APIs. The quotas are so high that they never delay this test's own
+// requests.
 func (g *generator) quotaValue(name string) any {
 	switch name {
 	case "Type", "EntityType":

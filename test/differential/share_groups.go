@@ -89,7 +89,7 @@ type shareClients struct {
 	group   string
 	topic   [16]byte
 	members [2]shareMember
-	// stored says that an acknowledgement has succeeded. Until then, Kafka knows no lag.
+	// stored says that an acknowledgement has succeeded. Until then, Kafka reports no lag.
 	stored bool
 }
 

@@ -1,4 +1,4 @@
-# The checks for the image, the compose files and the Helm chart. See run.
+# The checks for the image, the compose files and the Helm chart. The script "run" runs them.
 #
 # They need no container engine. A container here is a process in the unpacked image, with the image's user and
 # environment, a read-only root, and its own address on a bridge. /etc/hosts takes the place of DNS.

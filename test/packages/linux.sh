@@ -1,4 +1,4 @@
-# The checks for archives, Linux packages and the systemd unit. See run.
+# The checks for archives, Linux packages and the systemd unit. The script "run" runs them.
 
 check_archive() {
 	(cd "$packages" && sha256sum --quiet --check SHA256SUMS)

@@ -20,7 +20,7 @@ type sharedRecord struct {
 	released   *delivery // the latest delivery whose release was confirmed
 }
 
-// term is a leader epoch of one process. Locks are valid only within a term.
+// term identifies one leader epoch in one run of a node's process. Locks are valid only within a term.
 type term struct {
 	process *process
 	epoch   int32

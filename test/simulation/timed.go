@@ -32,7 +32,7 @@ type timedRecord struct {
 	record.Times
 	delivered bool
 	resent    bool
-	deleted   bool // it was due when retention overtook the reader
+	deleted   bool // it was already due when retention deleted records that the reader had not read
 }
 
 // addTimed adds a topic with timed delivery to a run. It must be called before the nodes start.

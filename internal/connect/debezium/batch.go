@@ -49,12 +49,12 @@ type Copy struct {
 
 	// For Progress.
 	table          string
-	tables, left   int   // those that have been started, and those that have not
+	tables, left   int   // how many tables have been started, and how many have not
 	rows, estimate int64 // in the current table
 }
 
-// StartTable starts a table with about the given number of rows, which is not positive if it is unknown. left is the
-// number of tables that come after it.
+// StartTable starts a table with about the given number of rows. That number is 0 or negative if it is unknown. left is
+// the number of tables that come after it.
 func (c *Copy) StartTable(name string, estimate int64, left int) {
 	c.table, c.tables, c.left, c.rows, c.estimate = name, c.tables+1, left, 0, estimate
 }

@@ -79,8 +79,8 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	}
 }
 
-// read returns the next lines. If another file has taken the name, read first finishes the old file, and then continues
-// with the beginning of the new one.
+// read returns the next lines. If the file has been replaced by a new one with the same name, read first finishes the
+// old file, and then continues with the beginning of the new one.
 func (s *source) read() (records []connect.SourceRecord, err error) {
 	if s.file == nil {
 		if s.file, err = os.Open(s.name); errors.Is(err, fs.ErrNotExist) {

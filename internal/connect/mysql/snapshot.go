@@ -154,7 +154,7 @@ func (n *snapshot) open(ctx context.Context) error {
 	if n.table, err = n.source.newTable(ctx, name, definitions, key); err != nil {
 		return err
 	}
-	var estimate sql.NullInt64 // the snapshot does not depend on it
+	var estimate sql.NullInt64 // only for progress reports, so errors are ignored
 	_ = n.conn.QueryRowContext(ctx, "SELECT table_rows FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
 		name.database, name.name).Scan(&estimate)
 	n.copy.StartTable(name.database+"."+name.name, estimate.Int64, len(n.tables)-1)

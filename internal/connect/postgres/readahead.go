@@ -21,7 +21,7 @@ type nextBatch struct {
 	err     error
 }
 
-// confirmation tracks up to where the database may delete its log. It is safe for concurrent use.
+// confirmation tracks the position up to which the database may delete its log. It is safe for concurrent use.
 type confirmation struct {
 	mu        sync.Mutex
 	confirmed pglogrepl.LSN

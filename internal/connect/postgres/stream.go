@@ -66,7 +66,7 @@ type stream struct {
 	transaction *pglogrepl.BeginMessage // nil between two transactions
 	done        bool                    // whether the connector wrote the transaction before its last restart
 
-	returned     pglogrepl.LSN // read has returned the changes up to here, or has them in its batch
+	returned     pglogrepl.LSN // the changes up to here have been returned, or are in the batch being read
 	confirmation confirmation
 	reported     time.Time
 

@@ -84,7 +84,7 @@ func (n *newState) apply(r *connect.Record) (*connect.Record, error) {
 	event, ok := r.Value.(*connect.Struct)
 	switch {
 	case r.Value == nil && n.deletes != "rewrite-with-tombstone":
-		return nil, nil // the event before it stands for the deletion
+		return nil, nil // the event before this tombstone already represents the deletion
 	case !ok || r.ValueSchema == nil || !strings.HasSuffix(r.ValueSchema.Name, ".Envelope") || event.Schema.Field("op") < 0 ||
 		event.Schema.Field("before") < 0 || event.Schema.Field("after") < 0:
 		return r, nil // a heartbeat, for example

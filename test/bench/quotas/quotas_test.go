@@ -39,7 +39,8 @@ type greedy struct {
 	limit              float64
 	connections        int
 	reconnects         bool // opens a new connection for each request
-	// burst is how much the client can save up, if that is more than a second's worth. It does not count.
+	// burst is how much the client can save up, if that is more than a second's worth. It is left out of the measured
+	// rate.
 	burst float64
 	// use sends one request, and returns how much of the quota that has used.
 	use func(c *client) (float64, error)

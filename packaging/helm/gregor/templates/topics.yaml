@@ -24,7 +24,7 @@ spec:
             - {{ quote .name }}
             - --if-not-exists
             - --bootstrap={{ $name }}:9092
-            # With an explicit number, the command fails and runs again until enough nodes have joined.
+            # With an explicit replication factor, the command fails and runs again until enough nodes have joined.
             - --replication={{ .replicas | default (min 3 $.Values.nodes) }}
             {{- with .partitions }}
             - --partitions={{ . }}
