@@ -116,7 +116,7 @@ type Found struct {
 	Link   string `json:"link"`   // its page in the console
 }
 
-// Series contains samples at regular times.
+// Series contains samples at regular intervals.
 type Series struct {
 	Times []int64 `json:"times"` // in seconds since 1970, ascending; starts at the first sample
 	Step  int     `json:"step"`  // seconds between samples
@@ -130,7 +130,7 @@ type Nodes struct {
 	Summary  string  `json:"summary"`  // says which failures the cluster survives
 	Items    []Node  `json:"items"`
 	Quorum   *Quorum `json:"quorum"`
-	// Leaders shows where the partitions of the 20 largest topics are led.
+	// Leaders shows which nodes lead the partitions of the 20 largest topics.
 	Leaders     []TopicLeaders `json:"leaders"`
 	JoinCommand string         `json:"join_command"` // how to add a node; empty for other clusters
 }

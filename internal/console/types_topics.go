@@ -138,7 +138,7 @@ type GroupDetail struct {
 	Offsets    []GroupOffset    `json:"offsets"`
 	Partitions int              `json:"partitions"`
 	Events     []diagnose.Event `json:"events"` // newest first
-	// May lists the user's operations: read, which moves offsets, delete, describe_configs and alter_configs.
+	// May lists the user's operations: read (needed to move offsets), delete, describe_configs and alter_configs.
 	May []string `json:"may"`
 }
 
@@ -202,7 +202,7 @@ type Record struct {
 	Key       *Content  `json:"key"`
 	Value     *Content  `json:"value"` // null for a tombstone
 	Headers   []Header  `json:"headers"`
-	// Transaction is aborted or open if read_committed consumers do not see the record.
+	// Transaction is "aborted" or "open" if read_committed consumers do not see the record.
 	Transaction string `json:"transaction,omitempty"`
 	// Columns has the JSON text of each field that the columns parameter names, if the record has the field.
 	Columns map[string]string `json:"columns,omitempty"`
@@ -212,7 +212,7 @@ type Record struct {
 
 // Content is a key or a value. It is always text, so that no JSON parser rounds its numbers.
 type Content struct {
-	// Format is json, text, base64, or schema for JSON that stands for Avro, Protobuf or JSON Schema data.
+	// Format is "json", "text", "base64" or "schema". The last means Avro, Protobuf or JSON Schema data, shown as JSON.
 	Format    string `json:"format"`
 	Text      string `json:"text"`
 	Size      int    `json:"size,omitempty"`      // bytes in the record; ignored in requests
@@ -229,14 +229,15 @@ type Header struct {
 	Base64 bool    `json:"base64,omitempty"` // the value is not text, and is encoded
 }
 
-// RecordsLine is one line of a stream of records. The first line has filter. The last has done or error.
+// RecordsLine is one line of a stream of records. The first line has the field "filter". The last has "done" or
+// "error".
 type RecordsLine struct {
 	Filter   string    `json:"filter,omitempty"` // how q was understood: none, text or expression
 	Records  []Record  `json:"records,omitempty"`
 	Progress *Progress `json:"progress,omitempty"`
-	// Done is end if all records were read, limit if enough were found, or time if the search ran for too long.
+	// Done is "end" if all records were read, "limit" if enough were found, or "time" if the search ran for too long.
 	Done  string `json:"done,omitempty"`
-	Next  string `json:"next,omitempty"` // unless done is end, the cursor that continues the search
+	Next  string `json:"next,omitempty"` // unless done is "end", the cursor that continues the search
 	Error *Error `json:"error,omitempty"`
 }
 
@@ -293,7 +294,7 @@ type Replay struct {
 	Rate  float64 `json:"rate,omitempty"` // at most this many records per second
 }
 
-// ReplayLine is one line of the response to a Replay. The last has done or error.
+// ReplayLine is one line of the response to a Replay. The last line has the field "done" or "error".
 type ReplayLine struct {
 	Read    int64    `json:"read"`
 	Of      int64    `json:"of"`
