@@ -21,7 +21,7 @@ import { sectionOf, sections } from './sections'
 export function App() {
   const [loggedOut, setLoggedOut] = useState(false)
   const session = useLive<Session>(sessionPath, { every: 30_000 })
-  // A query without data forgets its error while it asks again, but the form has to stay.
+  // A query without data forgets its error while it refetches, but the login form has to stay visible.
   const refused = statusOf(session.error) === 401
   if (refused !== loggedOut && !session.isFetching) setLoggedOut(refused)
   if (loggedOut) return <Login />

@@ -1,4 +1,4 @@
-// What needs a node of its own: the first minute, a node that dies, a proxy, and a large cluster.
+// Tests that need their own node: the first minute, a node that dies, a proxy, and a large cluster.
 
 import { createServer, request } from 'node:http'
 import { address, firstPort, gregor, Processes } from './cluster'

@@ -1,4 +1,4 @@
-// Every page and dialog: it shows its content, axe-core finds nothing, and a picture is left in test-results.
+// Every page and dialog: it shows its content, axe-core finds nothing, and a screenshot is saved in test-results.
 
 import { expect, expectAccessible, test } from './fixtures'
 

@@ -96,7 +96,7 @@ function addTopics(file: (name: string, text: string) => string) {
 }
 
 function startPrograms(shop: Processes) {
-  gregor(['consume', 'payments', '-g', 'payments-settlement', '-n', '15000']) // and then it stops, and falls behind
+  gregor(['consume', 'payments', '-g', 'payments-settlement', '-n', '15000']) // the group then stops, and falls behind
   gregor(['consume', 'orders', '-g', 'billing', '-e'])
   shop.start(['consume', 'payments', '-g', 'fraud-detector'])
   shop.start(['consume', 'clicks', '-g', 'analytics-loader'])

@@ -38,11 +38,14 @@ export function useSession() {
     /** has reports whether the cluster offers a feature, and the user may see it. */
     has: (feature: string) =>
       feature === 'access'
-        ? session.kafka !== '' // only Gregor's nodes tell whether they check permissions
+        ? session.kafka !== '' // only Gregor's nodes report whether they check permissions
         : session.features.includes(feature) &&
           (session.may.includes(feature === 'audit' ? 'alter' : 'describe') ||
             ['messages', 'schemas'].includes(feature)),
-    /** can reports whether the user may make a change. The operations are those on the cluster, unless given. */
+    /**
+     * can reports whether the user may make a change. It checks the user's operations on the cluster, unless others are
+     * given.
+     */
     can: (operation: string, operations = session.may) => !session.read_only && operations.includes(operation),
   }
 }

@@ -7,7 +7,7 @@ import type { Failed, Message, Progress, RecordsLine } from './types'
 
 export interface Stream {
   records: Message[]
-  /** The number of records that have arrived, including those that a live view has dropped again. */
+  /** The number of records that have arrived, including those that a live view has since dropped. */
   received: number
   running: boolean
   filter?: string
@@ -41,7 +41,10 @@ export async function readLines<T extends { done?: unknown; error?: Failed | nul
   throw new ApiError(0, 'the connection to the node broke')
 }
 
-/** merge adds a line to the stream. A request that continues a search counts from zero, so "before" is added. */
+/**
+ * merge adds a line to the stream. A request that continues a search counts from zero, so the counts in "before" are
+ * added.
+ */
 function merge(s: Stream, line: RecordsLine, live: boolean, before?: Progress): Stream {
   const added = line.records ?? []
   const p = line.progress

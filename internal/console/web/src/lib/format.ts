@@ -16,7 +16,7 @@ export const round = (n: number) => (Math.abs(n) < 9.95 ? String(Number(n.toFixe
 
 export const rate = (n: number) => (n > 0 && n < 0.05 ? '< 0.1' : round(n))
 
-/** count is exact below a million: 17,680 and 184 M. */
+/** count writes a number exactly below a million (17,680), and rounded above (184 M). */
 export function count(value: Numeric) {
   const n = Number(value)
   return n < 1e6 ? exact(n) : n < 1e9 ? `${round(n / 1e6)} M` : `${round(n / 1e9)} B`
@@ -97,7 +97,7 @@ export const isToday = (t: Moment) => iso(t).slice(0, 10) === iso(Date.now()).sl
 export const fullTime = (t: Moment) =>
   iso(t) ? `${date(t)} ${wall(t).getUTCFullYear()}, ${clockMillis(t)}` : 'invalid time'
 
-/** when adds the date unless it is today. */
+/** when writes a time, with the date unless it is today. */
 export const when = (t: Moment, time = clock) => (isToday(t) ? time(t) : `${date(t)}, ${time(t)}`)
 
 /** editableTime writes a time in a form that parseTime reads. */

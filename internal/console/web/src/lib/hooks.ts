@@ -1,6 +1,6 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'react'
 
-/** useSettled returns the value once it has not changed for a moment, to avoid a request for each key. */
+/** useSettled returns the value once it has not changed for a moment, to avoid a request for each keystroke. */
 export function useSettled<T>(value: T, ms = 200): T {
   const [settled, setSettled] = useState(value)
   useEffect(() => {

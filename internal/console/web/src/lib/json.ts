@@ -5,13 +5,13 @@
 export interface Token {
   kind: 'k' | 's' | 'n' | 'p' | ''
   text: string
-  /** For a value: the way to it in a search expression, such as value.card.last4. */
+  /** For a value: its path in a search expression, such as value.card.last4. */
   path?: string
 }
 
 const pattern = /("(?:[^"\\\n]|\\.)*"?)(?=(\s*:)?)|(-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?)|([{}[\],:])|\s+|[A-Za-z_]\w*|./gsy
 
-/** tokens splits any text, even JSON that is cut off or invalid. The tokens add up to the text. */
+/** tokens splits any text, even JSON that is cut off or invalid. Joining the tokens gives the original text. */
 export function tokens(text: string): Token[] {
   return Array.from(text.matchAll(pattern), (m) => ({
     kind: m[1] ? (m[2] ? 'k' : 's') : m[3] ? 'n' : m[4] ? 'p' : '',

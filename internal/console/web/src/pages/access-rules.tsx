@@ -78,7 +78,7 @@ export function GrantDialog({
   const grant = {
     principal,
     ...Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, names(text)])),
-    // A client has chosen the name in a denied right. Split at its spaces, it could turn into other rights.
+    // The denied client chose the name in this right. If it were split at spaces, it could turn into other rights.
     ...(right && texts.rights === right && { rights: [right] }),
   } as Grant
   const field = (name: keyof typeof texts, label: string, placeholder: string) => (

@@ -268,7 +268,7 @@ function Value({ topic, message: { value }, columns, word, expression }: Props) 
   )
 }
 
-/** FieldTools appear when the pointer is over a field. The keyboard has the Columns menu and the search instead. */
+/** FieldTools appear when the pointer is over a field. Keyboard users have the Columns menu and the search instead. */
 function FieldTools({ topic, line, columns }: { topic: string; line: Line; columns?: Columns }) {
   const [field, ...others] = line.tokens.filter((t) => t.path)
   if (!field || others.length > 0 || field.text.length > 200) return null

@@ -1,4 +1,5 @@
-// The histogram above the list: the whole topic over time. What was read is dark, and matches stand on top.
+// The histogram above the list: the whole topic over time. The part that was read is dark, and matches are marked above
+// it.
 
 import { type PointerEvent, useState } from 'react'
 import { useLive } from '../api/client'

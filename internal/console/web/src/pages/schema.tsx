@@ -182,7 +182,10 @@ function useCheck(next: Version, after: Version, enabled: boolean) {
   return enabled && !check.isPlaceholderData ? check.data : undefined
 }
 
-/** Meaning says which side to upgrade first. Swapping the two versions in a check tests the other direction. */
+/**
+ * Meaning says whether to upgrade producers or consumers first. Swapping the two versions in a check tests the other
+ * direction.
+ */
 function Meaning({ version, before, level = 'NONE' }: { version: Version; before: Version; level?: string }) {
   const checks = [useCheck(version, before, level !== 'NONE'), useCheck(before, version, level !== 'NONE')]
   const [backward, forward] = level.startsWith('FORWARD') ? checks.toReversed() : checks

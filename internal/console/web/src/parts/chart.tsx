@@ -301,7 +301,7 @@ function Reading(p: { series: Series; lines: Line[]; unit: Unit; width: number; 
   )
 }
 
-/** Spark is a trend as small as a word. It starts at zero and has no axis. */
+/** Spark is a sparkline: a chart the size of a word. It starts at zero and has no axis. */
 export function Spark({
   values,
   colour = 'accent',

@@ -24,7 +24,7 @@ interface Props<T> {
   className?: string
   rowClass?: (row: T) => string | undefined
   sort?: string
-  /** For a list that the server sends in parts: the number of all rows, and the function that loads more. */
+  /** For a list that the server sends in parts: the total number of rows, and the function that loads more. */
   total?: number
   more?: () => void
   /** For a table with other sections below it: the number of rows at first. More rows then need a click. */
@@ -33,7 +33,10 @@ interface Props<T> {
 
 const pageSize = 100
 
-/** Table shows 100 rows at first, and more as the user scrolls. In the class "rows", a click opens the row's link. */
+/**
+ * Table shows 100 rows at first, and more as the user scrolls. If the table has the class "rows", a click opens the
+ * row's link.
+ */
 export function Table<T>(p: Props<T>) {
   const [limit, setLimit] = useState(p.first ?? pageSize)
   const [rows, hold] = useSteadyOrder(p.rows, p.id)
