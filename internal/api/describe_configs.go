@@ -207,7 +207,10 @@ func (d *describer) topic() (describedConfigs, kafka.ErrorCode, string) {
 	layers := d.api.Layers(d.image, name)
 	var all describedConfigs
 	for _, k := range config.TopicKeys() {
-		if values := layers.Values(k, true); d.wants(k.Name) && d.listed(k, values) {
+		if !d.wants(k.Name) {
+			continue
+		}
+		if values := layers.Values(k, true); d.listed(k, values) {
 			first := "" // the broker key that supplies the topic key's default
 			if len(k.Synonyms) > 0 {
 				first = k.Synonyms[0].Name

@@ -13,7 +13,12 @@ import (
 func handleListOffsets(_ *API, r *request) {
 	req := r.body.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
-	seen := map[kafka.TopicPartition]int{}
+	count := 0
+	for _, t := range req.Topics {
+		count += len(t.Partitions)
+	}
+	seen := make(map[kafka.TopicPartition]int, count)
+	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, 0, len(req.Topics))
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			seen[kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}]++
@@ -21,7 +26,7 @@ func handleListOffsets(_ *API, r *request) {
 	}
 	for _, t := range req.Topics {
 		topic := kmsg.NewListOffsetsResponseTopic()
-		topic.Topic = t.Topic
+		topic.Topic, topic.Partitions = t.Topic, make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(t.Partitions))
 		for i := range t.Partitions {
 			duplicate := seen[kafka.TopicPartition{Topic: t.Topic, Partition: t.Partitions[i].Partition}] > 1
 			topic.Partitions = append(topic.Partitions, r.listOffset(req, t.Topic, &t.Partitions[i], duplicate))

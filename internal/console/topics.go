@@ -37,7 +37,7 @@ func summarize(t *diagnose.Topic) Topic {
 
 // readersByTopic returns the groups that read each topic.
 func (c *call) readersByTopic(v *monitor.View) map[string][]Reader {
-	readers, behind := map[string][]Reader{}, c.behind(v)
+	readers, behind := make(map[string][]Reader, len(v.Topics)), c.behind(v)
 	for _, g := range v.Groups {
 		for topic, p := range g.Topics() {
 			readers[topic] = append(readers[topic], Reader{g.Name, g.State, len(g.Members), p.Lag, seconds(p.Waiting),

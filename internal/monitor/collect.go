@@ -207,7 +207,8 @@ func (c *collection) offsets(ctx context.Context, node int32, timestamp int64, s
 	request := kmsg.NewPtrListOffsetsRequest()
 	c.mu.Lock()
 	for _, t := range c.Topics {
-		topic := kmsg.ListOffsetsRequestTopic{Topic: t.Name}
+		topic := kmsg.ListOffsetsRequestTopic{Topic: t.Name,
+			Partitions: make([]kmsg.ListOffsetsRequestTopicPartition, 0, len(t.Partitions)/len(c.Nodes)+1)}
 		for number, p := range t.Partitions {
 			if p.Leader == node {
 				one := kmsg.NewListOffsetsRequestTopicPartition()

@@ -22,7 +22,7 @@ const (
 	// A monitor takes a snapshot every busyInterval while it is in use, and every idleInterval otherwise. In a large
 	// cluster it waits longer, up to maxInterval, so that it is busy for only 1/dutyCycle of the time.
 	busyInterval, idleInterval, maxInterval = 2 * time.Second, 10 * time.Second, 20 * time.Second
-	dutyCycle                               = 100
+	dutyCycle                               = 300
 	// linger is how long a monitor keeps its history after its last use.
 	linger = 24 * time.Hour
 	// staleWait is how long View waits for a new snapshot before it returns an old one.
