@@ -26,7 +26,12 @@ import (
 
 // Main runs a command line and returns the exit status.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	root := newRoot()
+	var root *cobra.Command
+	if len(args) > 0 && args[0] == "start" {
+		root = newRoot(startCommand()) // building the other commands would delay the start by a few milliseconds
+	} else {
+		root = newRoot(allCommands()...)
+	}
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)
@@ -114,7 +119,17 @@ var sections = []struct {
 	{"Other commands:", []string{"context", "generate", "completion", "version"}},
 }
 
-func newRoot() *cobra.Command {
+func allCommands() []*cobra.Command {
+	return []*cobra.Command{
+		startCommand(), statusCommand(), healthCommand(), topicCommand(), partitionCommand(), produceCommand(),
+		consumeCommand(), groupCommand(), txnCommand(), schemaCommand(), connectorCommand(), connectCommand(),
+		registryCommand(), consoleCommand(), doctorCommand(), supportCommand(), generateCommand(), configCommand(),
+		clusterCommand(), userCommand(), roleCommand(), quotaCommand(), contextCommand(), benchCommand(), dumpCommand(),
+		versionCommand(),
+	}
+}
+
+func newRoot(commands ...*cobra.Command) *cobra.Command {
 	root := commandFamily(&cobra.Command{
 		Use:   "gregor",
 		Short: "Run and use Kafka clusters",
@@ -131,10 +146,7 @@ Exit status: 0 on success, 1 on failure, 2 for a usage error.`,
   gregor status`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
-	},
-		startCommand(), statusCommand(), healthCommand(), topicCommand(), partitionCommand(), produceCommand(), consumeCommand(), groupCommand(), txnCommand(), schemaCommand(), connectorCommand(), connectCommand(),
-		registryCommand(), consoleCommand(), doctorCommand(), supportCommand(), generateCommand(),
-		configCommand(), clusterCommand(), userCommand(), roleCommand(), quotaCommand(), contextCommand(), benchCommand(), dumpCommand(), versionCommand())
+	}, commands...)
 	root.Flags().BoolP("version", "v", false, "print the version")
 	showHelp := root.RunE
 	root.RunE = func(cmd *cobra.Command, args []string) error {

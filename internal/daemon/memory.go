@@ -4,6 +4,7 @@ import (
 	"math"
 	"os"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -17,7 +18,10 @@ const unknownMemory = 2 << 30
 
 // AvailableMemory returns the container's memory limit and true. If there is no limit, it returns the machine's total
 // memory and false.
-func AvailableMemory() (bytes int64, limited bool) {
+func AvailableMemory() (bytes int64, limited bool) { return availableMemory() }
+
+// availableMemory reads the limits only once, because that takes several files and startup needs them three times.
+var availableMemory = sync.OnceValues(func() (bytes int64, limited bool) {
 	machine, err := memlimit.FromSystem()
 	if err != nil || machine == 0 {
 		machine = unknownMemory
@@ -27,7 +31,7 @@ func AvailableMemory() (bytes int64, limited bool) {
 		return int64(min(machine, math.MaxInt64)), false
 	}
 	return int64(container), true
-}
+})
 
 // memoryBudget returns the limits for the memory that this node uses for its clients.
 func memoryBudget(l config.Layers) *memory.Budget {

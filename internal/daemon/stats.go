@@ -43,7 +43,6 @@ type nodeStats struct {
 	started  time.Time
 	recorder monitor.Recorder
 	loaded   sync.Once
-	memory   func() int64 // of the machine or the container
 
 	mu       sync.Mutex // guards the fields below
 	acks     loop.Latencies
@@ -52,8 +51,7 @@ type nodeStats struct {
 
 func newNodeStats(c Config) *nodeStats {
 	return &nodeStats{fs: c.FS, file: path.Join(c.Dir, historyFile), version: cmp.Or(c.Version, "unknown"),
-		started: time.Now(), p50: diagnose.Unknown, p99: diagnose.Unknown,
-		memory: sync.OnceValue(func() int64 { available, _ := AvailableMemory(); return available })}
+		started: time.Now(), p50: diagnose.Unknown, p99: diagnose.Unknown}
 }
 
 // history returns the recorder. Loading it late keeps the file from delaying the node's start.
@@ -102,8 +100,9 @@ func (d *Daemon) record() {
 // measure returns the node's statistics, except the forecast for its disk.
 func (d *Daemon) measure() *monitor.Stats {
 	in := d.node.Replicas.Totals()
+	memory, _ := AvailableMemory()
 	s := &monitor.Stats{Version: d.stats.version, Started: d.stats.started, MemoryUsed: residentMemory(),
-		MemoryTotal: d.stats.memory(), DiskUsed: diagnose.Unknown,
+		MemoryTotal: memory, DiskUsed: diagnose.Unknown,
 		Counters: monitor.Counters{Time: time.Now(), CPUSeconds: cpuSeconds(), Cores: runtime.NumCPU(),
 			RecordsIn: in.RecordsIn, BytesIn: in.BytesIn, BytesOut: in.BytesOut}}
 	d.stats.mu.Lock()

@@ -85,6 +85,7 @@ type Session struct {
 // Gateway answers requests. It is safe for concurrent use.
 type Gateway struct {
 	Options
+	routed   sync.Once // fills mux and methods
 	mux      *http.ServeMux
 	methods  map[string][]string // the methods for each path
 	bodies   *server.Bodies      // reads v1 API requests, whose body is a record
@@ -115,6 +116,11 @@ func New(o Options) *Gateway {
 		clients: map[Client]*connected{}, consumers: map[consumerKey]*consumer{}, streams: map[Client]int{}, ended: make(chan struct{})}
 	g.closing, g.stop = context.WithCancel(context.Background())
 	g.schemas.work = make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)) // leaves CPU time for the broker
+	return g
+}
+
+// addRoutes fills the mux. It runs at the first request, so that it does not slow down the start of a node.
+func (g *Gateway) addRoutes() {
 	g.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		reply(w, http.StatusNotFound, jsonType, &Error{http.StatusNotFound, "HTTP 404 Not Found"})
 	})
@@ -122,7 +128,6 @@ func New(o Options) *Gateway {
 	g.handle("POST /v1/topics/{topic}/records", (*call).produce)
 	g.handleV2()
 	g.handleV3()
-	return g
 }
 
 // call is a request that is being answered.
@@ -140,6 +145,7 @@ type callKey struct{}
 
 // Serve handles a client's request. A stream ends when the client's login is no longer valid.
 func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, s Session) {
+	g.routed.Do(g.addRoutes)
 	handler := http.Handler(g.mux)
 	if strings.HasPrefix(r.URL.Path, "/kafka/v3/") { // as in Confluent Server
 		handler = http.StripPrefix("/kafka", handler)
