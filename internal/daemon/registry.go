@@ -45,8 +45,8 @@ func (d *Daemon) newRegistry(own metadata.Endpoint) *registry.Registry {
 }
 
 // checkRecords returns the function that validates records for a topic with the given configs, or nil if the topic
-// accepts any record.
-func (d *Daemon) checkRecords(topic string, configs config.Layers) record.Check {
+// accepts any record. refused counts a record that has failed.
+func (d *Daemon) checkRecords(topic string, configs config.Layers) (_ record.Check, refused func()) {
 	strategy := func(part string) *schema.Strategy {
 		s, err := schema.ParseStrategy(configs.TopicString("confluent." + part + ".subject.name.strategy"))
 		if err != nil || !configs.TopicBool("confluent."+part+".schema.validation") {
@@ -56,9 +56,9 @@ func (d *Daemon) checkRecords(topic string, configs config.Layers) record.Check 
 	}
 	rules := registry.Rules{Topic: topic, Key: strategy("key"), Value: strategy("value")}
 	if rules.Key == nil && rules.Value == nil {
-		return nil
+		return nil, nil
 	}
-	return d.registry.Checker(rules)
+	return d.registry.Checker(rules), d.registry.CountReject
 }
 
 // clientsAsNode returns a function that creates Kafka clients for this cluster. The clients authenticate as this node.

@@ -128,6 +128,13 @@ func TestInvalidRecordsBecomeDeadLetters(t *testing.T) {
 		t.Errorf("got dead letters\n%swant\n%s", letters, want)
 	}
 
+	_, before := b.d.registry.Counts()
+	if err := producer.ProduceSync(t.Context(), kgo.StringRecord("bad 5")).FirstErr(); err != nil {
+		t.Fatal(err)
+	} else if _, after := b.d.registry.Counts(); after != before+1 {
+		t.Errorf("one dead letter counts as %d rejected records", after-before)
+	}
+
 	err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "strict", Value: []byte("bad")}).FirstErr()
 	if !errors.Is(err, kerr.InvalidRecord) {
 		t.Errorf("a topic whose dead letter topic has not agreed: %v", err)

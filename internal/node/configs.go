@@ -43,14 +43,14 @@ func (l layers) of(image *metadata.Image, topic string) config.Layers {
 type topicSettings struct {
 	layers layers
 	image  *metadata.Image
-	check  func(topic string, configs config.Layers) record.Check // see Options.CheckRecords
+	check  func(topic string, configs config.Layers) (record.Check, func()) // see Options.CheckRecords
 }
 
 func (t topicSettings) TopicSettings(topic string) replica.Settings {
 	configs := t.layers.of(t.image, topic)
 	settings := replica.SettingsFrom(configs)
 	if t.check != nil && !kafka.IsInternal(topic) {
-		settings.Limits.Check = t.check(topic, configs)
+		settings.Limits.Check, settings.Limits.Refused = t.check(topic, configs)
 	}
 	return settings
 }

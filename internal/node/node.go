@@ -84,8 +84,8 @@ type Options struct {
 	Audit    func(api.AuditEvent)
 	Registry func(*wire.RegistryRequest, func(*wire.RegistryResponse))
 	// CheckRecords returns the function that checks the records for a topic with these configs, or nil if the topic accepts
-	// all records. The field itself may be nil, too.
-	CheckRecords func(topic string, configs config.Layers) record.Check
+	// all records. refused is as in record.Limits. The field itself may be nil, too.
+	CheckRecords func(topic string, configs config.Layers) (_ record.Check, refused func())
 	// Advertised returns the address at which clients reach this node. peer describes the connection on which the
 	// client asked for the address.
 	Advertised func(peer server.Peer) (host string, port int32)

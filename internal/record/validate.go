@@ -26,6 +26,8 @@ type Limits struct {
 	Levels      CompressionLevels
 	// Check checks each record. It is nil for most topics, which have no rules for record contents.
 	Check Check
+	// Refused, if it is not nil, is called once for each record that Check refuses for good.
+	Refused func()
 	// Diverts means that the records that Check refuses become dead letters. See Divert.
 	Diverts bool
 	// Timed is timed.delivery.enable, and MaxDelayMs is timed.delivery.max.delay.ms.
@@ -237,6 +239,9 @@ func (c *validation) walk(payload []byte) bool {
 			reason, undecided := check(f.key, f.value)
 			c.undecided = c.undecided || undecided
 			if reason != "" {
+				if !undecided && c.limits.Refused != nil {
+					c.limits.Refused()
+				}
 				c.reject(i, reason)
 				continue
 			}

@@ -55,12 +55,12 @@ func (g *Registry) Checker(r Rules) func(key, value []byte) (reason string, unde
 			reason, later = g.checker.check(r.Topic, false, *r.Value, value)
 			undecided = undecided || later
 		}
-		if reason != "" && !undecided {
-			g.checker.rejects.Add(1)
-		}
 		return reason, undecided
 	}
 }
+
+// CountReject counts a record that has failed a check. The checker cannot count, because it sees a dead letter twice.
+func (g *Registry) CountReject() { g.checker.rejects.Add(1) }
 
 // Counts returns the number of schema versions, and of records that have failed a check. The first is -1 until the
 // registry has been used, because it reads its topic only then.
