@@ -17,6 +17,7 @@ import (
 func startCommand() *cobra.Command {
 	var o daemon.Options
 	var log logOptions
+	var authority string
 	c := &cobra.Command{
 		Use:   "start",
 		Short: "Start a node",
@@ -55,6 +56,11 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 			if _, _, err := o.Resolve(); err != nil {
 				return usageError{err}
 			}
+			if authority != "" {
+				if o, err = o.WithAuthority(cmd.Context(), authority); err != nil {
+					return err
+				}
+			}
 			o.Connectors, o.Version = connectors(kafka.Level+".0"), softwareVersion()
 			o.LogLevel = &log.current
 			var started func(*daemon.Daemon, string)
@@ -80,6 +86,8 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 	f.BoolVar(&o.Insecure, "insecure", false, "let clients on other machines use a new cluster\nwithout logging in")
 	f.BoolVar(&o.Create, "create-cluster", false,
 		"create the cluster if --join names this node first and no other node answers")
+	f.StringVar(&authority, "authority", "",
+		"create or join a secure cluster with the files ca.pem and ca.key in `DIR`, without an invitation")
 	f.StringVar(&o.AdminPasswordFile, "admin-password-file", "",
 		"read the admin's password for a new secure cluster from `FILE` (default: a random password)")
 	f.BoolVar(&o.KafkaEnv, "kafka-env", false,

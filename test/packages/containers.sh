@@ -164,28 +164,16 @@ start_kubernetes() {
 
 kube() { kubectl --server https://127.0.0.1:6443 --insecure-skip-tls-verify --token secret --namespace shop "$@"; }
 
-check_chart() {
-	unpack_image
-	local chart i domain=gregor-nodes.shop.svc.cluster.local args
-	chart=$(echo "$packages"/gregor-chart-*.tgz)
-	render() { helm template gregor "$chart" --namespace shop "$@"; }
-	has "0 chart(s) failed" helm lint --strict "$chart" -f test/packages/values.yaml
-	if render --set node=5 >/dev/null 2>&1; then
-		echo "the chart accepts a misspelt value" >&2
-		return 1
-	fi
-	# The API server does not know the kinds of the Prometheus operator.
-	has "alert: GregorNodeDown" render --set metrics.rules=true
-	has kubernetes_pod_name render --set metrics.podMonitor=true -f test/packages/values.yaml
-	start_kubernetes
-	apply() { kube apply --dry-run=server --validate=strict --warnings-as-errors -o json -f -; }
-	render | apply >/dev/null
-	render -f test/packages/values.yaml | apply >"$work/objects.json"
-	disown $kubernetes && kill -9 $kubernetes
-	jq -j '.items[].data["gregor.json"] // empty' "$work/objects.json" | cmp - packaging/monitoring/dashboard.json
+render() { helm template gregor "$packages"/gregor-chart-*.tgz --namespace shop "$@"; }
+apply() { kube apply --dry-run=server --validate=strict --warnings-as-errors -o json -f -; }
 
+domain=gregor-nodes.shop.svc.cluster.local
+
+# start_pods starts the pods of the StatefulSet in objects.json, the last one first.
+start_pods() {
+	local i
 	for i in 0 1 2; do
-		new_host $i "gregor-$i.$domain" gregor
+		new_host $i "gregor-$i.$domain" gregor gregor.shop.svc
 		mkdir -m 700 "$work/data$i/lost+found"
 		# As the kubelet does, resolve the variables and then expand $(NAME) in the arguments.
 		jq --arg i $i '.items[] | select(.kind == "StatefulSet").spec.template.spec.containers[0] |
@@ -198,11 +186,70 @@ check_chart() {
 			"$work/objects.json" >"$work/spec$i.json"
 	done
 	for i in 2 1 0; do start $i; done
+}
+
+# run_jobs runs each container of the Jobs in objects.json on host 3, until it succeeds.
+run_jobs() {
+	local containers spec
 	new_host 3 job
-	mapfile -t args < <(jq -r '.items[] | select(.kind == "Job").spec.template.spec.containers[0].args[]' \
-		"$work/objects.json")
-	eventually inside 3 "${args[@]}"
-	eventually has 86400000 inside 3 topic describe orders -o json -b gregor:9092
+	mapfile -t containers < <(jq -c '.items[] | select(.kind == "Job").spec.template.spec.containers[] |
+		{args, env: [.env[] | .name + "=" + .value]}' "$work/objects.json")
+	for spec in "${containers[@]}"; do
+		echo "$spec" >"$work/spec3.json"
+		eventually inside 3
+	done
+}
+
+check_chart() {
+	unpack_image
+	has "0 chart(s) failed" helm lint --strict "$packages"/gregor-chart-*.tgz -f test/packages/values.yaml
+	if render --set node=5 >/dev/null 2>&1; then
+		echo "the chart accepts a misspelt value" >&2
+		return 1
+	fi
+	# The API server does not know the kinds of the Prometheus operator.
+	has "alert: GregorNodeDown" render --set metrics.rules=true
+	has kubernetes_pod_name render --set metrics.podMonitor=true -f test/packages/values.yaml
+	start_kubernetes
+	render | apply >/dev/null
+	render -f test/packages/values.yaml | apply >"$work/objects.json"
+	disown $kubernetes && kill -9 $kubernetes
+	jq -j '.items[].data["gregor.json"] // empty' "$work/objects.json" | cmp - packaging/monitoring/dashboard.json
+
+	start_pods
+	run_jobs
+	eventually has 86400000 inside 3 topic describe orders -o json
 	survives_restarts gregor:9092
 	eventually has '"orders"' curl -fsS --noproxy '*' -H 'Host: kafka.example.org' http://10.0.0.11:9464/v1/topics
+}
+
+check_secure_chart() {
+	unpack_image
+	local values=(-f test/packages/values.yaml -f test/packages/secure-values.yaml) keys=$work/image/rootfs/keys file
+	has "0 chart(s) failed" helm lint --strict "$packages"/gregor-chart-*.tgz "${values[@]}"
+	has "describe=cluster" render "${values[@]}" --set metrics.podMonitor=true
+	start_kubernetes
+	render "${values[@]}" | apply >"$work/objects.json"
+	# An upgrade keeps the keys.
+	release() {
+		helm upgrade --install gregor "$packages"/gregor-chart-*.tgz "${values[@]}" --no-hooks --namespace shop \
+			--kube-apiserver https://127.0.0.1:6443 --kube-insecure-skip-tls-verify --kube-token secret >/dev/null
+		kube get secret gregor-keys -o jsonpath='{.data}'
+	}
+	release >"$work/keys.json"
+	release | cmp - "$work/keys.json"
+	disown $kubernetes && kill -9 $kubernetes
+
+	mkdir "$keys"
+	for file in $(jq -r 'keys[]' "$work/keys.json"); do
+		jq -r --arg file "$file" '.[$file]' "$work/keys.json" | base64 -d >"$keys/$file"
+	done
+	echo "correct horse" >"$keys/password-0"
+	start_pods
+	run_jobs
+	ready() { curl -fsS --noproxy '*' --cacert "$keys/ca.pem" "https://10.0.0.1$1:9464/readyz"; }
+	survives_restarts ""
+	topics() { curl -sS --noproxy '*' --cacert "$keys/ca.pem" "$@" https://10.0.0.10:9464/v1/topics; }
+	eventually has '"total":1' topics -u "shop:correct horse"
+	has 401 topics -o /dev/null -w '%{http_code}'
 }

@@ -20,13 +20,20 @@ config: {} # Kafka's settings, such as {min.insync.replicas: 2}
 env: [] # further variables, such as GREGOR_NOTIFY_WEBHOOK_URL from a Secret
 topics: [] # created if they are missing, such as {name: orders, partitions: 6, config: {retention.ms: 86400000}}
 
-# Clients do not log in. This policy admits only pods in the release's namespace and in the listed ones.
+security:
+  enabled: false # TLS, logins and ACLs; choose before you install
+  createSecret: true # the Secret NAME-keys, with the cluster's certificate authority and the admin's password
+# Each user's password is the key "password" of a Secret of yours. The rights are those of "gregor user allow".
+users: [] # such as {name: shop, secret: shop-kafka, produce: [orders], consume: [orders], groups: [shop]}
+
+# This policy admits only pods in the release's namespace and in the listed ones.
 networkPolicy:
   enabled: true
   namespaces: [] # of your programs, Prometheus and the ingress controller
 
 console:
-  # The port needs no login and can change the cluster, so let the ingress controller authenticate users.
+  # Without security, the port needs no login and can change the cluster, so let the ingress controller authenticate
+  # users. With security, tell the controller to use HTTPS.
   ingress: {host: "", className: "", annotations: {}, tlsSecret: ""}
 
 metrics:

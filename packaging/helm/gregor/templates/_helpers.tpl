@@ -47,3 +47,50 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 {{- end }}
+
+{{/* The first nodes. The list does not depend on the number of nodes, so adding one does not restart the others. */}}
+{{- define "gregor.seeds" -}}
+{{- range $i := until 3 }}{{ if $i }},{{ end }}{{ include "gregor.name" $ }}-{{ $i }}.{{ include "gregor.domain" $ }}:9092
+{{- end }}
+{{- end }}
+
+{{/* A node's certificate has the name of its pod, but not that of the service. */}}
+{{- define "gregor.bootstrap" -}}
+{{- if .Values.security.enabled }}
+{{- slice (include "gregor.seeds" . | splitList ",") 0 (min 3 .Values.nodes | int) | join "," }}
+{{- else }}
+{{- include "gregor.name" . }}.{{ .Release.Namespace }}.svc:9092
+{{- end }}
+{{- end }}
+
+{{- define "gregor.hook" -}}
+labels: {{- include "gregor.labels" . | nindent 2 }}
+annotations:
+  helm.sh/hook: post-install,post-upgrade
+  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- end }}
+
+{{/* A container that runs a command as the admin. In a secure cluster, it needs a volume with gregor.adminFiles. */}}
+{{- define "gregor.client" -}}
+{{ include "gregor.container" . }}
+env:
+  - {name: GREGOR_BOOTSTRAP, value: {{ include "gregor.bootstrap" . | quote }}}
+{{- if .Values.security.enabled }}
+  - {name: GREGOR_CLIENT, value: /keys/admin.properties}
+volumeMounts: [{name: keys, mountPath: /keys, readOnly: true}]
+{{- end }}
+{{- end }}
+
+{{- define "gregor.adminFiles" -}}
+{{- $items := list (dict "key" "ca.pem" "path" "ca.pem") (dict "key" "admin.properties" "path" "admin.properties") -}}
+{{ dict "secret" (dict "name" (print (include "gregor.name" .) "-keys") "items" $items) | toJson }}
+{{- end }}
+
+{{/* The argument is the admin's password. */}}
+{{- define "gregor.adminSettings" -}}
+security.protocol=SASL_SSL
+ssl.truststore.type=PEM
+ssl.truststore.location=/keys/ca.pem
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="{{ . }}";
+{{ end }}

@@ -12,6 +12,15 @@ spec:
     matchLabels: {{- include "gregor.selector" . | nindent 6 }}
   podMetricsEndpoints:
     - port: http
+      {{- if .Values.security.enabled }}
+      scheme: https
+      tlsConfig:
+        serverName: localhost # every node's certificate has this name
+        ca: {secret: {name: {{ $name }}-keys, key: ca.pem}}
+      basicAuth:
+        username: {name: {{ $name }}-keys, key: metrics-user}
+        password: {name: {{ $name }}-keys, key: metrics-password}
+      {{- end }}
       params:
         names: [{{ join "," .Values.metrics.names | quote }}]
       {{- if has "strimzi" .Values.metrics.names }}

@@ -9,7 +9,7 @@ spec:
   selector: {{- include "gregor.selector" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092, targetPort: kafka}
-    - {name: http, port: 9464, targetPort: http}
+    - {name: http, port: 9464, targetPort: http, appProtocol: {{ ternary "https" "http" .Values.security.enabled }}}
 ---
 # This service gives each pod a host name. Nodes must find each other before they are ready.
 apiVersion: v1

@@ -3,6 +3,7 @@
 {{- $service := printf "%s.%s.svc" $name .Release.Namespace }}
 {{- $hosts := list $name (print $name "." .Release.Namespace) $service (print $service "." .Values.clusterDomain) }}
 {{- $hosts = append $hosts .Values.console.ingress.host | compact }}
+{{- $scheme := ternary "HTTPS" "HTTP" .Values.security.enabled }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -41,11 +42,15 @@ spec:
           {{- include "gregor.container" . | nindent 10 }}
           args:
             - start
+            {{- if .Values.security.enabled }}
+            - --authority=/keys
+            - --admin-password-file=/keys/admin-password
+            {{- else }}
             - --insecure
+            {{- end }}
             - --node-id=$(POD_INDEX)
             - --advertise=$(POD_NAME).{{ $domain }}:9092
-            # The list does not depend on the number of nodes, so that adding a node does not restart the others.
-            - --join={{ $name }}-0.{{ $domain }}:9092,{{ $name }}-1.{{ $domain }}:9092,{{ $name }}-2.{{ $domain }}:9092
+            - --join={{ include "gregor.seeds" . }}
             - --create-cluster={{ .Values.createCluster }}
             - --set=console.name={{ $name }}
             - --set=console.hosts={{ join "," $hosts }}
@@ -65,20 +70,26 @@ spec:
             - {name: http, containerPort: 9464}
           # There is no startup probe: /livez succeeds while the node starts, which may take any time.
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
             periodSeconds: 5
             timeoutSeconds: 5
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
+            {{- if .Values.security.enabled }}
+            - {name: keys, mountPath: /keys, readOnly: true}
+            {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
+        {{- if .Values.security.enabled }}
+        - {name: keys, secret: {secretName: {{ $name }}-keys, defaultMode: 0440}}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -4,10 +4,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ $name }}-topics
-  labels: {{- include "gregor.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: post-install,post-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- include "gregor.hook" . | nindent 2 }}
 spec:
   backoffLimit: 20
   template:
@@ -17,13 +14,12 @@ spec:
       containers:
         {{- range $i, $topic := .Values.topics }}
         - name: topic-{{ $i }}
-          {{- include "gregor.container" $ | nindent 10 }}
+          {{- include "gregor.client" $ | nindent 10 }}
           args:
             - topic
             - create
             - {{ quote .name }}
             - --if-not-exists
-            - --bootstrap={{ $name }}:9092
             # With an explicit number, the command fails and runs again until enough nodes have joined.
             - --replication={{ .replicas | default (min 3 $.Values.nodes) }}
             {{- with .partitions }}
@@ -33,4 +29,8 @@ spec:
             - {{ printf "--config=%s=%s" $key (include "gregor.value" $value) | quote }}
             {{- end }}
         {{- end }}
+      {{- if .Values.security.enabled }}
+      volumes:
+        - {name: keys, projected: {sources: [{{ include "gregor.adminFiles" . }}]}}
+      {{- end }}
 {{- end }}
