@@ -52,7 +52,8 @@ func ruleOf(a *auth.ACL) Rule {
 	if a.Pattern == auth.Prefixed {
 		right.Name += "*"
 	}
-	r := Rule{a.Principal, "allow", right.String(), a.Host, "may " + rightText(right)}
+	r := Rule{a.Principal, "allow", right.String(), a.Host, "may " + rightText(right),
+		slices.Contains(auth.BuiltInRoles[strings.TrimPrefix(a.Principal, rolePrefix)], *a)}
 	if a.Permission != auth.Allow {
 		r.Permission, r.Sentence = "deny", "may not "+rightText(right)
 	}

@@ -32,6 +32,7 @@ var auditVerbs = map[string]string{
 	"DeleteRecords": "deleted records of", "AlterConfigs": "changed the configs of", "DeleteGroups": "deleted the group",
 	"IncrementalAlterConfigs": "changed the configs of", "CreateAcls": "added ACLs for", "DeleteAcls": "removed ACLs of",
 	"AlterUserScramCredentials": "changed the password of", "ElectLeaders": "elected leaders for",
+	"AlterClientQuotas": "changed the quotas of", "AlterShareGroupOffsets": "moved a share group's offsets in",
 }
 
 func (c *call) audit() (List[AuditEntry], error) {

@@ -76,6 +76,8 @@ type Host interface {
 	Schema(ctx context.Context, c Client, id int) (*schema.Schema, error)
 	// Series returns the series of a node, by name.
 	Series(ctx context.Context, node int32, names []string, span time.Duration) (map[string]monitor.Samples, error)
+	// Tasks returns an entry for each connector task that runs on a node.
+	Tasks(ctx context.Context, node int32) ([]ConnectorActivity, error)
 	// Audit returns the last lines of a node's audit log.
 	Audit(ctx context.Context, node int32) ([]byte, error)
 	// TLS reports whether Kafka clients use TLS. authority is the cluster's own certificate authority, if it has one.

@@ -39,10 +39,11 @@ type presenter struct {
 	decoder browse.Decoder
 	limit   int // in bytes, as listBytes
 	columns []string
+	topic   string // if it is set, binary values get a Reading
 }
 
 func (c *call) presenter(limit int) (*presenter, error) {
-	p := &presenter{ctx: c.ctx, limit: limit}
+	p := &presenter{ctx: c.ctx, limit: limit, topic: c.r.PathValue("topic")}
 	if c.Host != nil {
 		p.decoder = browse.Decoder{Format: browse.Schema, Schemas: c.schemas()}
 	}
@@ -69,6 +70,9 @@ func (p *presenter) record(r *browse.Record) (shown Record, err error) {
 	} else if shown.Value, value, err = p.content(r.Value); err != nil {
 		return shown, err
 	}
+	if p.topic != "" && shown.Value != nil && shown.Value.Format == "base64" {
+		shown.Reading = interpret(p.topic, r.Key, r.Value, p.limit)
+	}
 	left := p.limit
 	for _, h := range r.Headers() {
 		if size := headerBytes + len(h.Key) + len(h.Value); size <= left {
@@ -76,7 +80,7 @@ func (p *presenter) record(r *browse.Record) (shown Record, err error) {
 		}
 	}
 	shown.Truncated = len(shown.Headers) < r.HeaderCount() || shown.Key != nil && shown.Key.Truncated ||
-		shown.Value != nil && shown.Value.Truncated
+		shown.Value != nil && shown.Value.Truncated || shown.Reading != nil && shown.Reading.Content.Truncated
 	for _, name := range p.columns {
 		if text := column(name, r, key, value); text != nil {
 			if shown.Columns == nil {

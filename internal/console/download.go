@@ -47,6 +47,7 @@ func (c *call) download() error {
 	if err != nil {
 		return err
 	}
+	p.topic = "" // a file has no readings
 	c.attach(s.name + "." + format)
 	if format == "csv" {
 		err = c.downloadCSV(s, p)

@@ -44,6 +44,7 @@ func clusterRoutes() []route {
 		plain("DELETE /v1/nodes/{node}", "Remove a stopped node", (*call).removeNode),
 		plain("POST /v1/leaders/elect?topic", "Make the preferred replicas leaders", (*call).elect),
 		plain("GET /v1/clients", "List the connected Kafka clients", (*call).clients),
+		plain("GET /v1/connectors", "List how many records each connector copies and skips", (*call).connectors),
 		plain("GET /v1/transactions"+listParameters, "List open transactions; sort by started or id", (*call).transactions),
 		plain("DELETE /v1/transactions/{id}", "Abort a transaction", (*call).abort),
 		plain("GET /v1/groups"+listParameters+"&state", "List groups; sort by lag_seconds, lag, members or name",

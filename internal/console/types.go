@@ -202,6 +202,13 @@ type ClientSoftware struct {
 	Connections int      `json:"connections"`
 }
 
+// ConnectorActivity is what the running tasks of a connector have done since they started. /connect has the rest.
+type ConnectorActivity struct {
+	Name    string  `json:"name"`
+	Records float64 `json:"records"` // written each second, in about the last minute
+	Skipped int64   `json:"skipped"` // records that a task has left out because of an error
+}
+
 // Transaction is an open transaction.
 type Transaction struct {
 	ID             string           `json:"id"`

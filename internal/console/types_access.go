@@ -24,6 +24,7 @@ type Rule struct {
 	Right      string `json:"right"`      // OPERATION=RESOURCE, such as read=orders, read=group:billing-* or alter=cluster
 	Host       string `json:"host"`
 	Sentence   string `json:"sentence"` // such as "may read the topic orders"
+	BuiltIn    bool   `json:"built_in"` // it belongs to a built-in role, and cannot be revoked
 }
 
 // Denial is an operation that a user attempted and that no ACL allows.

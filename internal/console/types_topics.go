@@ -207,7 +207,8 @@ type Record struct {
 	// Columns has the JSON text of each field that the columns parameter names, if the record has the field.
 	Columns map[string]string `json:"columns,omitempty"`
 	// Truncated means that a part of the key, value or headers is missing.
-	Truncated bool `json:"truncated,omitempty"`
+	Truncated bool     `json:"truncated,omitempty"`
+	Reading   *Reading `json:"reading,omitempty"` // of a value whose format is base64
 }
 
 // Content is a key or a value. It is always text, so that no JSON parser rounds its numbers.
@@ -220,6 +221,13 @@ type Content struct {
 	// SchemaID identifies the schema. In a request, it defaults to the latest version of the topic's subject.
 	SchemaID   int    `json:"schema_id,omitempty"`
 	SchemaType string `json:"schema_type,omitempty"` // AVRO, PROTOBUF or JSON; ignored in requests
+}
+
+// Reading is what a binary value probably means. Searches and downloads use the value itself.
+type Reading struct {
+	// Kind is gzip or zstd for compressed text, protobuf for a message without a schema, or commit for a group's offset.
+	Kind    string  `json:"kind"`
+	Content Content `json:"content"`
 }
 
 // Header is a record header.

@@ -241,6 +241,27 @@ func (c *webConsole) Series(ctx context.Context, node int32, names []string, spa
 	return series, err
 }
 
+// Tasks implements console.Host.
+func (c *webConsole) Tasks(ctx context.Context, node int32) (tasks []console.ConnectorActivity, err error) {
+	err = c.askNode(ctx, node, "tasks", &tasks)
+	return tasks, err
+}
+
+// ownTasks describes the connector tasks that run on this node.
+func (d *Daemon) ownTasks() (tasks []console.ConnectorActivity) {
+	m := d.connectors.metrics()
+	if m == nil {
+		return nil
+	}
+	for _, t := range m.Tasks[:min(len(m.Tasks), maxConnectMetrics)] {
+		if a := t.Activity; a != nil {
+			tasks = append(tasks,
+				console.ConnectorActivity{Name: t.Connector, Records: a.Writes.Rate(), Skipped: a.Skipped.Load()})
+		}
+	}
+	return tasks
+}
+
 // Audit implements console.Host.
 func (c *webConsole) Audit(ctx context.Context, node int32) (lines []byte, err error) {
 	err = c.askNode(ctx, node, "audit", &lines)

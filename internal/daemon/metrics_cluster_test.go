@@ -31,6 +31,9 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	b.until("GET /v1/cluster", `"connectors":1`)
 	b.until("GET /metrics?names=cluster", `gregor_connector_lag_seconds{connector="out"`)
 	b.until("GET /metrics", `gregor_connector_records_total{connector="out"} 30`)
+	if got := b.want("GET /v1/connectors", "", `"name":"out"`, `"skipped":0`); strings.Contains(got, `"records":0,`) {
+		t.Errorf("a connector that has just written has no rate: %s", got)
+	}
 	page := b.want("GET /metrics?names=cluster,kafka_exporter", "", `gregor_topic_records_in_total{topic="orders"} 30`,
 		`gregor_consumer_group_lag_seconds{group="billing",topic="orders"} 35`, "gregor_ready 1",
 		"gregor_active_controller 1",

@@ -174,6 +174,8 @@ func (d *Daemon) answerQuestion(question string) *wire.RegistryResponse {
 			series[name] = d.stats.history().Samples(name, time.Now(), span)
 		}
 		answer = series
+	case u.Path == "tasks":
+		answer = d.ownTasks()
 	case u.Path == "audit" && d.audit != nil:
 		answer, err = d.audit.tail(auditTail)
 	default:

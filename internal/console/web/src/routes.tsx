@@ -1,13 +1,14 @@
 // All pages, with the data that each needs first. The server has a list of their first path segments (pageRoots).
 
 import type { ReactNode } from 'react'
-import { list, queries, resource } from './api/client'
+import { list, queries, resource, sessionPath } from './api/client'
+import type { Session } from './api/types'
 import { type Address, match, onPreload, path } from './lib/router'
 import { Access, UserPage } from './pages/access'
 import { Audit } from './pages/audit'
 import { ConnectorPage } from './pages/connector'
 import { NewConnector } from './pages/connector-form'
-import { Connectors } from './pages/connectors'
+import { activityPath, Connectors, connectorsPath } from './pages/connectors'
 import { GroupPage } from './pages/group'
 import { Groups, groupsQuery } from './pages/groups'
 import { MessagePage } from './pages/message'
@@ -31,6 +32,21 @@ interface Route {
 const fetched = (...paths: string[]) => Promise.all(paths.map((p) => queries.prefetchQuery(resource(p))))
 const listed = (...args: Parameters<typeof list>) => queries.prefetchInfiniteQuery(list(...args))
 const loadTopic = (_: unknown, t: string) => fetched(path`/v1/topics/${t}`)
+
+function loadTab(search: URLSearchParams, t: string, tab: string) {
+  const to = path`/v1/topics/${t}/${tab}`
+  return Promise.all([
+    loadTopic(search, t),
+    tab === 'partitions' && listed(to, { sort: search.get('sort') ?? 'partition' }),
+    tab === 'consumers' && listed(to),
+  ])
+}
+
+async function loadConnectors() {
+  const may = queries.getQueryData<Session>([sessionPath])?.may ?? []
+  if (may.includes('describe')) await fetched(connectorsPath(may), activityPath)
+}
+
 const loadSchema = (_: unknown, s: string) => fetched(versionsPath(s))
 
 const routes: Route[] = [
@@ -38,7 +54,7 @@ const routes: Route[] = [
   { path: '/topics', page: () => <Topics />, load: (search) => listed('/v1/topics', topicsQuery(search)) },
   { path: '/create/topic', page: () => <Topics creating />, crumbs: () => [] },
   { path: '/topics/:topic', page: (t) => <TopicPage name={t} tab="" />, load: loadTopic },
-  { path: '/topics/:topic/:tab', page: (t, tab) => <TopicPage name={t} tab={tab} />, load: loadTopic },
+  { path: '/topics/:topic/:tab', page: (t, tab) => <TopicPage name={t} tab={tab} />, load: loadTab },
   {
     path: '/topics/:topic/:partition/:offset',
     page: (t, p, o) => <MessagePage topic={t} partition={p} offset={o} />,
@@ -51,7 +67,7 @@ const routes: Route[] = [
   { path: '/schemas', page: () => <Schemas />, load: () => fetched(subjectsPath) },
   { path: '/schemas/:subject', page: (s) => <SchemaPage subject={s} />, load: loadSchema },
   { path: '/schemas/:subject/changes', page: (s) => <SchemaPage subject={s} changes />, load: loadSchema },
-  { path: '/connectors', page: () => <Connectors /> },
+  { path: '/connectors', page: () => <Connectors />, load: loadConnectors },
   {
     path: '/connectors/:name',
     page: (c) => <ConnectorPage name={c} />,

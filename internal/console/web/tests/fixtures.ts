@@ -52,6 +52,7 @@ export const test = base.extend<{ user: User }>({
     await page.goto('/')
     await expect(page.getByRole('heading', { level: 1 })).toBeVisible()
     await use(new User(page))
+    if (!(await page.getByRole('menu').isVisible())) await expectAccessible(page) // where the user has ended up
   },
 })
 

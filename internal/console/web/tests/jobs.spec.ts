@@ -1,9 +1,9 @@
 // The twelve things that people come to the console for. Each starts on the overview, and fails if it takes more
-// steps than it does today.
+// steps than it does today, or if axe-core finds something on the page where it ends.
 
 import { rmdirSync } from 'node:fs'
 import { gregor } from './cluster'
-import { button, detail, expect, expectAccessible, messages, test } from './fixtures'
+import { button, detail, expect, messages, test } from './fixtures'
 import { breakConnector, paymentSchema, reason } from './shop'
 
 const unique = (name: string) => `${name}-${test.info().project.name}`
@@ -18,7 +18,6 @@ test('find a message by an id', async ({ page, user }) => {
   await expect(detail(page).locator('mark')).toHaveText('ord_0c1f93')
   await expect(detail(page)).toContainText('payments-value v2')
   expect(user.steps).toBe(6)
-  await expectAccessible(page)
 })
 
 test('see what a topic contains now', async ({ page, user }) => {
@@ -159,5 +158,4 @@ test('learn why a program was denied', async ({ page, user }) => {
   await user.type('payments')
   await expect(page.locator('dialog .command')).toContainText(/gregor user allow ann .*payments/)
   expect(user.steps).toBe(6)
-  await expectAccessible(page)
 })

@@ -29,6 +29,44 @@ test('sample data comes and goes with one click', async ({ page }, info) => {
   await expect(page.getByRole('heading', { name: 'Your cluster is ready' })).toBeVisible({ timeout: 60_000 })
 })
 
+test('a new user creates a topic, finds a message, and learns why a group is behind', async ({ page }, info) => {
+  const picture = (name: string) => page.screenshot({ path: info.outputPath(`${name}.png`) })
+  await processes.node(port, '--set', 'console.lag.warning.ms=10000')
+  await page.goto(url)
+  await page.getByRole('link', { name: 'Create a topic' }).click()
+  await page.getByRole('textbox', { name: 'Name', exact: true }).fill('orders')
+  await expect(page.getByRole('dialog')).toContainText('gregor topic create orders')
+  await picture('1-create')
+  await page.keyboard.press('Enter')
+  await expect(page.getByRole('heading', { name: 'No messages' })).toBeVisible()
+  await picture('2-empty')
+  await button(page, 'Produce').click()
+  await page.getByRole('textbox', { name: 'Value' }).fill('{"order": "ord_42", "amount": 19.90}')
+  await picture('3-produce')
+  await page.keyboard.press('Control+Enter')
+  await expect(messages(page)).toContainText('ord_42')
+
+  client('consume', 'orders', '-g', 'billing', '-e')
+  const producer = processes.start(['produce', 'orders', '-b', address(port)])
+  let order = 100
+  const traffic = setInterval(() => producer.stdin.write(`{"order":"ord_${order++}","amount":5}\n`), 200)
+  try {
+    await page.keyboard.press('/')
+    await page.keyboard.insertText('ord_42')
+    await page.keyboard.press('Enter')
+    await expect(page.getByText(/^1 match in all/)).toBeVisible()
+    await picture('4-found')
+    await page.getByRole('link', { name: 'Overview' }).click()
+    await expect(page.locator('.note', { hasText: 'billing' })).toContainText('behind', { timeout: 60_000 })
+    await picture('5-attention')
+    await page.locator('.note', { hasText: 'billing' }).getByRole('link', { name: 'Look into it' }).click()
+    await expect(page.getByRole('region', { name: 'Diagnosis' })).toContainText('No consumer is running')
+    await picture('6-why')
+  } finally {
+    clearInterval(traffic)
+  }
+})
+
 test('the page keeps its data while the node is down, and recovers', async ({ page }) => {
   const node = await processes.node(port)
   client('topic', 'create', 'words')

@@ -1,6 +1,7 @@
 // Hostile content, exact numbers, logins, and changes that have to do what their dialogs say.
 
 import { readFileSync } from 'node:fs'
+import { gzipSync } from 'node:zlib'
 import { gregor, Processes, until } from './cluster'
 import { button, detail, expect, expectAccessible, logIn, messages, test } from './fixtures'
 import { password } from './shop'
@@ -55,6 +56,32 @@ test('numbers keep their digits in the list, the columns, the form and the downl
     page.getByRole('menuitem', { name: 'CSV' }).click(),
   ])
   expect(readFileSync(await download.path(), 'utf8')).toContain('9007199254740993')
+})
+
+test('a compressed value is shown unpacked, and produced again as it was', async ({ page }) => {
+  gregor(['topic', 'create', 'packed', '-p', '1'])
+  const packed = gzipSync('{"city":"Lisbon"}')
+  gregor(['produce', 'packed', '--whole'], packed)
+  await page.goto('/topics/packed')
+  await expect(messages(page)).toContainText('{"city":"Lisbon"}')
+  await expect(detail(page)).toContainText(/Unpacked with gzip.*Lisbon.*1f 8b/s)
+  await button(page, 'Edit and produce').click()
+  await page.keyboard.press('Control+Enter')
+  await expect(messages(page)).toHaveCount(2)
+  expect(gregor(['consume', 'packed', '-e', '--decode', 'base64'])).toBe(`${packed.toString('base64')}\n`.repeat(2))
+})
+
+test('a template fills the form again after a reload', async ({ page }) => {
+  gregor(['topic', 'create', 'forms', '-p', '1'])
+  await page.goto('/topics/forms?do=produce')
+  await page.getByRole('textbox', { name: 'Key' }).fill('refund')
+  await page.getByRole('textbox', { name: 'Value' }).fill('{"amount": -5}')
+  await button(page, 'Save as template').click()
+  await page.reload()
+  await button(page, /^refund$/).click()
+  await expectAccessible(page)
+  await page.keyboard.press('Control+Enter')
+  await expect(messages(page)).toContainText(/refund.*"amount":-5/)
 })
 
 test('a login is needed, and ends with the logout', async ({ page, context }) => {
@@ -115,6 +142,27 @@ test('a topic can be configured, extended, trimmed and deleted', async ({ page }
   await button(page, 'Delete the topic').click()
   await expect(page).toHaveURL('/topics')
   expect(gregor(['topic', 'list'])).not.toContain('scratch')
+})
+
+test('several topics are changed and deleted at once', async ({ page }) => {
+  gregor(['topic', 'create', 'many-a', 'many-b', 'many-c'])
+  await page.goto('/topics?q=many')
+  const select = async () => {
+    for (const name of ['many-a', 'many-c']) await page.getByLabel(`Select ${name}`).check()
+  }
+  await select()
+  await button(page, 'Change a setting').click()
+  await page.keyboard.insertText('3 days')
+  await expect(button(page, 'Change 2 topics')).toBeEnabled()
+  await expectAccessible(page)
+  await page.keyboard.press('Enter')
+  await expect(page.getByText('Changed 2 topics.')).toBeVisible()
+  await expect(page.getByRole('row', { name: '3 days' }).getByRole('link')).toHaveText(['many-a', 'many-c'])
+  await select()
+  await button(page, 'Delete…').click()
+  await button(page, 'Delete 2 topics').click()
+  await expect(page.locator('[data-row]')).toHaveText(['many-b'])
+  expect(gregor(['topic', 'list']).match(/many-./g)).toEqual(['many-b'])
 })
 
 test('offsets move once the members have left', async ({ page }) => {

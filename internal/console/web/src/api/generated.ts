@@ -66,6 +66,12 @@ export interface ConfigChange {
   config: { [key: string]: string | null }
 }
 
+export interface ConnectorActivity {
+  name: string
+  records: number
+  skipped: number
+}
+
 export interface Content {
   format: string
   text: string
@@ -408,6 +414,11 @@ export interface Reader {
   behind: boolean
 }
 
+export interface Reading {
+  kind: string
+  content: Content
+}
+
 export interface Record {
   partition: number
   offset: string
@@ -419,6 +430,7 @@ export interface Record {
   transaction?: string
   columns?: { [key: string]: string }
   truncated?: boolean
+  reading?: Reading
 }
 
 export interface RecordsLine {
@@ -476,6 +488,7 @@ export interface Rule {
   right: string
   host: string
   sentence: string
+  built_in: boolean
 }
 
 export interface Series {

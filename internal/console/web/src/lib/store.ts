@@ -1,4 +1,5 @@
 import { useSyncExternalStore } from 'react'
+import type { Header } from '../api/types'
 
 /** A Store holds one value outside React, for the few things that many components share. */
 export interface Store<T> {
@@ -42,5 +43,15 @@ export const language = saved('language', 'Go')
 export const favourites = saved<string[]>('favourites', [])
 /** The columns that were last chosen for each topic. */
 export const topicColumns = saved<[topic: string, columns: string][]>('columns', [])
+/** A Template is the content of the form that produces a record. */
+export interface Template {
+  topic: string
+  name: string
+  key: string
+  format: string
+  text: string
+  headers: Header[]
+}
+export const templates = saved<Template[]>('templates', [])
 /** The addresses of the pages that were opened last, newest first. */
 export const recent = saved<string[]>('recent', [])

@@ -42,7 +42,8 @@ export function Rules({ rules, principals, fixed }: { rules: Rule[]; principals?
             title: 'Actions',
             untitled: true,
             className: 'num',
-            cell: (r) => r.host === '*' && <RowButton label="Revoke…" name={r.right} run={() => setRevoking(r)} />,
+            cell: (r) =>
+              r.host === '*' && !r.built_in && <RowButton label="Revoke…" name={r.right} run={() => setRevoking(r)} />,
           },
         ]}
       />

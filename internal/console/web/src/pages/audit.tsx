@@ -9,6 +9,8 @@ import { Head } from '../parts/page'
 import { Await, Empty } from '../parts/state'
 import { Table } from '../parts/table'
 
+const userOf = (e: AuditEntry) => e.principal.replace(/^User:/, '')
+
 export function Audit() {
   const [by, on] = [useParam('by'), useParam('on')]
   const [entries, more] = useList<AuditEntry>('/v1/audit', { by, on })
@@ -42,7 +44,7 @@ export function Audit() {
                   width: 100,
                   cell: (e) => f.when(e.time, f.clockSeconds),
                 },
-                { title: 'User', className: 'name', cell: (e) => e.principal.replace(/^User:/, '') },
+                { title: 'User', className: 'name', width: 160, cell: userOf },
                 { title: 'What happened', className: 'prose', cell: (e) => <What entry={e} /> },
                 { title: 'From', className: 'muted', cell: (e) => e.address },
                 { title: 'Node', className: 'num faint', cell: (e) => e.node },
@@ -56,9 +58,11 @@ export function Audit() {
 }
 
 function What({ entry: e }: { entry: AuditEntry }) {
+  const subject = `${userOf(e)} ` // it has a column of its own
   const text = (
     <>
-      {!e.granted && <span className="tag warn">refused</span>} {e.sentence}{' '}
+      {!e.granted && <span className="tag warn">refused</span>}{' '}
+      {e.sentence.startsWith(subject) ? e.sentence.slice(subject.length) : e.sentence}{' '}
       {e.times > 1 && <span className="faint">{f.exact(e.times)} times</span>}
     </>
   )

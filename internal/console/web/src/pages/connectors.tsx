@@ -2,11 +2,13 @@ import { ChevronRight, Plus, RotateCw } from 'lucide-react'
 import { Fragment } from 'react'
 import { send, useChange, useLive, useSession } from '../api/client'
 import { type Connector, endsOf, failures, type Status, stateOf } from '../api/connect'
-import type { Group, List } from '../api/types'
+import type { ConnectorActivity, Group, List, Problems, Series } from '../api/types'
 import * as f from '../lib/format'
-import { Link, path, setParams, useParam } from '../lib/router'
+import { Link, path, setParams, useParam, withParams } from '../lib/router'
+import { Spark, seriesPath } from '../parts/chart'
 import { Filter, matches, Select } from '../parts/form'
 import { Head } from '../parts/page'
+import { problemsPath } from '../parts/problem'
 import { Await, NothingFound } from '../parts/state'
 import { Scroll } from '../parts/table'
 import { toast, toastError } from '../parts/toast'
@@ -21,24 +23,47 @@ const states = [
 
 const failed = (c: Connector) => failures(c.status).length > 0
 
+const rank = (c: Connector) => ['bad', '', 'off'].indexOf(stateOf(c.status)[1])
+
 function headline(all: Connector[]) {
   const bad = all.filter(failed).length
   const running = all.filter((c) => stateOf(c.status)[1] === '').length
   if (all.length === 0) return 'No connectors yet'
-  const state = bad ? `${bad} with a failure` : `${running === all.length && running > 1 ? 'all' : running} running`
+  const state = bad
+    ? `${bad === 1 ? 'one' : bad} with a failure`
+    : `${running === all.length && running > 1 ? 'all' : running} running`
   return `${f.plural(all.length, 'connector')}, ${state}`
+}
+
+export const activityPath = '/v1/connectors'
+
+/** Administrators also get the settings, which say where the records come from and go to. */
+export const connectorsPath = (may: string[]) =>
+  `/connect/connectors?expand=status${may.includes('alter') ? '&expand=info' : ''}`
+
+type Activities = Map<string, ConnectorActivity>
+
+function useActivities(): Activities {
+  return new Map(useLive<List<ConnectorActivity>>(activityPath).data?.items.map((a) => [a.name, a]))
+}
+
+function summary(all: Connector[], activities: Activities) {
+  const rate = (type: string) =>
+    f.sum(all, (c) => (c.status.type === type ? (activities.get(c.status.name)?.records ?? 0) : 0))
+  if (rate('source') + rate('sink') === 0)
+    return 'Connectors copy records from and to other systems. They run in the nodes themselves.'
+  return `They run in the nodes themselves. ${f.rate(rate('source'))} records/s come in, ${f.rate(rate('sink'))} go out.`
 }
 
 export function Connectors() {
   const session = useSession()
+  const activities = useActivities()
   const [q, state] = [useParam('q'), useParam('state')]
-  const query = useLive<Record<string, Connector>>(
-    `/connect/connectors?expand=status${session.may.includes('alter') ? '&expand=info' : ''}`,
-  )
+  const query = useLive<Record<string, Connector>>(connectorsPath(session.may))
   return (
     <Await page query={query}>
       {(byName) => {
-        const all = Object.values(byName).sort((a, b) => Number(failed(b)) - Number(failed(a)))
+        const all = Object.values(byName).sort((a, b) => rank(a) - rank(b))
         const shown = all
           .filter((c) =>
             matches(q, c.status.name, c.status.type, ...(c.info ? endsOf(c.status.type, c.info.config) : [])),
@@ -46,10 +71,7 @@ export function Connectors() {
           .filter((c) => !state || (stateOf(c.status)[1] || 'running') === state)
         return (
           <>
-            <Head
-              title={headline(all)}
-              text="Connectors copy records from and to other systems. They run in the nodes themselves."
-            >
+            <Head title={headline(all)} text={summary(all, activities)}>
               {session.can('alter') && all.length > 0 && (
                 <Link className="button primary" to="/create/connector">
                   <Plus />
@@ -65,7 +87,11 @@ export function Connectors() {
                   <Filter label="Filter by name, kind or topic" />
                   <Select label="State" value={state} options={states} set={(s) => setParams({ state: s })} />
                 </div>
-                {shown.length > 0 ? <Rows connectors={shown} /> : <NothingFound what="connector" filter={q} />}
+                {shown.length > 0 ? (
+                  <Rows connectors={shown} activities={activities} />
+                ) : (
+                  <NothingFound what="connector" filter={q} />
+                )}
               </>
             )}
           </>
@@ -87,11 +113,12 @@ export function Flow({ connector: { status, info } }: { connector: Connector }) 
   )
 }
 
-function Rows({ connectors }: { connectors: Connector[] }) {
-  // A sink reads with a consumer group, which knows its rate and its lag.
+/** Each trend is a request, so only this many rows have one. */
+const trends = 30
+
+function Rows({ connectors, activities }: { connectors: Connector[]; activities: Activities }) {
+  // A sink reads with a consumer group, which knows its lag.
   const groups = useLive<List<Group>>('/v1/groups?q=connect-&limit=1000').data?.items
-  const groupOf = (c: Connector) => groups?.find((g) => g.name === `connect-${c.status.name}`)
-  const measured = connectors.some(groupOf)
   return (
     <Scroll>
       <table className="table connectors" aria-label="Connectors">
@@ -100,67 +127,88 @@ function Rows({ connectors }: { connectors: Connector[] }) {
             <th style={{ width: 206 }}>Name</th>
             <th>From and to</th>
             <th style={{ width: 134 }}>State</th>
-            <th>Tasks</th>
-            {measured && (
-              <>
-                <th className="num">Read/s</th>
-                <th className="num">Behind</th>
-              </>
-            )}
+            <th style={{ width: 76 }}>Tasks</th>
+            <th style={{ width: 100 }}>Last hour</th>
+            <th className="num" style={{ width: 110 }}>
+              Records/s
+            </th>
+            <th className="num" style={{ width: 100 }}>
+              Behind
+            </th>
+            <th className="num" style={{ width: 90 }} title="Records that had an error, since the tasks started">
+              Skipped
+            </th>
           </tr>
         </thead>
         <tbody>
-          {connectors.map((c) => {
-            const { name, tasks } = c.status
-            const [word, tone] = stateOf(c.status)
-
-            return (
-              <Fragment key={name}>
-                <tr className={failed(c) ? 'open' : ''}>
-                  <td className="name">
-                    <Link data-row to={path`/connectors/${name}`}>
-                      {name}
-                    </Link>
+          {connectors.map((c, i) => (
+            <Fragment key={c.status.name}>
+              <Row
+                connector={c}
+                activity={activities.get(c.status.name)}
+                group={groups?.find((g) => g.name === groupOf(c.status))}
+                trend={i < trends}
+              />
+              {failed(c) && (
+                <tr>
+                  <td colSpan={8}>
+                    <Trouble status={c.status} listed />
                   </td>
-                  <td className="muted">
-                    <Flow connector={c} />
-                  </td>
-                  <td>
-                    <span className={`state ${tone}`}>{word}</span>
-                  </td>
-                  <td>
-                    <span className="tasks" role="img" aria-label={f.plural(tasks.length, 'task')}>
-                      {tasks.slice(0, 16).map((t) => (
-                        <i key={t.id} className={t.state === 'FAILED' ? 'bad' : t.state === 'RUNNING' ? '' : 'off'} />
-                      ))}
-                      {tasks.length > 16 && <span className="faint">+{tasks.length - 16}</span>}
-                    </span>
-                  </td>
-                  {measured && <Progress group={groupOf(c)} />}
                 </tr>
-                {failed(c) && (
-                  <tr>
-                    <td colSpan={measured ? 6 : 4}>
-                      <Trouble status={c.status} />
-                    </td>
-                  </tr>
-                )}
-              </Fragment>
-            )
-          })}
+              )}
+            </Fragment>
+          ))}
         </tbody>
       </table>
     </Scroll>
   )
 }
 
-function Progress({ group }: { group?: Group }) {
+const groupOf = (status: Status) => `connect-${status.name}`
+
+function Row(p: { connector: Connector; activity?: ConnectorActivity; group?: Group; trend: boolean }) {
+  const { connector: c, activity, group } = p
+  const { name, tasks } = c.status
+  const state = stateOf(c.status)
+  const [word, tone] = state[1] === '' && activity?.skipped ? ['Skips records', 'warn'] : state
+  const behind = group?.lag_seconds && failed(c) ? 'strong bad' : group?.behind ? 'strong warn' : ''
   return (
-    <>
-      <td className="num">{group && f.known(group.read, f.rate)}</td>
-      <td className={group?.behind ? 'num strong warn' : 'num'}>{group && f.known(group.lag_seconds, f.seconds)}</td>
-    </>
+    <tr className={failed(c) ? 'open' : ''}>
+      <td className="name">
+        <Link data-row to={path`/connectors/${name}`}>
+          {name}
+        </Link>
+      </td>
+      <td className="muted">
+        <Flow connector={c} />
+      </td>
+      <td>
+        <span className={`state ${tone}`}>{word}</span>
+      </td>
+      <td>
+        <span className="tasks" role="img" aria-label={f.plural(tasks.length, 'task')}>
+          {tasks.slice(0, 16).map((t) => (
+            <i key={t.id} className={t.state === 'FAILED' ? 'bad' : t.state === 'RUNNING' ? '' : 'off'} />
+          ))}
+          {tasks.length > 16 && <span className="faint">+{tasks.length - 16}</span>}
+        </span>
+      </td>
+      <td>{p.trend && tone !== 'off' && <Trend connector={c} group={group} />}</td>
+      <td className="num">{tone !== 'off' && activity && f.rate(activity.records)}</td>
+      <td className={`num ${behind}`}>{group && f.known(group.lag_seconds, f.seconds)}</td>
+      <td className={activity?.skipped ? 'num strong warn' : 'num muted'}>
+        {tone !== 'off' && activity && f.exact(activity.skipped)}
+      </td>
+    </tr>
   )
+}
+
+/** Trend shows what a sink's group has read, or what was written to the only topic of a source. */
+function Trend({ connector: c, group }: { connector: Connector; group?: Group }) {
+  const topic = c.status.type === 'source' && (c.info?.config['kafka.topic'] ?? c.info?.config.topic)
+  const to = group ? seriesPath('read', { group: group.name }) : !!topic && seriesPath('records_in', { topic })
+  const [values] = Object.values(useLive<Series>(to, { every: 10_000 }).data?.values ?? {})
+  return <Spark values={values ?? []} colour={failed(c) ? 'bad-mark' : 'accent'} />
 }
 
 /** useControl pauses, resumes, stops or restarts a connector. */
@@ -179,11 +227,15 @@ export function useControl(name: string) {
   }
 }
 
-/** Trouble shows why a connector has failed, beside the buttons that help. */
-export function Trouble({ status }: { status: Status }) {
+/** Trouble shows why a connector has failed, beside the buttons that help. In a list, it has those of the page too. */
+export function Trouble({ status, listed }: { status: Status; listed?: boolean }) {
   const control = useControl(status.name)
   const [first, ...others] = failures(status)
-  const [cause, ...lines] = (first.trace ?? 'no cause was reported').trim().split('\n')
+  const trace = (first.trace ?? 'no cause was reported').trim().split('\n')
+  // A wrapped error names what failed first, and the cause last.
+  const parts = trace[0].slice(0, 2000).split(': ')
+  const cause = parts.slice(-2).join(': ')
+  const lines = [cause, ...parts.slice(0, -2).reverse(), ...trace.slice(1)]
   const running = status.tasks.filter((t) => t.state === 'RUNNING').length
   const what = first.id === undefined ? 'The connector' : `Task ${first.id}`
   return (
@@ -191,10 +243,9 @@ export function Trouble({ status }: { status: Status }) {
       <div className="cause">
         <div>
           <span className="strong">
-            {what} failed: {cause.slice(0, 500)}
+            {what} failed: {cause.slice(0, 300).replace(/\.?$/, '.')}
           </span>
           <p>
-            It ran on {first.worker_id}.{' '}
             {others.length > 0 && `${f.plural(others.length, 'other task has', 'other tasks have')} failed too. `}
             {running > 0 && `${f.plural(running, 'task is', 'tasks are')} still running. `}After a restart, it continues
             from its last saved offset.
@@ -206,22 +257,65 @@ export function Trouble({ status }: { status: Status }) {
               <RotateCw />
               {first.id === undefined ? 'Restart' : others.length ? 'Restart tasks' : 'Restart task'}
             </button>
-            <Link className="button" to={path`/connectors/${status.name}?do=edit`}>
-              Edit
-            </Link>
+            {listed && (
+              <>
+                <Link className="button" to={path`/connectors/${status.name}?do=edit`}>
+                  Edit
+                </Link>
+                <button type="button" className="button" disabled={control.busy} onClick={control.pause}>
+                  Pause
+                </button>
+              </>
+            )}
           </div>
         )}
       </div>
-      {lines.length > 0 && (
+      <div className="wide">
         <div>
           <h2>Cause</h2>
           <ol>
             {lines.slice(0, 12).map((line, i) => (
               <li key={i}>{line}</li>
             ))}
+            {lines.length > 12 && <li>{f.plural(lines.length - 12, 'more line')}</li>}
           </ol>
         </div>
-      )}
+        <Circumstances status={status} worker={first.worker_id} />
+      </div>
+    </div>
+  )
+}
+
+function Circumstances({ status, worker }: { status: Status; worker: string }) {
+  const problem = useLive<Problems>(problemsPath).data?.items.find(
+    ({ subject }) => subject.kind === 'connector' && subject.name === status.name,
+  )
+  const group = useLive<List<Group>>(
+    status.type === 'sink' && withParams('/v1/groups', { q: groupOf(status) }),
+  ).data?.items.find((g) => g.name === groupOf(status))
+  return (
+    <div>
+      <h2>Where and when</h2>
+      <dl className="facts">
+        <dt>Ran on</dt>
+        <dd>{worker}</dd>
+        {problem && (
+          <>
+            <dt>Noticed</dt>
+            <dd>
+              {f.when(problem.since, f.clockSeconds)} {f.zone()}, {f.ago(problem.since)}
+            </dd>
+          </>
+        )}
+        {!!group?.lag && (
+          <>
+            <dt>Waiting</dt>
+            <dd>
+              <Link to={path`/consumers/${group.name}`}>{f.plural(group.lag, 'record')}</Link> in {f.some(group.topics)}
+            </dd>
+          </>
+        )}
+      </dl>
     </div>
   )
 }

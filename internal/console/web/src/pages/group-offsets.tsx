@@ -102,8 +102,8 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
       {preview.data && <Moves moved={preview.data} />}
       {group.members > 0 && (
         <Note>
-          <b>{f.plural(group.members, 'member is', 'members are')} connected.</b> Offsets can move only while a group
-          has none. Stop them, and the offsets move.
+          <b>{f.plural(group.members, 'member is', 'members are')} connected.</b> The offsets move once you have stopped
+          them.
         </Note>
       )}
     </Dialog>

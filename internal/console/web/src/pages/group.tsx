@@ -161,7 +161,9 @@ function Charts({ group }: { group: GroupDetail }) {
     { name: 'read', label: 'read', colour: 'accent' },
   ]
   const legend = <Legend items={[...rates, { label: 'falling behind', colour: 'warn-mark', opacity: 0.45 }]} />
-  const behind = [{ name: 'lag_seconds', label: 'behind', colour: group.behind ? 'warn-mark' : 'accent', fill: true }]
+  const behind = [
+    { name: 'lag_seconds', label: 'behind', colour: group.behind ? 'warn-mark' : 'accent', fill: true, dot: true },
+  ]
   return (
     <div className="wide">
       <Section title="Written and read" beside={legend} more="records/s">

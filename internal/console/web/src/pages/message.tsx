@@ -92,6 +92,13 @@ interface Props {
   expression?: string
 }
 
+const readings: Record<string, string> = {
+  gzip: 'Unpacked with gzip',
+  zstd: 'Unpacked with zstd',
+  protobuf: 'Probably Protobuf, with the numbers of its fields',
+  commit: 'A commit of a consumer group',
+}
+
 export function Detail(p: Props) {
   const { topic, message: m } = p
   const page = path`/topics/${topic.name}`
@@ -112,6 +119,15 @@ export function Detail(p: Props) {
         {m.value && <CopyButton label="Copy the value" text={m.value.text} />}
       </div>
       <Facts message={m} word={p.word} />
+      {m.reading && (
+        <>
+          <p className="faint">{readings[m.reading.kind]}</p>
+          <div className="value json">
+            <Value topic={topic} message={{ ...m, value: m.reading.content }} columns={p.columns} plain />
+          </div>
+          <p className="faint">The bytes</p>
+        </>
+      )}
       <div className="value json">
         <Value {...p} />
       </div>
@@ -237,7 +253,8 @@ function Headers({ message, word }: { message: Message; word?: string }) {
 const linesAtOnce = 300
 const charactersAtOnce = 30_000
 
-function Value({ topic, message: { value }, columns, word, expression }: Props) {
+/** A plain Value has no tools for its fields, because a search cannot see them. */
+function Value({ topic, message: { value }, columns, word, expression, plain }: Props & { plain?: boolean }) {
   const [parts, setParts] = useState(1)
   const width = columns ? 50 : 110
   const lines = useMemo(() => {
@@ -254,7 +271,7 @@ function Value({ topic, message: { value }, columns, word, expression }: Props) 
       {lines?.slice(0, parts * linesAtOnce).map((line, i) => (
         <div key={i} className="line" style={{ paddingLeft: `${2 * line.depth + 2}ch`, textIndent: '-2ch' }}>
           <Tokens list={line.tokens} word={word} paths={paths} />
-          <FieldTools topic={topic.name} line={line} columns={columns} />
+          {!plain && <FieldTools topic={topic.name} line={line} columns={columns} />}
         </div>
       )) ?? (isJson(value) ? <Json text={text} word={word} /> : marked(text, word))}
       {rest > 0 && (

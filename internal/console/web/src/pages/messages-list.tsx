@@ -169,7 +169,7 @@ const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
           </>
         )}
         {m.value ? (
-          <Brief content={m.value} word={word} />
+          <Brief content={m.reading?.content ?? m.value} word={word} />
         ) : (
           <span className="faint">{m.key ? `deletes ${m.key.text.slice(0, 100)}` : 'no value'}</span>
         )}

@@ -118,12 +118,14 @@ function Columns({
   ...p
 }: Props & { counts: number[]; step: number; bucket: (time: number) => number }) {
   const [first, last] = covered(p)
-  const most = f.largest(counts)
+  // One burst must not flatten all other columns, so the scale ends at twice the 95th percentile.
+  const sorted = counts.filter(Boolean).sort((a, b) => a - b)
+  const most = Math.min(f.largest(counts), 2 * (sorted[Math.floor(sorted.length * 0.95)] ?? 0))
   const hits = counts.map(() => 0)
   if (p.stream.filter !== 'none') for (const m of p.stream.records) hits[bucket(f.millis(m.time))]++
   const mostHits = Math.max(4, f.largest(hits))
   return counts.map((n, i) => {
-    const size = n && Math.max(1.5, (n / most) * 36)
+    const size = n && Math.max(1.5, Math.min(1, n / most) * 36)
     const hit = hits[i] && 3 + (hits[i] / mostHits) * 12
     const read = first <= last && i >= bucket(first) && i <= bucket(last)
     const bar = { x: i * step, width: Math.max(1, step - 1) }

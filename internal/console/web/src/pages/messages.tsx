@@ -307,7 +307,7 @@ function LiveStatus({ stream }: { stream: Records }) {
 
 function Tools(p: { topic: TopicDetail; search: Search; records: Message[]; columns: Columns; live: boolean }) {
   const { columns, toggle } = p.columns
-  const writable = !useSession().read_only
+  const writable = !useSession().read_only && !p.topic.internal
   const known = useMemo(() => fieldsOf(p.records), [p.records])
   const download = (label: string, format: string) => ({
     label,

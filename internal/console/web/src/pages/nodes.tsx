@@ -1,5 +1,5 @@
-import { Plus, Scale, Trash2 } from 'lucide-react'
-import { Fragment } from 'react'
+import { MoveRight, Plus, Scale, Trash2 } from 'lucide-react'
+import { Fragment, useState } from 'react'
 import { useLive, useSession } from '../api/client'
 import type { Clients, Node, Nodes, Quorum } from '../api/types'
 import * as f from '../lib/format'
@@ -10,7 +10,7 @@ import { ChangeDialog, Dialog, Opener, openDialog } from '../parts/dialog'
 import { Menu } from '../parts/menu'
 import { Figure, Head, Meter, Section } from '../parts/page'
 import { Await } from '../parts/state'
-import { Table } from '../parts/table'
+import { More, Table } from '../parts/table'
 import { Traffic } from './overview'
 
 const toneOf = (n: Node) => (n.state !== 'serving' ? 'bad' : n.out_of_sync ? 'warn' : '')
@@ -197,8 +197,12 @@ function NodeRows({ nodes }: { nodes: Node[] }) {
 
 const squares = 29
 const colours = 6
+const firstTopics = 10
 
 function Leaders({ nodes }: { nodes: Nodes }) {
+  const [all, setAll] = useState(false)
+  // By convention, the names of the cluster's own topics start with an underscore.
+  const topics = nodes.leaders.toSorted((a, b) => Number(a.topic[0] === '_') - Number(b.topic[0] === '_'))
   const colour = (id: number) =>
     id < 0
       ? 'leaderless'
@@ -222,7 +226,7 @@ function Leaders({ nodes }: { nodes: Nodes }) {
     <Section title="Partition leaders" beside={legend} more="a square is a partition">
       {nodes.leaders.length === 0 && <p className="faint">There are no topics yet.</p>}
       <div className="map">
-        {nodes.leaders.map((t) => (
+        {topics.slice(0, all ? undefined : firstTopics).map((t) => (
           <Fragment key={t.topic}>
             <Link className="cut strong" to={path`/topics/${t.topic}/partitions`}>
               {t.topic}
@@ -237,6 +241,9 @@ function Leaders({ nodes }: { nodes: Nodes }) {
           </Fragment>
         ))}
       </div>
+      {!all && topics.length > firstTopics && (
+        <More manual label={`${topics.length - firstTopics} more`} load={() => setAll(true)} />
+      )}
     </Section>
   )
 }
@@ -251,7 +258,8 @@ function Disk({ nodes, node }: { nodes: Node[]; node?: number }) {
         height={132}
         series={series}
         unit="share"
-        lines={[{ name: 'disk_used', label: 'used', colour: 'accent', fill: true }]}
+        full={Number.isFinite(full) ? full : undefined}
+        lines={[{ name: 'disk_used', label: 'used', colour: 'accent', fill: true, dot: true }]}
       />
     </Section>
   )
@@ -327,7 +335,10 @@ export function NodePage({ id }: { id: string }) {
           <Head title={`${f.capital(n.name)} is ${n.state}`} text={describeFully(n)}>
             <Menu
               label="More actions"
-              items={[session.can('alter') && { label: 'Remove the node…', icon: Trash2, run: openDialog('remove') }]}
+              items={[
+                session.can('alter') && { label: 'Drain the node…', icon: MoveRight, run: openDialog('drain') },
+                session.can('alter') && { label: 'Remove the node…', icon: Trash2, run: openDialog('remove') },
+              ]}
             />
           </Head>
           <div className="figures">
@@ -344,6 +355,15 @@ export function NodePage({ id }: { id: string }) {
               <Cpu node={n} />
               <Disk nodes={[n]} node={n.id} />
             </div>
+          )}
+          {dialog === 'drain' && (
+            <Dialog title={`Drain ${n.name}`}>
+              <p>
+                This command moves {f.plural(n.replicas, 'replica')} with {f.bytes(n.size)} to the other nodes, while
+                clients keep running. You can then stop the node and remove it.
+              </p>
+              <Command text={`gregor cluster drain ${n.id}`} />
+            </Dialog>
           )}
           {dialog === 'remove' && (
             <ChangeDialog

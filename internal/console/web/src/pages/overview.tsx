@@ -7,7 +7,7 @@ import { Link } from '../lib/router'
 import { Chart, Legend, Range, useSeries } from '../parts/chart'
 import { Menu } from '../parts/menu'
 import { Head, Section } from '../parts/page'
-import { Events, RemedyButton, Sentence, toneOf } from '../parts/problem'
+import { Events, problemsPath, RemedyButton, Sentence, toneOf } from '../parts/problem'
 import { Await } from '../parts/state'
 import { Table } from '../parts/table'
 import { toastError } from '../parts/toast'
@@ -17,7 +17,7 @@ import { topicColumns as t } from './topics'
 import { SampleNote, Welcome } from './welcome'
 
 export const overviewPaths = {
-  problems: '/v1/problems?limit=100',
+  problems: problemsPath,
   topics: '/v1/topics?sort=-records_in&limit=5',
   groups: '/v1/groups?sort=-lag_seconds&limit=5',
   changes: '/v1/changes?limit=6',
@@ -187,6 +187,7 @@ export function Traffic({ now, node }: { now: Now; node?: number }) {
           series={series}
           lines={latency}
           unit="seconds"
+          peak="ack_p99_seconds"
           band={{ above: 'ack_p99_seconds', below: 'ack_p50_seconds', colour: 'accent', opacity: 0.13 }}
         />
       </Section>

@@ -5,6 +5,7 @@ import type { Content, Header, Message, NewRecord, Produced, TopicDetail } from 
 import * as f from '../lib/format'
 import { compact, fields, parse, pretty } from '../lib/json'
 import { path } from '../lib/router'
+import { type Template, templates, useStore } from '../lib/store'
 import { Editor } from '../parts/code'
 import { closeDialog, Dialog, useDryRun } from '../parts/dialog'
 import { Input, Labelled, Select } from '../parts/form'
@@ -79,6 +80,7 @@ function Form({ topic, replace, done, ...p }: Props) {
       done?.()
     },
   )
+  const fill = (t: Template) => [setKey(t.key), setFormat(t.format), setText(t.text), setHeaders(t.headers)]
   const { user } = useSession()
   const byKey = partition === '' ? (preview.data?.partition ?? undefined) : undefined
   const automatic = key ? ['By key', byKey].filter((part) => part !== undefined).join(': ') : 'Any'
@@ -90,8 +92,10 @@ function Form({ topic, replace, done, ...p }: Props) {
       command={preview.data?.command}
       error={preview.error ?? produce.error}
       summary={user && `as ${user}`}
+      other={<SaveTemplate topic={topic.name} form={{ key, format, text, headers }} />}
       action={{ label: 'Produce', run: produce.mutate, disabled: produce.isPending || preview.error !== null }}
     >
+      <Templates topic={topic.name} fill={fill} />
       <div className="pair">
         <Labelled label={{ base64: 'Key, in Base64', schema: 'Key, as JSON for its schema' }[keyFormat] ?? 'Key'}>
           <Input mono value={key} set={setKey} placeholder="none" />
@@ -116,6 +120,57 @@ function Form({ topic, replace, done, ...p }: Props) {
         <Note key={warning}>{warning}</Note>
       ))}
     </Dialog>
+  )
+}
+
+// The browser keeps the templates, and its storage is small.
+const [maxTemplates, maxTemplate] = [50, 20_000]
+
+/** SaveTemplate names a template after its key or its value, and replaces one with the same name. */
+function SaveTemplate({ topic, form }: { topic: string; form: Omit<Template, 'topic' | 'name'> }) {
+  const name = (form.key || compact(form.text)).slice(0, 24)
+  const save = () => {
+    const others = templates.get().filter((t) => t.topic !== topic || t.name !== name)
+    templates.set([{ topic, name, ...form }, ...others].slice(0, maxTemplates))
+  }
+  return (
+    <button
+      type="button"
+      className="button"
+      title="This browser keeps it for this topic"
+      disabled={!name || JSON.stringify(form).length > maxTemplate}
+      onClick={save}
+    >
+      Save as template
+    </button>
+  )
+}
+
+function Templates({ topic, fill }: { topic: string; fill: (t: Template) => void }) {
+  const all = useStore(templates)
+  const own = all.filter((t) => t.topic === topic)
+  if (own.length === 0) return null
+  return (
+    <div>
+      <span className="label">Templates</span>
+      <div className="members">
+        {own.map((t) => (
+          <span key={t.name} className="bar" style={{ gap: 0 }}>
+            <button type="button" className="button small" onClick={() => fill(t)}>
+              {t.name}
+            </button>
+            <button
+              type="button"
+              className="button plain small"
+              aria-label={`Remove the template ${t.name}`}
+              onClick={() => templates.set(all.filter((other) => other !== t))}
+            >
+              <X />
+            </button>
+          </span>
+        ))}
+      </div>
+    </div>
   )
 }
 

@@ -30,7 +30,8 @@ const columns: Column<Quotas>[] = [
   ...limits.map(({ name, title }) => ({
     title,
     className: 'num',
-    cell: (q: Quotas) => q.limits[name] ?? <span className="faint">none</span>,
+    width: 160,
+    cell: (q: Quotas) => q.limits[name] ?? <span className="faint">no limit</span>,
   })),
 ]
 

@@ -1,7 +1,8 @@
 import { Check, Plus, SlidersHorizontal, Trash2, X } from 'lucide-react'
-import { useMemo, useState } from 'react'
+import { Fragment, useMemo, useState } from 'react'
 import { send, useChange, useLive, usePreview, useSession } from '../api/client'
-import type { List, Reader, Topic } from '../api/types'
+import { useRecords } from '../api/records'
+import type { List, Reader, Topic, TopicDetail } from '../api/types'
 import { type DiffLine, diff } from '../lib/diff'
 import * as f from '../lib/format'
 import { pretty } from '../lib/json'
@@ -11,10 +12,10 @@ import { CopyButton } from '../parts/command'
 import { Confirm, closeDialog, Dialog, Opener, openDialog } from '../parts/dialog'
 import { Labelled, Select } from '../parts/form'
 import { Menu } from '../parts/menu'
-import { Head, Section, Tabs } from '../parts/page'
+import { Head, Meter, Section, Tabs } from '../parts/page'
 import { Await, Empty } from '../parts/state'
 import { type Compatibility, NewVersion, reasons } from './schema-new'
-import { formatOf, levelName, levels, useLevel, type Version } from './schemas'
+import { formatOf, levelName, levels, topicOf, useLevel, type Version } from './schemas'
 
 // The prefix also matches longer subjects, which SchemaPage drops. One request is still cheaper than one per version.
 export const versionsPath = (subject: string) => withParams('/registry/schemas', { subjectPrefix: subject })
@@ -106,7 +107,7 @@ function Loaded({ versions, changes }: { versions: Version[]; changes?: boolean 
         <Text key={`${chosen.version}${changes}`} version={chosen} before={changes ? before : undefined} />
         <div className="stack">
           {before && <Meaning version={chosen} before={before} level={level} />}
-          <Usage version={chosen} />
+          <Usage version={chosen} versions={versions} />
         </div>
       </div>
       {dialog === 'new' && <NewVersion latest={latest} />}
@@ -182,6 +183,13 @@ function useCheck(next: Version, after: Version, enabled: boolean) {
   return enabled && !check.isPlaceholderData ? check.data : undefined
 }
 
+/** missingField rewords Avro's most common reason with the versions that read and write. */
+const missingField = (reason: string, ...[reader, writer]: string[]) =>
+  reason.replace(
+    /^The reader's field (\S+) has no default.*/,
+    (_, field) => `Consumers with ${reader} need ${field}, which ${writer} does not write.`,
+  )
+
 /** Meaning says which side to upgrade first. Swapping the two versions in a check tests the other direction. */
 function Meaning({ version, before, level = 'NONE' }: { version: Version; before: Version; level?: string }) {
   const checks = [useCheck(version, before, level !== 'NONE'), useCheck(before, version, level !== 'NONE')]
@@ -198,6 +206,7 @@ function Meaning({ version, before, level = 'NONE' }: { version: Version; before
           ? why
           : reasons(c)
               .slice(0, 3)
+              .map((reason) => missingField(reason, ...(c === backward ? [v, old] : [old, v])))
               .join(' ')
               .replace(/\b(old|new) schema/g, (_, which) => ((which === 'new') === (c === checks[0]) ? v : old))
               .replace(/[Tt]he (v\d)/g, '$1')}
@@ -224,13 +233,52 @@ function Meaning({ version, before, level = 'NONE' }: { version: Version; before
   )
 }
 
-function Usage({ version }: { version: Version }) {
-  const name = version.subject.replace(/-(key|value)$/, '')
-  const found = useLive<List<Topic>>(
-    name !== version.subject && withParams('/v1/topics', { q: name, sort: 'name' }),
-  ).data
+/** WrittenWith shows which versions the newest records of a topic have. */
+function WrittenWith({ topic, versions }: { topic: string; versions: Version[] }) {
+  const { records } = useRecords(path`/v1/topics/${topic}/records?limit=200`, false)
+  const ofKeys = versions[0].subject.endsWith('-key')
+  const used = versions
+    .map((v) => ({ v, n: records.filter((m) => (ofKeys ? m.key : m.value)?.schema_id === v.id).length }))
+    .filter(({ n }) => n > 0)
+  if (used.length === 0) return null
+  const old = used.find(({ v }) => v !== versions[0])?.v
+  return (
+    <Section title="Written with" more={`newest ${f.plural(records.length, 'record')}`}>
+      <dl className="shares">
+        {used.map(({ v, n }) => (
+          <Fragment key={v.version}>
+            <dt className="strong">v{v.version}</dt>
+            <dd>
+              <Meter share={n / records.length} tone={v === versions[0] ? '' : 'warn'} />
+            </dd>
+            <dd className="num">{f.percent(n / records.length)}</dd>
+          </Fragment>
+        ))}
+      </dl>
+      {old && (
+        <p className="muted">
+          A producer still writes v{old.version}.
+          {!ofKeys && (
+            <>
+              {' '}
+              <Link to={withParams(path`/topics/${topic}`, { q: `schema == ${old.id}` })}>See its records</Link>.
+            </>
+          )}
+        </p>
+      )}
+    </Section>
+  )
+}
+
+function Usage({ version, versions }: { version: Version; versions: Version[] }) {
+  const name = topicOf(version.subject)
+  const found = useLive<List<Topic>>(name !== '' && withParams('/v1/topics', { q: name, sort: 'name' })).data
   const topic = found?.items.find((t) => t.name === name)
   const readers = useLive<List<Reader>>(!!topic && path`/v1/topics/${name}/consumers?limit=8`).data?.items ?? []
+  const messages = useSession().has('messages')
+  const readable = useLive<TopicDetail>(!!topic && path`/v1/topics/${name}`, { every: false }).data?.may.includes(
+    'read',
+  )
   const rows = (title: string, items: { to: string; name: string; detail: string }[]) =>
     items.length > 0 && (
       <Section title={title}>
@@ -250,6 +298,7 @@ function Usage({ version }: { version: Version }) {
     )
   return (
     <>
+      {messages && readable && <WrittenWith topic={name} versions={versions} />}
       {rows('Topic', topic ? [{ to: path`/topics/${name}`, name, detail: f.plural(topic.records, 'record') }] : [])}
       {rows(
         'Read by',

@@ -2,6 +2,7 @@
 
 import { Plus } from 'lucide-react'
 import { useLive, useSession } from '../api/client'
+import type { List, Topic } from '../api/types'
 import * as f from '../lib/format'
 import { Link, path, useParam } from '../lib/router'
 import { Opener } from '../parts/dialog'
@@ -23,6 +24,9 @@ export interface Version {
 }
 
 export const subjectsPath = '/registry/subjects'
+
+/** topicOf returns the topic whose keys or values a subject describes by convention, or "". */
+export const topicOf = (subject: string) => /^(.*)-(key|value)$/.exec(subject)?.[1] ?? ''
 
 export const formatNames: Record<string, string> = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' }
 export const formatOf = (v: Version) => formatNames[v.schemaType ?? 'AVRO']
@@ -46,7 +50,7 @@ export function useLevel(subject: string | false) {
   return useLive<{ compatibilityLevel: string }>(subject !== false && to, { every: false }).data?.compatibilityLevel
 }
 
-const columns: Column<{ subject: string; v?: Version }>[] = [
+const columns: Column<{ subject: string; v?: Version; topic?: Topic }>[] = [
   {
     title: 'Subject',
     className: 'name',
@@ -57,6 +61,11 @@ const columns: Column<{ subject: string; v?: Version }>[] = [
     ),
   },
   { title: 'Format', className: 'muted', cell: ({ v }) => v && formatOf(v) },
+  {
+    title: 'Topic',
+    className: 'muted short',
+    cell: ({ topic }) => topic && <Link to={path`/topics/${topic.name}`}>{topic.name}</Link>,
+  },
   { title: 'Latest version', className: 'num', cell: ({ v }) => v && `v${v.version}` },
   { title: 'Id', className: 'num muted', cell: ({ v }) => v?.id },
   { title: 'Registered', className: 'num muted', cell: ({ v }) => v && f.known(v.ts, f.ago) },
@@ -67,6 +76,9 @@ export function Schemas() {
   // The registry sends the details of at most 1,000 subjects. The others are listed by name.
   const latest = new Map(
     useLive<Version[]>('/registry/schemas?latestOnly=true', { every: 30_000 }).data?.map((v) => [v.subject, v]),
+  )
+  const topics = new Map(
+    useLive<List<Topic>>('/v1/topics?limit=1000', { every: 30_000 }).data?.items.map((t) => [t.name, t]),
   )
   const [q, dialog] = [useParam('q'), useParam('do')]
   const session = useSession()
@@ -90,7 +102,7 @@ export function Schemas() {
         {(all) => {
           const shown = all
             .filter((subject) => matches(q, subject))
-            .map((subject) => ({ subject, v: latest.get(subject) }))
+            .map((subject) => ({ subject, v: latest.get(subject), topic: topics.get(topicOf(subject)) }))
           if (all.length === 0)
             return (
               <Empty

@@ -1,4 +1,4 @@
-import { Copy, Plus, Scissors, Send, Trash2 } from 'lucide-react'
+import { Copy, History, Plus, Scissors, Send, Trash2 } from 'lucide-react'
 import { useState } from 'react'
 import { useList, useLive, useSession } from '../api/client'
 import type { Delayed, List, Partition, Reader, Rule, Setting, TopicDetail } from '../api/types'
@@ -8,7 +8,7 @@ import { go, Link, path, useParam, withParams } from '../lib/router'
 import { ChangeDialog, Opener, openDialog } from '../parts/dialog'
 import { Input, Labelled } from '../parts/form'
 import { Menu } from '../parts/menu'
-import { Head, Meter, Tabs } from '../parts/page'
+import { Head, Meter, Section, Tabs } from '../parts/page'
 import { Await, Empty } from '../parts/state'
 import { type Column, Table } from '../parts/table'
 import { Rules } from './access-rules'
@@ -90,6 +90,11 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
               label: 'New topic like this one…',
               icon: Copy,
               run: () => go(withParams('/create/topic', { like: topic.name })),
+            },
+            session.has('audit') && {
+              label: 'History of changes',
+              icon: History,
+              run: () => go(withParams('/audit', { on: topic.name })),
             },
             can('delete') && { label: 'Delete old records…', icon: Scissors, run: openDialog('trim') },
             can('delete') && { label: 'Delete the topic…', icon: Trash2, run: openDialog('delete') },
@@ -307,7 +312,8 @@ function Readers({ topic }: { topic: TopicDetail }) {
 }
 
 function DelayedRecords({ topic }: { topic: TopicDetail }) {
-  const dueIn = (time: string) => `in ${f.roughly(Math.max(0, f.millis(time) - Date.now()))}`
+  const dueIn = (time: string) =>
+    `in ${f.duration(Math.max(0, Math.round((f.millis(time) - Date.now()) / 1000) * 1000))}`
   return (
     <Await query={useLive<List<Delayed>>(path`/v1/topics/${topic.name}/delayed`)}>
       {({ items }) =>
@@ -318,22 +324,36 @@ function DelayedRecords({ topic }: { topic: TopicDetail }) {
             command={f.shell('gregor', 'produce', topic.name, 'hello', '--delay', '10m')}
           />
         ) : (
-          <Table
-            label="Delayed messages"
-            rows={items}
-            id={(d) => d.partition}
-            columns={[
-              { title: 'Partition', className: 'num strong', width: 80, cell: (d) => d.partition },
-              { title: 'Waiting', className: 'num', width: 120, cell: (d) => f.known(d.pending, f.exact) },
-              {
-                title: `Next one due, ${f.zone()}`,
-                className: 'after',
-                width: 240,
-                cell: (d) => f.known(d.next_due, f.fullTime),
-              },
-              { title: 'Time left', untitled: true, className: 'muted', cell: (d) => d.next_due && dueIn(d.next_due) },
-            ]}
-          />
+          <Section
+            title={`${f.plural(
+              f.sum(items, (d) => d.pending ?? 0),
+              'message is',
+              'messages are',
+            )} waiting`}
+            beside="Consumers get a delayed message only when it is due"
+          >
+            <Table
+              label="Delayed messages"
+              rows={items}
+              id={(d) => d.partition}
+              columns={[
+                { title: 'Partition', className: 'num strong', width: 80, cell: (d) => d.partition },
+                { title: 'Waiting', className: 'num', width: 120, cell: (d) => f.known(d.pending, f.exact) },
+                {
+                  title: `Next one due, ${f.zone()}`,
+                  className: 'after',
+                  width: 240,
+                  cell: (d) => f.known(d.next_due, f.fullTime),
+                },
+                {
+                  title: 'Time left',
+                  untitled: true,
+                  className: 'muted',
+                  cell: (d) => d.next_due && dueIn(d.next_due),
+                },
+              ]}
+            />
+          </Section>
         )
       }
     </Await>

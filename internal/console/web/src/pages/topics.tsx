@@ -12,6 +12,7 @@ import { Checkbox, Choice, Filter, Input, Labelled, matches } from '../parts/for
 import { Head } from '../parts/page'
 import { Await, Empty, NothingFound } from '../parts/state'
 import { type Column, Table } from '../parts/table'
+import { Selection } from './topics-many'
 
 export const topicsQuery = (search: URLSearchParams) => ({
   q: search.get('q') ?? '',
@@ -99,13 +100,38 @@ function useFavouritesFirst(list: List<Topic> | undefined, filter: string, enabl
   return [...all.filter((t) => names.includes(t.name)), ...all.filter((t) => !names.includes(t.name))]
 }
 
+/** useSelection returns the selected rows, and the column that selects. A row that the filter hides does not count. */
+function useSelection(rows: Topic[]) {
+  const [names, setNames] = useState<string[]>([])
+  const drop = (name: string) => setNames((all) => all.filter((n) => n !== name))
+  const column: Column<Topic> = {
+    title: 'Selected',
+    untitled: true,
+    width: 24,
+    className: 'tight',
+    cell: ({ name, internal }) =>
+      !internal && (
+        <input
+          type="checkbox"
+          className="select-row"
+          aria-label={`Select ${name}`}
+          checked={names.includes(name)}
+          onChange={(e) => (e.target.checked ? setNames([...names, name]) : drop(name))}
+        />
+      ),
+  }
+  return { selected: rows.filter((t) => names.includes(t.name)), drop, column }
+}
+
 export function Topics({ creating }: { creating?: boolean }) {
   const { search } = useStore(address)
   const params = topicsQuery(search)
   const [topics, more] = useList<Topic>('/v1/topics', params)
   const rows = useFavouritesFirst(topics.data, params.q, !search.has('sort'))
   const c = useLive<Cluster>('/v1/cluster').data
-  const create = !useSession().read_only && (
+  const { selected, drop, column } = useSelection(rows)
+  const writable = !useSession().read_only
+  const create = writable && (
     <Link className="button primary" to="/create/topic">
       <Plus />
       New topic
@@ -123,6 +149,7 @@ export function Topics({ creating }: { creating?: boolean }) {
         <Checkbox checked={!!params.internal} set={(on) => setParams({ internal: on ? 'true' : '' })}>
           Internal topics
         </Checkbox>
+        {selected.length > 0 && <Selection topics={selected} finished={drop} />}
       </div>
       <Await query={topics}>
         {({ total, nearest }) => {
@@ -133,7 +160,7 @@ export function Topics({ creating }: { creating?: boolean }) {
                 className="rows"
                 rows={rows}
                 id={(t) => t.name}
-                columns={columns}
+                columns={[writable && column, ...columns]}
                 sort={params.sort}
                 total={total}
                 more={more}

@@ -23,6 +23,8 @@ export interface Line {
   fill?: boolean
   /** Whether the line hangs below the axis. */
   mirror?: boolean
+  /** Whether a dot marks the newest value. */
+  dot?: boolean
 }
 
 interface Props {
@@ -34,6 +36,10 @@ interface Props {
   /** Fills the space where the first series is above the second. */
   band?: { above: string; below: string; colour: string; opacity: number }
   events?: { time: string; text: string }[]
+  /** The series whose highest value gets a label, if it stands out. */
+  peak?: string
+  /** When a share reaches 100%, in milliseconds since 1970. The forecast has its own scale of time. */
+  full?: number
 }
 
 const formats: Record<Unit, (value: number) => string> = {
@@ -102,8 +108,10 @@ function scale(unit: Unit, up: number, down: number | undefined) {
   const most = Math.max(up, down ?? 0) || (unit === 'bytes' ? 1000 : 1)
   const [size, name] = scaleUnit(unit, most)
   const step = unit === 'share' ? 0.5 : roundUp((Math.max(most, up + (down ?? 0)) / size) * 0.34) * size
-  const top = unit === 'share' ? 2 : Math.max(1, Math.ceil((down === undefined ? most : up) / step))
-  const bottom = down === undefined ? 0 : -Math.max(1, Math.ceil(down / step))
+  const rounded = unit === 'share' ? 1 : Math.ceil(most / step) * step
+  // A mirrored chart has little height for each half, so it ends where the data does, and not at a grid line.
+  const [low, high] = down === undefined ? [0, rounded] : [-Math.max(down * 1.05, step / 2), Math.max(up * 1.05, step)]
+  const [bottom, top] = [Math.ceil(low / step), Math.floor(high / step + 1e-9)]
   const ticks = Array.from({ length: top - bottom + 1 }, (_, i) => {
     const n = bottom + i
     const named = unit === 'share' || n === (down === undefined ? top : 0)
@@ -112,7 +120,7 @@ function scale(unit: Unit, up: number, down: number | undefined) {
       text: Number(Math.abs((n * step) / size).toPrecision(3)).toLocaleString('en') + (named ? name : ''),
     }
   })
-  return { low: bottom * step, high: top * step, ticks }
+  return { low, high, ticks }
 }
 
 /** runs returns the points of each stretch without a gap. */
@@ -152,13 +160,16 @@ export function TimeAxis({
   ))
 }
 
+/** pastWidth returns the width that the samples get. A forecast takes the rest. */
+const pastWidth = (width: number, full?: number) => (full ? 0.37 * width : width)
+
 export function Chart({ height = 172, ...p }: Props) {
   const [ref, width] = useWidth()
   const times = p.series?.times ?? []
   const enough = p.lines.some((line) => (p.series?.values[line.name]?.filter((v) => v !== null).length ?? 0) > 1)
   const plot = Math.max(1, width - 52)
   const point = (e: PointerEvent) => {
-    const share = (e.clientX - ref.current!.getBoundingClientRect().left) / plot
+    const share = (e.clientX - ref.current!.getBoundingClientRect().left) / pastWidth(plot, p.full)
     pointed.set(enough && share <= 1 ? times[0] + share * (times.at(-1)! - times[0]) : undefined)
   }
   return (
@@ -186,7 +197,8 @@ function Plot({ series, lines, width, height, ...p }: Props & { width: number; h
   const most = (mirror: boolean) => f.largest(lines.filter((l) => !!l.mirror === mirror).flatMap((l) => values(l.name)))
   const { low, high, ticks } = scale(p.unit, most(false), lines.some((l) => l.mirror) ? most(true) : undefined)
   const bottom = height - 22
-  const x = (time: number) => ((time - from) / (to - from)) * width
+  const past = pastWidth(width, p.full)
+  const x = (time: number) => ((time - from) / (to - from)) * past
   const y = (value: number) => bottom - ((value - low) / (high - low)) * (bottom - 10)
   const points = (name: string, mirror?: boolean) => runs(values(name), (v, i) => [x(times[i]), y(mirror ? -v : v)])
   const areas = (name: string, base: number, mirror?: boolean) =>
@@ -194,6 +206,7 @@ function Plot({ series, lines, width, height, ...p }: Props & { width: number; h
       .map((r) => area(r, base))
       .join('')
 
+  const newest = (name: string) => points(name).at(-1)?.at(-1)
   const clip = useId()
   return (
     <>
@@ -240,11 +253,58 @@ function Plot({ series, lines, width, height, ...p }: Props & { width: number; h
             />
           </g>
         ))}
+        {lines.map(({ name, colour, dot }) => (
+          <End key={name} at={dot ? newest(name) : undefined} colour={colour} to={p.full ? [width, y(1)] : undefined} />
+        ))}
         <Marks events={p.events} x={x} width={width} bottom={bottom} />
-        {series && <TimeAxis from={from * 1000} to={to * 1000} width={width} y={height - 4} end="now" />}
+        {p.peak && <Peak times={times} values={values(p.peak)} unit={p.unit} x={x} width={width} />}
+        {series && p.full ? (
+          <ForecastAxis from={from * 1000} now={past} full={p.full} width={width} y={height - 4} />
+        ) : (
+          series && <TimeAxis from={from * 1000} to={to * 1000} width={width} y={height - 4} end="now" />
+        )}
       </svg>
-      {series && <Reading series={series} lines={lines} unit={p.unit} width={width} height={bottom} />}
+      {series && <Reading series={series} lines={lines} unit={p.unit} width={past} height={bottom} />}
     </>
+  )
+}
+
+/** End marks the newest value of a line, and continues the line to a forecast. */
+function End({ at, to, colour }: { at?: number[]; to?: number[]; colour: string }) {
+  return (
+    at && (
+      <>
+        {to && <path className="line forecast" d={trace([at, to])} />}
+        <circle cx={at[0]} cy={at[1]} r={3} fill={`var(--${colour})`} />
+      </>
+    )
+  )
+}
+
+function ForecastAxis({ from, now, full, width, y }: Record<'from' | 'now' | 'full' | 'width' | 'y', number>) {
+  return (
+    <>
+      <text y={y}>{f.clock(from)}</text>
+      <text x={now} y={y} textAnchor="middle">
+        now
+      </text>
+      <text x={width} y={y} textAnchor="end">
+        {full - Date.now() < f.day ? f.when(full) : f.date(full)}
+      </text>
+    </>
+  )
+}
+
+/** Peak names the highest value, if that is at least twice the median. */
+function Peak(p: { times: number[]; values: Values; unit: Unit; x: (time: number) => number; width: number }) {
+  const sorted = p.values.filter((v) => v !== null).sort((a, b) => a - b)
+  const most = sorted.at(-1)
+  if (!most || sorted.length < 6 || most < 2 * sorted[sorted.length >> 1]) return null
+  const time = p.times[p.values.indexOf(most)]
+  return (
+    <text className="said" x={Math.max(45, Math.min(p.width - 45, p.x(time)))} y={4} textAnchor="middle">
+      {formats[p.unit](most)} at {f.clock(time * 1000)}
+    </text>
   )
 }
 

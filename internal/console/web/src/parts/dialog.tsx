@@ -52,6 +52,8 @@ interface DialogProps {
   error?: Error | null
   /** The text at the left of the footer. */
   summary?: ReactNode
+  /** A button in the place of Cancel. */
+  other?: ReactNode
   /** The main button. A dialog without one only informs. */
   action?: {
     label: string
@@ -93,9 +95,11 @@ export function Dialog({ close = closeDialog, action, ...p }: DialogProps) {
           <span className="muted grow" role="status">
             {p.summary}
           </span>
-          <button type="button" className="button" onClick={close}>
-            {action ? 'Cancel' : 'Done'}
-          </button>
+          {p.other || (
+            <button type="button" className="button" onClick={close}>
+              {action ? 'Cancel' : 'Done'}
+            </button>
+          )}
           {action && (
             <button
               type={action.deliberate ? 'button' : 'submit'}

@@ -17,17 +17,22 @@ import {
 } from 'lucide-react'
 import { Fragment, type KeyboardEvent, useEffect, useState } from 'react'
 import { useLive, useSession } from '../api/client'
-import type { Found, List } from '../api/types'
+import type { Found, List, Problem, Problems } from '../api/types'
 import { go, path, withParams } from '../lib/router'
 import { recent, theme } from '../lib/store'
 import { sectionOf, sections } from '../sections'
 import { Modal } from './dialog'
+import { problemsPath, toneOf } from './problem'
 
 interface Result {
   heading: string
   icon: LucideIcon
   label: string
   detail?: string
+  /** The colour of a detail that names a problem. */
+  tone?: string
+  /** The part of the label that is bold. The default is what the user has typed. */
+  bold?: string
   keys?: string
   /** A page, or an action. */
   to: string | (() => void)
@@ -60,6 +65,7 @@ function actionsOn(found: Found | undefined, s: Session): Result[] {
     heading: 'Do',
     label,
     icon,
+    bold: found.name,
     to: `${found.link}?${params}`,
     keys,
   })
@@ -73,7 +79,15 @@ function actionsOn(found: Found | undefined, s: Session): Result[] {
   ].filter((result) => result !== false)
 }
 
-function results(text: string, found: Found[], session: Session): Result[] {
+/** detailOf names what is wrong with a result, or else describes it. */
+function detailOf({ kind, name, detail }: Found, problems: Problem[]) {
+  const problem = problems.find((p) => p.subject.kind === kind && p.subject.name === name && p.highlight)
+  return problem
+    ? { detail: problem.highlight, tone: toneOf(problem) }
+    : { detail: detail ? `${kind}, ${detail}` : kind }
+}
+
+function results(text: string, found: Found[], problems: Problem[], session: Session): Result[] {
   const opened = recent.get()
   if (!text) {
     const last = opened.slice(0, 4).map((to) => ({
@@ -96,7 +110,7 @@ function results(text: string, found: Found[], session: Session): Result[] {
     heading: 'Go to',
     icon: sectionOf(f.link)?.icon ?? FileText,
     label: f.name,
-    detail: f.detail ? `${f.kind}, ${f.detail}` : f.kind,
+    ...detailOf(f, problems),
     to: f.link,
   }))
   const words = text.toLowerCase().split(/\s+/)
@@ -122,7 +136,8 @@ export function Finder({ close }: { close: () => void }) {
   const [entered, setEntered] = useState(false)
   const text = typed.trim()
   const found = useLive<List<Found>>(!!text && withParams('/v1/find', { q: text }), { every: false, keep: true })
-  const all = results(text, found.data?.items ?? [], useSession())
+  const problems = useLive<Problems>(problemsPath, { every: false }).data?.items ?? []
+  const all = results(text, found.data?.items ?? [], problems, useSession())
   const chosen = Math.min(index, all.length - 1)
   const current = !text || !(found.isPending || found.isPlaceholderData)
   const run = ({ to }: Result) => {
@@ -207,9 +222,11 @@ function Results(p: {
           >
             <result.icon />
             <span className="cut">
-              <Emphasized label={result.label} text={p.text} />
+              <Emphasized label={result.label} text={result.bold ?? p.text} />
             </span>
-            <span className="end">{result.detail}</span>
+            <span className="end">
+              <span className={result.tone}>{result.detail}</span>
+            </span>
             {(i === p.chosen || result.keys) && <kbd>{i === p.chosen ? '↵' : result.keys}</kbd>}
           </div>
         </Fragment>

@@ -9,6 +9,8 @@ import { pageOf } from '../sections'
 import { Command } from './command'
 import { toast, toastError } from './toast'
 
+export const problemsPath = '/v1/problems?limit=100'
+
 export const toneOf = (p: Problem) => (p.severity === 'critical' ? 'bad' : p.severity === 'warning' ? 'warn' : 'off')
 
 /** Sentence links the subject's name, and emphasizes the state. */

@@ -1,0 +1,30 @@
+package console
+
+import (
+	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/diagnose"
+)
+
+// connectors adds up what the nodes report about their tasks.
+func (c *call) connectors() (List[ConnectorActivity], error) {
+	if c.Host == nil {
+		return List[ConnectorActivity]{}, unsupported("listing connectors")
+	} else if err := c.needCluster(auth.Describe); err != nil {
+		return List[ConnectorActivity]{}, err
+	}
+	v, err := c.view()
+	if err != nil {
+		return List[ConnectorActivity]{}, err
+	}
+	sums := map[string]ConnectorActivity{}
+	nodes, _ := fromNodes(c, v, c.Host.Tasks)
+	for _, tasks := range nodes {
+		for _, task := range tasks {
+			sum := sums[task.Name]
+			sums[task.Name] = ConnectorActivity{Records: sum.Records + task.Records, Skipped: sum.Skipped + task.Skipped}
+		}
+	}
+	return whole(convert(v.Connectors, func(one *diagnose.Connector) ConnectorActivity {
+		return ConnectorActivity{one.Name, round(sums[one.Name].Records), sums[one.Name].Skipped}
+	})), nil
+}
