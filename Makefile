@@ -11,7 +11,7 @@ export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-console bench-quotas bench-timed cross clean
+.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -120,6 +120,9 @@ bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAG
 
 bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
 	$(GO) test -count=1 -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)
+
+bench-browser: $(WEB)/node_modules ## measure how fast Chromium shows the console's pages; takes three minutes
+	$(MAKE) bench-console BENCH_FLAGS="-loads browser"
 
 bench-quotas: build ## measure how closely client quotas hold; takes two minutes
 	$(GO) test -count=1 -tags integration -v ./test/bench/quotas

@@ -40,7 +40,8 @@ var (
 	scale   = flag.Float64("scale", 1, "multiplier for the number of records")
 )
 
-var loads = map[string]func(*bench){"search": (*bench).search, "needle": (*bench).needle, "large": (*bench).large}
+var loads = map[string]func(*bench){"search": (*bench).search, "needle": (*bench).needle, "large": (*bench).large,
+	"browser": (*bench).browser}
 
 // bench holds the node for one load.
 type bench struct {
@@ -58,7 +59,7 @@ func TestTargets(t *testing.T) {
 	}
 	for name := range strings.SplitSeq(*only, ",") {
 		if loads[name] == nil {
-			t.Fatalf("unknown load %q: use search, needle or large", name)
+			t.Fatalf("unknown load %q: use search, needle, large or browser", name)
 		}
 		t.Run(name, func(t *testing.T) {
 			b := &bench{T: t, Report: report}
@@ -249,9 +250,9 @@ func (b *bench) needle() {
 	b.AtMost(fmt.Sprintf("find one message among %d million", n/1e6), 90, b.find(rareID), " s", "it is the oldest one")
 }
 
-// populate creates 1,000 topics with 10 partitions each, and a group with offsets for each topic.
-func (b *bench) populate() {
-	names := make([]string, 1000)
+// populate creates topics with 10 partitions each, and a group with offsets for each topic.
+func (b *bench) populate(topics int) {
+	names := make([]string, topics)
 	for i := range names {
 		names[i] = fmt.Sprintf("topic-%03d", i)
 	}
@@ -289,7 +290,7 @@ func (b *bench) open(page []string) float64 {
 
 func (b *bench) large() {
 	const size = "1,000 topics, 10,000 partitions and 1,000 groups"
-	b.populate()
+	b.populate(1000)
 	time.Sleep(time.Minute) // until the node has finished the work that new partitions cause
 	cpu := func(during func()) float64 {
 		before, began := cputime.Seconds(b.node.PID()), time.Now()

@@ -2,7 +2,7 @@
 
 import type { ReactNode } from 'react'
 import { list, queries, resource, sessionPath } from './api/client'
-import type { Session } from './api/types'
+import type { Session, TopicDetail } from './api/types'
 import { type Address, match, onPreload, path } from './lib/router'
 import { Access, UserPage } from './pages/access'
 import { Audit } from './pages/audit'
@@ -12,6 +12,7 @@ import { activityPath, Connectors, connectorsPath } from './pages/connectors'
 import { GroupPage } from './pages/group'
 import { Groups, groupsQuery } from './pages/groups'
 import { MessagePage } from './pages/message'
+import { readNewest } from './pages/messages'
 import { NodePage, NodesPage } from './pages/nodes'
 import { Overview, overviewPaths } from './pages/overview'
 import { QuotasPage } from './pages/quotas'
@@ -27,6 +28,8 @@ interface Route {
   /** The breadcrumbs after the section's name. The default is the first value of the path. */
   crumbs?: (...values: string[]) => string[]
   load?: (search: URLSearchParams, ...values: string[]) => Promise<unknown>
+  /** Fetches what costs too much to fetch whenever the pointer is over a link. */
+  open?: (...values: string[]) => Promise<unknown>
 }
 
 const fetched = (...paths: string[]) => Promise.all(paths.map((p) => queries.prefetchQuery(resource(p))))
@@ -42,6 +45,15 @@ function loadTab(search: URLSearchParams, t: string, tab: string) {
   ])
 }
 
+async function openTopic(t: string) {
+  const may = queries.getQueryData<TopicDetail>([path`/v1/topics/${t}`])?.may ?? []
+  const shown = queries.getQueryData<Session>([sessionPath])?.features.includes('messages')
+  await Promise.all([
+    shown && may.includes('read') && readNewest(t),
+    may.includes('describe_configs') && fetched(path`/v1/topics/${t}/config`),
+  ])
+}
+
 async function loadConnectors() {
   const may = queries.getQueryData<Session>([sessionPath])?.may ?? []
   if (may.includes('describe')) await fetched(connectorsPath(may), activityPath)
@@ -53,7 +65,7 @@ const routes: Route[] = [
   { path: '/', page: () => <Overview />, load: () => fetched('/v1/cluster', ...Object.values(overviewPaths)) },
   { path: '/topics', page: () => <Topics />, load: (search) => listed('/v1/topics', topicsQuery(search)) },
   { path: '/create/topic', page: () => <Topics creating />, crumbs: () => [] },
-  { path: '/topics/:topic', page: (t) => <TopicPage name={t} tab="" />, load: loadTopic },
+  { path: '/topics/:topic', page: (t) => <TopicPage name={t} tab="" />, load: loadTopic, open: openTopic },
   { path: '/topics/:topic/:tab', page: (t, tab) => <TopicPage name={t} tab={tab} />, load: loadTab },
   {
     path: '/topics/:topic/:partition/:offset',
@@ -100,8 +112,9 @@ export function findRoute(to: string) {
   }
 }
 
-export async function preload(to: Address) {
+export async function preload(to: Address, opening = false) {
   const found = findRoute(to.path)
   await found?.route.load?.(to.search, ...found.values)
+  if (opening && to.search.size === 0) await found?.route.open?.(...found.values)
 }
 onPreload(preload)

@@ -62,9 +62,25 @@ function merge(s: Stream, line: RecordsLine, live: boolean, before?: Progress): 
 
 const fresh: Stream = { records: [], received: 0, running: true }
 
+/** ahead holds the records that were read for the page that is about to open. */
+let ahead: { path: string; stream: Stream; until: number } | undefined
+
+/** readAhead reads a short list, so that its page can show it in the first frame. The page reports any error. */
+export async function readAhead(path: string) {
+  let stream = fresh
+  try {
+    await readLines<RecordsLine>(await request('GET', path, undefined, AbortSignal.timeout(1000)), (line) => {
+      stream = merge(stream, line, false)
+    })
+    ahead = { path, stream: { ...stream, running: false }, until: Date.now() + 200 }
+  } catch {}
+}
+
 /** useRecords reads the records at a path, and starts again whenever the path changes. */
 export function useRecords(path: string, live: boolean) {
-  const [state, setState] = useState({ path, stream: fresh })
+  const [state, setState] = useState<{ path: string; stream: Stream }>(() =>
+    ahead?.path === path && Date.now() < ahead.until ? ahead : { path, stream: fresh },
+  )
   const reading = useRef<AbortController>(null)
   const stream = state.path === path ? state.stream : fresh
 
@@ -91,7 +107,8 @@ export function useRecords(path: string, live: boolean) {
 
   const stop = () => reading.current?.abort()
   useEffect(() => {
-    void read(fresh)
+    if (state !== ahead || state.path !== path) void read(fresh)
+    ahead = undefined
     let timer: ReturnType<typeof setTimeout>
     const visibility = () => {
       clearTimeout(timer)

@@ -35,9 +35,12 @@ export function withParams(to: string, params: Params) {
 
 export const href = (to: string) => base + to.slice(1)
 
-let preload: (to: Address) => Promise<unknown> = async () => {}
+let preload: (to: Address, opening?: boolean) => Promise<unknown> = async () => {}
 
-/** onPreload sets the function that fetches the data of a page before the page is shown. */
+/**
+ * onPreload sets the function that fetches the data of a page before the page is shown. Unless opening is set, the
+ * pointer is only over a link.
+ */
 export function onPreload(f: typeof preload) {
   preload = f
 }
@@ -49,7 +52,7 @@ export async function go(to: string, replace = false) {
   const mine = ++latest
   const target = parse(href(to))
   const moves = target.path !== address.get().path
-  if (moves) await Promise.race([preload(target), new Promise((done) => setTimeout(done, 300))])
+  if (moves) await Promise.race([preload(target, true), new Promise((done) => setTimeout(done, 300))])
   if (mine !== latest) return
   address.set(target) // first, because Safari refuses frequent changes of the history
   history[replace ? 'replaceState' : 'pushState'](null, '', href(to))

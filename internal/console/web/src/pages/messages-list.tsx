@@ -6,7 +6,7 @@ import * as f from '../lib/format'
 import { unquoted } from '../lib/json'
 import { useKeys } from '../lib/keys'
 import { setParams } from '../lib/router'
-import { Json, marked } from '../parts/code'
+import { JsonLine, marked } from '../parts/code'
 import { More } from '../parts/table'
 import { binarySummary, isJson } from './message'
 
@@ -32,7 +32,7 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
     count: records.length,
     getScrollElement: () => box.current,
     estimateSize: () => rowHeight,
-    overscan: 8,
+    overscan: 4,
     paddingStart: headHeight,
     scrollPaddingStart: headHeight,
   })
@@ -125,8 +125,9 @@ const Gap = ({ height }: { height: number }) => height > 0 && <tr style={{ heigh
 
 function Brief({ content, word }: { content: Content; word: string }) {
   if (content.format === 'base64') return <span className="faint">{binarySummary(content)}</span>
-  const text = content.text.slice(0, 240)
-  return isJson(content) ? <Json text={text} word={word} /> : marked(text, word)
+  // Each token is an element, so the text ends about where the widest column would cut it off.
+  const text = content.text.slice(0, Math.max(80, (innerWidth - 520) / 7))
+  return isJson(content) ? <JsonLine text={text} word={word} /> : marked(text, word)
 }
 
 interface RowProps {

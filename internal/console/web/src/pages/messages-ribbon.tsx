@@ -124,22 +124,18 @@ function Columns({
   const hits = counts.map(() => 0)
   if (p.stream.filter !== 'none') for (const m of p.stream.records) hits[bucket(f.millis(m.time))]++
   const mostHits = Math.max(4, f.largest(hits))
-  return counts.map((n, i) => {
+  const paths = { read: '', unread: '', hits: '' }
+  for (const [i, n] of counts.entries()) {
+    const bar = (bottom: number, size: number) => `M${i * step},${bottom}v${-size}h${Math.max(1, step - 1)}v${size}z`
     const size = n && Math.max(1.5, Math.min(1, n / most) * 36)
-    const hit = hits[i] && 3 + (hits[i] / mostHits) * 12
-    const read = first <= last && i >= bucket(first) && i <= bucket(last)
-    const bar = { x: i * step, width: Math.max(1, step - 1) }
-    return (
-      <g key={i}>
-        <rect
-          {...bar}
-          y={base - size}
-          height={size}
-          fill={`var(--${read ? 'accent' : 'ink-faint'})`}
-          opacity={read ? 0.55 : 0.38}
-        />
-        {hit > 0 && <rect {...bar} y={base - size - 2.5 - hit} height={hit} fill="var(--warn-mark)" />}
-      </g>
-    )
-  })
+    if (n) paths[first <= last && i >= bucket(first) && i <= bucket(last) ? 'read' : 'unread'] += bar(base, size)
+    if (hits[i]) paths.hits += bar(base - size - 2.5, 3 + (hits[i] / mostHits) * 12)
+  }
+  return (
+    <>
+      <path d={paths.unread} fill="var(--ink-faint)" opacity={0.38} />
+      <path d={paths.read} fill="var(--accent)" opacity={0.55} />
+      <path d={paths.hits} fill="var(--warn-mark)" />
+    </>
+  )
 }

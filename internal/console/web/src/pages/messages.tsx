@@ -3,7 +3,7 @@
 import { ArrowUp, Columns3, Download, Radio, Repeat2, RotateCw, Square } from 'lucide-react'
 import { useEffect, useMemo, useState } from 'react'
 import { useSession } from '../api/client'
-import { idOf, type Records, useRecords } from '../api/records'
+import { idOf, type Records, readAhead, useRecords } from '../api/records'
 import type { Message, TopicDetail } from '../api/types'
 import * as f from '../lib/format'
 import { fields } from '../lib/json'
@@ -30,10 +30,23 @@ export function Messages({ topic }: { topic: TopicDetail }) {
   return <Empty title="Messages are hidden" text="The console of this cluster is set up not to show them." />
 }
 
+const recordsPath = (topic: string, search: Partial<Search>, order: string, columns: string) =>
+  withParams(path`/v1/topics/${topic}/records`, {
+    ...search,
+    order,
+    columns,
+    limit: order === 'live' ? '' : search.q ? 500 : 100,
+  })
+
+const columnsOf = (topic: string) => topicColumns.get().find(([t]) => t === topic)?.[1] ?? ''
+
+/** readNewest reads what the page shows if its address has no parameters. */
+export const readNewest = (topic: string) => readAhead(recordsPath(topic, {}, 'newest', columnsOf(topic)))
+
 /** useColumns returns the fields that are shown as columns. The browser remembers the last choice for each topic. */
 function useColumns(topic: string) {
   const remembered = useStore(topicColumns)
-  const text = useParam('columns') || (remembered.find(([t]) => t === topic)?.[1] ?? '')
+  const text = useParam('columns') || columnsOf(topic)
   const columns = text ? text.split(',') : []
   const toggle = (column: string) => {
     const next = (columns.includes(column) ? columns.filter((c) => c !== column) : [...columns, column]).join(',')
@@ -64,8 +77,7 @@ function Browser({ topic }: { topic: TopicDetail }) {
     until: live ? '' : get('until'),
   }
   const columns = useColumns(topic.name)
-  const request = { ...search, order, columns: columns.columns.join(), limit: live ? '' : search.q ? 500 : 100 }
-  const stream = useRecords(withParams(path`/v1/topics/${topic.name}/records`, request), live)
+  const stream = useRecords(recordsPath(topic.name, search, order, columns.columns.join()), live)
   const [scrolled, setScrolled] = useState(false)
   const paused = live && (scrolled || get('at') !== '')
   const { records, waiting } = usePause(stream, paused)

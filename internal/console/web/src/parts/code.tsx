@@ -26,6 +26,23 @@ export function Json({ text, word }: { text: string; word?: string }) {
   return text.length > maxColoured ? text : <Tokens list={tokens(text)} word={word} />
 }
 
+/** JsonLine looks like Json, with half the elements: punctuation has the colour of the surrounding one. */
+export function JsonLine({ text, word }: { text: string; word?: string }) {
+  return (
+    <span className="p">
+      {tokens(text).map((t, i) =>
+        t.kind === 'p' ? (
+          t.text
+        ) : (
+          <span key={i} className={t.kind || 'ink'}>
+            {marked(t.text, word)}
+          </span>
+        ),
+      )}
+    </span>
+  )
+}
+
 /** Source colours the strings and comments of a program. */
 export function Source({ text }: { text: string }) {
   return text.split(/("[^"\n]*"|(?:\/\/|# ).*)/).map((part, i) => (

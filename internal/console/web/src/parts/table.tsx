@@ -1,5 +1,5 @@
 import { ArrowDown, ArrowUp } from 'lucide-react'
-import { type MouseEvent, type ReactNode, useEffect, useRef, useState } from 'react'
+import { type MouseEvent, type ReactNode, useDeferredValue, useEffect, useRef, useState } from 'react'
 import { exact } from '../lib/format'
 import { setParams } from '../lib/router'
 
@@ -32,6 +32,7 @@ interface Props<T> {
 }
 
 const pageSize = 100
+const rowHeight = 32
 
 /** Table shows 100 rows at first, and more as the user scrolls. In the class "rows", a click opens the row's link. */
 export function Table<T>(p: Props<T>) {
@@ -40,6 +41,9 @@ export function Table<T>(p: Props<T>) {
   const columns = p.columns.filter((c) => c !== false)
   // A row that moves between two requests can be in two parts of a list.
   const shown = [...new Map(rows.slice(0, limit).map((row) => [p.id(row), row])).values()]
+  // The rows below the window's edge follow after the first frame.
+  const complete = useDeferredValue(true, false)
+  const drawn = complete ? shown : shown.slice(0, Math.ceil(innerHeight / rowHeight))
   const total = p.total ?? rows.length
   const more = () => {
     if (limit >= rows.length) p.more?.()
@@ -56,7 +60,7 @@ export function Table<T>(p: Props<T>) {
           </tr>
         </thead>
         <tbody onPointerEnter={() => hold(true)} onPointerLeave={() => hold(false)}>
-          {shown.map((row) => (
+          {drawn.map((row) => (
             <tr key={p.id(row)} className={p.rowClass?.(row)} onClick={openRow}>
               {columns.map((column) => (
                 <td key={column.title} className={column.className}>
@@ -67,7 +71,7 @@ export function Table<T>(p: Props<T>) {
           ))}
         </tbody>
       </table>
-      {shown.length < total && (
+      {complete && shown.length < total && (
         <More
           key={shown.length}
           label={`${exact(total - shown.length)} more`}
