@@ -189,9 +189,10 @@ func (c *call) createTopic(t *NewTopic) (result CreatedTopic, err error) {
 	}
 	c.settle(func(v *monitor.View) bool { return v.Topic(t.Name) != nil })
 	result = CreatedTopic{c.change(diagnose.Command(command...),
-		"%s has %s with %s each. Up to %s of a group can read it.",
+		"%s has %s with %s%s. Up to %s of a group can read it.",
 		t.Name, diagnose.Count(created.Partitions, "partition"), diagnose.Count(int(created.Replication), "replica"),
-		diagnose.Count(created.Partitions, "consumer")), t.Name, created.Partitions, created.Replication}
+		diagnose.Verb(created.Partitions, "", " each"), diagnose.Count(created.Partitions, "consumer")),
+		t.Name, created.Partitions, created.Replication}
 	if v, err := c.Monitor.View(c.ctx); err == nil && created.Replication == 1 && len(v.Nodes) > 1 {
 		result.warn("With one replica, a partition is unavailable whenever its node is down.")
 	}

@@ -13,10 +13,12 @@ export const firstPort = Number(process.env.CONSOLE_TEST_PORT ?? 19400)
 
 export const address = (port: number) => `127.0.0.1:${port}`
 
-/** gregor runs a command, and returns its output. It connects to the shop, unless the arguments include -b. */
+/** A command connects to the shop, unless its arguments include -b. */
+const environment = (args: string[]) => (args.includes('-b') ? { ...process.env, GREGOR_CLIENT: '' } : process.env)
+
+/** gregor runs a command, and returns its output. */
 export function gregor(args: string[], input?: string | Buffer) {
-  const env = args.includes('-b') ? { ...process.env, GREGOR_CLIENT: '' } : process.env
-  const result = spawnSync(binary, args, { input, env, encoding: 'utf8', maxBuffer: 1 << 28 })
+  const result = spawnSync(binary, args, { input, env: environment(args), encoding: 'utf8', maxBuffer: 1 << 28 })
   if (result.status !== 0) throw new Error(`gregor ${args.join(' ')}: ${result.stderr || result.error}`)
   return result.stdout
 }
@@ -34,7 +36,7 @@ export class Processes {
   private readonly children: ChildProcess[] = []
 
   start(args: string[]) {
-    const child = spawn(binary, args, { stdio: ['pipe', 'ignore', 'pipe'] })
+    const child = spawn(binary, args, { env: environment(args), stdio: ['pipe', 'ignore', 'pipe'] })
     child.stdin.on('error', () => {}) // a producer's input breaks when it is stopped
     child.stderr.resume()
     this.children.push(child)

@@ -54,7 +54,7 @@ test('a new user creates a topic, finds a message, and learns why a group is beh
     await page.keyboard.press('/')
     await page.keyboard.insertText('ord_42')
     await page.keyboard.press('Enter')
-    await expect(page.getByText(/^1 match in all/)).toBeVisible()
+    await expect(page.getByText(/^1 match in/)).toBeVisible()
     await picture('4-found')
     await page.getByRole('link', { name: 'Overview' }).click()
     await expect(page.locator('.note', { hasText: 'billing' })).toContainText('behind', { timeout: 60_000 })

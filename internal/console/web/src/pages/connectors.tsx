@@ -234,8 +234,9 @@ export function Trouble({ status, listed }: { status: Status; listed?: boolean }
   const trace = (first.trace ?? 'no cause was reported').trim().split('\n')
   // A wrapped error names what failed first, and the cause last.
   const parts = trace[0].slice(0, 2000).split(': ')
-  const cause = parts.slice(-2).join(': ')
-  const lines = [cause, ...parts.slice(0, -2).reverse(), ...trace.slice(1)]
+  const last = parts.at(-1)!.length < 30 ? -2 : -1 // "connection refused" alone says too little
+  const cause = parts.slice(last).join(': ')
+  const lines = [cause, ...parts.slice(0, last).reverse(), ...trace.slice(1)]
   const running = status.tasks.filter((t) => t.state === 'RUNNING').length
   const what = first.id === undefined ? 'The connector' : `Task ${first.id}`
   return (

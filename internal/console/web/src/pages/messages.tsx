@@ -268,7 +268,10 @@ function Status({ stream, order }: { stream: Records; order: string }) {
       <Meter share={all ? 1 : p?.of ? p.read / p.of : 0} />
       <span role="status" aria-busy={running}>
         <b className="strong ink">{f.plural(records.length, 'match', 'matches')}</b>
-        {p && (all ? ` in all ${f.plural(p.read, 'record')}` : ` in ${f.count(p.read)} of ${f.plural(p.of, 'record')}`)}
+        {p &&
+          (all
+            ? ` in ${p.read > 1 ? 'all ' : ''}${f.plural(p.read, 'record')}`
+            : ` in ${f.count(p.read)} of ${f.plural(p.of, 'record')}`)}
         {reached}
       </span>
       {running && p && p.rate > 0 && (

@@ -26,12 +26,15 @@ export const overviewPaths = {
 export function Overview() {
   const cluster = useLive<Cluster>('/v1/cluster')
   const seesAll = useSession().may.includes('describe')
-  const isNew = (c: Cluster) => seesAll && c.topics + c.groups + c.connectors + c.critical + c.warnings === 0
+  const isNew = (c: Cluster) =>
+    seesAll && c.topics + c.groups + c.connectors + c.critical === 0 && c.nodes_up === c.nodes
   return (
     <Await page query={cluster}>
       {(c) =>
         isNew(c) ? (
-          <Welcome cluster={c} />
+          <Welcome cluster={c}>
+            <Attention />
+          </Welcome>
         ) : (
           <>
             <Head title={c.headline} text={c.summary} />

@@ -138,7 +138,7 @@ export function Topics({ creating }: { creating?: boolean }) {
     </Link>
   )
   const arriving = c?.records_in ? `${f.rate(c.records_in)} records arrive each second.` : ''
-  const text = c && `${f.plural(c.partitions, 'partition')}, ${f.bytes(c.size)} on disk. ${arriving}`
+  const text = !!c?.topics && `${f.plural(c.partitions, 'partition')}, ${f.bytes(c.size)} on disk. ${arriving}`
   return (
     <>
       <Head title={c?.topics ? f.plural(c.topics, 'topic') : 'Topics'} text={text}>

@@ -1,6 +1,7 @@
 // The first minute with an empty cluster.
 
 import { Cable, Play, Plus } from 'lucide-react'
+import type { ReactNode } from 'react'
 import { send, statusOf, useChange, useLive, useSession } from '../api/client'
 import type { Cluster } from '../api/types'
 import { plural, shell } from '../lib/format'
@@ -103,7 +104,8 @@ producer.send(record, Timeout::Never).await.map_err(|(e, _)| e)?; // returns whe
   kcat: `echo world | kcat -b ${address} -P -t hello`,
 })
 
-export function Welcome({ cluster }: { cluster: Cluster }) {
+/** The children are warnings, such as that of a laptop's disk that is filling up. */
+export function Welcome({ cluster, children }: { cluster: Cluster; children: ReactNode }) {
   const session = useSession()
   const sample = useChange(addSamples)
   const connectors = session.has('connectors') && session.can('alter')
@@ -163,6 +165,7 @@ export function Welcome({ cluster }: { cluster: Cluster }) {
           text={`echo world | ${shell('gregor', 'produce', 'hello', !usual && '-b', !usual && session.bootstrap)}`}
         />
       </Section>
+      {children}
     </div>
   )
 }

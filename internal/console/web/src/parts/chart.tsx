@@ -257,7 +257,7 @@ function Plot({ series, lines, width, height, ...p }: Props & { width: number; h
           <End key={name} at={dot ? newest(name) : undefined} colour={colour} to={p.full ? [width, y(1)] : undefined} />
         ))}
         <Marks events={p.events} x={x} width={width} bottom={bottom} />
-        {p.peak && <Peak times={times} values={values(p.peak)} unit={p.unit} x={x} width={width} />}
+        {p.peak && <Peak times={times} values={values(p.peak)} unit={p.unit} x={x} y={y} width={width} />}
         {series && p.full ? (
           <ForecastAxis from={from * 1000} now={past} full={p.full} width={width} y={height - 4} />
         ) : (
@@ -296,13 +296,15 @@ function ForecastAxis({ from, now, full, width, y }: Record<'from' | 'now' | 'fu
 }
 
 /** Peak names the highest value, if that is at least twice the median. */
-function Peak(p: { times: number[]; values: Values; unit: Unit; x: (time: number) => number; width: number }) {
+function Peak(
+  p: { times: number[]; values: Values; unit: Unit; width: number } & Record<'x' | 'y', (n: number) => number>,
+) {
   const sorted = p.values.filter((v) => v !== null).sort((a, b) => a - b)
   const most = sorted.at(-1)
   if (!most || sorted.length < 6 || most < 2 * sorted[sorted.length >> 1]) return null
   const time = p.times[p.values.indexOf(most)]
   return (
-    <text className="said" x={Math.max(45, Math.min(p.width - 45, p.x(time)))} y={4} textAnchor="middle">
+    <text className="said" x={Math.max(45, Math.min(p.width - 45, p.x(time)))} y={p.y(most) - 6} textAnchor="middle">
       {formats[p.unit](most)} at {f.clock(time * 1000)}
     </text>
   )
