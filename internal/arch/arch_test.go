@@ -56,7 +56,7 @@ var libraryUsers = map[string][]string{
 	"golang.org/x/term":                 {"cli"},
 	"github.com/spf13/cobra":            {"cli"},
 	"github.com/prometheus/":            {"metrics", "daemon", "streams/streamsprom"},
-	"github.com/klauspost/compress":     {"record", "internal/connect/s3", "internal/connect/mysql"},
+	"github.com/klauspost/compress":     {"record", "console", "internal/connect/s3", "internal/connect/mysql"},
 	"github.com/pierrec/lz4":            {"record"},
 	"github.com/hanwen/go-fuse/":        {"chaos"},
 	"software.sslmate.com/":             {"auth"},

@@ -118,6 +118,7 @@ func (s *secrets) createFirst(id kafka.NodeID, passwordFile string) error {
 	if err != nil {
 		return err
 	}
-	login := admin.Connection{SASL: &admin.SASL{Mechanism: auth.ScramSHA512.String(), User: AdminUser, Password: password}}
+	login := admin.Connection{
+		SASL: &admin.SASL{Mechanism: auth.ScramSHA512.String(), User: AdminUser, Password: password}}
 	return s.create(map[string][]byte{nodeFile: pair, newAdminFile: nil, adminFile: []byte(login.JavaProperties())})
 }

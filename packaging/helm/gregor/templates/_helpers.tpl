@@ -50,7 +50,8 @@ securityContext:
 
 {{/* The first nodes. The list does not depend on the number of nodes, so adding one does not restart the others. */}}
 {{- define "gregor.seeds" -}}
-{{- range $i := until 3 }}{{ if $i }},{{ end }}{{ include "gregor.name" $ }}-{{ $i }}.{{ include "gregor.domain" $ }}:9092
+{{- range $i := until 3 }}
+{{- if $i }},{{ end }}{{ include "gregor.name" $ }}-{{ $i }}.{{ include "gregor.domain" $ }}:9092
 {{- end }}
 {{- end }}
 

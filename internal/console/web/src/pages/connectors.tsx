@@ -52,7 +52,8 @@ function summary(all: Connector[], activities: Activities) {
     f.sum(all, (c) => (c.status.type === type ? (activities.get(c.status.name)?.records ?? 0) : 0))
   if (rate('source') + rate('sink') === 0)
     return 'Connectors copy records from and to other systems. They run in the nodes themselves.'
-  return `They run in the nodes themselves. ${f.rate(rate('source'))} records/s come in, ${f.rate(rate('sink'))} go out.`
+  const [into, out] = ['source', 'sink'].map((type) => f.rate(rate(type)))
+  return `They run in the nodes themselves. ${into} records/s come in, ${out} go out.`
 }
 
 export function Connectors() {

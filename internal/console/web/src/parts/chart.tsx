@@ -195,7 +195,11 @@ function Plot({ series, lines, width, height, ...p }: Props & { width: number; h
   const [from, to] = [times[0], times.at(-1)!]
   const values = (name: string) => series?.values[name] ?? []
   const most = (mirror: boolean) => f.largest(lines.filter((l) => !!l.mirror === mirror).flatMap((l) => values(l.name)))
-  const { low, high, ticks } = scale(p.unit, most(false), lines.some((l) => l.mirror) ? most(true) : undefined)
+  const { low, high, ticks } = scale(
+    p.unit,
+    most(false),
+    series && lines.some((l) => l.mirror) ? most(true) : undefined,
+  )
   const bottom = height - 22
   const past = pastWidth(width, p.full)
   const x = (time: number) => ((time - from) / (to - from)) * past
