@@ -20,7 +20,7 @@ spec:
             - create
             - {{ quote .name }}
             - --if-not-exists
-            # With an explicit number, the command fails and runs again until enough nodes have joined.
+            # With an explicit replication factor, the command fails and runs again until enough nodes have joined.
             - --replication={{ .replicas | default (min 3 $.Values.nodes) }}
             {{- with .partitions }}
             - --partitions={{ . }}

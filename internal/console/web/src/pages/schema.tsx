@@ -190,7 +190,10 @@ const missingField = (reason: string, ...[reader, writer]: string[]) =>
     (_, field) => `Consumers with ${reader} need ${field}, which ${writer} does not write.`,
   )
 
-/** Meaning says which side to upgrade first. Swapping the two versions in a check tests the other direction. */
+/**
+ * Meaning says whether to upgrade producers or consumers first. Swapping the two versions in a check tests the other
+ * direction.
+ */
 function Meaning({ version, before, level = 'NONE' }: { version: Version; before: Version; level?: string }) {
   const checks = [useCheck(version, before, level !== 'NONE'), useCheck(before, version, level !== 'NONE')]
   const [backward, forward] = level.startsWith('FORWARD') ? checks.toReversed() : checks
