@@ -1,16 +1,18 @@
 // All pages, with the data that each needs first. The server has a list of their first path segments (pageRoots).
 
 import type { ReactNode } from 'react'
-import { list, queries, resource } from './api/client'
+import { list, queries, resource, sessionPath } from './api/client'
+import type { Session, TopicDetail } from './api/types'
 import { type Address, match, onPreload, path } from './lib/router'
 import { Access, UserPage } from './pages/access'
 import { Audit } from './pages/audit'
 import { ConnectorPage } from './pages/connector'
 import { NewConnector } from './pages/connector-form'
-import { Connectors } from './pages/connectors'
+import { activityPath, Connectors, connectorsPath } from './pages/connectors'
 import { GroupPage } from './pages/group'
 import { Groups, groupsQuery } from './pages/groups'
 import { MessagePage } from './pages/message'
+import { readNewest } from './pages/messages'
 import { NodePage, NodesPage } from './pages/nodes'
 import { Overview, overviewPaths } from './pages/overview'
 import { QuotasPage } from './pages/quotas'
@@ -26,19 +28,45 @@ interface Route {
   /** The breadcrumbs after the section's name. The default is the first value of the path. */
   crumbs?: (...values: string[]) => string[]
   load?: (search: URLSearchParams, ...values: string[]) => Promise<unknown>
+  /** Fetches what costs too much to fetch whenever the pointer is over a link. */
+  open?: (...values: string[]) => Promise<unknown>
 }
 
 const fetched = (...paths: string[]) => Promise.all(paths.map((p) => queries.prefetchQuery(resource(p))))
 const listed = (...args: Parameters<typeof list>) => queries.prefetchInfiniteQuery(list(...args))
 const loadTopic = (_: unknown, t: string) => fetched(path`/v1/topics/${t}`)
+
+function loadTab(search: URLSearchParams, t: string, tab: string) {
+  const to = path`/v1/topics/${t}/${tab}`
+  return Promise.all([
+    loadTopic(search, t),
+    tab === 'partitions' && listed(to, { sort: search.get('sort') ?? 'partition' }),
+    tab === 'consumers' && listed(to),
+  ])
+}
+
+async function openTopic(t: string) {
+  const may = queries.getQueryData<TopicDetail>([path`/v1/topics/${t}`])?.may ?? []
+  const shown = queries.getQueryData<Session>([sessionPath])?.features.includes('messages')
+  await Promise.all([
+    shown && may.includes('read') && readNewest(t),
+    may.includes('describe_configs') && fetched(path`/v1/topics/${t}/config`),
+  ])
+}
+
+async function loadConnectors() {
+  const may = queries.getQueryData<Session>([sessionPath])?.may ?? []
+  if (may.includes('describe')) await fetched(connectorsPath(may), activityPath)
+}
+
 const loadSchema = (_: unknown, s: string) => fetched(versionsPath(s))
 
 const routes: Route[] = [
   { path: '/', page: () => <Overview />, load: () => fetched('/v1/cluster', ...Object.values(overviewPaths)) },
   { path: '/topics', page: () => <Topics />, load: (search) => listed('/v1/topics', topicsQuery(search)) },
   { path: '/create/topic', page: () => <Topics creating />, crumbs: () => [] },
-  { path: '/topics/:topic', page: (t) => <TopicPage name={t} tab="" />, load: loadTopic },
-  { path: '/topics/:topic/:tab', page: (t, tab) => <TopicPage name={t} tab={tab} />, load: loadTopic },
+  { path: '/topics/:topic', page: (t) => <TopicPage name={t} tab="" />, load: loadTopic, open: openTopic },
+  { path: '/topics/:topic/:tab', page: (t, tab) => <TopicPage name={t} tab={tab} />, load: loadTab },
   {
     path: '/topics/:topic/:partition/:offset',
     page: (t, p, o) => <MessagePage topic={t} partition={p} offset={o} />,
@@ -51,7 +79,7 @@ const routes: Route[] = [
   { path: '/schemas', page: () => <Schemas />, load: () => fetched(subjectsPath) },
   { path: '/schemas/:subject', page: (s) => <SchemaPage subject={s} />, load: loadSchema },
   { path: '/schemas/:subject/changes', page: (s) => <SchemaPage subject={s} changes />, load: loadSchema },
-  { path: '/connectors', page: () => <Connectors /> },
+  { path: '/connectors', page: () => <Connectors />, load: loadConnectors },
   {
     path: '/connectors/:name',
     page: (c) => <ConnectorPage name={c} />,
@@ -84,8 +112,9 @@ export function findRoute(to: string) {
   }
 }
 
-export async function preload(to: Address) {
+export async function preload(to: Address, opening = false) {
   const found = findRoute(to.path)
   await found?.route.load?.(to.search, ...found.values)
+  if (opening && to.search.size === 0) await found?.route.open?.(...found.values)
 }
 onPreload(preload)
