@@ -56,7 +56,7 @@ func TestOldTimestampsCountOnlyBeforeTheFirstMark(t *testing.T) {
 		t.Errorf("records from before the first snapshot have waited %v", got)
 	}
 	if got := observe(100, 200); got > 10*time.Second {
-		t.Errorf("records that have just come have waited %v", got)
+		t.Errorf("records that have just arrived have a waiting time of %v", got)
 	}
 }
 

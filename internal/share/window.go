@@ -45,8 +45,9 @@ const (
 	archived     = sharestate.Archived
 )
 
-// maxWindow limits how far deliveries reach beyond the start offset, and thus the number of spans. It is the highest
-// valid share.partition.max.record.locks. A fetch may exceed a lower limit to complete a batch, but not this one.
+// maxWindow limits how far beyond the start offset records are delivered, and thus the number of spans. It is also the
+// highest valid value of share.partition.max.record.locks. A fetch may exceed that setting to complete a batch, but it
+// never exceeds maxWindow.
 const maxWindow = 10_000
 
 // newWindow returns the window for a stored state. Records that have been delivered wait for a full redelivery delay,
@@ -272,7 +273,7 @@ func (st *status) acknowledge(kind int8, s *Settings, now time.Time) {
 }
 
 // takeChanges returns what the share coordinator does not know yet. The window must be compact. Locks are not stored,
-// so a record that has been acquired again is stored as it was before.
+// so an acquired record is stored as available, with the delivery count that it had before it was acquired.
 func (w *window) takeChanges() sharestate.State {
 	change, complete := sharestate.State{Start: w.start()}, int64(0)
 	for i := range w.spans {

@@ -63,7 +63,7 @@ func (g *generator) request(key, version int16) kmsg.Request {
 	if f, ok := r.(*kmsg.ShareFetchRequest); ok { // Kafka omits the partitions if it is asked for no records
 		f.MaxRecords = max(f.MaxRecords, 1)
 	}
-	if u, ok := r.(*kmsg.UnregisterBrokerRequest); ok && u.BrokerID == 1 { // Kafka's only broker would not register again
+	if u, ok := r.(*kmsg.UnregisterBrokerRequest); ok && u.BrokerID == 1 { // never unregister Kafka's only broker
 		u.BrokerID = 77
 	}
 	if q, ok := r.(*kmsg.AlterClientQuotasRequest); ok && len(q.Entries) > 1 { // Kafka merges the results for a repeated entity

@@ -85,7 +85,7 @@ export function Checkbox(p: { checked: boolean; set: (checked: boolean) => void;
   )
 }
 
-/** Filter edits the parameter q. The down arrow moves on to the first row. */
+/** Filter is a search box bound to the URL's q parameter. The down arrow key moves the focus to the first row. */
 export function Filter({ label }: { label: string }) {
   const input = useRef<HTMLInputElement>(null)
   useKeys({ '/': () => input.current?.select() })
