@@ -45,6 +45,7 @@ func check(h *history) []violation {
 	c.checkGroups()
 	c.checkTransactions()
 	c.checkQueues()
+	c.checkTimed()
 	return c.found
 }
 

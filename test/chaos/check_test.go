@@ -53,6 +53,13 @@ func validHistory() *history {
 		}
 		h.Letters = append(h.Letters, groupJob{group, job{0, 2}})
 	}
+
+	// The first reminder is delayed. The second expires while only one reader has it, and the third is never stored.
+	h.Reminders = []*reminder{{DeliverAt: 2000, Acked: true}, {ExpiresAt: 1500, Acked: true}, {}}
+	for _, reader := range []string{timedConsumer, timedReread, timedGroup} {
+		h.Arrivals = append(h.Arrivals, arrival{Reader: reader, Job: job{0, 3}, Opened: 1000, At: 2000})
+	}
+	h.Arrivals = append(h.Arrivals, arrival{Reader: timedConsumer, ID: 1, Job: job{0, 1}, Opened: 1499, At: 1600})
 	return h
 }
 
@@ -84,6 +91,14 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 		{"an accepted job is delivered again", "redelivered", func(h *history) { h.Deliveries[0].Answer = kgo.AckAccept }},
 		{"a job is delivered too often", "delivery-count", func(h *history) { h.Deliveries[1].Count = deliveryLimit + 1 }},
 		{"a job overtakes one with the same key", "key-order", func(h *history) { h.Deliveries[2].At = time.Second }},
+		{"a reminder is early", "early", func(h *history) { h.Arrivals[0].At-- }},
+		{"a reminder has expired", "expired", func(h *history) { h.Arrivals[3].Opened++ }},
+		{"a reminder reaches no reader", "lost-reminder", func(h *history) { h.Reminders[2].Acked = true }},
+		{"a reminder misses one reader", "lost-reminder", func(h *history) { h.Arrivals = h.Arrivals[1:] }},
+		{"a reminder is lost before it expires", "lost-reminder", func(h *history) { h.Reminders[1].ExpiresAt = 1e14 }},
+		{"an unacknowledged reminder vanishes", "lost-reminder", func(h *history) { h.Arrivals[3].ID = 2 }},
+		{"a reminder is released twice", "duplicate", func(h *history) { h.Arrivals[1].Job.Offset++ }},
+		{"a reminder was never sent", "phantom", func(h *history) { h.Arrivals[3].ID = 3 }},
 		{"a duplicate record", "duplicate", func(h *history) { h.Log[0] = append(h.Log[0], entry{10, h.Log[0][3].Value}) }},
 		{"a record that was never sent", "phantom", func(h *history) { h.Log[0] = append(h.Log[0], entry{10, value{7, 0, 7}}) }},
 		{"a record in the wrong partition", "phantom", func(h *history) { h.Log[0] = append(h.Log[0], entry{10, value{0, 1, 0}}) }},
@@ -145,6 +160,14 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 		if found := check(h); !slices.ContainsFunc(found, func(v violation) bool { return v.Kind == test.kind }) {
 			t.Errorf("%s: found %[3]v, want %[2]s", test.name, test.kind, found)
 		}
+	}
+}
+
+func TestReminderWithDeadLetterIsNotLost(t *testing.T) {
+	h := validHistory()
+	h.Arrivals, h.Letters = h.Arrivals[:2], append(h.Letters, groupJob{timedGroup, job{0, 3}})
+	if found := check(h); len(found) != 0 {
+		t.Fatal(found)
 	}
 }
 

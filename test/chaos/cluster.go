@@ -86,10 +86,13 @@ func (c *cluster) create(ctx context.Context, partitions int) error {
 		return err
 	}
 	for name, partitions := range map[string]int{topic: partitions, transactionTopic: transactionPartitions,
-		copyTopic: transactionPartitions, queueTopic: queuePartitions, letterTopic: 1} {
+		copyTopic: transactionPartitions, queueTopic: queuePartitions, letterTopic: 1, timedTopic: timedPartitions} {
 		configs := map[string]*string{"min.insync.replicas": new("2")}
-		if name == letterTopic {
+		switch name {
+		case letterTopic:
 			configs["errors.deadletterqueue.group.enable"] = new("true")
+		case timedTopic:
+			configs["timed.delivery.enable"] = new("true")
 		}
 		if _, err := c.admin.CreateTopic(ctx, int32(partitions), 3, configs, name); err != nil {
 			return fmt.Errorf("create topic %s: %w", name, err)

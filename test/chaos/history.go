@@ -113,6 +113,8 @@ type history struct {
 	SeenCommitted map[int32][]entry // what a consumer read from transactionTopic during the test, by partition
 
 	Deliveries []*delivery // to the workers of share groups, in order of time
+	Reminders  []*reminder // the records that were sent to timedTopic
+	Arrivals   []arrival
 
 	// The fields below hold the cluster's final state, which the clients read after the last fault.
 	Log       map[int32][]entry          // by partition
@@ -199,6 +201,12 @@ func (h *history) write(path string) error {
 	}
 	for _, l := range h.Letters {
 		line("dead-letter", l.Group, l)
+	}
+	for id, m := range h.Reminders {
+		line("reminder", fmt.Sprint("reminder-", id), m)
+	}
+	for _, a := range h.Arrivals {
+		line("arrival", a.Reader, a)
 	}
 	logs := func(kind string, all map[int32][]entry) {
 		for _, partition := range sortedKeys(all) {

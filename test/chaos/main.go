@@ -217,6 +217,7 @@ func runWorkload(ctx context.Context, o options, w *workload, i *injector, comma
 
 	w.runTransactions(producing, consuming, o.seed)
 	w.runQueues(producing, consuming, o.seed)
+	w.runTimed(producing, consuming, o.seed)
 
 	injecting, stopInjecting := context.WithTimeout(ctx, o.duration)
 	err = i.run(injecting)
@@ -240,6 +241,7 @@ func runWorkload(ctx context.Context, o options, w *workload, i *injector, comma
 	i.expectWithin(ctx, time.Minute, "unreadable-log", w.readLog)
 	i.expectWithin(ctx, time.Minute, "stuck-consumer", w.waitForConsumers)
 	i.expectWithin(ctx, 2*time.Minute, "stuck-copier", w.readCommittedRecords)
+	w.rereadReminders(consuming)
 	i.expectWithin(ctx, 2*time.Minute, "stuck-queue", w.readQueues)
 	stopConsuming()
 	w.consuming.Wait()

@@ -143,6 +143,7 @@ func report(out io.Writer, w *workload, faults []fault, violations []violation, 
 	}
 	fmt.Fprintf(out, "queues         %d deliveries, %d with a confirmed answer; %d dead letters\n", len(h.Deliveries),
 		confirmed, len(h.Letters))
+	reportReminders(out, h)
 
 	reportPauses(out, faults, findPauses(h, until))
 	w.errors.report(out)
@@ -159,6 +160,28 @@ func report(out io.Writer, w *workload, faults []fault, violations []violation, 
 			fmt.Fprintf(out, "  %-20s and %d more\n", kind, byKind[kind]-10)
 		}
 	}
+}
+
+// reportReminders prints how many delayed and expiring records the test has checked.
+func reportReminders(out io.Writer, h *history) {
+	arrived := map[int]bool{}
+	for _, a := range h.Arrivals {
+		arrived[a.ID] = true
+	}
+	var acknowledged, delayed, unseen int
+	for id, m := range h.Reminders {
+		if !m.Acked {
+			continue
+		}
+		if acknowledged++; m.DeliverAt != 0 {
+			delayed++
+		}
+		if !arrived[id] {
+			unseen++
+		}
+	}
+	fmt.Fprintf(out, "reminders      %d acknowledged, %d of them delayed; %d arrivals; %d reached no reader\n",
+		acknowledged, delayed, len(h.Arrivals), unseen)
 }
 
 // reportPauses prints the longest pauses, and statistics for each kind of fault.

@@ -26,7 +26,7 @@ const (
 // configureQueues sets the configs of the share groups.
 func configureQueues(ctx context.Context, client *kgo.Client) error {
 	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	for _, group := range []string{plainGroup, orderedGroup} {
+	for _, group := range []string{plainGroup, orderedGroup, timedGroup} {
 		resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 			ResourceName: group}
 		for name, value := range map[string]any{
@@ -137,7 +137,7 @@ func answerFor(r *kgo.Record, random *rand.Rand) kgo.AckStatus {
 }
 
 // readQueues reads the ends of the queue and its dead letters into the history. It waits until both groups have
-// finished all jobs.
+// finished all jobs, and all reminders have arrived.
 func (w *workload) readQueues(ctx context.Context) error {
 	client, err := w.newClient("letter-reader", fromStart(letterTopic, 1), kgo.FetchMaxWait(500*time.Millisecond))
 	if err != nil {
@@ -158,12 +158,12 @@ func (w *workload) readQueues(ctx context.Context) error {
 			for _, r := range letters {
 				w.history.Letters = append(w.history.Letters, parseLetter(r))
 			}
-			open = w.history.unfinishedJobs()
+			open = append(w.history.unfinishedJobs(), w.history.missingReminders()...)
 		})
 		if len(open) == 0 {
 			return nil
 		} else if ctx.Err() != nil {
-			return fmt.Errorf("%d jobs are not finished, such as %s", len(open), open[0])
+			return fmt.Errorf("%d jobs or reminders are not finished, such as: %s", len(open), open[0])
 		}
 	}
 }
