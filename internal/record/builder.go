@@ -67,25 +67,29 @@ func (b *Builder) Size() int { return HeaderSize + len(b.records) }
 
 // Add appends a record at the next offset. A nil key or value is stored as null.
 func (b *Builder) Add(timestamp int64, key, value []byte, headers ...Header) {
-	b.put(timestamp, b.lastDelta+1, key, value, headers)
+	delta := b.lastDelta + 1
+	b.records = appendRecord(b.records, b.advance(timestamp, delta), delta, key, value, headers)
 }
 
-// AddRecord appends a record at the offset r.Offset. Offsets must increase, starting at BaseOffset or above.
+// AddRecord appends a record at the offset r.Offset. Offsets must increase, starting at BaseOffset or above. It copies
+// the headers without decoding them, because decoded headers can take twenty times the space.
 func (b *Builder) AddRecord(r Record) {
-	b.put(r.Timestamp, int32(r.Offset-b.options.BaseOffset), r.Key, r.Value, r.Headers())
+	delta := int32(r.Offset - b.options.BaseOffset)
+	b.records = appendCopy(b.records, b.advance(r.Timestamp, delta), delta, r)
 }
 
-func (b *Builder) put(timestamp int64, delta int32, key, value []byte, headers []Header) {
+// advance counts a new record, and returns its timestamp relative to the batch's.
+func (b *Builder) advance(timestamp int64, delta int32) int64 {
 	if b.count == 0 {
 		b.baseTime = timestamp
 		if b.options.DeleteHorizon != 0 {
 			b.baseTime = b.options.DeleteHorizon
 		}
 	}
-	b.records = appendRecord(b.records, timestamp-b.baseTime, delta, key, value, headers)
 	b.maxTime = max(b.maxTime, timestamp)
 	b.lastDelta = delta
 	b.count++
+	return timestamp - b.baseTime
 }
 
 // ExtendTo sets the batch's last offset to lastOffset, unless the last record has a higher one. Compaction uses it to

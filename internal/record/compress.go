@@ -46,24 +46,28 @@ const (
 	expectedRatio  = 32
 	minExpected    = 1 << 20
 	expectedGrowth = 8
+	// A batch takes at least recordWeight bytes from the gate for each record. Reading tiny records needs little memory
+	// but much time, so the gate would otherwise admit enough of these batches to occupy all cores.
+	recordWeight = 256
 )
 
 // decompress returns the decompressed payload of a batch, in a pooled buffer. The caller must call release when it no
 // longer uses the payload.
-func (d Decompression) decompress(codec Codec, src []byte) (out []byte, release func(), err error) {
+func (d Decompression) decompress(codec Codec, src []byte, records int32) (out []byte, release func(), err error) {
 	limit := min(d.MaxBytes, max(expectedRatio*len(src), minExpected))
 	for {
-		d.Gate.Acquire(int64(limit))
+		held := max(int64(limit), min(int64(records)*recordWeight, int64(d.MaxBytes)))
+		d.Gate.Acquire(held)
 		buffer := getBuffer(limit)
 		out, err = decompress(codec, (*buffer)[:0], src, limit)
 		if out != nil {
 			*buffer = out[:0]
 		}
 		if err == nil {
-			return out, func() { putBuffer(buffer); d.Gate.Release(int64(limit)) }, nil
+			return out, func() { putBuffer(buffer); d.Gate.Release(held) }, nil
 		}
 		putBuffer(buffer)
-		d.Gate.Release(int64(limit))
+		d.Gate.Release(held)
 		if err != ErrTooLarge || limit == d.MaxBytes {
 			return nil, nil, err
 		}

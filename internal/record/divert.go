@@ -1,13 +1,12 @@
 package record
 
 import (
-	"errors"
+	"encoding/binary"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/memory"
 )
-
-var errNotDiverted = errors.New("the caller did not take a record")
 
 // Divert is like Validate, but removes the records that limits.Check refuses, and passes them to take. The batch keeps
 // its range of offsets and sequence numbers, as if it had been compacted. A producer therefore notices nothing, even if
@@ -21,24 +20,37 @@ func Divert(b Batch, limits *Limits, gate *memory.Gate, now int64, take func(r R
 		return result
 	}
 	b = result.Batch
-	kept := NewBuilder(BatchOptionsOf(b))
-	if err := b.Records(DecompressionFor(limits.MaxBytes, gate), func(r Record) error {
-		reason, undecided := limits.Check(r.Key, r.Value)
-		if result.Undecided = result.Undecided || undecided; reason == "" {
-			kept.AddRecord(r)
-		} else if !take(r, reason) {
-			return errNotDiverted
-		}
-		return nil
-	}); err != nil {
+	payload, release, err := b.payload(DecompressionFor(limits.MaxBytes, gate))
+	if err != nil {
 		return reject(kafka.InvalidRecord, "the invalid records cannot be set aside")
 	}
-	if kept.Len() == 0 {
-		kept.options.Codec, kept.maxTime = Uncompressed, b.MaxTimestamp()
+	defer release()
+	if b.Codec() == Uncompressed {
+		payload = slices.Clone(payload) // these are the request's bytes
 	}
-	kept.ExtendTo(b.LastOffset())
-	result.Batch = kept.Build()
-	result.Batch.setAttributes(b.Attributes()&^attributeCodec | result.Batch.Attributes()&attributeCodec)
+	// The valid records move to the front of the payload, so that a large batch needs no memory beyond the gate's.
+	kept, count, maxTime := payload[:0], uint32(0), int64(NoTimestamp)
+	for f := (fields{}); len(payload) > 0; {
+		rest, _ := f.parse(payload) // Validate has parsed the records
+		r := Record{Offset: int64(f.offsetDelta), Timestamp: b.BaseTimestamp() + f.timeDelta, Key: f.key,
+			Value: f.value, headers: f.headers, headerCount: f.headerCount}
+		reason, undecided := limits.Check(r.Key, r.Value)
+		if result.Undecided = result.Undecided || undecided; reason == "" {
+			kept, count, maxTime = append(kept, payload[:len(payload)-len(rest)]...), count+1, max(maxTime, r.Timestamp)
+		} else if !take(r, reason) {
+			return reject(kafka.InvalidRecord, "the invalid records cannot be set aside")
+		}
+		payload = rest
+	}
+	codec := b.Codec()
+	if count == 0 {
+		codec = Uncompressed
+	}
+	result.Batch = b.recompress(codec, 0, kept)
+	binary.BigEndian.PutUint32(result.Batch[offsetCount:], count)
+	if count > 0 && !b.LogAppendTime() {
+		result.Batch.setMaxTimestamp(maxTime)
+	}
 	result.Batch.UpdateCRC()
 	if result.MaxTimestamp = result.Batch.MaxTimestamp(); len(result.Batch) > min(limits.MaxBytes, limits.SegmentBytes) {
 		return reject(kafka.MessageTooLarge, "the batch is too large after it has been compressed again")

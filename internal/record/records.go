@@ -97,7 +97,7 @@ func (b Batch) payload(d Decompression) (payload []byte, release func(), err err
 	if b.Codec() == Uncompressed || len(b) == HeaderSize {
 		return b[HeaderSize:], func() {}, nil
 	}
-	return d.decompress(b.Codec(), b[HeaderSize:])
+	return d.decompress(b.Codec(), b[HeaderSize:], b.Count())
 }
 
 // fields is a decoded record. It is reused from record to record to avoid allocations.
@@ -271,6 +271,16 @@ func appendRecord(p []byte, timeDelta int64, offsetDelta int32, key, value []byt
 		p = appendNullable(p, h.Value)
 	}
 	return p
+}
+
+// appendCopy is like appendRecord, for the key, the value and the encoded headers of a record.
+func appendCopy(p []byte, timeDelta int64, offsetDelta int32, r Record) []byte {
+	length := 1 + varintSize(timeDelta) + varintSize(int64(offsetDelta)) + nullableSize(r.Key) + nullableSize(r.Value) +
+		varintSize(int64(r.headerCount)) + len(r.headers)
+	p = append(binary.AppendVarint(p, int64(length)), 0)
+	p = binary.AppendVarint(binary.AppendVarint(p, timeDelta), int64(offsetDelta))
+	p = appendNullable(appendNullable(p, r.Key), r.Value)
+	return append(binary.AppendVarint(p, int64(r.headerCount)), r.headers...)
 }
 
 func appendNullable(p, value []byte) []byte {

@@ -185,11 +185,7 @@ func (b *ReleaseBuilder) Size() int { return len(b.records) }
 // Add adds a copy of a record.
 func (b *ReleaseBuilder) Add(r Record) {
 	b.count++
-	length := 2 + varintSize(int64(b.count)) + nullableSize(r.Key) + nullableSize(r.Value) +
-		varintSize(int64(r.headerCount)) + len(r.headers)
-	p := append(binary.AppendVarint(b.records, int64(length)), 0, 0) // attributes and timestamp delta
-	p = appendNullable(appendNullable(binary.AppendVarint(p, int64(b.count)), r.Key), r.Value)
-	b.records = append(binary.AppendVarint(p, int64(r.headerCount)), r.headers...)
+	b.records = appendCopy(b.records, 0, b.count, r)
 }
 
 // Build returns a batch with the progress record and the copies. All records have the timestamp now.

@@ -233,7 +233,7 @@ func (c *validation) walk(payload []byte) bool {
 			c.reject(i, "Compacted topic cannot accept message without key")
 			continue
 		}
-		if check != nil {
+		if check != nil && (c.badRecord == "" || len(c.errors) < maxRecordErrors) { // otherwise, the result is known
 			reason, undecided := check(f.key, f.value)
 			c.undecided = c.undecided || undecided
 			if reason != "" {
@@ -328,7 +328,8 @@ func (c *validation) renumber(payload []byte, codec Codec) Batch {
 	for range c.batch.Count() {
 		payload, _ = f.parse(payload)
 		r := Record{headers: f.headers, headerCount: f.headerCount}
-		builder.Add(c.batch.BaseTimestamp()+f.timeDelta, f.key, f.value, r.Headers()...)
+		r.Offset, r.Timestamp, r.Key, r.Value = int64(builder.Len()), c.batch.BaseTimestamp()+f.timeDelta, f.key, f.value
+		builder.AddRecord(r)
 	}
 	return builder.Build()
 }
