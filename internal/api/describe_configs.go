@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/telemetry"
 )
 
 // brokerLoggerResource is the resource type of a broker's loggers (KIP-412).
@@ -126,6 +127,8 @@ func (a *API) describedSize(req *kmsg.DescribeConfigsRequest) int64 {
 			}
 		case int8(metadata.GroupResource):
 			configs = len(config.GroupKeys())
+		case int8(metadata.ClientMetricsResource):
+			configs = 3
 		case auth.RefusalsResource:
 			configs = a.refusalsOf(want.ResourceName).count()
 		}
@@ -166,7 +169,7 @@ func (a *API) describeResource(req *kmsg.DescribeConfigsRequest, want *kmsg.Desc
 			break
 		}
 		if want.ResourceType == kmsg.ConfigResourceTypeClientMetrics {
-			resource.Configs = d.setOnly(metadata.ClientMetricsResource, want.ResourceName, config.FromClientMetrics)
+			resource.Configs = d.subscription()
 		} else {
 			resource.Configs = d.group()
 		}
@@ -229,6 +232,25 @@ func (d *describer) group() describedConfigs {
 	for _, k := range config.GroupKeys() {
 		if values := g.Values(k); d.wants(k.Name) && d.listed(k, values) {
 			all = append(all, d.entry(k, values, values[len(values)-1].Name, false))
+		}
+	}
+	return all
+}
+
+// subscription returns all configs of a subscription to client metrics. As in Kafka, one that does not exist has the
+// defaults.
+func (d *describer) subscription() (all describedConfigs) {
+	set := d.image.Configs(metadata.ClientMetricsResource, d.want.ResourceName)
+	for _, name := range []string{telemetry.IntervalKey, telemetry.MatchKey, telemetry.MetricsKey} {
+		k, value := &config.Key{Name: name, Type: config.List}, config.Value{Name: name, Source: config.FromDefault}
+		if name == telemetry.IntervalKey {
+			k.Type, value.Value = config.Int, strconv.FormatInt(telemetry.DefaultInterval.Milliseconds(), 10)
+		}
+		if own, ok := set.Get(name); ok {
+			value.Value, value.Source = k.Canonical(own), config.FromClientMetrics
+		}
+		if value.Raw = value.Value; d.wants(name) {
+			all = append(all, d.entry(k, []config.Value{value}, "", false))
 		}
 	}
 	return all

@@ -25,7 +25,8 @@ func TestDescribeClientMetricsConfigs(t *testing.T) {
 	a := &API{Options: Options{Image: follower.Image}}
 	want := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeClientMetrics, ResourceName: "m"}
 	got := a.describeResource(kmsg.NewPtrDescribeConfigsRequest(), &want).Configs
-	if len(got) != 1 || got[0].Name != "interval.ms" || *got[0].Value != value || got[0].Source != 7 {
+	if len(got) != 3 || got[0].Name != "interval.ms" || *got[0].Value != value || got[0].Source != 7 ||
+		got[2].Name != "metrics" || got[2].Source != kmsg.ConfigSourceDefaultConfig {
 		t.Errorf("got %+v", got)
 	}
 }

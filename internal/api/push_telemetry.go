@@ -13,7 +13,8 @@ func handlePushTelemetry(a *API, r *request) {
 
 func (a *API) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) kafka.ErrorCode {
 	state, now := &r.session.telemetry, a.Runtime.Now()
-	if req.ClientInstanceID == [16]byte{} || req.ClientInstanceID == state.terminated {
+	reserved := req.ClientInstanceID == [16]byte{} || req.ClientInstanceID == [16]byte{15: 1}
+	if reserved || req.ClientInstanceID == state.terminated {
 		return kafka.InvalidRequest
 	}
 	client, plan := r.telemetryPlan(req.ClientInstanceID)

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -247,7 +248,8 @@ func (m *machine) newValue(r metadata.Resource, set *metadata.Configs, e configE
 	}
 	if err := m.options.Configs.Check(r.Type, r.Name, e.key, value); err != nil {
 		code := kafka.InvalidConfig
-		if r.Type == metadata.BrokerResource { // in Kafka, the broker checks these values, and returns this code
+		// In Kafka, the broker checks its own configs, and returns this code.
+		if r.Type == metadata.BrokerResource || errors.Is(err, kafka.InvalidRequest) {
 			code = kafka.InvalidRequest
 		}
 		return nil, errorFrom(code, err)

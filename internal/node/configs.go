@@ -93,9 +93,6 @@ func (c configs) Check(kind metadata.ResourceType, name, key, value string) erro
 const maxMember = 1100
 
 func (c configs) IsList(kind metadata.ResourceType, key string) bool {
-	if kind == metadata.ClientMetricsResource {
-		return key == telemetry.MetricsKey || key == telemetry.MatchKey
-	}
 	k := c.key(kind, key)
 	return k != nil && k.Type == config.List
 }

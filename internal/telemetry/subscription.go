@@ -6,7 +6,6 @@
 package telemetry
 
 import (
-	"cmp"
 	"encoding/base64"
 	"fmt"
 	"hash/crc32"
@@ -16,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/pattern"
 )
 
@@ -27,7 +27,8 @@ const (
 )
 
 const (
-	defaultInterval          = 5 * time.Minute
+	// DefaultInterval applies to a subscription without IntervalKey, and to a client without a subscription.
+	DefaultInterval          = 5 * time.Minute
 	minInterval, maxInterval = 100 * time.Millisecond, time.Hour
 )
 
@@ -75,7 +76,7 @@ type condition struct {
 
 // NewSubscription returns the subscription with the given configs, or an error if one of them is invalid.
 func NewSubscription(configs iter.Seq2[string, string]) (*Subscription, error) {
-	s := &Subscription{interval: defaultInterval}
+	s := &Subscription{interval: DefaultInterval}
 	for key, value := range configs {
 		if err := s.set(key, value); err != nil {
 			return nil, err
@@ -84,7 +85,13 @@ func NewSubscription(configs iter.Seq2[string, string]) (*Subscription, error) {
 	return s, nil
 }
 
-// CheckConfig returns an error if a subscription cannot have the given config.
+// requestError is an error that Kafka reports as INVALID_REQUEST instead of INVALID_CONFIG.
+type requestError struct{ error }
+
+func (requestError) Unwrap() error { return kafka.InvalidRequest }
+
+// CheckConfig returns an error if a subscription cannot have the given config. The error for an unknown key, or for an
+// interval that is out of range, wraps kafka.InvalidRequest.
 func CheckConfig(key, value string) error { return new(Subscription).set(key, value) }
 
 func (s *Subscription) set(key, value string) error {
@@ -93,8 +100,12 @@ func (s *Subscription) set(key, value string) error {
 		s.metrics = items(value)
 	case IntervalKey:
 		millis, err := strconv.ParseInt(strings.TrimSpace(value), 10, 32)
-		if s.interval = time.Duration(millis) * time.Millisecond; err != nil || s.interval < minInterval || s.interval > maxInterval {
-			return fmt.Errorf("%s must be between %d and %d (got %.40q)", key, minInterval.Milliseconds(), maxInterval.Milliseconds(), value)
+		if err != nil {
+			return fmt.Errorf("%s must be a number (got %.40q)", key, value)
+		}
+		if s.interval = time.Duration(millis) * time.Millisecond; s.interval < minInterval || s.interval > maxInterval {
+			return requestError{fmt.Errorf("%s must be between %d and %d (got %d)", key, minInterval.Milliseconds(),
+				maxInterval.Milliseconds(), millis)}
 		}
 	case MatchKey:
 		for _, item := range items(value) {
@@ -110,7 +121,8 @@ func (s *Subscription) set(key, value string) error {
 			s.match = append(s.match, condition{name, p})
 		}
 	default:
-		return fmt.Errorf("unknown config %.60q: a client metrics subscription has metrics, interval.ms and match", key)
+		return requestError{fmt.Errorf("unknown config %.60q: a client metrics subscription has metrics, interval.ms "+
+			"and match", key)}
 	}
 	return nil
 }
@@ -142,15 +154,15 @@ type Plan struct {
 	Interval time.Duration
 }
 
-// Subscribe returns the metrics of all subscriptions that match a client, at the shortest of their intervals.
+// Subscribe returns the metrics of all subscriptions that match a client, at the shortest of their intervals. As in
+// Kafka, the interval is at most DefaultInterval, so that the client notices new subscriptions.
 func Subscribe(all []*Subscription, c *Client) Plan {
-	p := Plan{Metrics: []string{}}
+	p := Plan{Metrics: []string{}, Interval: DefaultInterval}
 	for _, s := range all {
 		if s.matches(c) {
-			p.Metrics, p.Interval = append(p.Metrics, s.metrics...), min(cmp.Or(p.Interval, s.interval), s.interval)
+			p.Metrics, p.Interval = append(p.Metrics, s.metrics...), min(p.Interval, s.interval)
 		}
 	}
-	p.Interval = cmp.Or(p.Interval, defaultInterval)
 	slices.Sort(p.Metrics)
 	if p.Metrics = slices.Compact(p.Metrics); slices.Contains(p.Metrics, "*") {
 		p.Metrics = []string{"*"}

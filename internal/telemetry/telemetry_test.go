@@ -28,7 +28,7 @@ func TestSubscribe(t *testing.T) {
 	}
 	ids := map[int32]bool{}
 	for client, want := range map[Client]string{
-		{ID: "app-1", Port: 99}: "[a. b. c.] 1s", {ID: "my-app-1", Port: 99}: "[a. b.] 10m0s", {ID: "app-1", Port: 98}: "[a. b.] 10m0s", {Software: "kgo"}: "[*] 5m0s",
+		{ID: "app-1", Port: 99}: "[a. b. c.] 1s", {ID: "my-app-1", Port: 99}: "[a. b.] 5m0s", {ID: "app-1", Port: 98}: "[a. b.] 5m0s", {Software: "kgo"}: "[*] 5m0s",
 	} {
 		p := Subscribe(all, &client)
 		if ids[p.ID] = true; fmt.Sprint(p.Metrics, p.Interval) != want {
