@@ -71,7 +71,10 @@ const maxPathBytes = 4096
 
 // findMove returns a replica and a log directory, which dir may also name by its entry in log.dirs.
 func (a *API) findMove(tp kafka.TopicPartition, dir string) (*replica.Partition, *storage.Directory, kafka.ErrorCode) {
-	if len(dir) > maxPathBytes {
+	switch {
+	case len(tp.Topic) > kafka.MaxTopicName:
+		return nil, nil, kafka.InvalidTopicException
+	case len(dir) > maxPathBytes:
 		return nil, nil, kafka.LogDirNotFound
 	}
 	to, err := a.Replicas.Directories().Find(dir)

@@ -121,6 +121,7 @@ type API struct {
 	advertised []*row
 	timers     loop.Loop
 	decoding   sync.Mutex // held while a large request is decoded and dispatched
+	diverting  sync.Mutex // held while the dead letters of a produced batch are built
 	large      loop.Loop  // builds large responses, one at a time
 	local      loop.Loop  // handles requests that this node sends to itself
 	creating   nameSet    // topics that are being created automatically
@@ -358,7 +359,7 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	if h.Key == wire.KeyFetch { // consumers of many partitions regularly send large fetch requests
 		single = largeRequest
 	}
-	if len(frame) > single && fromClient && s.follower == nil {
+	if len(frame) > single && fromClient && s.follower == nil || len(frame) > largeRequest && row.bounded() {
 		if err := s.CheckSize(frame, len(frame)); err != nil {
 			return err
 		}

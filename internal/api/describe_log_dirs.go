@@ -11,7 +11,7 @@ import (
 
 // handleDescribeLogDirs returns log sizes and disk usage (KIP-113, KIP-827, KIP-1066).
 func handleDescribeLogDirs(a *API, r *request) {
-	req := r.body.(*kmsg.DescribeLogDirsRequest)
+	wanted := a.wantedLogs(r.body.(*kmsg.DescribeLogDirsRequest))
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	directories := a.Replicas.Directories()
 	for _, d := range directories.All() {
@@ -29,7 +29,7 @@ func handleDescribeLogDirs(a *API, r *request) {
 	}
 	a.Replicas.Partitions(func(p *replica.Partition) {
 		move, log := p.Moving(), p.Log()
-		if log == nil || !wantsLog(req, p.TopicPartition) {
+		if log == nil || wanted != nil && !wanted[p.TopicPartition] {
 			return
 		}
 		part := kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: p.TopicPartition.Partition, Size: log.Size()}
@@ -55,14 +55,19 @@ func addLog(dir *kmsg.DescribeLogDirsResponseDir, topic string, part kmsg.Descri
 	last.Partitions = append(last.Partitions, part)
 }
 
-func wantsLog(req *kmsg.DescribeLogDirsRequest, tp kafka.TopicPartition) bool {
+// wantedLogs returns the existing partitions that a request names. It returns nil if the request asks for all.
+func (a *API) wantedLogs(req *kmsg.DescribeLogDirsRequest) map[kafka.TopicPartition]bool {
 	if req.Topics == nil {
-		return true
+		return nil
 	}
-	for i := range req.Topics {
-		if req.Topics[i].Topic == tp.Topic {
-			return slices.Contains(req.Topics[i].Partitions, tp.Partition)
+	image, wanted := a.Replicas.Image(), map[kafka.TopicPartition]bool{}
+	for _, t := range req.Topics {
+		topic := image.Topic(t.Topic)
+		for _, number := range t.Partitions {
+			if topic.Partition(number) != nil {
+				wanted[kafka.TopicPartition{Topic: t.Topic, Partition: number}] = true
+			}
 		}
 	}
-	return false
+	return wanted
 }

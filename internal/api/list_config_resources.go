@@ -14,7 +14,7 @@ func handleListConfigResources(a *API, r *request) {
 	req := r.body.(*kmsg.ListConfigResourcesRequest)
 	resp := kmsg.NewPtrListConfigResourcesResponse()
 	image := a.Image()
-	types := req.ResourceTypes
+	types := uniqueTypes(req.ResourceTypes)
 	if req.Version == 0 {
 		types = []int8{int8(metadata.ClientMetricsResource)}
 	} else if len(types) == 0 {
@@ -40,4 +40,15 @@ func handleListConfigResources(a *API, r *request) {
 		}
 	}
 	r.reply(resp)
+}
+
+// uniqueTypes removes repeated types, each of which would add all its resources to the response again.
+func uniqueTypes(types []int8) (unique []int8) {
+	var seen [256]bool
+	for _, kind := range types {
+		if !seen[uint8(kind)] {
+			seen[uint8(kind)], unique = true, append(unique, kind)
+		}
+	}
+	return unique
 }

@@ -46,6 +46,10 @@ func (a *API) frameLimit() int {
 	return int(min(max(2*a.Memory.Limit()/maxDecodedRatio, minMaxFrame), maxFrame))
 }
 
+// bounded reports whether the limits on large requests also apply to other nodes. That is so for the APIs of the share
+// coordinator: nodes send less than minMaxFrame, and on an open listener any client can call them.
+func (r *row) bounded() bool { return r.nodesFrom == allVersions }
+
 // CheckSize returns an error if a client's request exceeds frameLimit. It needs only the start of the frame, so the
 // server can reject such a request without reading it.
 func (s *session) CheckSize(start []byte, size int) error {
@@ -54,7 +58,8 @@ func (s *session) CheckSize(start []byte, size int) error {
 		return nil
 	}
 	h := wire.Header{Key: int16(binary.BigEndian.Uint16(start)), Version: int16(binary.BigEndian.Uint16(start[2:]))}
-	if row := s.api.rows[h.Key]; h.Key == wire.KeyProduce || row != nil && !s.fromClient(row, h) && s.mayActAsNode() {
+	row := s.api.rows[h.Key]
+	if h.Key == wire.KeyProduce || row != nil && !s.fromClient(row, h) && s.mayActAsNode() && !row.bounded() {
 		return nil
 	}
 	return fmt.Errorf("%w: a %s request of %d bytes; the limit on this node is %d", wire.ErrMalformed, wire.Name(h.Key), size, limit)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"sync/atomic"
 
@@ -50,7 +51,7 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 		s.Message += fmt.Sprintf("; they cannot become dead letters unless %s has %s=true", name, acceptsLetters)
 		return
 	}
-	builder, stage := r.setAside(s, p, batch, now)
+	letters, stage := r.setAside(s, p, batch, now)
 	if stage == nil {
 		return
 	}
@@ -59,7 +60,7 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 		stage(true)
 		return
 	}
-	letters, to := builder.Build(), topic.Partition(s.Number%int32(len(topic.Partitions)))
+	to := topic.Partition(s.Number % int32(len(topic.Partitions)))
 	if int64(len(letters)) > target.TopicInt("max.message.bytes") || !r.slot.Reserve(int64(len(letters)+len(batch))) {
 		s.Message += "; their dead letters are too large for one batch"
 		return
@@ -73,7 +74,10 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 
 // setAside returns the dead letters of a batch, and the result of Staged.Divert. The headers are those of Kafka
 // Connect's dead letters, so the same tools can send the records again.
-func (r *produceRequest) setAside(s *replica.Staged, p *replica.Partition, batch record.Batch, now int64) (*record.Builder, func(later bool)) {
+func (r *produceRequest) setAside(s *replica.Staged, p *replica.Partition, batch record.Batch, now int64) (record.Batch, func(later bool)) {
+	// A small batch can have maxLetterBytes of dead letters, which no pool accounts for until they are compressed.
+	r.api.diverting.Lock()
+	defer r.api.diverting.Unlock()
 	options := record.DefaultBatchOptions()
 	options.Codec = record.Zstd
 	builder := record.NewBuilder(options)
@@ -90,8 +94,10 @@ func (r *produceRequest) setAside(s *replica.Staged, p *replica.Partition, batch
 			record.Header{Key: "__connect.errors.exception.message", Value: []byte(reason)})...)
 		return true
 	})
-	r.letterBytes += builder.Size()
-	return builder, stage
+	if r.letterBytes += builder.Size(); stage == nil {
+		return nil, nil
+	}
+	return slices.Clone(builder.Build()), stage // the built batch has the capacity for its uncompressed records
 }
 
 // sendLetters writes the dead letters of the batches that have succeeded, and then resumes the response.

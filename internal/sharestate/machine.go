@@ -82,8 +82,10 @@ func (m *Machine) Replay(offset int64, r Record) {
 
 // with returns the state after a change.
 func (s State) with(change State) State {
-	if change.Start >= s.Start {
+	if change.Start > s.Start {
 		s.Start, s.Complete = change.Start, change.Complete
+	} else if change.Start == s.Start {
+		s.Complete = max(s.Complete, change.Complete) // the change may be a delayed one
 	}
 	s.LeaderEpoch = max(s.LeaderEpoch, change.LeaderEpoch)
 	s.Batches = merge(s.Batches, change.Batches, max(s.Start, 0))
@@ -105,6 +107,8 @@ func (m *Machine) apply(d *decision, op Operation, p kafka.SharePartition, arg S
 			d.Append(Record{partition: p, kind: tombstoneRecord})
 		}
 		return Result{}
+	case s == nil && (op == Read || op == Write):
+		return Result{Code: kafka.InvalidRequest}
 	case !exists(m.service.topics, p):
 		return Result{Code: kafka.UnknownTopicOrPartition}
 	case op == Initialize:
@@ -114,8 +118,6 @@ func (m *Machine) apply(d *decision, op Operation, p kafka.SharePartition, arg S
 	case op == Summarize:
 		return Result{State: State{StateEpoch: s.StateEpoch, LeaderEpoch: s.LeaderEpoch, Start: s.Start,
 			Complete: s.Complete}}
-	case s == nil:
-		return Result{Code: kafka.InvalidRequest}
 	case arg.LeaderEpoch != -1 && arg.LeaderEpoch < s.LeaderEpoch:
 		return Result{Code: kafka.FencedLeaderEpoch}
 	case op == Write:

@@ -43,9 +43,29 @@ func decode(body kmsg.Request) *request {
 	return nil
 }
 
+// maxCalls limits the partitions in one request. Gregor's nodes send only one.
+const maxCalls = 1000
+
+// excessive reports whether a request has too many partitions, or repeats one. Each repetition would add the
+// partition's whole state to the response.
+func (q *request) excessive() bool {
+	if len(q.calls) < 2 || len(q.calls) > maxCalls {
+		return len(q.calls) > maxCalls
+	}
+	seen := make(map[kafka.SharePartition]bool, len(q.calls))
+	for _, c := range q.calls {
+		seen[c.partition] = true
+	}
+	return len(seen) < len(q.calls)
+}
+
 // Handle handles a request to one of the coordinator's APIs.
 func (s *Service) Handle(body kmsg.Request, reply func(kmsg.Response)) {
 	q := decode(body)
+	if q.excessive() {
+		reply(q.respond(func() Result { return Result{Code: kafka.InvalidRequest} }))
+		return
+	}
 	statemachine.Gather(len(q.calls), func(i int, done func(Result)) {
 		s.Do(q.op, q.calls[i].partition, q.calls[i].arg, done)
 	}, func(results []Result) {
