@@ -165,7 +165,10 @@ func (s *session) subscribe(id PartitionID) bool {
 	if s.byID[id] != nil {
 		return true
 	}
-	if !s.g.m.hasMemory(maxForSessions) {
+	// A partition that this node does not know may be new, so it stays in the session. But such partitions must not
+	// take the memory that other sessions need.
+	if m := s.g.m; !m.hasMemory(maxForSessions) ||
+		!m.hasMemory(maxForUnknown) && m.Image().TopicByID(id.Topic).Partition(id.Number) == nil {
 		return false
 	}
 	sub := &subscription{id: id, session: s}

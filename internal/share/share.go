@@ -196,9 +196,10 @@ const (
 	offsetBytes       = 64 // for each offset in a window, because each can become a span of its own
 )
 
-// The pool usage, in percent, up to which partitions use their full window, and up to which new sessions and partitions
-// are accepted.
+// The pool usage, in percent, up to which sessions accept unknown partitions, up to which partitions use their full
+// window, and up to which new sessions and partitions are accepted.
 const (
+	maxForUnknown  = 50
 	maxForWindows  = 75
 	maxForSessions = 95
 )
