@@ -25,8 +25,8 @@ func groupRedrive(c *connection) *cobra.Command {
 with its key, value and headers. All groups that read the topic receive the new record.
 
 If the original record has been deleted, the command uses the copy in the dead letter, or skips the dead letter if it has
-no copy. It stores its progress in the consumer group GROUP-redrive, so a second run returns only newer dead letters. If
-it is interrupted, the next run may return some records twice.
+no copy. It also skips records that have expired. It stores its progress in the consumer group GROUP-redrive, so a
+second run returns only newer dead letters. If it is interrupted, the next run may return some records twice.
 
 JSON fields: group, topic (of the dead letters), returned, skipped.`,
 		Example: `  gregor group redrive workers --dry-run
@@ -185,6 +185,13 @@ func (r *redrive) original(letter *kgo.Record) (*kgo.Record, error) {
 	if invalid != nil || err != nil || !r.sources[tp] {
 		return skip("it does not name a partition that the group reads")
 	}
+	from := &kgo.Record{Key: letter.Key, Value: letter.Value}
+	if at, err := strconv.ParseInt(headers[kafka.DeadLetterExpiresAt], 10, 64); err == nil {
+		if at <= time.Now().UnixMilli() {
+			return skip("the original record has expired")
+		}
+		from.Headers = []kgo.RecordHeader{{Key: kafka.ExpiresAt, Value: strconv.AppendInt(nil, at, 10)}}
+	}
 	wanted := func(one *kgo.Record) bool {
 		return one.Offset == offset && one.Partition == tp.Partition && one.Topic == tp.Topic
 	}
@@ -195,11 +202,10 @@ func (r *redrive) original(letter *kgo.Record) (*kgo.Record, error) {
 			return nil, err
 		}
 	}
-	from := &kgo.Record{Key: letter.Key, Value: letter.Value}
 	if i := slices.IndexFunc(r.batch, wanted); i >= 0 {
 		from = r.batch[i]
 	} else if letter.Key == nil && letter.Value == nil {
-		return skip("the original record has been deleted, and the dead letter has no copy")
+		return skip("the original record has been deleted or has expired, and the dead letter has no copy")
 	}
 	// The copies let the batch be freed while this record waits to be produced.
 	again := &kgo.Record{Topic: tp.Topic, Partition: tp.Partition, Key: slices.Clone(from.Key),

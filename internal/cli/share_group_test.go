@@ -58,3 +58,31 @@ func TestGroupCommandsManageShareGroups(t *testing.T) {
 	want("deleted the offsets", "group", "delete", "workers", "--topic", "jobs")
 	want("deleted group workers", "group", "delete", "workers")
 }
+
+func TestRedriveKeepsExpiry(t *testing.T) {
+	b := start(t)
+	must(t, "", "topic", "create", "jobs", "--partitions", "1", "-c", "timed.delivery.enable=true")
+	must(t, "", "topic", "create", "dlq.jobs", "--partitions", "1", "-c", "errors.deadletterqueue.group.enable=true")
+	must(t, "", "config", "set", "--group", "workers", "errors.deadletterqueue.topic.name=dlq.jobs",
+		"errors.deadletterqueue.copy.record.enable=true")
+	must(t, "", "produce", "jobs", "fresh", "-H", "expires-at=9000000000000")
+	must(t, "", "group", "reset", "workers", "--topic", "jobs", "--to", "earliest", "--create", "--share")
+	worker, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"),
+		kgo.FetchMaxWait(20*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	worker.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckReject) })
+	worker.Close()
+	eventually(t, "expires.at=9000000000000", "consume", "dlq.jobs", "--from-beginning", "--until", "end", "-f", `%h\n`)
+	must(t, "", "produce", "dlq.jobs", "stale", "-H", "__dlq.errors.group=workers", "-H", "__dlq.errors.topic=jobs",
+		"-H", "__dlq.errors.partition=0", "-H", "__dlq.errors.offset=0", "-H", "__dlq.errors.expires.at=1000000000000")
+	must(t, "", "topic", "trim", "jobs", "--before", "1")
+	if r := run("", "group", "redrive", "workers"); r.status != 0 || !strings.Contains(r.text(), "has expired") {
+		t.Fatal(r.text())
+	}
+	got := must(t, "", "consume", "jobs", "--from-beginning", "--until", "end", "-f", `%v %h\n`)
+	if got != "fresh expires-at=9000000000000\n" {
+		t.Fatalf("the topic has %q", got)
+	}
+}

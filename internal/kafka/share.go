@@ -48,4 +48,6 @@ const (
 	DeadLetterGroup     = "__dlq.errors.group"
 	DeadLetterCount     = "__dlq.errors.delivery.count"
 	DeadLetterMessage   = "__dlq.errors.message"
+	// DeadLetterExpiresAt is Gregor's own. It is the ExpiresAt of a record that was copied into its dead letter.
+	DeadLetterExpiresAt = "__dlq.errors.expires.at"
 )

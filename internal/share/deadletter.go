@@ -109,13 +109,13 @@ func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch
 	overhead, full := 300+len(p.g.id)+len(p.replica.Topic), false
 	for _, s := range spans {
 		next := s.first
-		add := func(key, value []byte) {
+		add := func(key, value []byte, more ...record.Header) {
 			if record.HeaderSize+overhead+len(key)+len(value) > maxBytes {
 				key, value = nil, nil
 			}
 			size := builder.Size() + overhead + len(key) + len(value)
 			if full = builder.Len() > 0 && size > min(maxBytes, maxLetterBytes); !full {
-				builder.Add(now, key, value, p.letterHeaders(next, s.status)...)
+				builder.Add(now, key, value, append(p.letterHeaders(next, s.status), more...)...)
 				last, next = next, next+1
 			}
 		}
@@ -129,7 +129,7 @@ func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch
 			// An unreadable record is treated like a deleted one.
 			_ = p.readRecords(max(s.first, p.replica.Log().LogStart()), s.last+1, func(r record.Record) bool {
 				if addEmpty(r.Offset) {
-					add(r.Key, r.Value)
+					add(r.Key, r.Value, p.expiryHeader(r)...)
 				}
 				return !full
 			})
@@ -155,6 +155,14 @@ func (p *partition) letterHeaders(offset int64, st status) []record.Header {
 		{Key: kafka.DeadLetterCount, Value: strconv.AppendInt(nil, int64(st.count), 10)},
 		{Key: kafka.DeadLetterMessage, Value: []byte(message)},
 	}
+}
+
+// expiryHeader returns the header that keeps a record's copy from being redriven after the record has expired.
+func (p *partition) expiryHeader(r record.Record) []record.Header {
+	if !p.replica.Settings().Limits.Timed || r.Times().ExpiresAt == 0 {
+		return nil
+	}
+	return []record.Header{{Key: kafka.DeadLetterExpiresAt, Value: strconv.AppendInt(nil, r.Times().ExpiresAt, 10)}}
 }
 
 // produceError returns the error in the response to a produce request for one partition.
