@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,11 +23,12 @@ type attack struct {
 	// clients sends requests as malicious or broken clients would, until ctx is done. It runs in a separate process.
 	clients func(ctx context.Context, t *target) error
 	// fault disrupts the node's process or host. High latencies during a fault are not a failure.
-	fault  func(ctx context.Context, n *node) error
-	files  int  // the node's open file limit; 0 for the default
-	diskMB int  // size of a dedicated disk for the node's data; 0 to use the host's disk
-	jumps  bool // the node's clock can jump
-	secure bool // the node uses TLS, and clients authenticate
+	fault   func(ctx context.Context, n *node) error
+	files   int  // the node's open file limit; 0 for the default
+	diskMB  int  // size of a dedicated disk for the node's data; 0 to use the host's disk
+	jumps   bool // the node's clock can jump
+	secure  bool // the node uses TLS, and clients authenticate
+	twoDirs bool // the node has a second log directory
 }
 
 func (a *attack) start(ctx context.Context, n *node) error {
@@ -55,6 +57,17 @@ var attacks = []attack{
 		about:   "clients that fetch expiring records, which the node has to copy, and never read them",
 		clients: unreadExpiring},
 	{name: "share-sessions", about: "share sessions with 20,000 unknown partitions each", clients: shareSessions},
+	{name: "share-members", about: "share group members that subscribe to 4,000 topics", clients: shareMembers},
+	{name: "share-acknowledgements", about: "a million acknowledgements in a request", clients: shareAcknowledgements},
+	{name: "share-offsets", about: "requests for offsets that repeat each partition", clients: shareOffsets},
+	{name: "share-state", about: "share coordinator requests that repeat a large state", clients: shareState},
+	{name: "many-letters", about: "batches of tiny records that fail schema validation", clients: manyLetters},
+	{name: "letter-bombs", about: "an invalid record beside 28 MB, or 10 million headers", clients: letterBombs},
+	{name: "moving-replicas", about: "500 replicas that move back and forth between two log directories",
+		clients: movingReplicas, twoDirs: true},
+	{name: "log-dirs", about: "DescribeLogDirs requests for 120,000 topics", clients: describedLogs, twoDirs: true},
+	{name: "config-resources", about: "requests that list each subscription a million times", clients: listedResources},
+	{name: "streams-descriptions", about: "topology descriptions with 140,000 nodes", clients: streamsDescriptions},
 	{name: "streams-topologies", about: "new streams groups with 50,000 tasks or 1,000 internal topics each", clients: streamsTopologies},
 	{name: "streams-members", about: "as many members as possible in a streams group with 50,000 tasks", clients: streamsMembers},
 	{name: "telemetry", about: "pushes of 1 MiB of client metrics under ever new instance ids", clients: pushTelemetry},
@@ -100,6 +113,29 @@ func repeat(t *target, ctx context.Context, connections int, request kmsg.Reques
 			if _, err := receive(c, request); err != nil {
 				return err
 			}
+		}
+	})
+}
+
+// mostNumbers is about the number of partitions that fit into the largest request that the node accepts.
+const mostNumbers = 250_000
+
+// cycle sends the requests in turn on each connection. It fails if the node has answered none of them.
+func cycle(ctx context.Context, t *target, connections int, requests ...kmsg.Request) error {
+	var frames [][]byte
+	for _, request := range requests {
+		frames = append(frames, frame(request))
+	}
+	var first atomic.Int64 // the connections start with different requests
+	return insist(ctx, t, connections, func(c net.Conn, result func(int16)) error {
+		for i := int(first.Add(1)); ; i++ {
+			if _, err := c.Write(frames[i%len(frames)]); err != nil {
+				return err
+			}
+			if _, err := receive(c, requests[i%len(frames)]); err != nil {
+				return err
+			}
+			result(0)
 		}
 	})
 }

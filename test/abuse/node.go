@@ -20,6 +20,7 @@ type node struct {
 	cgroup        string // path of the cgroup that limits the node's memory; "" if cgroups are unavailable
 	files         int    // open file limit; 0 for the default
 	secure        bool
+	twoDirs       bool
 	command       *exec.Cmd
 	exited        chan struct{}
 	mounted       bool
@@ -31,7 +32,7 @@ func startNode(a attack) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &node{dir: dir, files: a.files, secure: a.secure, program: *program}
+	n := &node{dir: dir, files: a.files, secure: a.secure, twoDirs: a.twoDirs, program: *program}
 	if n.address, err = freeAddress(); err == nil {
 		n.http, err = freeAddress()
 	}
@@ -71,6 +72,9 @@ func (n *node) start() error {
 	n.command = exec.Command("sh", "-c", script, "sh", n.program, "start", "--data-dir", filepath.Join(n.dir, "data"), "--listen", n.address, "--http", n.http)
 	if n.secure {
 		n.command.Args = append(n.command.Args, "--secure")
+	}
+	if n.twoDirs {
+		n.command.Args = append(n.command.Args, "--extra-data-dir", filepath.Join(n.dir, "extra"))
 	}
 	n.command.Stdout, n.command.Stderr = log, log
 	if err := n.command.Start(); err != nil {

@@ -3,10 +3,13 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"net"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
 )
 
@@ -95,7 +98,33 @@ func everySecond(
 		AcknowledgementBatches: []kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{batch}}
 }
 
+// shareSessions fills the node with sessions for unknown partitions, and checks that it still accepts other sessions.
 func shareSessions(ctx context.Context, t *target) error {
+	attacked := make(chan error, 1)
+	go func() { attacked <- unknownShares(ctx, t) }()
+	time.Sleep(*duration / 2)
+	c, err := t.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	response, err := call(c, &kmsg.MetadataRequest{Version: 12,
+		Topics: []kmsg.MetadataRequestTopic{{Topic: new(topic)}}})
+	if err != nil {
+		return err
+	}
+	if response, err = call(c, &kmsg.ShareFetchRequest{Version: 2, GroupID: new("good"), MemberID: new("good"),
+		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: response.(*kmsg.MetadataResponse).Topics[0].TopicID,
+			Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}}); err != nil {
+		return err
+	}
+	if code := response.(*kmsg.ShareFetchResponse).ErrorCode; code != 0 {
+		return fmt.Errorf("another client cannot open a share session: %w", kafka.ErrorCode(code))
+	}
+	return <-attacked
+}
+
+func unknownShares(ctx context.Context, t *target) error {
 	return insist(ctx, t, 50, func(c net.Conn, result func(int16)) error {
 		topic := kmsg.ShareFetchRequestTopic{Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 20_000)}
 		for i := range topic.Partitions {
@@ -109,7 +138,10 @@ func shareSessions(ctx context.Context, t *target) error {
 			if err != nil {
 				return err
 			}
-			result(response.(*kmsg.ShareFetchResponse).ErrorCode)
+			code := response.(*kmsg.ShareFetchResponse).ErrorCode
+			if result(code); code != 0 { // a smaller session may still fit
+				topic.Partitions = topic.Partitions[:(len(topic.Partitions)+3)/4]
+			}
 		}
 	})
 }

@@ -89,3 +89,10 @@ func streamsMembers(ctx context.Context, t *target) error {
 		return join
 	})
 }
+
+// streamsDescriptions sends topology descriptions with as many nodes as fit into a request (KIP-1331).
+func streamsDescriptions(ctx context.Context, t *target) error {
+	return cycle(ctx, t, 20, &kmsg.StreamsGroupTopologyDescriptionUpdateRequest{Group: "any", MemberID: "any",
+		TopologyDescription: kmsg.TopologyDescription{Subtopologies: []kmsg.TopologyDescriptionSubtopology{{
+			Nodes: make([]kmsg.TopologyDescriptionNode, 140_000)}}}})
+}

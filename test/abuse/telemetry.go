@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"fmt"
 	"net"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -53,4 +55,18 @@ func manyMetrics() []byte {
 		metrics = append(metrics, field(2, append(name, field(5, point)...))...)
 	}
 	return field(1, field(2, metrics))
+}
+
+// listedResources creates subscriptions to client metrics, and asks for their names a million times in each request.
+func listedResources(ctx context.Context, t *target) error {
+	subscribe := new(kmsg.IncrementalAlterConfigsRequest)
+	for i := range 500 {
+		subscribe.Resources = append(subscribe.Resources, kmsg.IncrementalAlterConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeClientMetrics, ResourceName: fmt.Sprintf("%0200d", i),
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "metrics", Value: new("*")}}})
+	}
+	types := slices.Repeat([]int8{int8(kmsg.ConfigResourceTypeClientMetrics)}, 1_000_000)
+	return cycle(ctx, t, 10, subscribe, &kmsg.ListConfigResourcesRequest{Version: 1},
+		&kmsg.ListConfigResourcesRequest{Version: 1, ResourceTypes: types},
+		kmsg.NewPtrGetTelemetrySubscriptionsRequest())
 }

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/record"
+)
+
+// This file contains the attacks on topics that turn the records without a valid schema into dead letters. A null value
+// is always valid, and the value "x" never is.
+
+const validatedTopic = "validated"
+
+// attackLetters produces the batches that fill creates, all of them compressed.
+func attackLetters(ctx context.Context, t *target, connections int, fill ...func(add addRecord)) error {
+	err := t.createTopic(ctx, validatedTopic+".dlq", 1, "errors.deadletterqueue.group.enable", "true")
+	if err == nil {
+		err = t.createTopic(ctx, validatedTopic, 1, "confluent.value.schema.validation", "true",
+			"schema.validation.on.error", "dead-letter")
+	}
+	if err != nil {
+		return err
+	}
+	var requests []kmsg.Request
+	options, now := record.DefaultBatchOptions(), time.Now().UnixMilli()
+	options.Codec = record.Zstd
+	for _, f := range fill {
+		b := record.NewBuilder(options)
+		f(func(key, value []byte, headers ...record.Header) { b.Add(now, key, value, headers...) })
+		requests = append(requests, produce(validatedTopic, b.Build()))
+	}
+	return cycle(ctx, t, connections, requests...)
+}
+
+type addRecord = func(key, value []byte, headers ...record.Header)
+
+// manyLetters sends tiny invalid records. The smaller batch has almost as many as one request may turn into dead
+// letters.
+func manyLetters(ctx context.Context, t *target) error {
+	tiny := func(n int) func(addRecord) {
+		return func(add addRecord) {
+			for range n {
+				add(nil, []byte("x"))
+			}
+		}
+	}
+	return attackLetters(ctx, t, 100, tiny(30_000), tiny(300_000))
+}
+
+// letterBombs sends one invalid record with a huge valid one, which the node has to compress again. With more
+// connections, the requests would spend the whole attack waiting to be decompressed for the first time.
+func letterBombs(ctx context.Context, t *target) error {
+	return attackLetters(ctx, t, 6, func(add addRecord) {
+		add(nil, []byte("x"))
+		add(make([]byte, 28<<20), nil)
+	}, func(add addRecord) {
+		add(nil, []byte("x"))
+		add(nil, nil, make([]record.Header, 10_000_000)...)
+	}, func(add addRecord) {
+		add(make([]byte, 7<<20), []byte("x"))
+	})
+}
