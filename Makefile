@@ -94,8 +94,8 @@ connect-kills: build ## kill nodes and a database while connectors copy tables f
 compat: build ## test with other Kafka clients; CASES=name,… selects cases, QUICK=1 runs only the quick ones
 	test/compat/run
 
-differential: build ## compare responses with Apache Kafka's for DURATION (30m); SEED=n repeats a run, APIS=name,… selects APIs
-	test/differential/run -duration $(if $(filter file,$(origin DURATION)),30m,$(DURATION)) -seed $(or $(SEED),0) -apis "$(APIS)"
+differential: build ## compare responses with Apache Kafka's for DURATION (30m); SEED=n repeats a run, SUITES=name,… or APIS=name,… select parts
+	test/differential/run -duration $(if $(filter file,$(origin DURATION)),30m,$(DURATION)) -seed $(or $(SEED),0) -apis "$(APIS)" -suites "$(SUITES)"
 
 compat-streams: build ## compare streams with Java Kafka Streams on random topologies, on Gregor and Kafka; SEED=n, QUICK=1
 	test/compat/streams/run

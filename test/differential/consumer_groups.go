@@ -49,13 +49,13 @@ func (r *runner) createTopics(partitions map[string]int32) error {
 
 // playSequences calls play for one seed after another. It returns the number of sequences with a difference.
 func (r *runner) playSequences(play func(*rand.Rand) (trace string)) (found int) {
-	for deadline := time.Now().Add(*duration); time.Now().Before(deadline) && len(r.stop) == 0; *seed++ {
+	for ; time.Now().Before(r.deadline) && len(r.stop) == 0; *seed++ {
 		if trace := play(rand.New(rand.NewPCG(*seed, 0))); trace != "" {
 			found++
 			fmt.Printf("\n=== seed %d\n%s", *seed, trace)
 		}
 	}
-	fmt.Printf("\n%d requests, %d sequences with a difference, %d ended because Kafka assigned different partitions\n",
+	fmt.Printf("\n%d requests, %d sequences with a difference, %d ended because the assignments differed\n",
 		r.requests, found, r.unstable)
 	return found
 }

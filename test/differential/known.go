@@ -104,6 +104,16 @@ var known = []struct {
 		"Gregor refuses a start offset that is below -1 or that no log can reach. Kafka stores it.", nil},
 	{regexp.MustCompile(`^Share(Fetch|Acknowledge) ErrorCode: \d+ -> 42$`), "Gregor refuses an empty group id. Kafka does not check it.",
 		func(r kmsg.Request) bool { return strings.Contains(show(r), `GroupID:""`) }},
+	{regexp.MustCompile(`^ShareFetch (ErrorCode: \d+ -> 42|AcquisitionLockTimeoutMillis: \d+ -> 0|Topics: present -> )`),
+		"Gregor always refuses an unknown acquire mode. Kafka accepts it in some requests.",
+		func(r kmsg.Request) bool { return uint8(r.(*kmsg.ShareFetchRequest).ShareAcquireMode) > 1 }},
+	{regexp.MustCompile(`^(ShareGroupDescribe|DeleteShareGroupOffsets) (Groups: present Empty -> present $|` +
+		`(Groups\.)?ErrorCode: 0 -> 69|Topics: present -> missing|Groups\.((Assignment|Group)Epoch: 1 -> 0|` +
+		`Assignor: "simple" -> ""|GroupState: "Empty" -> ""|AuthorizedOperations: 3400 -> -))`),
+		"Only in Kafka can AlterShareGroupOffsets without a valid partition leave an empty group behind.", nil},
+	{regexp.MustCompile(`^(Incremental)?AlterConfigs Resources.ErrorCode: 0 -> 40$`),
+		"Gregor refuses a dead letter topic whose name is invalid. Kafka stores the name.",
+		func(r kmsg.Request) bool { return strings.Contains(show(r), "errors.deadletterqueue.topic.name") }},
 	{regexp.MustCompile(`^ShareFetch Topics.Partitions.CurrentLeader.Leader(ID|Epoch): 0 -> -1$`),
 		"If a response names no new leader, Gregor returns -1 as its id and epoch. Kafka returns 0.", nil},
 	{regexp.MustCompile(`^StreamsGroupHeartbeat ErrorCode: \d+ -> 42$`),

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -22,19 +23,16 @@ import (
 )
 
 var (
-	texts     = flag.Bool("texts", false, "compare the text of error messages")
-	duration  = flag.Duration("duration", 30*time.Minute, "how long to run")
-	seed      = flag.Uint64("seed", 0, "first `seed` (0: from the clock)")
-	only      = flag.String("apis", "", "test only these APIs: `name,…`")
-	gregor    = flag.String("gregor", "bin/gregor", "run this `binary`")
-	jars      = flag.String("jars", "", "directory containing Kafka's jars")
-	all       = flag.Bool("all", false, "report the differences in known.go too")
-	verbose   = flag.Bool("v", false, "print every request with both responses")
-	txns      = flag.Bool("transactions", false, "test only the transaction coordinators")
-	consumers = flag.Bool("consumer-groups", false, "test only groups that use the consumer protocol")
-	streams   = flag.Bool("streams-groups", false, "test only streams groups")
-	shares    = flag.Bool("share-groups", false, "test only share groups")
-	noShrink  = flag.Bool("no-shrink", false, "report differences without looking for the shortest sequence")
+	texts      = flag.Bool("texts", false, "compare the text of error messages")
+	duration   = flag.Duration("duration", 30*time.Minute, "how long to run all suites together")
+	seed       = flag.Uint64("seed", 0, "first `seed` (0: from the clock)")
+	only       = flag.String("apis", "", "run only the suite requests, with these APIs: `name,…`")
+	gregor     = flag.String("gregor", "bin/gregor", "run this `binary`")
+	jars       = flag.String("jars", "", "directory containing Kafka's jars")
+	all        = flag.Bool("all", false, "report the differences in known.go too")
+	verbose    = flag.Bool("v", false, "print every request with both responses")
+	suiteNames = flag.String("suites", "", "run only these suites: `name,…`")
+	noShrink   = flag.Bool("no-shrink", false, "report differences without looking for the shortest sequence")
 )
 
 // operation is one request in a sequence.
@@ -53,8 +51,9 @@ type runner struct {
 	base          int64 // the timestamp of the oldest record
 	sequences     int
 	requests      int
-	unstable      int            // differences that could not be reproduced; with -consumer-groups, sequences that ended early
+	unstable      int            // differences that could not be reproduced; for groups, sequences that ended early
 	reported      map[string]int // how often each kind of difference occurred
+	deadline      time.Time
 	stop          chan os.Signal
 }
 
@@ -71,40 +70,40 @@ func main() {
 }
 
 func run() (found int, err error) {
+	chosen, shares, err := chooseSuites()
+	if err != nil {
+		return 0, err
+	}
 	dir, err := os.MkdirTemp("", "differential-")
 	if err != nil {
 		return 0, err
 	}
 	defer os.RemoveAll(dir)
-	r := &runner{dir: dir, base: time.Now().Add(-30 * time.Minute).UnixMilli(), reported: map[string]int{}, stop: make(chan os.Signal, 1)}
-	signal.Notify(r.stop, os.Interrupt, syscall.SIGTERM)
-	if r.gregor, err = startGregor(*gregor, filepath.Join(dir, "gregor")); err != nil {
-		return 0, err
+	stop := make(chan os.Signal, 1)
+	signal.Notify(stop, os.Interrupt, syscall.SIGTERM)
+	first := cmp.Or(*seed, uint64(time.Now().Unix()))
+	covered := &coverage{map[int16]bool{}, map[int16]bool{}, map[int16]bool{}}
+	for i := 0; i < len(chosen) && len(stop) == 0; i++ {
+		s := chosen[i]
+		r := &runner{dir: filepath.Join(dir, s.name), base: time.Now().Add(-30 * time.Minute).UnixMilli(),
+			reported: map[string]int{}, stop: stop}
+		*seed = first
+		n, err := r.runSuite(s, *duration*time.Duration(s.share)/time.Duration(shares), covered)
+		if found += n; err != nil {
+			return found, err
+		}
 	}
-	defer r.gregor.stop()
-	if r.kafka, err = startKafka(*jars, filepath.Join(dir, "kafka")); err != nil {
-		return 0, err
-	}
-	defer func() { r.kafka.stop() }()
-	if *seed == 0 {
-		*seed = uint64(time.Now().Unix())
-	}
-	if *txns {
-		return r.testTransactions()
-	}
-	if *consumers {
-		return r.testConsumerGroups()
-	}
-	if *streams {
-		return r.testStreamsGroups()
-	}
-	if *shares {
-		return r.playSequences(r.playShareGroup), nil
-	}
+	covered.print()
+	fmt.Printf("\n%d differences\n", found)
+	return found, nil
+}
+
+// testRequests sends sequences of requests for any API, whose fields have random values.
+func (r *runner) testRequests() (found int, err error) {
 	if err := r.findAPIs(); err != nil {
 		return 0, err
 	}
-	for deadline := time.Now().Add(*duration); time.Now().Before(deadline) && len(r.stop) == 0; *seed++ {
+	for ; time.Now().Before(r.deadline) && len(r.stop) == 0; *seed++ {
 		if err := r.test(r.generate(*seed)); err != nil {
 			return len(r.reported), fmt.Errorf("seed %d: %w", *seed, err)
 		}
@@ -179,8 +178,8 @@ func (r *runner) findAPIs() error {
 	}
 	r.apis = slices.DeleteFunc(r.apis, func(a api) bool {
 		name := kmsg.NameForKey(a.key)
-		return strings.HasPrefix(name, "SASL") || strings.Contains(name, "ShareGroupState") || *only != "" &&
-			!slices.Contains(strings.Split(*only, ","), name)
+		ownSuite := strings.Contains(name, "ShareGroupState") || strings.Contains(name, "Telemetry")
+		return strings.HasPrefix(name, "SASL") || ownSuite || *only != "" && !slices.Contains(strings.Split(*only, ","), name)
 	})
 	if len(r.apis) == 0 {
 		return errors.New("no API to test: check -apis")

@@ -89,7 +89,7 @@ func (g *generator) fill(v reflect.Value) {
 		name, field := v.Type().Field(i).Name, v.Field(i)
 		switch name {
 		case "Version", "UnknownTags":
-		case "TransactionID", "TransactionalID": // covered by the -transactions flag
+		case "TransactionID", "TransactionalID": // covered by the suite transactions
 		case "ReplicaDirectoryID", "HighWatermark", "ReplicaState", "LogStartOffset": // only brokers set them
 		case "ReplicaID":
 			field.SetInt(-1)
@@ -303,6 +303,9 @@ func (g *generator) value(name string) any {
 		if strings.HasSuffix(g.api, "ACLs") {
 			return pick(g, 1, 2, 3, 4)
 		}
+		if g.api == "ListConfigResources" {
+			return pick(g, 2, 4, 8, 16, 32)
+		}
 		g.resource = pick(g, kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeTopic, kmsg.ConfigResourceTypeBroker,
 			kmsg.ConfigResourceType(32))
 		return int8(g.resource)
@@ -427,7 +430,10 @@ func (g *generator) configName() string {
 	case kmsg.ConfigResourceTypeBroker:
 		return brokerConfigs[g.IntN(len(brokerConfigs))]
 	case 32:
-		return pick(g, "consumer.session.timeout.ms", "consumer.heartbeat.interval.ms", "no.such.key")
+		return pick(g, "consumer.session.timeout.ms", "consumer.heartbeat.interval.ms", "no.such.key",
+			"share.auto.offset.reset", "share.isolation.level", "share.record.lock.duration.ms",
+			"share.delivery.count.limit", "share.partition.max.record.locks", "share.renew.acknowledge.enable",
+			"streams.num.standby.replicas", "streams.session.timeout.ms", "errors.deadletterqueue.topic.name")
 	}
 	return pick(g, "retention.ms", "cleanup.policy", "max.message.bytes", "min.insync.replicas", "compression.type", "segment.bytes", "message.timestamp.type",
 		"retention.bytes", "no.such.key", "flush.messages", "unclean.leader.election.enable", "min.cleanable.dirty.ratio", "segment.ms", "delete.retention.ms",
@@ -436,6 +442,9 @@ func (g *generator) configName() string {
 }
 
 func (g *generator) configValue() any {
+	if g.resource == kmsg.ConfigResourceTypeGroupConfig && g.IntN(2) == 0 {
+		return pick(g, "earliest", "by_duration:PT1H", "by_duration:1h", "read_committed", "2", "200", "50000")
+	}
 	return pick[any](g, "1", "1000000", "2000000", "100000000", "-1", "0", "true", "false", "compact", "delete", "compact,delete", "gzip", "lz4", "producer",
 		"CreateTime", "LogAppendTime", "", "abc", "0.5", " 5000000 ", "9223372036854775808", "1:1", "*", "-2", nil)
 }

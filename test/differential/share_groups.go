@@ -77,6 +77,10 @@ func chooseShareRequest(rng *rand.Rand) (name string, request shareRequest) {
 	case 16, 17:
 		epoch := []int32{-1, -1, 0, 99}[n%4]
 		return fmt.Sprint("heartbeat ", epoch), func(c *shareClients, m *shareMember) string { return c.beat(m, epoch) }
+	case 19:
+		return fmt.Sprint("offsets of a new group at ", n), func(c *shareClients, _ *shareMember) string {
+			return c.manageOffsets(n)
+		}
 	case 18:
 		return "alter offsets", func(c *shareClients, _ *shareMember) string { return c.alterOffsets() }
 	}
@@ -103,8 +107,7 @@ type shareMember struct {
 func newShareClients(s *system, name string) *shareClients {
 	c := &shareClients{system: s, group: name,
 		members: [2]shareMember{{id: "AAAAAAAAAAAAAAAAAAAAAg"}, {id: "AAAAAAAAAAAAAAAAAAAAAw"}}}
-	find := &kmsg.MetadataRequest{Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}}
-	c.topic = retry(s, find, func(*kmsg.MetadataResponse) int16 { return 0 }).Topics[0].TopicID
+	c.topic = s.topicID(name)
 	s.setGroupConfig(name, "share.auto.offset.reset", "earliest")
 	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 		if c.beat(&c.members[0], 0); strings.Contains(c.describe(), "assigned") {
@@ -225,6 +228,27 @@ func (c *shareClients) alterOffsets() string {
 		func(r *kmsg.AlterShareGroupOffsetsResponse) int16 { return r.ErrorCode }).ErrorCode,
 		retry(c.system, remove, func(r *kmsg.DeleteShareGroupOffsetsResponse) int16 { return r.ErrorCode }).ErrorCode,
 		" ", c.otherGroupAPIs(c.group))
+}
+
+// manageOffsets creates a group without members by setting its offset, and deletes the offset twice and then the group.
+func (c *shareClients) manageOffsets(start int64) (text string) {
+	group, names := c.group+"-idle", newState("", 0)
+	describe := &kmsg.DescribeShareGroupOffsetsRequest{
+		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}}
+	remove := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: group,
+		Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: c.group}}}
+	for _, req := range []kmsg.Request{
+		&kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+			Topic: c.group, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: start}}}}},
+		describe, remove, describe, remove, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{group}},
+	} {
+		resp, err := c.call(req)
+		if err != nil {
+			return err.Error()
+		}
+		text += fmt.Sprint(names.fields(resp))
+	}
+	return text
 }
 
 func (c *shareClients) describe() string {

@@ -243,8 +243,8 @@ func (c *streamsClients) describe() string {
 	code := func(resp *kmsg.StreamsGroupDescribeResponse) int16 { return resp.Groups[0].ErrorCode }
 	g := retry(c.system, req, code).Groups[0]
 	text := fmt.Sprintf("group %d/%d description %d", g.AssignmentEpoch, g.Epoch, g.TopologyDescriptionStatus)
-	// Kafka shows the partition counts as of the last heartbeat.
-	if g.Topology != nil && len(g.Members) > 0 && g.State != "NotReady" {
+	// Kafka shows the partition counts as of the last heartbeat, and none after the heartbeat that created the group.
+	if g.Topology != nil && len(g.Members) > 0 && g.Epoch > 2 && g.State != "NotReady" {
 		for _, s := range g.Topology.Subtopologies {
 			for _, t := range slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics) {
 				text += fmt.Sprintf(" %d*%d%v", t.NumPartitions, t.ReplicationFactor, len(t.Configs))
@@ -305,6 +305,5 @@ func (s *system) setGroupConfig(group, key, value string) {
 	_, _ = s.call(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}}}}})
-	newState("", 0).refresh(s)
-	time.Sleep(20 * time.Millisecond)
+	s.awaitConfigs()
 }

@@ -25,12 +25,14 @@ type system struct {
 	connection    net.Conn
 	frames        *wire.FrameReader
 	correlation   int32
+	answered      func(kmsg.Response) // called for each response; may be nil
 }
 
 // responseTimeout is how long call waits for a response.
 const responseTimeout = 5 * time.Second
 
-// freePorts returns the first of two adjacent free ports. The second one is for Kafka's controller.
+// freePorts returns the first of two adjacent free ports. The second one is for Kafka's controller, or for
+// Gregor's HTTP server.
 func freePorts() (int, error) {
 	for port := 30_000 + os.Getpid()%10_000; port < 60_000; port += 2 {
 		a, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
@@ -59,8 +61,8 @@ func startKafka(jars, dir string) (*system, error) {
 		return nil, err
 	}
 	lines := append(kafka.SingleNode(dir, port), settings...)
-	lines = append(lines, "share.coordinator.state.topic.replication.factor=1",
-		"share.coordinator.state.topic.min.isr=1")
+	lines = append(lines, "metric.reporters=Receiver", // see Receiver.java
+		"log.dirs="+filepath.Join(dir, "data")+","+filepath.Join(dir, "extra"))
 	properties, format, err := kafka.WriteProperties(jars, dir, lines)
 	if err != nil {
 		return nil, err
@@ -80,7 +82,8 @@ func startGregor(binary, dir string) (*system, error) {
 		return nil, err
 	}
 	cmd := exec.Command(binary, "start", "--data-dir", filepath.Join(dir, "data"), "--listen",
-		"127.0.0.1:"+strconv.Itoa(port), "--node-id", "1", "--http", "off", "--log-level", "warn")
+		"127.0.0.1:"+strconv.Itoa(port), "--node-id", "1", "--log-level", "warn",
+		"--http", "127.0.0.1:"+strconv.Itoa(port+1), "--extra-data-dir", filepath.Join(dir, "extra"))
 	for _, setting := range settings {
 		cmd.Args = append(cmd.Args, "--set", setting)
 	}
@@ -146,6 +149,14 @@ func (s *system) stop() {
 	}
 }
 
+// disconnect makes the next call open a new connection.
+func (s *system) disconnect() {
+	if s.connection != nil {
+		s.connection.Close()
+		s.connection = nil
+	}
+}
+
 // call sends a request and returns the response. After an error, the next call opens a new connection.
 func (s *system) call(request kmsg.Request) (response kmsg.Response, err error) {
 	if s.connection == nil {
@@ -157,8 +168,9 @@ func (s *system) call(request kmsg.Request) (response kmsg.Response, err error) 
 	}
 	defer func() {
 		if err != nil {
-			s.connection.Close()
-			s.connection = nil
+			s.disconnect()
+		} else if s.answered != nil {
+			s.answered(response)
 		}
 	}()
 	s.correlation++

@@ -27,7 +27,7 @@ func (r *runner) testTransactions() (found int, err error) {
 		find.Version, find.CoordinatorType, find.CoordinatorKey = 1, kafkaTransactions, "any"
 		retry(s, find, func(resp *kmsg.FindCoordinatorResponse) int16 { return resp.ErrorCode })
 	}
-	for deadline := time.Now().Add(*duration); time.Now().Before(deadline) && len(r.stop) == 0; *seed++ {
+	for ; time.Now().Before(r.deadline) && len(r.stop) == 0; *seed++ {
 		if trace := r.playTransactions(rand.New(rand.NewPCG(*seed, 0))); trace != "" {
 			found++
 			fmt.Printf("\n=== seed %d\n%s", *seed, trace)
