@@ -33,6 +33,10 @@ type partition struct {
 	// one.
 	writing          bool
 	written, pending []func(Failure) // callbacks of the write in progress, and of the next one
+	// The next write waits until it has the expected number of callbacks, but not beyond lingerEnd. See lingers.
+	expected  int
+	lingerEnd time.Time
+	lingering bool // a timer is set for lingerEnd
 
 	timerAt   int64 // when the timer fires, in Unix nanoseconds; 0 if there is none
 	stopTimer func()
@@ -236,15 +240,17 @@ func (p *partition) afterWrite(done func(Failure)) {
 // write sends the changes to the share coordinator. The window is never rolled back: if a write fails, its callbacks
 // get an error, and the next write includes the same changes.
 func (p *partition) write() {
-	if p.writing || !p.window.dirty {
+	if p.writing || !p.window.dirty || p.lingers() {
 		return
 	}
-	p.writing, p.written, p.pending = true, p.pending, nil
-	change := p.window.takeChanges()
+	p.writing, p.written, p.pending, p.lingering = true, p.pending, nil, false
+	change, began := p.window.takeChanges(), p.g.m.Runtime.Now()
 	p.keys.beginWrite(change)
 	p.call(sharestate.Write, change, func(r sharestate.Result) {
 		switch r.Code {
 		case kafka.None:
+			now := p.g.m.Runtime.Now()
+			p.expected, p.lingerEnd = len(p.written)+len(p.pending), now.Add(min(now.Sub(began), maxLinger))
 			p.keys.endWrite()
 			p.sendLetters()
 			p.completeWrite(Failure{})
@@ -258,6 +264,33 @@ func (p *partition) write() {
 			p.settle()
 		}
 	})
+}
+
+// maxLinger is the longest time for which a write waits for more acknowledgements.
+const maxLinger = 900 * time.Microsecond
+
+// lingers reports whether the next write should wait. A member that waits for each confirmation sends its next
+// acknowledgement just after a write has ended. If the next write began at once, that member would have to wait for
+// two. So a write waits for as many requests as were in flight during the last one, but no longer than that one took.
+func (p *partition) lingers() bool {
+	if len(p.pending) >= p.expected || len(p.subscribers) < 2 {
+		return false
+	}
+	rest := p.lingerEnd.Sub(p.g.m.Runtime.Now())
+	if rest <= 0 || rest > maxLinger { // the clock may have been set back
+		return false
+	}
+	if !p.lingering {
+		p.lingering = true
+		end := p.lingerEnd
+		p.after(rest, func() {
+			if p.lingerEnd.Equal(end) {
+				p.expected = 0
+				p.settle()
+			}
+		})
+	}
+	return true
 }
 
 func (p *partition) completeWrite(f Failure) {
