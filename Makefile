@@ -121,7 +121,7 @@ bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAG
 bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
 	$(GO) test -count=1 -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)
 
-bench-quotas: build ## measure how closely client quotas hold; takes two minutes
+bench-quotas: build ## check that client quotas hold within 5%; takes two minutes
 	$(GO) test -count=1 -tags integration -v ./test/bench/quotas
 
 bench-timed: build ## measure how late 1 million delayed records are delivered; takes 90 seconds

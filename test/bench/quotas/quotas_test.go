@@ -9,6 +9,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"os"
 	"os/exec"
@@ -49,6 +50,8 @@ var clients = []greedy{
 	{what: "produce, 8 connections", entity: "client-id=writer", flag: "produce", limit: 2e6, connections: 8, use: produce},
 	{what: "produce, a new connection for each request", entity: "client-id=reconnector", flag: "produce", limit: 1e6, connections: 1, reconnects: true, use: produce},
 	{what: "consume, 2 connections", entity: "client-id=reader", flag: "consume", limit: 2e6, connections: 2, use: fetch},
+	{what: "processing time, in percent", entity: "client-id=worker", flag: "cpu", limit: 40, connections: 1,
+		use: recompress},
 	{what: "create partitions", entity: "client-id=creator", flag: "partitions", limit: 1, connections: 1, burst: 11, use: createTopic},
 	{what: "connect", entity: "ip=127.0.0.2", flag: "connections", limit: 20, connections: 4, reconnects: true, use: greet},
 }
@@ -63,6 +66,8 @@ func TestQuotas(t *testing.T) {
 		return string(out)
 	}
 	run("topic", "create", "noisy", "quiet", "-b", address)
+	run("topic", "create", "gzipped", "-c", "compression.type=gzip", "-c", "message.timestamp.type=LogAppendTime",
+		"-b", address)
 	for _, g := range clients {
 		run("quota", "set", g.entity, "--"+g.flag, strconv.FormatFloat(g.limit, 'f', -1, 64), "-b", address)
 	}
@@ -76,6 +81,9 @@ func TestQuotas(t *testing.T) {
 	all.Wait()
 	for i, g := range clients {
 		report += fmt.Sprintf("| %s | %.0f | %.2f | %+.1f%% |\n", g.what, g.limit, rates[i], 100*(rates[i]/g.limit-1))
+		if math.Abs(rates[i]/g.limit-1) > 0.05 {
+			t.Errorf("%s: the rate is not within 5%% of the quota", g.what)
+		}
 	}
 
 	// The two situations alternate, because the disk's latency changes over time.
@@ -183,6 +191,31 @@ func produceRequest(topic string, size int) kmsg.Request {
 func produce(c *client) (float64, error) {
 	_, size, err := c.call(produceRequest("noisy", 64<<10))
 	return size, err
+}
+
+// costlyRequest has a small batch that takes the node tens of milliseconds to compress with another codec.
+var costlyRequest = sync.OnceValue(func() kmsg.Request {
+	options := record.DefaultBatchOptions()
+	options.Codec = record.Zstd
+	b := record.NewBuilder(options)
+	b.Add(time.Now().UnixMilli(), nil, make([]byte, 30<<20))
+	return &kmsg.ProduceRequest{Version: 9, Acks: 1, TimeoutMillis: 10_000, Topics: []kmsg.ProduceRequestTopic{{
+		Topic: "gzipped", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}}}}
+})
+
+// recompress measures the processing time without the node's own accounting. The log append time in the response says
+// when the node began to handle the request.
+func recompress(c *client) (percentSeconds float64, err error) {
+	response, _, err := c.call(costlyRequest())
+	if err != nil {
+		return 0, err
+	}
+	p := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+	if p.ErrorCode != 0 {
+		return 0, fmt.Errorf("produce: error %d", p.ErrorCode)
+	}
+	const rounding = time.Millisecond / 2 // the timestamp is rounded down
+	return 100 * (time.Since(time.UnixMilli(p.LogAppendTime)) - rounding).Seconds(), nil
 }
 
 func fetch(c *client) (float64, error) {
