@@ -75,7 +75,9 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 
 // setAside returns the dead letters of a batch, and the result of Staged.Divert. The headers are those of Kafka
 // Connect's dead letters, so the same tools can send the records again.
-func (r *produceRequest) setAside(s *replica.Staged, p *replica.Partition, batch record.Batch, now int64) (record.Batch, func(later bool)) {
+func (r *produceRequest) setAside(
+	s *replica.Staged, p *replica.Partition, batch record.Batch, now int64,
+) (record.Batch, func(later bool)) {
 	// A small batch can have maxLetterBytes of dead letters, which no pool accounts for until they are compressed.
 	r.api.diverting.Lock()
 	defer r.api.diverting.Unlock()

@@ -34,7 +34,8 @@ func TestDivertKeepsOffsetsAndTimestamps(t *testing.T) {
 			got += fmt.Sprintf("%d@%d:%s/%d ", r.Offset, r.Timestamp, r.Key, len(r.Headers()))
 			return nil
 		})
-		got += fmt.Sprint(result.Batch.LastOffset(), result.MaxTimestamp, result.Batch.CRC() == result.Batch.ComputeCRC())
+		intact := result.Batch.CRC() == result.Batch.ComputeCRC()
+		got += fmt.Sprint(result.Batch.LastOffset(), result.MaxTimestamp, intact)
 		if want := "a bb c 1@101:1/1 3@103:3/1 4 103 true"; err != nil || got != want || result.Batch.Codec() != codec {
 			t.Errorf("%v: got %q, %v; want %q", codec, got, err, want)
 		}

@@ -104,6 +104,12 @@ var known = []struct {
 		"Gregor refuses a start offset that is below -1 or that no log can reach. Kafka stores it.", nil},
 	{regexp.MustCompile(`^Share(Fetch|Acknowledge) ErrorCode: \d+ -> 42$`), "Gregor refuses an empty group id. Kafka does not check it.",
 		func(r kmsg.Request) bool { return strings.Contains(show(r), `GroupID:""`) }},
+	{regexp.MustCompile(`^DescribeShareGroupOffsets Groups.(ErrorCode: 0 -> 24|Topics: present -> missing)$`),
+		"Gregor refuses an empty group id. Kafka accepts it if the request names topics.",
+		func(r kmsg.Request) bool {
+			return slices.ContainsFunc(r.(*kmsg.DescribeShareGroupOffsetsRequest).Groups,
+				func(g kmsg.DescribeShareGroupOffsetsRequestGroup) bool { return g.GroupID == "" })
+		}},
 	{regexp.MustCompile(`^ShareFetch (ErrorCode: \d+ -> 42|AcquisitionLockTimeoutMillis: \d+ -> 0|Topics: present -> )`),
 		"Gregor always refuses an unknown acquire mode. Kafka accepts it in some requests.",
 		func(r kmsg.Request) bool { return uint8(r.(*kmsg.ShareFetchRequest).ShareAcquireMode) > 1 }},

@@ -45,7 +45,9 @@ func chooseDirRequest(rng *rand.Rand, topic string) (name string, request func(*
 	}
 	switch n := rng.IntN(10); {
 	case n < 2:
-		return "produce", func(c *dirClient) string { return (&shareClients{system: c.system, group: c.topic}).produce(2) }
+		return "produce", func(c *dirClient) string {
+			return (&shareClients{system: c.system, group: c.topic}).produce(2)
+		}
 	case n < 6:
 		dir := []int{0, 0, 0, 1, 1, 1, 1, 2, 3, 4}[rng.IntN(10)]
 		return fmt.Sprint("move ", topic, partitions, " to ", dir),

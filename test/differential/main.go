@@ -179,7 +179,8 @@ func (r *runner) findAPIs() error {
 	r.apis = slices.DeleteFunc(r.apis, func(a api) bool {
 		name := kmsg.NameForKey(a.key)
 		ownSuite := strings.Contains(name, "ShareGroupState") || strings.Contains(name, "Telemetry")
-		return strings.HasPrefix(name, "SASL") || ownSuite || *only != "" && !slices.Contains(strings.Split(*only, ","), name)
+		return strings.HasPrefix(name, "SASL") || ownSuite ||
+			*only != "" && !slices.Contains(strings.Split(*only, ","), name)
 	})
 	if len(r.apis) == 0 {
 		return errors.New("no API to test: check -apis")
