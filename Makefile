@@ -94,8 +94,8 @@ connect-kills: build ## kill nodes and a database while connectors copy tables f
 compat: build ## test with other Kafka clients; CASES=name,… selects cases, QUICK=1 runs only the quick ones
 	test/compat/run
 
-differential: build ## compare responses with Apache Kafka's for DURATION (30m); SEED=n repeats a run, APIS=name,… selects APIs
-	test/differential/run -duration $(if $(filter file,$(origin DURATION)),30m,$(DURATION)) -seed $(or $(SEED),0) -apis "$(APIS)"
+differential: build ## compare responses with Apache Kafka's for DURATION (30m); SEED=n repeats a run, SUITES=name,… or APIS=name,… select parts
+	test/differential/run -duration $(if $(filter file,$(origin DURATION)),30m,$(DURATION)) -seed $(or $(SEED),0) -apis "$(APIS)" -suites "$(SUITES)"
 
 compat-streams: build ## compare streams with Java Kafka Streams on random topologies, on Gregor and Kafka; SEED=n, QUICK=1
 	test/compat/streams/run
@@ -124,7 +124,7 @@ bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-lo
 bench-browser: $(WEB)/node_modules ## measure how fast Chromium shows the console's pages; takes three minutes
 	$(MAKE) bench-console BENCH_FLAGS="-loads browser"
 
-bench-quotas: build ## measure how closely client quotas hold; takes two minutes
+bench-quotas: build ## check that client quotas hold within 5%; takes two minutes
 	$(GO) test -count=1 -tags integration -v ./test/bench/quotas
 
 bench-timed: build ## measure how late 1 million delayed records are delivered; takes 90 seconds
