@@ -149,6 +149,7 @@ type registered struct {
 	Version int    `json:"version"`
 	ID      int    `json:"id"`
 	GUID    string `json:"guid"` // depends only on the content
+	Format  string `json:"schemaType"`
 
 	parsed *schema.Schema
 }
@@ -158,8 +159,8 @@ type schemaCache struct {
 	large sync.Mutex    // held while large data is encoded, or a large schema is parsed
 	work  chan struct{} // limits how many schemas and values are processed at the same time
 
-	mu    sync.Mutex // guards the fields below
-	known map[string]*schema.Schema
+	mu    sync.Mutex                // guards the fields below
+	known map[string]*schema.Schema // by format and GUID
 	size  int
 }
 
@@ -182,7 +183,7 @@ func (s *schemaCache) limit(size int) (done func()) {
 // schema.
 func (s *schemaCache) parse(r *registered, read func() (*schema.Schema, error)) (err error) {
 	s.mu.Lock()
-	r.parsed = s.known[r.GUID]
+	r.parsed = s.known[r.Format+r.GUID]
 	s.mu.Unlock()
 	if r.parsed != nil {
 		return nil
@@ -196,7 +197,7 @@ func (s *schemaCache) parse(r *registered, read func() (*schema.Schema, error)) 
 	if s.size += size; s.known == nil || s.size > maxSchemaBytes {
 		s.known, s.size = map[string]*schema.Schema{}, size
 	}
-	s.known[r.GUID] = r.parsed
+	s.known[r.Format+r.GUID] = r.parsed
 	return nil
 }
 

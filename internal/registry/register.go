@@ -89,10 +89,11 @@ func (s *state) assign(v *version, sent *submission) ([]*record, error) {
 	}
 	s.withGUID(v.guid, func(same *version) bool {
 		in, _ := splitSubject(same.Subject)
-		if in == context {
+		found := in == context && same.Format == v.Format // the GUID does not depend on the format
+		if found {
 			v.ID = same.ID
 		}
-		return in != context
+		return !found
 	})
 	if sent.ID > 0 { // in import mode
 		v.ID = sent.ID

@@ -194,6 +194,15 @@ func TestGUIDsAndNormalization(t *testing.T) {
 	})
 }
 
+func TestSameTextInTwoFormatsGetsTwoIDs(t *testing.T) {
+	const text = `"schema":"{\"type\":\"string\",\"title\":\"x\"}"}`
+	run(t, start(t, gregortest.Start(t), nil), []step{
+		{"POST /subjects/avro/versions", `{` + text, `200 {"version":1,"id":1,…`},
+		{"POST /subjects/json/versions", `{"schemaType":"JSON",` + text, `200 {"version":1,"id":2,…`},
+		{"POST /subjects/json2/versions", `{"schemaType":"JSON",` + text, `200 {"version":1,"id":2,…`},
+	})
+}
+
 func TestContextsReferencesAndImport(t *testing.T) {
 	url := start(t, gregortest.Start(t), nil)
 	run(t, url, []step{
