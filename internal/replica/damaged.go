@@ -40,6 +40,7 @@ type damage struct {
 	noticed    bool
 	epoch      int32 // the leader epoch when the damage was noticed
 	nextReport time.Time
+	nextRepair time.Time // set after a repair has failed
 	repairing  bool
 	refused    bool // by the controller
 }
@@ -90,6 +91,9 @@ func (p *Partition) nextDamageStep(now time.Time) damageStep {
 	if p.isExpendable() {
 		if offline || p.leader == kafka.NoNode {
 			return noDamage // without a leader, there is nothing to copy from
+		}
+		if now.Before(d.nextRepair) {
+			return noDamage
 		}
 		d.repairing = true
 		return repairDamage
@@ -180,7 +184,7 @@ func (m *Manager) replaceDamaged(p *Partition) {
 	if err := m.deleteLog(p, log); err != nil {
 		m.logger.Error("cannot delete damaged log", "partition", p.TopicPartition.String(), "error", err)
 		p.mu.Lock()
-		p.damage.repairing, p.damage.nextReport = false, m.rt.Now().Add(damageRefusedInterval)
+		p.damage.repairing, p.damage.nextRepair = false, m.rt.Now().Add(damageRefusedInterval)
 		p.mu.Unlock()
 		return
 	}
