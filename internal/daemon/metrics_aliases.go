@@ -114,7 +114,7 @@ func (c *collector) forAliases(e *emitter) {
 	e.emit("quorum_leader", "Id of the active controller, or -1.", float64(quorum.LeaderNode))
 	e.emit("quorum_committed", "Offset below which metadata is committed.", float64(quorum.Committed))
 	e.emit("quorum_end", "End offset of this node's metadata log.", float64(quorum.End))
-	e.emit("metadata_behind_ms", "How long this node has had committed metadata left to apply.",
+	e.emit("metadata_behind_ms", "How long this node has lagged behind the committed metadata.",
 		float64(n.MetadataBehind().Milliseconds()))
 	for _, t := range n.Replicas.Topics() {
 		for name, counts := range map[string]map[kafka.ErrorCode]int64{ // any order
