@@ -30,17 +30,23 @@ func Divert(b Batch, limits *Limits, gate *memory.Gate, now int64, take func(r R
 	}
 	// The valid records move to the front of the payload, so that a large batch needs no memory beyond the gate's.
 	kept, count, maxTime := payload[:0], uint32(0), int64(NoTimestamp)
-	for f := (fields{}); len(payload) > 0; {
+	var f fields
+	for refused := 0; len(payload) > 0; {
 		rest, _ := f.parse(payload) // Validate has parsed the records
-		r := Record{Offset: int64(f.offsetDelta), Timestamp: b.BaseTimestamp() + f.timeDelta, Key: f.key,
-			Value: f.value, headers: f.headers, headerCount: f.headerCount}
+		r, encoded := f.record(int64(f.offsetDelta), b.BaseTimestamp()), payload[:len(payload)-len(rest)]
+		payload = rest
 		reason, undecided := limits.Check(r.Key, r.Value)
 		if result.Undecided = result.Undecided || undecided; reason == "" {
-			kept, count, maxTime = append(kept, payload[:len(payload)-len(rest)]...), count+1, max(maxTime, r.Timestamp)
-		} else if !take(r, reason) {
+			kept, count, maxTime = append(kept, encoded...), count+1, max(maxTime, r.Timestamp)
+			continue
+		}
+		// The validation that refused the batch has already counted the first ones.
+		if refused++; refused > maxRecordErrors && !undecided && limits.Refused != nil {
+			limits.Refused()
+		}
+		if !take(r, reason) {
 			return reject(kafka.InvalidRecord, "the invalid records cannot be set aside")
 		}
-		payload = rest
 	}
 	codec := b.Codec()
 	if count == 0 {

@@ -42,6 +42,28 @@ func TestDivertKeepsOffsetsAndTimestamps(t *testing.T) {
 	}
 }
 
+func TestEachDivertedRecordIsCountedOnce(t *testing.T) {
+	const invalid = 2*maxRecordErrors + 1
+	b, limits, counted := NewBuilder(DefaultBatchOptions()), divertLimits(), 0
+	limits.Refused = func() { counted++ }
+	for range invalid {
+		b.Add(100, nil, []byte("x"))
+		b.Add(100, []byte("valid"), nil)
+	}
+	batch := b.Build()
+	sent := string(batch)
+	if code := Validate(batch, limits, nil, 100).Code; code != kafka.InvalidRecord {
+		t.Fatal(code)
+	}
+	result := Divert(batch, limits, nil, 100, func(Record, string) bool { return true })
+	if result.Code != kafka.None || result.Batch.Count() != invalid || counted != invalid {
+		t.Errorf("counted %d of %d invalid records; %v", counted, invalid, result.Code)
+	}
+	if string(batch) != sent {
+		t.Error("Divert has changed the request")
+	}
+}
+
 func TestCopyingARecordDoesNotDecodeItsHeaders(t *testing.T) {
 	b := NewBuilder(DefaultBatchOptions())
 	b.Add(100, nil, nil, make([]Header, 400_000)...)

@@ -75,10 +75,7 @@ func (b Batch) Records(d Decompression, visit func(Record) error) error {
 			return ErrCorrupt
 		}
 		payload = rest
-		r := Record{
-			Offset: base + int64(f.offsetDelta), Timestamp: baseTime + f.timeDelta,
-			Key: f.key, Value: f.value, headers: f.headers, headerCount: f.headerCount,
-		}
+		r := f.record(base+int64(f.offsetDelta), baseTime)
 		if appendTime {
 			r.Timestamp = b.MaxTimestamp()
 		}
@@ -107,6 +104,12 @@ type fields struct {
 	key, value  []byte
 	headers     []byte
 	headerCount int
+}
+
+// record returns the parsed record with the given offset. baseTime is the batch's base timestamp.
+func (f *fields) record(offset, baseTime int64) Record {
+	return Record{Offset: offset, Timestamp: baseTime + f.timeDelta, Key: f.key, Value: f.value,
+		headers: f.headers, headerCount: f.headerCount}
 }
 
 // parse decodes the record at the start of p and returns the bytes after it. ok is false if the record is malformed.
@@ -273,7 +276,7 @@ func appendRecord(p []byte, timeDelta int64, offsetDelta int32, key, value []byt
 	return p
 }
 
-// appendCopy is like appendRecord, for the key, the value and the encoded headers of a record.
+// appendCopy is like appendRecord, but takes the key, the value and the encoded headers from r.
 func appendCopy(p []byte, timeDelta int64, offsetDelta int32, r Record) []byte {
 	length := 1 + varintSize(timeDelta) + varintSize(int64(offsetDelta)) + nullableSize(r.Key) + nullableSize(r.Value) +
 		varintSize(int64(r.headerCount)) + len(r.headers)

@@ -26,7 +26,8 @@ type Limits struct {
 	Levels      CompressionLevels
 	// Check checks each record. It is nil for most topics, which have no rules for record contents.
 	Check Check
-	// Refused, if it is not nil, is called once for each record that Check refuses for good.
+	// Refused, if it is not nil, is called once for each record that Check refuses for good. Validate stops checking a
+	// batch after maxRecordErrors errors. Divert calls Refused for the records after those.
 	Refused func()
 	// Diverts means that the records that Check refuses become dead letters. See Divert.
 	Diverts bool
@@ -235,7 +236,8 @@ func (c *validation) walk(payload []byte) bool {
 			c.reject(i, "Compacted topic cannot accept message without key")
 			continue
 		}
-		if check != nil && (c.badRecord == "" || len(c.errors) < maxRecordErrors) { // otherwise, the result is known
+		// Once the batch is refused and its list of errors is full, further checks cannot change the result.
+		if check != nil && (c.badRecord == "" || len(c.errors) < maxRecordErrors) {
 			reason, undecided := check(f.key, f.value)
 			c.undecided = c.undecided || undecided
 			if reason != "" {
@@ -330,11 +332,9 @@ func (c *validation) renumber(payload []byte, codec Codec) Batch {
 	options.Codec, options.Level = codec, c.limits.Levels.For(codec)
 	builder := NewBuilder(options)
 	var f fields
-	for range c.batch.Count() {
+	for offset := range int64(c.batch.Count()) {
 		payload, _ = f.parse(payload)
-		r := Record{headers: f.headers, headerCount: f.headerCount}
-		r.Offset, r.Timestamp, r.Key, r.Value = int64(builder.Len()), c.batch.BaseTimestamp()+f.timeDelta, f.key, f.value
-		builder.AddRecord(r)
+		builder.AddRecord(f.record(offset, c.batch.BaseTimestamp()))
 	}
 	return builder.Build()
 }
