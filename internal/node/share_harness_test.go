@@ -253,6 +253,11 @@ const accept, release, reject, renew int8 = 1, 2, 3, 4
 
 func (w *worker) ack(first, last int64, types ...int8) kafka.ErrorCode {
 	w.t.Helper()
+	w.startAck(first, last, types...)
+	return w.acked()
+}
+
+func (w *worker) startAck(first, last int64, types ...int8) {
 	w.send(&kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: kmsg.StringPtr("g"), MemberID: &w.id,
 		ShareSessionEpoch: w.sessionEpoch,
 		IsRenewAck:        len(types) > 0 && types[0] == renew,
@@ -260,6 +265,10 @@ func (w *worker) ack(first, last int64, types ...int8) kafka.ErrorCode {
 			Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{
 				AcknowledgementBatches: []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{
 					{FirstOffset: first, LastOffset: last, AcknowledgeTypes: types}}}}}}})
+}
+
+func (w *worker) acked() kafka.ErrorCode {
+	w.t.Helper()
 	resp := w.receive().(*kmsg.ShareAcknowledgeResponse)
 	if resp.ErrorCode != 0 {
 		return kafka.ErrorCode(resp.ErrorCode)

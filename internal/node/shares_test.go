@@ -33,6 +33,24 @@ func TestShareMembersHoldDifferentRecords(t *testing.T) {
 	q.want(q.progress(), "start 6 lag 0")
 }
 
+// The second acknowledgement arrives during the write for the first. Its own write then waits for another
+// acknowledgement from the first member, which never comes.
+func TestShareWriteDoesNotWaitForIdleMember(t *testing.T) {
+	q := newQueue(t, 3)
+	a, b := q.worker("a"), q.worker("b")
+	q.produce("-")
+	q.want(a.fetch(), "0-0×1")
+	q.produce("-")
+	q.want(b.fetch(), "1-1×1")
+	began := q.world.Now()
+	a.startAck(0, 0, accept)
+	b.startAck(1, 1, accept)
+	q.want(a.acked(), kafka.None)
+	q.want(b.acked(), kafka.None)
+	q.want(q.world.Now().Sub(began) < time.Second, true)
+	q.want(q.progress(), "start 2 lag 0")
+}
+
 func TestShareFetchSendsOnlyNeededBatches(t *testing.T) {
 	q := newQueue(t, 1)
 	a := q.worker("a")

@@ -267,12 +267,14 @@ func (p *partition) write() {
 	})
 }
 
-// maxLinger is the longest time for which a write waits for more acknowledgements.
+// maxLinger is the longest time that a write waits for more acknowledgements. It is below a millisecond, because the
+// loop's longer timers are less precise.
 const maxLinger = 900 * time.Microsecond
 
 // lingers reports whether the next write should wait. A member that waits for each confirmation sends its next
 // acknowledgement just after a write has ended. If the next write began at once, that member would have to wait for
-// two. So a write waits for as many requests as were in flight during the last one, but no longer than that one took.
+// two writes. So a write waits until it has as many requests as were in flight when the previous write ended. It never
+// waits longer than the previous write took.
 func (p *partition) lingers() bool {
 	if len(p.pending) >= p.expected || len(p.subscribers) < 2 {
 		return false

@@ -196,12 +196,11 @@ const (
 	offsetBytes       = 64 // for each offset in a window, because each can become a span of its own
 )
 
-// The pool usage, in percent, up to which sessions accept unknown partitions, up to which partitions use their full
-// window, and up to which new sessions and partitions are accepted.
+// Limits on the pool usage, in percent.
 const (
-	maxForUnknown  = 50
-	maxForWindows  = 75
-	maxForSessions = 95
+	maxForUnknown  = 50 // above this, sessions refuse partitions that this node does not know
+	maxForWindows  = 75 // above this, partitions do not use their full window
+	maxForSessions = 95 // above this, the node refuses new sessions and partitions
 )
 
 // hasMemory reports whether the pool usage is below the given percentage.

@@ -85,7 +85,7 @@ func (s State) with(change State) State {
 	if change.Start > s.Start {
 		s.Start, s.Complete = change.Start, change.Complete
 	} else if change.Start == s.Start {
-		s.Complete = max(s.Complete, change.Complete) // the change may be a delayed one
+		s.Complete = max(s.Complete, change.Complete) // the change may have arrived late
 	}
 	s.LeaderEpoch = max(s.LeaderEpoch, change.LeaderEpoch)
 	s.Batches = merge(s.Batches, change.Batches, max(s.Start, 0))

@@ -116,6 +116,7 @@ func TestCoordinatorFencesAndReloads(t *testing.T) {
 	do(Write, State{2, 5, 0, 0, []Batch{{2, 5, Available, 1}}}, kafka.None) // an earlier write that arrives late
 	do(Initialize, State{StateEpoch: 2, Start: -1}, kafka.None)             // a retry that arrives late
 	do(Write, State{2, 5, 3, 2, []Batch{{6, 6, Archived, 1}}}, kafka.None)
+	do(Write, State{2, 5, 3, 1, nil}, kafka.None) // a late write with the same start offset
 	log.Depose()
 	elect()
 	want := State{2, 5, 3, 2, []Batch{{3, 3, Available, 1}, {4, 4, Acknowledged, 2}, {5, 5, Available, 1},
