@@ -48,6 +48,6 @@ const (
 	DeadLetterGroup     = "__dlq.errors.group"
 	DeadLetterCount     = "__dlq.errors.delivery.count"
 	DeadLetterMessage   = "__dlq.errors.message"
-	// DeadLetterExpiresAt is Gregor's own. It is the ExpiresAt of a record that was copied into its dead letter.
+	// DeadLetterExpiresAt exists only in Gregor. It holds the ExpiresAt of the record that the dead letter copies.
 	DeadLetterExpiresAt = "__dlq.errors.expires.at"
 )

@@ -116,7 +116,7 @@ var known = []struct {
 	{regexp.MustCompile(`^(ShareGroupDescribe|DeleteShareGroupOffsets) (Groups: present Empty -> present $|` +
 		`(Groups\.)?ErrorCode: 0 -> 69|Topics: present -> missing|Groups\.((Assignment|Group)Epoch: 1 -> 0|` +
 		`Assignor: "simple" -> ""|GroupState: "Empty" -> ""|AuthorizedOperations: 3400 -> -))`),
-		"Only in Kafka can AlterShareGroupOffsets without a valid partition leave an empty group behind.", nil},
+		"If AlterShareGroupOffsets names no valid partition, Kafka may create an empty group. Gregor does not.", nil},
 	{regexp.MustCompile(`^(Incremental)?AlterConfigs Resources.ErrorCode: 0 -> 40$`),
 		"Gregor refuses a dead letter topic whose name is invalid. Kafka stores the name.",
 		func(r kmsg.Request) bool { return strings.Contains(show(r), "errors.deadletterqueue.topic.name") }},

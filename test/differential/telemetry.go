@@ -15,22 +15,24 @@ import (
 // playTelemetry plays one sequence, which changes subscriptions to client metrics and pushes metrics (KIP-714). It
 // returns the requests up to the first difference, or "".
 func (r *runner) playTelemetry(rng *rand.Rand) (trace string) {
+	defer r.deleteSubscriptions()
 	for range 10 + rng.IntN(20) {
 		name, request := chooseTelemetryRequest(rng)
 		if r.step(&trace, name, request(r.gregor)+";", request(r.kafka)+";") {
-			break
+			return trace
 		}
 	}
+	return ""
+}
+
+// deleteSubscriptions removes the subscriptions of a sequence from both systems.
+func (r *runner) deleteSubscriptions() {
 	for _, s := range []*system{r.gregor, r.kafka} {
 		_, _ = s.call(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{
 			{ResourceType: kmsg.ConfigResourceTypeClientMetrics, ResourceName: "a"},
 			{ResourceType: kmsg.ConfigResourceTypeClientMetrics, ResourceName: "b"}}})
 		s.awaitConfigs()
 	}
-	if !strings.Contains(trace, "but Gregor:") {
-		return ""
-	}
-	return trace
 }
 
 // subscriptionConfigs are valid and invalid settings. The valid intervals are longer than a sequence.
