@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"sync"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,20 +17,31 @@ import (
 )
 
 const (
-	// maxWindow limits the memory for unpacking a value. It is the most that zstd uses without special options.
+	// maxWindow limits the memory for decompressing a value. zstd needs special options to use more.
 	maxWindow = 8 << 20
 	// Other data often happens to be valid Protobuf. maxField and maxDepth reject much of it.
 	maxField, maxDepth = 2047, 16
+	// listProtobufBytes is the largest value that a list tries to read as Protobuf. The attempt has to parse the whole
+	// value, and may encode it once for each level of nesting.
+	listProtobufBytes = 16 << 10
 )
+
+// zstdReaders holds idle decoders. A frame of a few bytes can ask for the largest window, so a new decoder for each
+// record would allocate gigabytes for one list.
+var zstdReaders = sync.Pool{New: func() any {
+	z, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), // cannot fail
+		zstd.WithDecoderMaxWindow(maxWindow), zstd.WithDecoderMaxMemory(maxWindow))
+	return z
+}}
 
 // interpret returns what a binary value probably means, in at most limit bytes. It returns nil if it cannot tell.
 func interpret(topic string, key, value []byte, limit int) *Reading {
-	kind, text := unpack(value, limit+1)
+	kind, text := decompress(value, limit+1)
 	switch {
 	case kind != "":
 	case topic == "__consumer_offsets":
 		kind, text = "commit", commitOf(key, value)
-	case len(value) <= detailBytes:
+	case len(value) <= max(limit, listProtobufBytes):
 		kind, text = "protobuf", appendFields(nil, value, 0)
 	}
 	start := clip(text, limit)
@@ -37,14 +49,14 @@ func interpret(topic string, key, value []byte, limit int) *Reading {
 		return nil
 	}
 	c := Content{Format: "text", Text: string(start), Truncated: len(start) < len(text)}
-	if json.Valid(text) && !c.Truncated {
+	if !c.Truncated && json.Valid(text) {
 		c.Format = "json"
 	}
 	return &Reading{kind, c}
 }
 
-// unpack returns the first n bytes of a compressed value, and the name of the codec. The name is "" for other values.
-func unpack(value []byte, n int) (codec string, data []byte) {
+// decompress returns the codec of a value and its first n decompressed bytes. The codec is "" for other values.
+func decompress(value []byte, n int) (codec string, data []byte) {
 	var r io.Reader
 	var err error
 	switch {
@@ -52,12 +64,12 @@ func unpack(value []byte, n int) (codec string, data []byte) {
 		codec = "gzip"
 		r, err = gzip.NewReader(bytes.NewReader(value))
 	case bytes.HasPrefix(value, []byte{0x28, 0xb5, 0x2f, 0xfd}):
-		var z *zstd.Decoder
-		if z, err = zstd.NewReader(bytes.NewReader(value), zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
-			zstd.WithDecoderMaxWindow(maxWindow), zstd.WithDecoderMaxMemory(maxWindow)); err == nil {
-			defer z.Close()
-		}
-		codec, r = "zstd", z
+		z := zstdReaders.Get().(*zstd.Decoder)
+		defer func() {
+			_ = z.Reset(nil) // releases the value
+			zstdReaders.Put(z)
+		}()
+		codec, r, err = "zstd", z, z.Reset(bytes.NewReader(value))
 	default:
 		return "", nil
 	}

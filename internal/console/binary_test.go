@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 func TestInterpret(t *testing.T) {
@@ -44,6 +46,32 @@ func TestInterpret(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%.20q: got %q, want %q", c.value, got, c.want)
+		}
+	}
+}
+
+func TestHostileValuesCostAListLittleMemory(t *testing.T) {
+	// A frame that asks for a window of 8 MiB, and has one raw block with one byte.
+	frame := []byte("\x28\xb5\x2f\xfd\x00\x68\x09\x00\x00a")
+	if r := interpret("t", nil, frame, listBytes); r == nil || r.Content.Text != "a" {
+		t.Fatalf("got %+v", r)
+	}
+	// Each level turns out to be invalid only at its last byte.
+	nested := bytes.Repeat([]byte{0xff}, 900<<10)
+	for range maxDepth {
+		nested = append(protowire.AppendBytes([]byte{0x12}, nested), 0xff)
+	}
+	for name, value := range map[string][]byte{"zstd": frame, "protobuf": nested} {
+		const records = 100
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range records {
+			interpret("t", nil, value, listBytes)
+		}
+		runtime.ReadMemStats(&after)
+		// With the race detector, a sync.Pool drops a quarter of its items.
+		if each := (after.TotalAlloc - before.TotalAlloc) / records; each > maxWindow*3/4 {
+			t.Errorf("%s: allocated %d bytes for each record", name, each)
 		}
 	}
 }

@@ -205,8 +205,8 @@ type ClientSoftware struct {
 // ConnectorActivity is what the running tasks of a connector have done since they started. /connect has the rest.
 type ConnectorActivity struct {
 	Name    string  `json:"name"`
-	Records float64 `json:"records"` // written each second, in about the last minute
-	Skipped int64   `json:"skipped"` // records that a task has left out because of an error
+	Records float64 `json:"records"` // written per second, averaged over about a minute
+	Skipped int64   `json:"skipped"` // records that the tasks have skipped because of errors
 }
 
 // Transaction is an open transaction.

@@ -214,7 +214,10 @@ func TestMaskedFieldsStayHidden(t *testing.T) {
 		b.want("POST /v1/topics/payments/records", `{"value":{"format":"`+format+`","text":"{\"card\":\"secret\"}"},`+
 			`"headers":[{"key":"token","value":"secret"}]}`, "200")
 	}
-	for _, path := range []string{"records?columns=value.card,headers.token", "records/0/1", "records/0/0/value", "download", "download?format=csv"} {
+	const gzipped = "H4sIAAAAAAACA6tWSk4sSlGyUipOTS5KLVGqBQADkyAWEQAAAA==" // the same JSON
+	b.want("POST /v1/topics/payments/records", `{"value":{"format":"base64","text":"`+gzipped+`"}}`, "200")
+	for _, path := range []string{"records?columns=value.card,headers.token", "records/0/1", "records/0/2",
+		"records/0/0/value", "download", "download?format=csv"} {
 		if got := b.want("GET /v1/topics/payments/"+path, "", "•••"); strings.Contains(got, "secret") {
 			t.Errorf("%s: %s", path, got)
 		}
