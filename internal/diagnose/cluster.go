@@ -16,6 +16,7 @@ const (
 	certificateWarning = 7 * 24 * time.Hour
 	diskWarning        = 2 * 24 * time.Hour // warn if a disk will be full within this time
 	maxClockDifference = 2 * time.Second
+	taskStartTime      = 30 * time.Second // how long a connector may take to start its first task
 )
 
 // Problems returns what needs attention: critical problems first, and otherwise in the order of the rules. A failure
@@ -43,6 +44,7 @@ func (s *Snapshot) Problems() []Problem {
 	add(s.offline())
 	for i := range s.Connectors {
 		add(s.connector(&s.Connectors[i]))
+		add(s.noTasks(&s.Connectors[i]))
 	}
 	for i := range s.Transactions {
 		add(s.longTransaction(&s.Transactions[i]))
@@ -317,6 +319,20 @@ func (s *Snapshot) connector(c *Connector) *Problem {
 	}
 	p.remedy(restart)
 	p.remedy(Remedy{Text: "Check the connector's settings.", Label: "See the connector", Link: path})
+	return p
+}
+
+// noTasks reports a running connector without tasks. A task has no status until it has started, and it keeps trying to
+// start while the other system refuses connections.
+func (s *Snapshot) noTasks(c *Connector) *Problem {
+	if c.State != "RUNNING" || len(c.Tasks) > 0 || s.Time.Sub(c.Changed) < taskStartTime {
+		return nil
+	}
+	p := s.problem("connector_without_tasks", Warning, Subject{"connector", c.Name},
+		c.Name+" has ", "no running tasks", "")
+	p.Cause = "It copies no records. Its tasks may be unable to reach the other system, or it has found nothing to copy."
+	p.remedy(Remedy{Text: "Check the connector's settings, and look for its name in the nodes' logs.",
+		Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
 	return p
 }
 

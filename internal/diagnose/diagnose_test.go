@@ -84,6 +84,11 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "sink", Tasks: []Task{{0, "RUNNING", ""}, {1, "FAILED", "refused\n\tat x"}}}}
 		}, []string{"sink has a failed task. Task 1: refused. 1 other task has not failed."}},
+		{func(s *Snapshot) {
+			s.Connectors = []Connector{{Name: "sink", State: "RUNNING", Changed: s.Time.Add(-time.Minute)},
+				{Name: "new", State: "RUNNING", Changed: s.Time}, {Name: "stopped", State: "STOPPED"},
+				{Name: "fine", State: "RUNNING", Tasks: []Task{{0, "RUNNING", ""}}}}
+		}, []string{"warning: sink has no running tasks"}},
 		{func(s *Snapshot) { s.Transactions = []Transaction{{ID: "a'; rm x", Started: s.Time.Add(-time.Hour)}} },
 			[]string{"open for 60 min", `gregor txn abort 'a'\''; rm x'`}},
 	} {

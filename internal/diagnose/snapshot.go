@@ -186,6 +186,9 @@ func AddKnown(a, b float64) float64 {
 type Connector struct {
 	Name, State, Trace string
 	Tasks              []Task
+	// Changed is when the connector appeared, or its state or number of tasks changed. It is zero if that was before the
+	// first snapshot.
+	Changed time.Time
 }
 
 // Task is a task of a connector.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
@@ -25,4 +26,22 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 		all = append(all, diagnose.Connector{Name: name, State: s.Connector.State, Trace: s.Connector.Trace, Tasks: s.Tasks})
 	}
 	return all, err
+}
+
+// dateConnectors sets Connector.Changed, by comparing v with the previous snapshot.
+func dateConnectors(v, previous *View) {
+	if previous.Time.IsZero() {
+		return
+	}
+	v.Connectors = slices.Clone(v.Connectors) // if the request for them failed, the previous snapshot shares them
+	for i := range v.Connectors {
+		c := &v.Connectors[i]
+		j, found := slices.BinarySearchFunc(previous.Connectors, c.Name, func(old diagnose.Connector, name string) int {
+			return strings.Compare(old.Name, name)
+		})
+		c.Changed = v.Time
+		if found && previous.Connectors[j].State == c.State && len(previous.Connectors[j].Tasks) == len(c.Tasks) {
+			c.Changed = previous.Connectors[j].Changed
+		}
+	}
 }

@@ -41,7 +41,7 @@ type Options struct {
 	LagLimit time.Duration // as in diagnose.Snapshot; 0 for the default
 	// Stats asks a node for its statistics.
 	Stats func(ctx context.Context, node int32) (*Stats, error)
-	// Connectors returns the state of all connectors.
+	// Connectors returns the state of all connectors, sorted by name.
 	Connectors func(context.Context) ([]diagnose.Connector, error)
 	// Subjects returns the subjects in the schema registry, sorted.
 	Subjects func(context.Context) ([]string, error)

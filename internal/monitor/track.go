@@ -66,6 +66,7 @@ func (t *tracker) snapshot(ctx context.Context) *View {
 	v.Time, v.LagLimit, v.FirstSeen = time.Now().UTC(), t.options.LagLimit, t.previous.FirstSeen
 	if err == nil {
 		t.partitionRates(v)
+		dateConnectors(v, t.previous)
 		v.Events = t.events(v)
 		t.lag(ctx, v)
 	}
