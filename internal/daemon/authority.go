@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/ecdsa"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
@@ -82,8 +83,8 @@ func readAuthority(keys, dir string) (*secrets, error) {
 	switch {
 	case !ok:
 		return nil, fmt.Errorf("%s is not an ECDSA key: create one for the curve P-256", authorityKeyFile)
-	case !pair.Leaf.IsCA:
-		return nil, fmt.Errorf("%s may not sign certificates: create one with the constraint CA:TRUE", authorityFile)
+	case !pair.Leaf.IsCA || pair.Leaf.KeyUsage != 0 && pair.Leaf.KeyUsage&x509.KeyUsageCertSign == 0:
+		return nil, fmt.Errorf("%s may not sign certificates: create one with CA:TRUE and keyCertSign", authorityFile)
 	case time.Now().After(pair.Leaf.NotAfter):
 		return nil, fmt.Errorf("%s expired on %s", authorityFile, pair.Leaf.NotAfter.Format(time.DateOnly))
 	}

@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"crypto/rand"
+	"crypto/x509"
 	"net"
 	"os"
 	"path/filepath"
@@ -85,6 +87,22 @@ func TestAuthorityMustFit(t *testing.T) {
 	refused(Options{Insecure: true}, keys, "remove --insecure")
 	refused(Options{Join: []string{"gregor1-abc@127.0.0.1:9092"}}, keys, "needs no invitation")
 	refused(Options{}, t.TempDir(), authorityFile)
+
+	// No node would accept the certificates of an authority with the wrong key usage.
+	s, err := openSecrets(newKeys(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.authority.KeyUsage = x509.KeyUsageDigitalSignature
+	der, err := x509.CreateCertificate(rand.Reader, s.authority, s.authority, s.key.Public(), s.key)
+	if err == nil {
+		err = writeSecret(filepath.Join(s.dir, authorityFile), certificatePEM(der))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	refused(Options{}, s.dir, "may not sign certificates")
+
 	if err := os.Rename(filepath.Join(other, authorityKeyFile), filepath.Join(keys, authorityKeyFile)); err != nil {
 		t.Fatal(err)
 	}
