@@ -228,6 +228,10 @@ check_secure_chart() {
 	local values=(-f test/packages/values.yaml -f test/packages/secure-values.yaml) keys=$work/image/rootfs/keys file
 	has "0 chart(s) failed" helm lint --strict "$packages"/gregor-chart-*.tgz "${values[@]}"
 	has "describe=cluster" render "${values[@]}" --set metrics.podMonitor=true
+	if render "${values[@]}" --set 'metrics.podMonitor=true,users[0].name=prometheus' >/dev/null 2>&1; then
+		echo "the chart gives the user prometheus two passwords" >&2
+		return 1
+	fi
 	start_kubernetes
 	render "${values[@]}" | apply >"$work/objects.json"
 	# An upgrade keeps the keys.

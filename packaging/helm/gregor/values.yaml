@@ -23,7 +23,7 @@ topics: [] # created if they are missing, such as {name: orders, partitions: 6, 
 security:
   enabled: false # TLS, logins and ACLs; choose before you install
   createSecret: true # the Secret NAME-keys, with the cluster's certificate authority and the admin's password
-# Each user's password is the key "password" of a Secret of yours. The rights are those of "gregor user allow".
+# Each user's password comes from the key "password" in its Secret. The rights are as in "gregor user allow".
 users: [] # such as {name: shop, secret: shop-kafka, produce: [orders], consume: [orders], groups: [shop]}
 
 # This policy admits only pods in the release's namespace and in the listed ones.

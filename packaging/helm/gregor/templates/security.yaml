@@ -6,7 +6,7 @@ metadata:
   name: {{ $name }}
   labels: {{- include "gregor.labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep # as Kubernetes keeps the volumes
+    helm.sh/resource-policy: keep # the volumes outlive the release, and need these keys
 data:
   {{- with (lookup "v1" "Secret" .Release.Namespace $name).data }}
   {{- toYaml . | nindent 2 }}

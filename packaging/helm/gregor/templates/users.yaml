@@ -4,6 +4,11 @@
 {{- fail "users need a secure cluster: set security.enabled=true" }}
 {{- end }}
 {{- if and .Values.security.enabled .Values.metrics.podMonitor }}
+{{- range $users }}
+{{- if eq .name "prometheus" }}
+{{- fail "the PodMonitor logs in as the user prometheus: remove that name from users" }}
+{{- end }}
+{{- end }}
 {{- $prometheus := dict "name" "prometheus" "secret" (print $name "-keys") "key" "metrics-password" }}
 {{- $users = set $prometheus "rights" (list "describe=cluster") | append $users }}
 {{- end }}
