@@ -26,7 +26,7 @@ type Limits struct {
 	Levels      CompressionLevels
 	// Check checks each record. It is nil for most topics, which have no rules for record contents.
 	Check Check
-	// Refused, if it is not nil, is called once for each record that Check refuses for good.
+	// Refused, if it is not nil, is called once for each record that Check refuses, unless Check is undecided.
 	Refused func()
 	// Diverts means that the records that Check refuses become dead letters. See Divert.
 	Diverts bool
