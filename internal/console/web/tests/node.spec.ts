@@ -135,9 +135,10 @@ test('a node that dies is one problem, which can be hidden', async ({ page }, in
   await expectAccessible(page)
   await page.screenshot({ path: info.outputPath('nodes.png') })
   await page.getByRole('link', { name: 'Overview' }).click()
-  await expect(page.locator('.note')).toHaveText([/node 2/i])
+  const problems = page.locator('.note', { hasNotText: /full disk|disk space/ }) // the host's disk may be nearly full
+  await expect(problems).toHaveText([/node 2/i])
   await page.screenshot({ path: info.outputPath('overview.png') })
-  await button(page, 'Hide for all users').click()
+  await problems.getByRole('button', { name: 'Hide for all users' }).click()
   await page.getByRole('menuitem', { name: 'Hide for an hour' }).click()
   await expect(button(page, 'Show 1 hidden')).toBeVisible()
 })

@@ -58,13 +58,13 @@ test('numbers keep their digits in the list, the columns, the form and the downl
   expect(readFileSync(await download.path(), 'utf8')).toContain('9007199254740993')
 })
 
-test('a compressed value is shown unpacked, and produced again as it was', async ({ page }) => {
+test('a compressed value is shown decompressed, and produced again as it was', async ({ page }) => {
   gregor(['topic', 'create', 'packed', '-p', '1'])
   const packed = gzipSync('{"city":"Lisbon"}')
   gregor(['produce', 'packed', '--whole'], packed)
   await page.goto('/topics/packed')
   await expect(messages(page)).toContainText('{"city":"Lisbon"}')
-  await expect(detail(page)).toContainText(/Unpacked with gzip.*Lisbon.*1f 8b/s)
+  await expect(detail(page)).toContainText(/Decompressed with gzip.*Lisbon.*1f 8b/s)
   await button(page, 'Edit and produce').click()
   await page.keyboard.press('Control+Enter')
   await expect(messages(page)).toHaveCount(2)
@@ -82,6 +82,17 @@ test('a template fills the form again after a reload', async ({ page }) => {
   await expectAccessible(page)
   await page.keyboard.press('Control+Enter')
   await expect(messages(page)).toContainText(/refund.*"amount":-5/)
+})
+
+test('a template keeps a binary key', async ({ page }) => {
+  gregor(['topic', 'create', 'binary-keys', '-p', '1'])
+  gregor(['produce', 'binary-keys', '--key', '\x01\x02', 'hello'])
+  await page.goto('/topics/binary-keys')
+  await button(page, 'Edit and produce').click()
+  await button(page, 'Save as template').click()
+  await page.goto('/topics/binary-keys?do=produce')
+  await button(page, /^AQI=$/).click()
+  await expect(page.getByRole('textbox', { name: 'Key, in Base64' })).toHaveValue('AQI=')
 })
 
 test('a login is needed, and ends with the logout', async ({ page, context }) => {
@@ -135,7 +146,7 @@ test('a topic can be configured, extended, trimmed and deleted', async ({ page }
   await button(page, 'Add partitions').click()
   await expect(page.getByText('1 record in 2 partitions')).toBeVisible()
   await choose('Delete old records')
-  await page.getByLabel('Delete the records before').fill('0s')
+  await page.getByLabel('Delete records older than').fill('0s')
   await button(page, 'Delete the records').click()
   await expect(page.getByText('0 records in 2 partitions')).toBeVisible()
   await choose('Delete the topic')
@@ -172,7 +183,7 @@ test('offsets move once the members have left', async ({ page }) => {
     await until('the group', () => /waiter.*stable/i.test(gregor(['group', 'list'])))
     await page.goto('/consumers/waiter?do=offsets')
     await page.getByRole('radio', { name: 'Beginning' }).check()
-    await button(page, 'Move when it is empty').click()
+    await button(page, 'Move once the group is empty').click()
     await expect(button(page, 'Waiting for the members')).toBeVisible()
     member.kill('SIGINT')
     await expect(page.getByText('The offsets have moved.')).toBeVisible({ timeout: 60_000 }) // a session lasts 45 s

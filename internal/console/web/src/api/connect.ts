@@ -52,7 +52,7 @@ export function stateOf(s: Status): [word: string, tone: Tone] {
   if (s.connector.state === 'FAILED') return ['Failed', 'bad']
   if (failed) return [`${failed} ${failed === 1 ? 'task' : 'tasks'} failed`, 'bad']
   // A task has no status until it has started, which may mean waiting for the other system.
-  if (s.connector.state === 'RUNNING' && s.tasks.length === 0) return ['No task runs', 'off']
+  if (s.connector.state === 'RUNNING' && s.tasks.length === 0) return ['No running tasks', 'off']
   const words: Record<string, string> = { RUNNING: 'Running', PAUSED: 'Paused', STOPPED: 'Stopped' }
   return [words[s.connector.state] ?? 'Starting', s.connector.state === 'RUNNING' ? '' : 'off']
 }

@@ -48,6 +48,7 @@ export interface Template {
   topic: string
   name: string
   key: string
+  keyFormat: string
   format: string
   text: string
   headers: Header[]

@@ -136,7 +136,7 @@ function Rows({ connectors, activities }: { connectors: Connector[]; activities:
             <th className="num" style={{ width: 100 }}>
               Behind
             </th>
-            <th className="num" style={{ width: 90 }} title="Records that had an error, since the tasks started">
+            <th className="num" style={{ width: 90 }} title="Records skipped because of errors since the tasks started">
               Skipped
             </th>
           </tr>
@@ -228,7 +228,7 @@ export function useControl(name: string) {
   }
 }
 
-/** Trouble shows why a connector has failed, beside the buttons that help. In a list, it has those of the page too. */
+/** Trouble shows why a connector has failed, beside the buttons that help. In a list, it adds Edit and Pause. */
 export function Trouble({ status, listed }: { status: Status; listed?: boolean }) {
   const control = useControl(status.name)
   const [first, ...others] = failures(status)

@@ -72,7 +72,7 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
     move.isPending && group.members
       ? 'Waiting for the members…'
       : group.members
-        ? 'Move when it is empty'
+        ? 'Move once the group is empty'
         : 'Move offsets'
   return (
     <Dialog
@@ -102,8 +102,8 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
       {preview.data && <Moves moved={preview.data} />}
       {group.members > 0 && (
         <Note>
-          <b>{f.plural(group.members, 'member is', 'members are')} connected.</b> The offsets move once you have stopped
-          them.
+          <b>{f.plural(group.members, 'member is', 'members are')} connected.</b> The offsets can move only once the
+          group is empty.
         </Note>
       )}
     </Dialog>

@@ -93,10 +93,10 @@ interface Props {
 }
 
 const readings: Record<string, string> = {
-  gzip: 'Unpacked with gzip',
-  zstd: 'Unpacked with zstd',
-  protobuf: 'Probably Protobuf, with the numbers of its fields',
-  commit: 'A commit of a consumer group',
+  gzip: 'Decompressed with gzip',
+  zstd: 'Decompressed with zstd',
+  protobuf: 'Probably Protobuf, shown by field number',
+  commit: 'An offset commit',
 }
 
 export function Detail(p: Props) {
@@ -125,7 +125,7 @@ export function Detail(p: Props) {
           <div className="value json">
             <Value topic={topic} message={{ ...m, value: m.reading.content }} columns={p.columns} plain />
           </div>
-          <p className="faint">The bytes</p>
+          <p className="faint">Raw bytes</p>
         </>
       )}
       <div className="value json">

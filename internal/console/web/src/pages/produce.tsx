@@ -63,7 +63,9 @@ function Form({ topic, replace, done, ...p }: Props) {
   const [format, setFormat] = useState(initialFormat(topic, like))
   const [text, setText] = useState(() => editable(like?.value))
   const [headers, setHeaders] = useState(like?.headers ?? [])
-  const keyFormat = like?.key?.format.replace('json', 'text') ?? (topic.key_schema ? 'schema' : 'text')
+  const [keyFormat, setKeyFormat] = useState(
+    like?.key?.format.replace('json', 'text') ?? (topic.key_schema ? 'schema' : 'text'),
+  )
   const body: NewRecord = {
     partition: partition ? Number(partition) : undefined,
     key: key || like?.key?.text === '' ? { format: keyFormat, text: key, schema_id: like?.key?.schema_id } : null,
@@ -80,7 +82,13 @@ function Form({ topic, replace, done, ...p }: Props) {
       done?.()
     },
   )
-  const fill = (t: Template) => [setKey(t.key), setFormat(t.format), setText(t.text), setHeaders(t.headers)]
+  const fill = (t: Template) => {
+    setKey(t.key)
+    setKeyFormat(t.keyFormat)
+    setFormat(t.format)
+    setText(t.text)
+    setHeaders(t.headers)
+  }
   const { user } = useSession()
   const byKey = partition === '' ? (preview.data?.partition ?? undefined) : undefined
   const automatic = key ? ['By key', byKey].filter((part) => part !== undefined).join(': ') : 'Any'
@@ -92,7 +100,7 @@ function Form({ topic, replace, done, ...p }: Props) {
       command={preview.data?.command}
       error={preview.error ?? produce.error}
       summary={user && `as ${user}`}
-      other={<SaveTemplate topic={topic.name} form={{ key, format, text, headers }} />}
+      other={<SaveTemplate topic={topic.name} form={{ key, keyFormat, format, text, headers }} />}
       action={{ label: 'Produce', run: produce.mutate, disabled: produce.isPending || preview.error !== null }}
     >
       <Templates topic={topic.name} fill={fill} />
@@ -137,7 +145,7 @@ function SaveTemplate({ topic, form }: { topic: string; form: Omit<Template, 'to
     <button
       type="button"
       className="button"
-      title="This browser keeps it for this topic"
+      title="Saves the form in this browser, for this topic"
       disabled={!name || JSON.stringify(form).length > maxTemplate}
       onClick={save}
     >

@@ -20,11 +20,11 @@ const allSubjects = [
 ]
 
 const sources: Record<string, string> = {
-  topic: 'this topic',
-  group: 'this group',
-  broker: 'the node',
-  'broker-defaults': 'the cluster',
-  start: 'the node, at its start',
+  topic: 'set for this topic',
+  group: 'set for this group',
+  broker: 'set for the node',
+  'broker-defaults': 'set for the cluster',
+  start: "set in the node's startup settings",
 }
 
 interface Edit {
@@ -95,7 +95,7 @@ function Row({ setting, edit }: { setting: Setting; edit: false | ((edit: Edit) 
       </td>
       <td className="prose" style={{ width: '24%' }}>
         <span className={setting.set ? 'strong' : ''}>{setting.text || 'none'}</span>
-        <p>{sources[setting.source] ? `set for ${sources[setting.source]}` : 'default'}</p>
+        <p>{sources[setting.source] ?? 'default'}</p>
       </td>
       <td className="prose num" style={{ width: 120 }}>
         {setting.set && button('Reset', true)}

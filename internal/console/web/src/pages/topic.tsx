@@ -174,7 +174,7 @@ function Trim({ topic }: { topic: TopicDetail }) {
       report="The records are deleted."
     >
       <Labelled
-        label={`Delete the records before, ${f.zone()}`}
+        label={`Delete records older than (${f.zone()})`}
         help={time && f.fullTime(time)}
         error={time === undefined && 'Use a time such as -7d, yesterday 14:00 or 2026-12-17 06:45.'}
       >
@@ -319,7 +319,7 @@ function DelayedRecords({ topic }: { topic: TopicDetail }) {
       {({ items }) =>
         items.length === 0 ? (
           <Empty
-            title="No message is waiting for its time"
+            title="No delayed messages are pending"
             text="Consumers get a delayed message only when it is due. This command produces one:"
             command={f.shell('gregor', 'produce', topic.name, 'hello', '--delay', '10m')}
           />

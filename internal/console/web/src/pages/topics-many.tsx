@@ -54,7 +54,8 @@ function useEach(p: Props, method: string, suffix: string, body: unknown, ready:
     },
   })
   const run = useChange(async () => {
-    for (const { name } of p.topics) {
+    // A selected row can leave the list and come back. Only a topic that has had its dry run may change.
+    for (const { name } of p.topics.filter((t) => names.includes(t.name))) {
       await send(method, to(name), body)
       p.finished(name)
     }

@@ -104,7 +104,7 @@ producer.send(record, Timeout::Never).await.map_err(|(e, _)| e)?; // returns whe
   kcat: `echo world | kcat -b ${address} -P -t hello`,
 })
 
-/** The children are warnings, such as that of a laptop's disk that is filling up. */
+/** The children are warnings, for example about a disk that is filling up. */
 export function Welcome({ cluster, children }: { cluster: Cluster; children: ReactNode }) {
   const session = useSession()
   const sample = useChange(addSamples)

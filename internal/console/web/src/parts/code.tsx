@@ -26,7 +26,7 @@ export function Json({ text, word }: { text: string; word?: string }) {
   return text.length > maxColoured ? text : <Tokens list={tokens(text)} word={word} />
 }
 
-/** JsonLine looks like Json, with half the elements: punctuation has the colour of the surrounding one. */
+/** JsonLine looks like Json, with half the elements: punctuation inherits its parent's colour. */
 export function JsonLine({ text, word }: { text: string; word?: string }) {
   return (
     <span className="p">

@@ -52,7 +52,7 @@ interface DialogProps {
   error?: Error | null
   /** The text at the left of the footer. */
   summary?: ReactNode
-  /** A button in the place of Cancel. */
+  /** A button that replaces Cancel. */
   other?: ReactNode
   /** The main button. A dialog without one only informs. */
   action?: {
