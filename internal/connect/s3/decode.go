@@ -76,7 +76,7 @@ func newLines(r io.Reader, separator string, decode func([]byte) (*connect.Schem
 		if i := bytes.Index(data, []byte(separator)); i >= 0 && separator != "" {
 			return i + len(separator), data[:i], nil
 		}
-		if end && len(data) > 0 {
+		if end && len(data) > 0 && l.Err() == nil { // after a read error, the last line may be incomplete
 			return len(data), data, nil
 		}
 		return 0, nil, nil

@@ -12,6 +12,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -288,6 +289,17 @@ func TestNoRecordIsReadAfterAnInterruption(t *testing.T) {
 	f.skip(5)
 	if _, _, _, err := f.decoder.next(); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got error %v", err)
+	}
+}
+
+func TestInterruptedLineIsNotARecord(t *testing.T) {
+	broken := io.MultiReader(strings.NewReader("whole\npar"), iotest.ErrReader(io.ErrUnexpectedEOF))
+	lines := newLines(broken, "\n", func(data []byte) (*connect.Schema, any, error) { return nil, string(data), nil })
+	if _, value, _, err := lines.next(); value != "whole" || err != nil {
+		t.Fatalf("the first line is %v, with error %v", value, err)
+	}
+	if _, value, _, err := lines.next(); !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("the incomplete line is %v, with error %v", value, err)
 	}
 }
 
