@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,7 +33,28 @@ func attackLetters(ctx context.Context, t *target, connections int, fill ...func
 		f(func(key, value []byte, headers ...record.Header) { b.Add(now, key, value, headers...) })
 		requests = append(requests, produce(validatedTopic, b.Build()))
 	}
-	return cycle(ctx, t, connections, requests...)
+	if err := cycle(ctx, t, connections, requests...); err != nil {
+		return err
+	}
+	return checkLetters(context.WithoutCancel(ctx), t)
+}
+
+// checkLetters returns an error if the node has written no dead letter, because the attack then missed its target.
+func checkLetters(ctx context.Context, t *target) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	c, err := t.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	const latest = -1
+	response, err := call(c, &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{
+		Topic: validatedTopic + ".dlq", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: latest}}}}})
+	if err == nil && response.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0].Offset <= 0 {
+		return fmt.Errorf("%w: the node has written no dead letter", errNoEffect)
+	}
+	return err
 }
 
 type addRecord = func(key, value []byte, headers ...record.Header)
