@@ -33,6 +33,7 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
     getScrollElement: () => box.current,
     estimateSize: () => rowHeight,
     overscan: 4,
+    initialRect: { width: 0, height: innerHeight - 300 }, // roughly right, so that the first render has its rows
     paddingStart: headHeight,
     scrollPaddingStart: headHeight,
   })
