@@ -304,17 +304,20 @@ func TestInterruptedLineIsNotARecord(t *testing.T) {
 }
 
 func TestPendingListKeepsEarliestFilesWhenFull(t *testing.T) {
-	s, one := &source{}, &series{}
-	for i := range 100 {
-		s.add(found{one, int64(99 - i)}, 10)
-	}
-	s.sort()
-	if len(s.pending) > 20 {
-		t.Errorf("the list has %d files", len(s.pending))
-	}
-	for i := range 10 {
-		if s.pending[i].offset != int64(i) {
-			t.Errorf("got the file at offset %d, want %d", s.pending[i].offset, i)
+	for _, step := range []int{1, 37, 99} { // the order in which the store lists the files
+		s, one := &source{}, &series{}
+		for i := range 100 {
+			if s.add(found{one, int64(i * step % 100)}, 10); len(s.pending) > 20 {
+				t.Fatalf("the list has %d files", len(s.pending))
+			}
+		}
+		if s.keepFirst(10); len(s.pending) != 10 {
+			t.Fatalf("step %d: the list has %d files, want 10", step, len(s.pending))
+		}
+		for i, f := range s.pending {
+			if f.offset != int64(i) {
+				t.Errorf("step %d: got the file at offset %d, want %d", step, f.offset, i)
+			}
 		}
 	}
 }

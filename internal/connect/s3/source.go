@@ -253,7 +253,7 @@ func (s *source) find(ctx context.Context) error {
 	if other != "" {
 		s.host.Logger.Warn("ignoring files whose names do not match the S3 sink's naming scheme", "file", other)
 	}
-	s.sort()
+	s.keepFirst(maxPending)
 	return nil
 }
 
@@ -268,17 +268,17 @@ func (s *source) restores(topic string) bool {
 // the list is full.
 func (s *source) add(f found, most int) {
 	if s.pending = append(s.pending, f); len(s.pending) > 2*most {
-		s.sort()
-		clear(s.pending[most:])
-		s.pending = s.pending[:most]
+		s.keepFirst(most)
 	}
 }
 
-// sort puts the pending files into the order in which the source reads them.
-func (s *source) sort() {
+// keepFirst sorts the pending files into read order, and keeps only the first n. A later file may come after one that
+// add has dropped, and reading it would move the source's position past the dropped file.
+func (s *source) keepFirst(n int) {
 	slices.SortFunc(s.pending, func(a, b found) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition), cmp.Compare(a.offset, b.offset), cmp.Compare(a.prefix, b.prefix))
 	})
+	s.pending = slices.Delete(s.pending, min(n, len(s.pending)), len(s.pending))
 }
 
 // prepare creates a topic with enough partitions for all of its files. If the topic exists with fewer partitions,
