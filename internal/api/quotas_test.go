@@ -103,7 +103,7 @@ func TestAlterAndDescribeQuotas(t *testing.T) {
 		quotaEntry("user=c", "producer_byte_rate", 1.5), quotaEntry("user=d", "request_percentage", math.NaN()),
 		quotaEntry("user=e", "connection_creation_rate", 1), quotaEntry("ip", "producer_byte_rate", 1), quotaEntry("team=x", "producer_byte_rate", 1))}
 	if p.call(req); p.quotas(false) != "" {
-		t.Error("a request that only validates has set quotas")
+		t.Error("a validate-only request changed quotas")
 	}
 	req.ValidateOnly = false
 	for i, e := range p.call(req).(*kmsg.AlterClientQuotasResponse).Entries {
@@ -156,7 +156,7 @@ func TestFetchQuota(t *testing.T) {
 	p.produce("t", 0, batch)
 	p.produce("t", 0, batch)
 	for i, version := range []int16{4, 17} {
-		setQuota(t, b, []string{"client-id=test", "user"}[i], "consumer_byte_rate", 100) // each has its own account
+		setQuota(t, b, []string{"client-id=test", "user"}[i], "consumer_byte_rate", 100) // usage is tracked per entity
 		p := connect(t, b)
 		resp := p.call(fetchFrom(version, "t", id, 0, 0)).(*kmsg.FetchResponse)
 		if got := len(resp.Topics[0].Partitions[0].RecordBatches); got != len(batch) || resp.ThrottleMillis/100_000 != 10 {

@@ -8,9 +8,9 @@ import (
 // Simple is the assignor of share groups (KIP-932), in which several members can consume a partition. available returns
 // the partitions of a topic that may be assigned, sorted.
 //
-// Every partition gets at least one member, and every member gets at least one partition, if its topics have any. As
-// few members share a partition as these rules allow. Members keep their previous partitions where possible. If the
-// members have different subscriptions, each topic is assigned separately.
+// Every partition gets at least one member, and every member gets at least one partition, if its topics have any.
+// Within these rules, Simple minimizes the number of members per partition. Members keep their previous partitions
+// where possible. If the members have different subscriptions, each topic is assigned separately.
 func Simple(members []Member, available func(Topic) []Partition) [][]Partition {
 	order := make([]int, len(members))
 	for i := range order {

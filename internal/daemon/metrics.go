@@ -80,7 +80,7 @@ func (c *collector) requests(e *emitter) {
 		}
 	}
 	disk, replicas := c.d.node.Replicas.Acknowledgements()
-	const help = "How long a sample of the writes with acks=all waited, by what was the last to store them."
+	const help = "How long a sample of the writes with acks=all waited, by whether the disk or a follower finished last."
 	e.histogram("acknowledge_seconds", help, disk, 2, prometheus.Labels{"waits_for": "disk"})
 	e.histogram("acknowledge_seconds", help, replicas, 2, prometheus.Labels{"waits_for": "replicas"})
 	stats := &c.d.node.Replicas.Stats
@@ -104,7 +104,7 @@ func (c *collector) security(e *emitter) {
 	for kind := range quota.Kinds {
 		throttled := &api.Throttled[kind]
 		e.count("throttles_total", "Times that a quota delayed a client.", throttled.Count.Load(), "kind", kind.String())
-		e.emit("gregor_throttled_seconds_total", "Sum of the delays by quotas.",
+		e.emit("gregor_throttled_seconds_total", "Total time that quotas delayed clients.",
 			float64(throttled.Nanoseconds.Load())/1e9, "kind", kind.String())
 	}
 	for listener, identity := range c.d.tls { // any order
@@ -144,7 +144,7 @@ func (c *collector) disk(e *emitter) {
 			logDirectory(e, d)
 		}
 	}
-	e.histogram("flush_seconds", "How long the rounds of syncs took.", flushes, 2, nil)
+	e.histogram("flush_seconds", "Duration of each group commit.", flushes, 2, nil)
 	e.count("flush_bytes_total", "Bytes that syncs have made durable.", flushed)
 }
 
@@ -174,11 +174,11 @@ func (c *collector) replication(e *emitter) {
 	const copied = "Bytes of record batches from leaders and to followers."
 	e.count("replication_bytes_total", copied, stats.BytesReplicated.Load(), "direction", "in")
 	e.count("replication_bytes_total", copied, stats.BytesToFollowers.Load(), "direction", "out")
-	e.emit("gregor_replica_lag_seconds", "How long ago the slowest follower that is out of sync had all records.",
+	e.emit("gregor_replica_lag_seconds", "Time since the slowest out-of-sync follower was last caught up.",
 		n.Replicas.ReplicaLag().Seconds())
 	e.count("metadata_offset", "Metadata offset that this node has applied.", n.Image().Offset())
 	e.count("metadata_epoch", "Epoch of the metadata quorum.", int64(n.Quorum().Epoch))
-	e.emit("gregor_metadata_behind_seconds", "How long this node has had committed metadata left to apply.",
+	e.emit("gregor_metadata_behind_seconds", "How long this node has lagged behind the committed metadata.",
 		n.MetadataBehind().Seconds())
 }
 

@@ -14,7 +14,7 @@ import (
 // one at a time, piece by piece, pausing after each piece for much longer than it took to free that piece.
 const (
 	largeFile = 16 << 20
-	// After each piece, the goroutine pauses for removePause times as long as freeing the piece took, but at most
+	// The pause after each piece is the time it took to free the piece, multiplied by removePause and capped at
 	// maxRemovePause.
 	removePause    = 50
 	maxRemovePause = 10 * time.Second

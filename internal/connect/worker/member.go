@@ -95,8 +95,8 @@ func (m *member) leave() {
 // atOnce is a closed channel. The round method returns it to make the worker rejoin immediately.
 var atOnce = func() chan struct{} { c := make(chan struct{}); close(c); return c }()
 
-// round joins the group. If the worker has to rejoin, the returned channel is closed when it can do so. Otherwise, the
-// channel is nil.
+// round joins the group. It returns a channel that is closed when the worker is ready to rejoin, or nil if the worker
+// does not need to rejoin.
 func (m *member) round(ctx context.Context, d decisions) (again <-chan struct{}, err error) {
 	metadata, err := json.Marshal(joining{m.options.URL, m.held})
 	if err != nil {

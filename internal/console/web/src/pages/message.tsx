@@ -22,7 +22,7 @@ import { formatNames } from './schemas'
 export const isJson = (c: Content | null) =>
   c?.format === 'json' || c?.format === 'schema' || (c?.format === 'text' && !!c.truncated && /^[{[]/.test(c.text))
 
-/** isColumn reports whether a path can be in the parameter "columns". */
+/** isColumn reports whether a field path is valid in the "columns" URL parameter. */
 export const isColumn = (field: string) => /^value(\.\w+)+$/.test(field)
 
 const bytesOf = (base64: string, most: number) =>
@@ -95,7 +95,7 @@ interface Props {
 const readings: Record<string, string> = {
   gzip: 'Unpacked with gzip',
   zstd: 'Unpacked with zstd',
-  protobuf: 'Probably Protobuf, with the numbers of its fields',
+  protobuf: 'Probably Protobuf, shown with field numbers',
   commit: 'A commit of a consumer group',
 }
 
@@ -253,7 +253,7 @@ function Headers({ message, word }: { message: Message; word?: string }) {
 const linesAtOnce = 300
 const charactersAtOnce = 30_000
 
-/** A plain Value has no tools for its fields, because a search cannot see them. */
+/** Value shows a message's value. Set plain to hide the per-field buttons when the fields are not searchable. */
 function Value({ topic, message: { value }, columns, word, expression, plain }: Props & { plain?: boolean }) {
   const [parts, setParts] = useState(1)
   const width = columns ? 50 : 110
