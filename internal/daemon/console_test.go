@@ -82,7 +82,7 @@ func (b *browser) want(request, body string, parts ...string) string {
 	got := b.text(request, body)
 	for _, part := range parts {
 		if !strings.Contains(got, part) {
-			b.t.Errorf("%s %s: %q is missing in %.1500s", request, body, part, got)
+			b.t.Errorf("%s %s: %q is missing from %.1500s", request, body, part, got)
 		}
 	}
 	return got

@@ -45,7 +45,7 @@ func (d *Daemon) countPartitions() (n partitionCounts) {
 // health reports the state of the node, and that of the cluster as far as the metadata shows it.
 func (c *collector) health(e *emitter) {
 	d, emit := c.d, e.emit
-	emit("gregor_build_info", "1, with the versions as labels.", 1, "version", d.stats.version, "kafka", kafka.Level)
+	emit("gregor_build_info", "Always 1. The labels hold the versions.", 1, "version", d.stats.version, "kafka", kafka.Level)
 	emit("gregor_start_time_seconds", "When the node started, in Unix seconds.", float64(d.stats.started.Unix()))
 	emit("gregor_ready", "1 if /readyz succeeds.", bit(d.notReady() == ""))
 	emit("gregor_active_controller", "1 if this node is the active controller.", bit(d.node.Quorum().Leads))

@@ -68,14 +68,15 @@ func (p *Partition) pending() (FoundOffset, kafka.ErrorCode) {
 	return nothingFound, kafka.OffsetNotAvailable
 }
 
-// maxCopiedBytes limits the records of one response that are read into memory. Only a first batch may exceed it.
+// maxCopiedBytes limits how many bytes of records are read into memory for one response. Only the response's first
+// batch may exceed the limit.
 const maxCopiedBytes = 2 * delay.MaxVisibleBytes
 
 // readVisible is like readRange, but leaves out delayed and expired records, and empty batches.
 //
 // If no record is left, a placeholder moves the consumer past the hidden ones. Old clients, such as kafka-go and
 // kafka-python 2.0, would deliver the placeholder as a record. They get no batch, and keep fetching from the same
-// offset. Their connection remembers how far the records are hidden, so that each fetch continues from that offset.
+// offset. Their connection remembers where the hidden records end, so that the next fetch resumes reading there.
 func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPartition, result *wire.FetchResult,
 	maxBytes int, limit int64, atLeastOne bool) {
 	id := metadata.PartitionID{Topic: p.TopicID, Partition: want.Number}
@@ -105,7 +106,8 @@ func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPar
 	}
 }
 
-// largeCopy is the size above which ranges are filtered one at a time, so that their consumers cannot use all cores.
+// largeCopy is the size in bytes above which a range counts as large. The node filters only one large range at a time,
+// so that large fetches cannot occupy all CPU cores.
 const largeCopy = 64 << 10
 
 // visible calls delay.Visible for the records that a fetch has found at an offset.
@@ -118,7 +120,7 @@ func (m *Manager) visible(log *storage.Log, r wire.Range, offset int64) (storage
 		m.now())
 }
 
-// hiddenFrom is a consumer's offset, in the log as of a leader epoch.
+// hiddenFrom is a consumer's fetch offset, together with the log's latest leader epoch at the time of the fetch.
 type hiddenFrom struct {
 	offset int64
 	epoch  int32

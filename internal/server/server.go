@@ -68,8 +68,8 @@ type Slot interface {
 	Exempt()
 	// Buffer returns an empty buffer in which the response can be built.
 	Buffer() []byte
-	// Send sends a response frame, which begins with its size prefix. The splices name file ranges that the server
-	// inserts while it sends.
+	// Send sends a response frame, which begins with its size prefix. Each splice is a file range that the server
+	// inserts into the frame while sending it.
 	Send(frame []byte, splices []wire.Splice)
 	// Skip completes the request without a response, as for Produce with acks=0.
 	Skip()

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// javaPrefix starts the names of the output topics of Reference.java.
+// javaPrefix is the name prefix of the topics that Reference.java writes to.
 const javaPrefix = "java-"
 
 // output contains the committed results of an application: the values for each topic and key, in order.
