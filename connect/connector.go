@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Plugin is a kind of connector. Either Source or Sink is set.
+// Plugin defines a connector class. Either Source or Sink is set.
 type Plugin struct {
 	Class   string // the value of connector.class
 	Version string
@@ -32,8 +32,8 @@ type Plugin struct {
 // Source is a task that reads from another system. The worker calls its methods one at a time.
 type Source interface {
 	// Poll waits for records, and returns them. The worker writes them to Kafka, together with their positions, before it
-	// calls Poll again. If no records arrive for a while, Poll can return none. It returns when the context is done.
-	// After a *RetryError, the worker restarts the task. Any other error fails the task.
+	// calls Poll again. If no records arrive for a while, Poll may return an empty batch. Poll must return when the
+	// context is done. After a *RetryError, the worker restarts the task. Any other error fails the task.
 	Poll(ctx context.Context) ([]SourceRecord, error)
 	Close() error
 }
@@ -48,7 +48,7 @@ type Committer interface {
 
 // Reporter is a Source that reports its progress on a long job, such as a snapshot. The worker calls
 // Progress between calls to Poll, and shows the text in the task's status. The text is empty if there is no such job.
-// Reporter has no effect in plugins.
+// Reporter has no effect if the connector runs as a separate plugin process.
 type Reporter interface {
 	Progress() string
 }
@@ -61,8 +61,9 @@ type SourceRecord struct {
 	Position map[string]any // the source offset: where to continue after the record, for example {"position": 17}
 	// Provisional marks a record that is not a valid point to resume from, such as a row in an unfinished snapshot. A
 	// restarted task would return the record again. If a batch ends with a provisional record, the worker keeps the
-	// transaction open for the next batch, so that read_committed consumers see each record once. It does so for at
-	// most 3/4 of producer.override.transaction.timeout.ms. Provisional has no effect in plugins.
+	// transaction open for the next batch, so that read_committed consumers see each record once. The worker keeps it
+	// open for at most 3/4 of producer.override.transaction.timeout.ms. Provisional has no effect if the connector runs
+	// as a separate plugin process.
 	Provisional bool
 }
 
@@ -88,7 +89,7 @@ type Flusher interface {
 type Keeper interface {
 	// Kept returns the offset of the first buffered record for each partition that has any. The worker calls it
 	// periodically while records are buffered, and then commits up to those offsets. The sink can use the call to write
-	// records that are due. Errors are handled like those of Flush.
+	// records that are due. The worker handles errors as it does for Flush.
 	Kept(ctx context.Context) (map[Partition]int64, error)
 	// Full reports whether the sink has buffered too much, so that the worker has to call Kept immediately.
 	Full() bool
@@ -136,7 +137,7 @@ const (
 	ClassOption    OptionType = "CLASS"
 )
 
-// Option describes an option of a connector. User interfaces build forms from it.
+// Option describes an option of a connector. User interfaces use these descriptions to build forms.
 type Option struct {
 	Name        string
 	Type        OptionType // TextOption if it is not set

@@ -41,14 +41,15 @@ type App struct {
 
 	member   *member // nil unless the group is a streams group
 	memberID string  // in a streams group
-	// mayRejoin says that the app could use a streams group, so it should try that if the classic group refuses it.
+	// mayRejoin is true if the app can use the streams group protocol. If the app's attempt to join with the classic
+	// protocol is rejected, it then starts a new session, which tries the streams group protocol first.
 	mayRejoin bool
 
 	group    atomic.Pointer[groupInfo] // the latest assignment
 	standbys *standbys
 	opening  sync.WaitGroup // the goroutines that open tasks and standbys
 
-	mu       sync.Mutex // guards the fields below except the channels, and also writes to a.client and a.producer
+	mu       sync.Mutex // guards the fields below except the channels; also held to set a.client and a.producer
 	tasks    map[TaskID]*runningTask
 	starting map[TaskID]context.CancelFunc
 	early    map[partition]*early // records for tasks that are still starting
@@ -158,7 +159,7 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 		}
 	}
 	if m := a.member; m != nil {
-		beating, stop := context.WithCancel(context.WithoutCancel(ctx)) // the last commit needs the membership
+		beating, stop := context.WithCancel(context.WithoutCancel(ctx)) // stay in the group until the final commit
 		var heartbeats sync.WaitGroup
 		heartbeats.Go(func() { m.run(beating) })
 		defer func() {
@@ -176,8 +177,8 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 	return a.process(ctx)
 }
 
-// features returns the features of the cluster. It waits until the brokers respond, because the last session may have
-// ended when they became unreachable.
+// features returns the features of the cluster. It waits until the brokers respond, because the previous session may
+// have ended after losing contact with them.
 func (a *App) features(ctx context.Context, client *kgo.Client) (*kmsg.ApiVersionsResponse, error) {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "gregor-streams", "1"

@@ -12,10 +12,11 @@ import (
 )
 
 // groupTopology describes the topology to the coordinator of a streams group. All members must send the same
-// description, so it contains only what determines the tasks. Instances can then be replaced one by one with a version
-// that has other operators or settings.
+// description, so it contains only what determines the tasks. This allows a rolling upgrade to a version of the app
+// that has different operators or settings.
 //
-// The app creates its internal topics itself. The configs here apply only if the broker has to recreate a deleted one.
+// The app creates its internal topics itself. The configs here apply only if the broker has to recreate a deleted
+// topic.
 func (a *App) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
 	layout, t := a.layout.Load(), new(kmsg.StreamsGroupHeartbeatRequestTopology)
 	internal := func(topic string, partitions int32, policy string) kmsg.TopicInfo {
@@ -47,10 +48,10 @@ func (a *App) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
 // follower applies the assignments of a streams group. Only the app's main loop uses it.
 type follower struct {
 	member     *member
-	assignment *taskAssignment // the one that was applied last
-	layout     *topicLayout    // the one that it was applied with
+	assignment *taskAssignment // the most recently applied assignment
+	layout     *topicLayout    // the layout with which that assignment was applied
 	inputs     map[partition]bool
-	unread     map[partition]bool // the inputs that the client does not read yet
+	unread     map[partition]bool // the inputs that the client has not started to read
 }
 
 // follow applies the latest assignment, and starts to read the inputs of tasks that are ready. The caller must not

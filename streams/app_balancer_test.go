@@ -91,7 +91,7 @@ func TestAssignTasksKeepsBalancedAssignment(t *testing.T) {
 	}
 }
 
-// Each stateful task has standbys on members other than its owner. A member that already has a standby keeps it.
+// Each stateful task has standbys on members other than its owner. A member that already hosts a standby keeps it.
 func TestAssignStandbys(t *testing.T) {
 	owners := map[TaskID]int{{0, 0}: 0, {1, 0}: 0, {1, 1}: 1, {1, 2}: 2}
 	hasState := func(id TaskID) bool { return id.Subtopology == 1 }

@@ -135,8 +135,8 @@ func (a *App) postponeCommit(err error) error {
 	return nil
 }
 
-// save commits the tasks' databases. This is the last step of a commit: if the app crashes before this step, the
-// missing rows can be restored from the changelogs.
+// save commits the databases of the tasks' on-disk stores. This is the last step of a commit: if the app crashes before
+// this step, the missing rows can be restored from the changelogs.
 func save(tasks []*runningTask) error {
 	for _, t := range tasks {
 		if err := t.Save(t.changelogOffsets()); err != nil {
@@ -146,9 +146,9 @@ func save(tasks []*runningTask) error {
 	return nil
 }
 
-// changelogOffsets returns, for each on-disk store's changelog, the offset of the first record that the store does not
-// reflect. Usually, that is the offset after the last record that was written or restored. If a source topic serves as
-// the changelog, it is the offset of the next record to process.
+// changelogOffsets returns, for each on-disk store's changelog, the offset of the first record that has not been
+// applied to the store. Usually, that is the offset after the last record that was written or restored. If a source
+// topic serves as the changelog, it is the offset of the next record to process.
 func (t *runningTask) changelogOffsets() map[string]int64 {
 	offsets := map[string]int64{}
 	for topic, at := range t.out.logged {

@@ -15,8 +15,8 @@ type Config struct {
 	Brokers []string
 	// ExactlyOnce makes each input record take effect exactly once, even if instances or brokers crash
 	// (processing.guarantee=exactly_once_v2). Results, changelog records and offsets are written in transactions.
-	// Consumers of the results must use the read_committed isolation level, and see them only after the next commit. By
-	// default, records are processed at least once.
+	// Consumers of the results must use the read_committed isolation level. They see each result only after the next
+	// commit. By default, records are processed at least once.
 	ExactlyOnce bool
 	// CommitInterval is the time between commits (commit.interval.ms). The default is 30 seconds, or 100 milliseconds
 	// with ExactlyOnce.
@@ -72,19 +72,20 @@ type Config struct {
 	ClientOptions []kgo.Opt
 }
 
-// GroupProtocol is a protocol for the group that an application's instances form. An instance always uses the classic
-// protocol if its topology reads topics by pattern, if Config.ClientOptions contains kgo.InstanceID, or if the running
-// instances use the classic protocol.
+// GroupProtocol selects the rebalance protocol of the group that an application's instances join. An instance always
+// uses the classic protocol if its topology reads topics by pattern, if Config.ClientOptions contains kgo.InstanceID,
+// or if the instances that are already running use the classic protocol.
 type GroupProtocol int
 
 const (
-	// AutoProtocol uses a streams group (KIP-1071) if the brokers can apply Config.SessionTimeout and Config.Standbys
-	// to it, as Gregor can for up to two standbys. Otherwise, it uses the classic protocol.
+	// AutoProtocol uses a streams group (KIP-1071) if the brokers can honor Config.SessionTimeout and Config.Standbys
+	// in such a group. Gregor can, for up to two standbys. Otherwise, AutoProtocol uses the classic protocol.
 	AutoProtocol GroupProtocol = iota
 	// ClassicProtocol never uses a streams group. One of the instances assigns the tasks.
 	ClassicProtocol
-	// StreamsProtocol uses a streams group if the brokers have them. Apache Kafka ignores Config.SessionTimeout and
-	// Config.Standbys, and uses the group's configs streams.session.timeout.ms and streams.num.standby.replicas.
+	// StreamsProtocol uses a streams group if the brokers support such groups. Apache Kafka then ignores
+	// Config.SessionTimeout and Config.Standbys, and uses the group's configs streams.session.timeout.ms and
+	// streams.num.standby.replicas.
 	StreamsProtocol
 )
 

@@ -12,7 +12,7 @@ import (
 )
 
 // globals reads the topics of global tables once for the whole app. Every task processes the records in the same order.
-// Overwritten records and deleted keys are discarded after a while.
+// Overwritten records and deleted keys are eventually discarded from memory (see compact).
 type globals struct {
 	client *kgo.Client
 	done   chan struct{}

@@ -63,7 +63,7 @@ func (t *taskBalancer) infosOf(members []kmsg.JoinGroupResponseMember, known []m
 }
 
 // assignStandbys chooses the members that keep standby copies of each task's stores, and returns the standby tasks for
-// each member. It prefers members that already have a copy, and then those with the fewest copies.
+// each member. It prefers members that already have a copy, and then those with the fewest standby tasks so far.
 func assignStandbys(owners map[TaskID]int, members []memberInfo, copies int, hasState func(TaskID) bool) [][]TaskID {
 	assigned := make([][]TaskID, len(members))
 	var tasks []TaskID

@@ -360,7 +360,7 @@ func (d *topicLayout) createInternalTopics(ctx context.Context, admin *kadm.Clie
 	return nil
 }
 
-// changelogsOf returns the stores of a subtopology that have internal changelog topics, by topic.
+// changelogsOf returns a subtopology's stores that have internal changelog topics, keyed by changelog topic name.
 func (t *Topology) changelogsOf(subtopology int, c Config) map[string]*storeNode {
 	changelogs := map[string]*storeNode{}
 	for _, n := range t.subtopologies[subtopology].nodes {

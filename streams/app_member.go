@@ -22,10 +22,10 @@ import (
 
 // In a streams group (KIP-1071), the broker assigns the tasks. franz-go does not implement that protocol, so a member
 // sends the heartbeats on its own goroutine, and the app's client reads partitions without a group. The member only
-// stores the latest assignment. The app's main loop applies it between two rounds (app_assignment.go).
+// stores the latest assignment. The app's main loop applies the assignment between iterations (app_assignment.go).
 //
 // The group's first instance chooses the protocol. An instance that cannot join the streams group uses the classic
-// protocol, and an instance that cannot join the classic group tries both again.
+// protocol, and an instance that cannot join the classic group starts over and tries both protocols again.
 
 // errRejoin means that the instance has to close its tasks without a commit, and join its group again.
 var errRejoin = errors.New("the instance is not a member of its group")
@@ -59,7 +59,8 @@ const maxStandbys = 2
 
 // mayUseStreamsGroup reports whether the app should try to join a streams group.
 func (a *App) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersionsResponse) bool {
-	// Config.ClientOptions may ask for static membership in the classic group, or exclude newer requests.
+	// Config.ClientOptions may ask for static membership in the classic group, or limit the client to older API
+	// versions.
 	versions, _ := client.OptValue(kgo.MaxVersions).(*kversion.Versions)
 	if client.OptValue(kgo.InstanceID) != "" ||
 		versions != nil && !versions.HasKey(kmsg.StreamsGroupHeartbeat.Int16()) {
@@ -230,8 +231,8 @@ func (m *member) assignment() (*taskAssignment, error) {
 	return m.latest, m.err
 }
 
-// applied records that the app has given up all tasks that are not in an assignment. If that is the latest assignment,
-// the member tells the broker which tasks it has given up.
+// applied records that the app has given up all tasks that are not in the given assignment. If that assignment is still
+// the latest one, the member tells the broker which tasks it has given up.
 func (m *member) applied(assignment *taskAssignment) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

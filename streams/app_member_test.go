@@ -20,7 +20,7 @@ func (c *cluster) groupType() string {
 	return resp.Groups[0].GroupType
 }
 
-// countingCluster checks that the word count application continues where it stopped.
+// countingCluster checks that the word count application continues where it left off.
 type countingCluster struct {
 	*cluster
 	words int

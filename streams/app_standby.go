@@ -22,7 +22,7 @@ type standbys struct {
 	mu      sync.Mutex
 	client  *kgo.Client // nil until there is a copy
 	polling sync.WaitGroup
-	cancels map[TaskID]context.CancelFunc // one per assigned copy; cancels the opening of that copy
+	cancels map[TaskID]context.CancelFunc // one per assigned copy; interrupts add while it opens that copy
 	copies  map[TaskID]*runningTask       // excludes copies that are still being opened
 	saved   time.Time                     // when the on-disk copies were last committed
 }

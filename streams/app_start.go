@@ -47,13 +47,14 @@ func (a *App) startAll(ctx context.Context, partitions map[string][]int32) {
 			}
 			starting, cancel := context.WithCancel(ctx)
 			a.starting[id] = cancel
-			standby := a.standbys.take(id) // before the next update of the standbys closes it
+			standby := a.standbys.take(id) // take it now, or the next update of the standby tasks closes it
 			a.opening.Go(func() { a.start(starting, id, standby) })
 		}
 	}
 }
 
-// start creates a task, restores its stores, and sends it to a.ready. standby is this instance's copy, or nil.
+// start creates a task, restores its stores, and sends it to a.ready. standby is this instance's standby copy of the
+// task, or nil if there is none.
 func (a *App) start(ctx context.Context, id TaskID, standby *runningTask) {
 	var release func()
 	if standby != nil {

@@ -39,7 +39,7 @@ func TestPatternReadsNewTopics(t *testing.T) {
 	c.flush()
 	c.waitForTable("counts", map[string]string{"k0": "25", "k1": "25", "k2": "25", "k3": "25"})
 
-	c.create("in-2", 2) // its partitions are added to running tasks
+	c.create("in-2", 2) // this topic's partitions are added to tasks that are already running
 	for i := range 40 {
 		c.send("in-2", fmt.Sprint("k", i%4), "v", int64(100+i))
 	}
@@ -88,8 +88,8 @@ func TestNewPartitionsAreRead(t *testing.T) {
 	c.waitForTable("out", want)
 }
 
-// If partitions are added to a topic, new records of a key may go to a different task than the one that has the key's
-// state. A stateful app must therefore stop.
+// If partitions are added to a topic, new records for a key may go to a different task than the one that holds the
+// key's state. A stateful app must therefore stop.
 func TestNewPartitionsStopStatefulApp(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "counts": 1})

@@ -72,8 +72,8 @@ func (a *App) startTransactions(ctx context.Context, features *kmsg.ApiVersionsR
 }
 
 // setTransactionalID chooses the transactional ID of this instance. The ID is stored in the state directory, so that an
-// instance that restarts after a crash aborts its old transaction immediately. Without a state directory, the tasks
-// have to wait until that transaction times out.
+// instance that restarts after a crash aborts its old transaction immediately. Without a state directory, the restarted
+// instance gets a new ID, and its tasks have to wait until that transaction times out.
 func (a *App) setTransactionalID() error {
 	id := []byte(rand.Text())
 	if a.config.StateDir != "" {

@@ -50,8 +50,8 @@
 // A nil pointer, slice, map or interface is written as Kafka's null, and null is read as nil. Other types, such as
 // string, cannot represent null. An operator does not call your function with a null value that the parameter's type
 // cannot represent: [MapValues] and [Stream.Filter] forward the record, while [Map] and [SelectKey] drop it. A null key
-// that the type cannot represent is passed as the zero value. In a [Table], a null value deletes the row. To receive
-// nulls in your function whatever the type, wrap the serde in [serde.Nullable].
+// that the type cannot represent is passed as the zero value. In a [Table], a null value deletes the row. To have your
+// function receive nulls for any type, wrap the serde in [serde.Nullable].
 //
 // # Delivery guarantee
 //

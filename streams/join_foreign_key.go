@@ -300,7 +300,7 @@ func (j *foreignJoin[K, V, FK, FV, R]) pipeResponses(b *Builder, from []*node, s
 }
 
 // addResolve adds the node that joins responses with left rows. It ignores a response if the left row has changed since
-// it subscribed, because another response will follow.
+// the subscription was sent, because another response will follow.
 func (j *foreignJoin[K, V, FK, FV, R]) addResolve(b *Builder, name string, from *node) *node {
 	rows := j.left.impl.getterSupplier()
 	return addNode(b, name, []*node{from}, rows.stores, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, foreignResponse]) {

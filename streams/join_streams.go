@@ -192,8 +192,8 @@ func addJoinWindow[K, V any](b *Builder, name string, parent *node, storeName st
 }
 
 // unmatchedRecords stores the records from both sides that have not been matched yet, ordered by time, side and key.
-// The two sides share it. It also tracks the join's stream time. The field named lowest is an estimate of the earliest
-// stored timestamp.
+// The two sides share one instance, which also tracks the join's stream time. The field named lowest is an estimate of
+// the earliest stored timestamp.
 type unmatchedRecords struct {
 	rows     store.KeyValue // layout.UnmatchedKey -> layout.AppendUnmatched
 	log      changelog

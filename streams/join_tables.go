@@ -99,7 +99,7 @@ func joinTables[K, V1, V2, R any](left *Table[K, V1], right *Table[K, V2], kind 
 	otherName := b.nodeNameWithSuffix(o.name, "-join-other", "KTABLE-JOINOTHER-")
 	lefts, rights := left.impl.getterSupplier(), right.impl.getterSupplier()
 	b.requireCopartitioning(left.node, right.node)
-	if kind != innerJoin { // the old row shows whether there was a result that has to be deleted
+	if kind != innerJoin { // the old row shows whether an earlier join result exists and has to be deleted
 		left.impl.sendOldValues(true)
 	}
 	if kind == outerJoin {
@@ -133,8 +133,8 @@ func joinTables[K, V1, V2, R any](left *Table[K, V1], right *Table[K, V2], kind 
 	return &Table[K, R]{b, merge, left.keys, handle.values, j}
 }
 
-// addTableJoinSide adds the node that processes the updates to one side. needOther is set if a result requires a row on
-// the other side. *old reports whether downstream nodes need old values.
+// addTableJoinSide adds the node that processes the updates to one side. needOther is set if the join produces a result
+// only when the other side has a matching row. *old reports whether downstream nodes need old values.
 func addTableJoinSide[K, V, V2, R any](b *Builder, name string, side *Table[K, V], others getterSupplier[K, V2], needOther bool, old *bool,
 	result func(K, opt[V], opt[V2]) opt[R]) *node {
 	history := side.impl.versioned()
@@ -143,7 +143,7 @@ func addTableJoinSide[K, V, V2, R any](b *Builder, name string, side *Table[K, V
 		return func(r *update[K, V]) {
 			c := r.value.v
 			if !r.key.ok || history && !c.latest {
-				t.drop() // out-of-order updates to versioned tables do not join (KIP-914)
+				t.drop() // out-of-order updates to versioned tables produce no join result (KIP-914)
 				return
 			}
 			other := rows.get(r.key.v)

@@ -261,7 +261,7 @@ func slidingOf(all []modelRecord, size int64) map[string]int64 {
 }
 
 // Each pair of records within the window is joined once, and the result has the later of the two timestamps. A record
-// that never finds a match, or arrives too late to wait for one, is emitted unmatched by a left or outer join.
+// that never finds a match, or arrives after its join window has closed, is emitted unmatched by a left or outer join.
 func FuzzModelStreamJoins(f *testing.F) {
 	fuzz(f, func(t *testing.T, all []modelRecord) {
 		const before, after = 9, 14

@@ -28,8 +28,8 @@ type optionFunc func(*options)
 
 func (f optionFunc) apply(o *options) { f(o) }
 
-// WithName names an operator's node, and determines the names of the operator's repartition topic and stores wherever
-// Java derives those from the node's name (Java's Named, Grouped.as, StreamJoined.as and so on).
+// WithName names an operator's node (Java's Named, Grouped.as, StreamJoined.as and so on). Wherever Java derives the
+// name of a repartition topic or a store from the node's name, this package does the same.
 func WithName(name string) Option { return optionFunc(func(o *options) { o.name = name }) }
 
 // WithStoreName names the stores of a stream-stream join, and therefore their changelog topics

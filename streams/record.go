@@ -65,8 +65,8 @@ func nilable[T any]() bool {
 }
 
 // isNil reports whether v is nil. T must be nilable. A nilable value is nil if and only if its first word is zero:
-// that word is the pointer itself, a slice's data pointer, or an interface's type word. Reflection would allocate each
-// value on the heap.
+// that word is the pointer itself, a slice's data pointer, or an interface's type word. Using reflection instead would
+// move each value to the heap.
 func isNil[T any](v T) bool { return *(*unsafe.Pointer)(unsafe.Pointer(&v)) == nil }
 
 // nulls caches whether T is nilable. Each node creates its own nulls value when it starts.

@@ -71,7 +71,7 @@ func counted[K any](t *streams.Table[K, int64]) *streams.Stream[K, str] {
 
 func finish(t *streams.Table[str, str]) { t.ToStream().To(out) }
 
-// finishWindows writes windowed keys in the format of the recordings.
+// finishWindows writes a windowed table to the output topic, with its keys formatted as in the recordings.
 func finishWindows(t *streams.Table[streams.Windowed[str], str]) {
 	streams.Map(t.ToStream(), func(w streams.Windowed[str], v str) (str, str) {
 		return plus(w.Key, "@", w.Start.UnixMilli(), "/", w.End.UnixMilli()), v

@@ -109,7 +109,7 @@ func lookup() streams.Processor[str, str, str, str] {
 	}
 }
 
-// mirror fills a global store.
+// mirror is a processor that copies records into a global store.
 type mirror struct{ rows *streams.KVState[str, str] }
 
 func (f *mirror) Init(c *streams.ProcessorContext[struct{}, struct{}]) error {

@@ -114,7 +114,7 @@ func TestRecordingsMatch(t *testing.T) {
 	}
 }
 
-// seeds is how many of the 20 recordings of each topology in testdata are replayed.
+// seeds is the number of recordings to replay for each topology. testdata has 20 for each.
 var seeds = 4 * rounds
 
 // read reads a file of recordings, and calls visit for each recording whose name and seed satisfy want.

@@ -32,7 +32,7 @@ func (k storeOptions) backendOr(b *Builder) StoreBackend {
 }
 
 // define adds a store by calling the add function, unless the topology already has a store with this name. It records
-// an error if the existing store has different types. It returns the name.
+// an error if the existing store is of another kind or has different key or value types. It returns the name.
 func define(b *Builder, name string, kind reflect.Type, add func()) string {
 	switch n := b.stores[name]; {
 	case name == "":
@@ -53,7 +53,7 @@ func sameKey[K any](s serde.Serde[K], a, b opt[K]) bool {
 	return bytes.Equal(encoded(s, a.v), encoded(s, b.v))
 }
 
-// stateOf returns one of the task's stores. The builder has already checked its types.
+// stateOf returns one of the task's stores. The builder has already checked the store's types.
 func stateOf[S any](t *streamTask, name string) S {
 	s, ok := t.open(name).(S)
 	if !ok {
@@ -62,8 +62,8 @@ func stateOf[S any](t *streamTask, name string) S {
 	return s
 }
 
-// openAs returns the store with the given name, and its task. The Open methods of [KVStore] and similar types call it for
-// processors and tests.
+// openAs returns the store with the given name, and its task. The Open methods of [KVStore] and similar types call it
+// when a processor or a test opens a store.
 func openAs[S any](c StoreContext, name string) (S, *streamTask) {
 	s, t, err := c.state(name)
 	must(err)

@@ -111,7 +111,7 @@ func TestStateDirOfDeletedChangelogIsDiscarded(t *testing.T) {
 }
 
 // Compaction removes tombstones from a changelog after a day. If the state directory was last saved more than a day
-// ago, the changelog may no longer show that some of its rows were deleted, so all rows have to be restored.
+// ago, the changelog may no longer show that some of the saved rows were deleted, so all rows have to be restored.
 func TestOldStateDirIsDiscarded(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"lines": 1, "counts": 1})

@@ -324,8 +324,8 @@ func (s *typedKV[K, V]) headers(key K) []Header {
 }
 
 // put sets or deletes a row. It takes two timestamps: the value's (time) and the current record's (at). In an
-// unversioned store, a deletion uses the current record's timestamp, and kept and latest are always true. In a
-// versioned store, kept and latest come from [store.Versioned].Put.
+// unversioned store, a deletion uses the current record's timestamp, and the results kept and latest are always true.
+// In a versioned store, kept and latest come from [store.Versioned].Put.
 func (s *typedKV[K, V]) put(key K, value opt[V], time, at int64, headers ...Header) (kept, latest bool) {
 	k, v := encoded(s.keys, key), encode(s.values, value)
 	if s.history != nil {

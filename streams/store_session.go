@@ -38,8 +38,8 @@ func (s SessionStore[K, V]) WithBackend(backend StoreBackend) SessionStore[K, V]
 	return s
 }
 
-// WithCaching holds back changes; see [KVStore.WithCaching]. It has no effect if results are emitted only when a window
-// closes.
+// WithCaching buffers updates in a record cache; see [KVStore.WithCaching]. It has no effect if results are emitted
+// only when a window closes.
 func (s SessionStore[K, V]) WithCaching() SessionStore[K, V] {
 	s.cached = true
 	return s

@@ -27,7 +27,7 @@ func NewWindowStore[K, V any](name string, keys serde.Serde[K], values serde.Ser
 }
 
 // WithRetention makes the store keep windows longer than the aggregation needs them, so that they can be queried
-// (Materialized.withRetention). A store that a processor uses must have a retention period.
+// (Materialized.withRetention). A retention period is required if a processor uses the store.
 func (s WindowStore[K, V]) WithRetention(d time.Duration) WindowStore[K, V] {
 	s.retention = d
 	return s
@@ -39,8 +39,8 @@ func (s WindowStore[K, V]) WithBackend(backend StoreBackend) WindowStore[K, V] {
 	return s
 }
 
-// WithCaching holds back changes; see [KVStore.WithCaching]. It has no effect if results are emitted only when their
-// window closes.
+// WithCaching buffers changes in a cache before they are forwarded; see [KVStore.WithCaching]. It has no effect if
+// results are emitted only when their window closes.
 func (s WindowStore[K, V]) WithCaching() WindowStore[K, V] {
 	s.cached = true
 	return s

@@ -14,7 +14,8 @@ type CogroupedStream[K, A any] struct {
 	parts []cogroupPart[K, A]
 }
 
-// cogroupPart is one of the grouped streams. Closures hide the type of its values.
+// cogroupPart is one of the grouped streams. It consists of closures, so that the stream's value type need not be a
+// type parameter.
 type cogroupPart[K, A any] struct {
 	parent  func(keys serde.Serde[K], store string) *node
 	plain   func(name string, parent *node, init func() A, table *storedTable[K, A]) *node

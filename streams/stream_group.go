@@ -59,7 +59,8 @@ func (g *GroupedStream[K, V]) parent(keys serde.Serde[K], storeName string) *nod
 	return n
 }
 
-// step adds a value to an aggregate. It returns the new aggregate, and the old one for downstream nodes.
+// step adds a value to an aggregate. Its apply function returns the new aggregate, and also the old aggregate, which
+// downstream nodes may need.
 type step[K, V, A any] struct {
 	apply func(k K, v V, old opt[A]) (now, was opt[A])
 	// ignoresValue is set for counts. Unlike other aggregations, counts over time windows and sessions include records

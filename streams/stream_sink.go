@@ -52,8 +52,8 @@ func (t Topic[K, V]) partitions(task *streamTask, r *rec[K, V], topic string) []
 	return chosen
 }
 
-// repartitionSpec describes a repartition topic, which brings all records with the same key to the same task. The topic
-// has two nodes: a sink that writes to it and a source that reads from it.
+// repartitionSpec describes a repartition topic, which brings all records with the same key to the same task. In the
+// topology, the topic is represented by two nodes: a sink that writes to it and a source that reads from it.
 type repartitionSpec[K, V any] struct {
 	topic      string // without the application ID
 	keys       serde.Serde[K]
@@ -62,7 +62,8 @@ type repartitionSpec[K, V any] struct {
 }
 
 // isGeneratedName reports whether a name looks like the generated name of a stream operator: it starts with "KSTREAM"
-// and ends with a dash and ten digits. The nodes of a repartition topic with such a name get generated names, too.
+// and ends with a dash and ten digits. If a repartition topic is named after such an operator, the topic's sink, filter
+// and source nodes get generated names, too.
 func isGeneratedName(s string) bool {
 	if len(s) < 11 || s[len(s)-11] != '-' || len(s) < 7 || s[:7] != "KSTREAM" {
 		return false

@@ -27,7 +27,7 @@ type BranchedStream[K, V any] struct {
 
 type branch[K, V any] struct {
 	name  string
-	takes func(K, V) bool // nil: all records, including those with a null value
+	takes func(K, V) bool // nil if the branch takes all records, including those with a null value
 }
 
 func (p *BranchedStream[K, V]) route(r *rec[K, V], out *forwarder[K, V], nulls nulls[V]) {
@@ -39,8 +39,8 @@ func (p *BranchedStream[K, V]) route(r *rec[K, V], out *forwarder[K, V], nulls n
 	}
 }
 
-// Branch returns the stream of records for which f returns true and that match no earlier branch. The node's name is
-// the split's name followed by the name given with [WithName], or by the branch number.
+// Branch returns the stream of records for which f returns true and that match no earlier branch. The branch's node in
+// the topology is named after the split, with a suffix: the name given with [WithName], or else the branch number.
 func (p *BranchedStream[K, V]) Branch(f func(K, V) bool, opts ...Option) *Stream[K, V] {
 	return p.branch(optionsOf(opts).name, fmt.Sprint(len(p.branches)+1), f)
 }

@@ -21,7 +21,7 @@ type Table[K, V any] struct {
 // tableNode is the part of a table that depends on how it was created.
 type tableNode[K, V any] interface {
 	// sendOldValues makes the node forward the old value of a row together with the new one. If that would require
-	// materializing the table, it does nothing and returns false, unless force is set.
+	// materializing the table and force is not set, sendOldValues does nothing and returns false.
 	sendOldValues(force bool) bool
 	// getterSupplier lets other nodes look up rows. It materializes the table if necessary.
 	getterSupplier() getterSupplier[K, V]
@@ -179,7 +179,8 @@ func (s *sourceTable[K, V]) addTo(b *Builder, name string, parent *node) {
 	}
 }
 
-// storeOption returns the KVStore among an operator's options. It records an error if the store has different types.
+// storeOption returns the KVStore among an operator's options. It records an error if the store's key and value types
+// are not K and V.
 func storeOption[K, V any](b *Builder, o options) (handle KVStore[K, V], given bool) {
 	if o.store == nil {
 		return handle, false
@@ -191,7 +192,7 @@ func storeOption[K, V any](b *Builder, o options) (handle KVStore[K, V], given b
 	return handle, ok
 }
 
-// withDefaultSerdes returns a copy of the store in which the given serdes replace any that are nil.
+// withDefaultSerdes returns a copy of the store that uses the given serdes wherever its own are nil.
 func (s KVStore[K, V]) withDefaultSerdes(keys serde.Serde[K], values serde.Serde[V]) KVStore[K, V] {
 	if s.keys == nil {
 		s.keys = keys

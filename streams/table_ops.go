@@ -126,7 +126,7 @@ func (d derivedRows[K, V, V2]) process(r *update[K, V]) {
 		was = d.compute(r.key.v, c.old)
 	}
 	if d.skipEmpty && d.table.old && !now.ok && !was.ok && !d.table.parent.impl.versioned() {
-		return // an empty update matters only in a versioned table, where it supersedes an earlier version
+		return // deleting a missing row matters only in a versioned table, where it supersedes an earlier version
 	}
 	if d.state != nil {
 		var kept bool

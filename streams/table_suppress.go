@@ -92,7 +92,8 @@ func (n *node) upstreamGrace() (grace int64, ok bool) {
 	return grace, ok
 }
 
-// suppressedTable looks up rows as downstream nodes last saw them.
+// suppressedTable implements lookups in a suppressed table. It returns the value of a row that downstream nodes saw
+// last, not an update that is still being held back.
 type suppressedTable[K, V any] struct {
 	parent *Table[K, V]
 	store  string

@@ -112,8 +112,8 @@ type nodeInstance struct {
 	processed int64 // number of records, for the metrics
 }
 
-// newTask starts a task that runs all subtopologies. The caller must feed records written to repartition topics back to
-// the task.
+// newTask starts a task that runs all subtopologies. When the task writes a record to a repartition topic, the caller
+// must feed that record back to the task.
 func (t *Topology) newTask(config taskConfig, out engine.Output) (*streamTask, error) {
 	task, err := t.openTask(config, out)
 	if err == nil {
@@ -223,8 +223,8 @@ func (t *streamTask) Tick(now time.Time) (err error) {
 	return nil
 }
 
-// Flush implements engine.Task. A cache forwards its changes, which can modify stores that have already been flushed.
-// Flush therefore repeats until the changes have passed through all stores.
+// Flush implements engine.Task. Flushing a cache forwards its changes downstream, where they can modify stores that
+// have already been flushed. Flush therefore repeats until the changes have passed through all stores.
 func (t *streamTask) Flush() (err error) {
 	defer t.recoverError(&err)
 	for range t.flushes {
@@ -245,8 +245,8 @@ func (t *streamTask) commitMetadata(topic string) string {
 	return layout.OffsetMetadata{Time: time, Emitted: t.emitted}.Encode()
 }
 
-// resumeFrom restores the times from the metadata that was committed with a topic's offset. It ignores metadata in an
-// unrecognized format.
+// resumeFrom restores the partition time, the stream time and the window stores' emit times from the metadata that was
+// committed with a topic's offset. It ignores metadata in an unrecognized format.
 func (t *streamTask) resumeFrom(topic, progress string) {
 	p, ok := layout.ParseOffsetMetadata(progress)
 	if !ok {
@@ -321,7 +321,7 @@ type childNode[K, V any] struct {
 	process func(*rec[K, V])
 }
 
-// forwarderOf returns the forwarder of a node in a task. The builder has connected nodes of matching types, so the type
+// forwarderOf returns the forwarder of a node in a task. The builder only connects nodes whose types match, so the type
 // assertion cannot fail.
 func forwarderOf[K, V any](t *streamTask, n *node) *forwarder[K, V] {
 	if t.forwarders[n.id] == nil {

@@ -20,7 +20,7 @@ type recordCache[K, A any] struct {
 	log   *changelog
 	rows  map[string]*cachedRow[K, A]
 	order []*cachedRow[K, A]       // ordered by first change
-	last  *cachedRow[K, A]         // the latest change, until c.deferred sets its headers
+	last  *cachedRow[K, A]         // the latest change; reset once c.deferred has set its headers
 	out   *forwarder[K, change[A]] // nil if changes only go to the changelog
 	old   *bool                    // whether downstream nodes need old values
 }

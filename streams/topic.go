@@ -8,7 +8,7 @@ import (
 )
 
 // A Topic describes a topic: its name, the serdes of its keys and values, and how sources and sinks use it. The same
-// Topic serves sources, sinks and tests. The With methods return modified copies.
+// Topic can be used in sources, sinks and tests. The With methods return modified copies.
 type Topic[K, V any] struct {
 	name        string
 	keys        serde.Serde[K]

@@ -179,7 +179,7 @@ func byName(nodes []*node) []*node {
 	return slices.SortedFunc(slices.Values(nodes), func(x, y *node) int { return cmp.Compare(x.name, y.name) })
 }
 
-// globalSubtopologies returns the subtopologies of global tables and stores. Every task runs them.
+// globalSubtopologies returns the indexes of the subtopologies for global tables and stores. Every task runs them.
 func (t *Topology) globalSubtopologies() (groups []int) {
 	for i, g := range t.subtopologies {
 		if g.global {

@@ -352,7 +352,7 @@ func TestPartitionTimeReplacesInvalidTimestamps(t *testing.T) {
 		streams.StreamFrom(b, words.WithTimestampExtractor(streams.PartitionTimeOnInvalidTimestamp)).To(answers)
 	})
 	if err := streamstest.NewInput(d, words).TrySend(streams.Record[string, string]{Key: "k", Timestamp: at(-1)}); err == nil {
-		t.Error("a record without a valid timestamp was accepted before the partition had one")
+		t.Error("a record with an invalid timestamp was accepted although the partition had no valid timestamp yet")
 	}
 }
 

@@ -109,7 +109,7 @@ func (a *windowAggregate[K, V, A]) process(r *rec[K, V]) {
 	}
 	a.observed = max(a.observed, r.time)
 	closeTime := a.observed - a.w.grace()
-	if !a.w.segmentedExpiry && a.due(closeTime) { // emit before this record expires any windows
+	if !a.w.segmentedExpiry && a.due(closeTime) { // emit first: adding r may expire windows
 		a.sendClosed(r, closeTime)
 	}
 	a.add(r, closeTime)

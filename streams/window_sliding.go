@@ -56,7 +56,7 @@ search:
 			leftThere = true
 			a.update(r, w.start, end, w.row, closeTime)
 			if w.row.time >= r.time {
-				return // an earlier record with the same timestamp has created all windows
+				return // an earlier record with the same timestamp has already created this record's windows
 			}
 			n.prev(w.row.time)
 		default:

@@ -2,9 +2,9 @@
 // program chooses which inputs and outputs to include by importing packages under
 // github.com/warpstreamlabs/bento/public/components.
 //
-// Each input and output has a connector of its own, such as io.bento.NatsSource, so that user interfaces can list it with its
-// options. In addition, the generic "bento" connector can run any input or output. It also accepts a YAML
-// configuration.
+// Each input and output has a connector of its own, such as io.bento.NatsSource, so that user interfaces can list each
+// one with its own options. In addition, the generic "bento" connector can run any input or output. It also accepts a
+// YAML configuration.
 //
 // Bento normally connects an input to an output, and retries a batch until all of it is written. In a connector, the
 // other end is always Kafka, so this package creates only the input or only the output, and calls it directly. That way
@@ -87,7 +87,7 @@ func Connectors() []*connect.Plugin {
 	return all
 }
 
-// connector returns the connector for a component, or for all of them if the name is empty.
+// connector returns the connector for a component. If name is empty, it returns the generic "bento" connector.
 func connector(s side, name string, options []connect.Option) *connect.Plugin {
 	p := &connect.Plugin{Class: className(s, name), Version: version()}
 	// Bento decodes messages itself, so the worker passes the raw bytes through.

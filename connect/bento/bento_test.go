@@ -410,7 +410,8 @@ func TestSinkRejectsIncompleteJSON(t *testing.T) {
 	}
 }
 
-// TestSinkDoesNotWaitForLargerBatches uses a batch policy that would wait for more records. One of its processors fails.
+// TestSinkDoesNotWaitForLargerBatches uses a batch policy that would wait for more records. One of the policy's
+// processors fails on one record.
 func TestSinkDoesNotWaitForLargerBatches(t *testing.T) {
 	o := &table{}
 	register(t, "batched_table", o)

@@ -142,7 +142,7 @@ func (c *configuration) parse(text string) error {
 func (c *configuration) build(config connect.Config) error {
 	s := c.side
 	c.tree = map[string]any{}
-	options := map[string]map[string]string{} // by component, and by the rest of the name
+	options := map[string]map[string]string{} // by component, then by the rest of the option name
 	for option, value := range config {
 		path, ok := strings.CutPrefix(option, s.prefix())
 		if !ok || value == "" {
@@ -246,8 +246,8 @@ func decode(text string) (any, error) {
 }
 
 // exact is a YAML value that preserves how scalars were written. Users need not quote strings such as the version 1.10,
-// the date 2023-06-01 or the password 0123. Only Bento knows which of them are numbers, so exact keeps the original
-// text.
+// the date 2023-06-01 or the password 0123. Only Bento knows which fields are strings and which are numbers, so exact
+// keeps the original text.
 type exact struct{ value any }
 
 // UnmarshalYAML implements yaml.Unmarshaler.

@@ -81,7 +81,7 @@ func (c *configuration) stream(construct func(*service.ParsedConfig) error) (*se
 	if err != nil {
 		return nil, c.invalid(err)
 	}
-	// Bento would replace ${NAME} with an environment variable.
+	// Escape "${", or Bento would replace ${NAME} with the value of an environment variable.
 	text = bytes.ReplaceAll(text, []byte("${"), []byte(`\u0024{`))
 	stream := environment.NewStreamBuilder()
 	if err := stream.AddResourcesYAML(string(text)); err != nil {
@@ -115,8 +115,8 @@ func (holder) Close(context.Context) error { return nil }
 const lastName = "gregor_last"
 
 // last is the final processor of each output. It records which messages the other processors have passed on, and drops
-// the messages for which a processor has failed. Bento normally does not write such messages, but it does if the
-// configuration handles errors anywhere, for example with the catch method.
+// the messages for which a processor has failed. Bento normally drops failed messages itself, but it writes them to the
+// output if the configuration handles errors anywhere, for example with the catch method.
 type last struct{}
 
 // attempt is an attempt to write a message. It is stored in the message's context.

@@ -72,10 +72,10 @@ func (c *configuration) mode() mode {
 }
 
 // takeBatching removes the batch policy from the configuration, and returns the maximum batch size, or 0 if there is no
-// limit. With a policy, the output would wait for more records to fill its batch, but the worker sends more only after
-// the current ones are written. The output would also hang if one of the policy's processors failed. takeBatching moves
-// the policy's processors to the output's own list. They still process whole batches there, because the sink passes
-// complete batches to the output.
+// limit. With a policy, the output would wait for more records to fill its batch, but the worker sends more records
+// only after the current ones are written. The output would also hang if one of the policy's processors failed.
+// takeBatching moves the policy's processors to the output's own list. They still process whole batches there, because
+// the sink passes complete batches to the output.
 func (c *configuration) takeBatching() (count int) {
 	policy, ok := c.fields["batching"].(map[string]any)
 	if !ok {
@@ -199,7 +199,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 func (s *sink) deliver(records []*connect.Record) *delivery {
 	type order struct {
 		key    string
-		record int // only for records without a key
+		record int // the record's index; set only for records without a key
 	}
 	d, queues := &delivery{rejected: connect.Rejected{}}, map[order]int{}
 	for i, r := range records {

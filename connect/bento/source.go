@@ -15,7 +15,8 @@ const (
 	// maxRecords and maxSize limit the number of records and bytes that Poll returns. A single message can exceed
 	// maxSize.
 	maxRecords, maxSize = 2000, 4 << 20
-	// linger is how long Poll waits for each further message, and maxLinger how long it collects messages in total.
+	// linger is how long Poll waits for the next message once it has at least one. maxLinger limits the total time that
+	// Poll spends collecting messages after the first.
 	linger, maxLinger = 5 * time.Millisecond, 100 * time.Millisecond
 	// startTimeout is how long Poll waits for the first message before it reports an error from the input.
 	startTimeout = 30 * time.Second
@@ -95,7 +96,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		cancel()
 		switch {
 		case errors.Is(err, service.ErrEndOfInput) && len(s.records) == 0:
-			<-ctx.Done() // a task does not end by itself
+			<-ctx.Done() // the input is exhausted, but a task runs until the worker stops it
 			return nil, nil
 		case err != nil && len(s.records) == 0 && ctx.Err() == nil:
 			// A RetryError makes the worker restart the task. Once the input has read something, a restart could lose
@@ -203,7 +204,8 @@ func (s *source) record(batch service.MessageBatch, i int) (r connect.SourceReco
 
 var bytesSchema = &connect.Schema{Type: connect.TypeBytes}
 
-// Close implements connect.Source. Unacknowledged messages are returned to the external system.
+// Close implements connect.Source. It rejects all unacknowledged messages, so that the external system can deliver them
+// again.
 func (s *source) Close() error {
 	limit, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
@@ -211,8 +213,8 @@ func (s *source) Close() error {
 	for _, u := range s.unacked {
 		_ = u.ack(limit, ended)
 	}
-	// If the input has processors, they may already hold the next messages. The input waits for those to be
-	// acknowledged too.
+	// If the input has processors, they may already hold the next messages. The input does not close until those
+	// messages are acknowledged or rejected, so read and reject them too.
 	go func() {
 		for {
 			_, ack, err := s.input.ReadBatch(limit)

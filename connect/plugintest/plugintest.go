@@ -10,7 +10,7 @@
 //	}
 //
 // Keys and values are plain JSON, without embedded schemas, unless a connector's configuration sets other converters.
-// Methods that wait fail the test as soon as a task fails, and show the task's error.
+// If a task fails while a method is waiting, the method immediately fails the test with the task's error.
 package plugintest
 
 import (

@@ -83,8 +83,8 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// TestLargeBacklog makes the worker convert batches ahead of the sink. The batches have invalid records at their start
-// and in their middle.
+// TestLargeBacklog gives the sink a backlog that spans several batches. Some batches start with an invalid record,
+// and others have one in the middle.
 func TestLargeBacklog(t *testing.T) {
 	t.Parallel()
 	sink := new(listSink)

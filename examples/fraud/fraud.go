@@ -100,7 +100,7 @@ func (o *deduplicator) Init(c *streams.ProcessorContext[string, Alert]) error {
 	return nil
 }
 
-// Process forwards an alert unless it has forwarded one for the same account and rule within the last minute.
+// Process forwards an alert unless another alert for the same account and rule was forwarded within the last minute.
 func (o *deduplicator) Process(r streams.Record[string, Alert]) error {
 	key := r.Key + "/" + r.Value.Rule
 	if before, ok := o.last.Get(key); ok && r.Timestamp.UnixMilli()-before < time.Minute.Milliseconds() {

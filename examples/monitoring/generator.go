@@ -31,7 +31,7 @@ func (p *generator) sendReadings(ctx context.Context) error {
 		which, now := n%machines, time.Now()
 		age := now.Sub(p.began)
 		if which == 5 && age > 6*time.Second && age < 12*time.Second {
-			return nil // silent
+			return nil // this machine is silent for now
 		}
 		cpu := 30 + 20*p.s.Rand.Float64()
 		if which == 2 && age > 4*time.Second && age < 9*time.Second {
@@ -93,5 +93,6 @@ func (p *generator) report() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.print(1 << 62)
-	p.s.Printf("Sent %d readings, %d of them late and %d too late. Closed windows contain %d.", p.sent, p.late, p.stale, p.counted)
+	p.s.Printf("Sent %d readings, %d of them late and %d too late. Closed windows contain %d readings.",
+		p.sent, p.late, p.stale, p.counted)
 }

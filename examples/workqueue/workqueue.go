@@ -161,7 +161,7 @@ func address(n int) string {
 
 var errInvalidAddress = errors.New("invalid address")
 
-// send simulates the real work. A busy server accepts the second attempt.
+// send simulates the real work. A busy server fails the first attempt and accepts the second.
 func send(to string, attempt int32) error {
 	time.Sleep(10 * time.Millisecond)
 	switch _, server, ok := strings.Cut(to, "@"); {

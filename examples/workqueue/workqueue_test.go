@@ -34,14 +34,14 @@ func TestEachEmailIsSentOrBecomesDeadLetter(t *testing.T) {
 		}
 		return nil
 	})
-	// The 21 emails to the busy server need one retry, and the email to the server that is down gets two.
+	// The 21 emails to the busy server need one retry each, and the email to the server that is down gets two.
 	if err != nil || q.sent.Load() != emails-2 || q.retries.Load() != 23 {
 		t.Errorf("%d emails were sent, with %d retries: %v", q.sent.Load(), q.retries.Load(), err)
 	}
 	for _, want := range []string{"user100, delivery 1: Offset rejected",
 		"user200@down.example, delivery 3: Offset delivery count"} {
 		if !strings.Contains(out.String(), want) {
-			t.Errorf("%q is missing in:\n%s", want, out.String())
+			t.Errorf("%q is missing from:\n%s", want, out.String())
 		}
 	}
 }

@@ -272,7 +272,7 @@ func ParseResource(text string) (resource auth.ResourceType, name string, err er
 		return auth.Cluster, auth.ClusterName, nil
 	case !typed:
 		return auth.Topic, text, nil
-	case kind == "topic": // allows for a topic named "cluster"
+	case kind == "topic": // the prefix lets users refer to a topic named "cluster"
 		return auth.Topic, name, nil
 	case kind == "user":
 		return auth.User, member(name), nil

@@ -143,8 +143,8 @@ func (c *Client) brokers(ctx context.Context) (Cluster, error) {
 // probeTimeout is how long a broker may take to respond before it counts as unreachable.
 const probeTimeout = 3 * time.Second
 
-// probe concurrently asks all unfenced brokers for their disks. It marks the brokers that do not respond as
-// unreachable.
+// probe concurrently asks all unfenced brokers to describe their log directories. It marks the brokers that do not
+// respond as unreachable.
 func (c *Client) probe(ctx context.Context, brokers []Broker) {
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, probeTimeout))
 	defer cancel()

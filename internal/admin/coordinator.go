@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Coordinator sends requests to the coordinator of a group. It is for the requests of streams groups, which franz-go
-// does not route. It is not safe for concurrent use.
+// Coordinator sends requests to the coordinator of a group. It exists because franz-go does not route streams group
+// requests to the coordinator. It is not safe for concurrent use.
 type Coordinator struct {
 	Node int32 // -1 while the coordinator is unknown
 
@@ -21,7 +21,7 @@ type Coordinator struct {
 	group  string
 }
 
-// NewCoordinator returns a Coordinator that has yet to look up the group's node.
+// NewCoordinator returns a Coordinator for a group. The first request looks up which node coordinates the group.
 func NewCoordinator(client *kgo.Client, group string) *Coordinator {
 	return &Coordinator{Node: -1, client: client, group: group}
 }

@@ -18,7 +18,7 @@ type NotFoundError struct {
 
 func (e *NotFoundError) Error() string { return fmt.Sprintf("%s %q does not exist", e.Kind, e.Name) }
 
-// BrokerError is a broker's error code with an explanation. errors.Is finds the code.
+// BrokerError is a broker's error code with an explanation. errors.Is matches a BrokerError against its code.
 type BrokerError struct {
 	Code        *kerr.Error
 	Explanation string // the broker's own message, or the meaning of the code
@@ -27,8 +27,8 @@ type BrokerError struct {
 func (e *BrokerError) Error() string { return e.Explanation + " (" + e.Code.Message + ")" }
 func (e *BrokerError) Unwrap() error { return e.Code }
 
-// Explain turns an error code into a BrokerError with the broker's message, if the broker sent a message. Other errors,
-// and nil, are returned as they are.
+// Explain turns an error code into a BrokerError. The explanation is the broker's message if the broker sent one, and
+// the code's standard description otherwise. Other errors, and nil, are returned as they are.
 func Explain(err error, message string) error {
 	var explained *BrokerError
 	var code *kerr.Error
@@ -41,7 +41,7 @@ func Explain(err error, message string) error {
 	return &BrokerError{code, strings.TrimSuffix(message, ".")}
 }
 
-// coded wraps a broker's error code and replaces its message. errors.Is still finds the code.
+// coded wraps a broker's error code and replaces its message. errors.Is still matches the code.
 type coded struct {
 	text string
 	code error

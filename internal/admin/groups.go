@@ -433,8 +433,8 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 	return plan, nil
 }
 
-// ResetGroup commits the offsets in plan. The group must have no members. If it does not exist, share determines
-// whether it becomes a share group.
+// ResetGroup commits the offsets in plan. The group must have no members. If the group does not exist, the share
+// argument determines whether it is created as a share group.
 func (c *Client) ResetGroup(ctx context.Context, name string, plan []OffsetReset, share bool) error {
 	if g, err := c.Group(ctx, name); err == nil && share && g.Type != ShareType {
 		return fmt.Errorf("group %q exists and is not a share group", name)

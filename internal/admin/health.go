@@ -32,7 +32,7 @@ func (c *Client) Disks(ctx context.Context, broker int32) ([]Disk, error) {
 	return disksOf(response.(*kmsg.DescribeLogDirsResponse))
 }
 
-// disksRequest asks for the log directories, but not for the partitions in them.
+// disksRequest returns a request for the log directories, but not for the partitions in them.
 func disksRequest() *kmsg.DescribeLogDirsRequest {
 	request := kmsg.NewPtrDescribeLogDirsRequest()
 	request.Topics = []kmsg.DescribeLogDirsRequestTopic{}

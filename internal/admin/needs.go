@@ -44,9 +44,9 @@ type AnonymousClient struct {
 	Last     time.Time `json:"last"` // to the minute
 }
 
-// AnonymousClients returns the clients that have used the cluster without a login since the given time. Brokers
-// remember them only if they have an authorizer. The "more" result is true if there were too many clients for a broker
-// to remember all of them.
+// AnonymousClients returns the clients that have used the cluster without a login since the given time. A broker
+// remembers such clients only if it has an authorizer. The "more" result is true if there were too many clients for a
+// broker to remember all of them.
 func (c *Client) AnonymousClients(ctx context.Context, since time.Time) (all []AnonymousClient, more bool, err error) {
 	found, silent, err := c.refusals(ctx, auth.WithoutLogin, since)
 	if err == nil && len(silent) > 0 {

@@ -136,7 +136,7 @@ func (r *Reader) Sync(ctx context.Context) error {
 }
 
 // AwaitTransactions waits for the transactions that are currently open in a topic to end. Sync stops at the first open
-// transaction in each partition, so on its own it can miss committed records that follow one.
+// transaction in each partition, so on its own it can miss committed records that come after such a transaction.
 func (r *Reader) AwaitTransactions(ctx context.Context, topic string) error {
 	ctx, cancel := context.WithTimeout(ctx, readerTimeout)
 	defer cancel()
@@ -199,8 +199,8 @@ func (r *Reader) await(ctx context.Context, ends map[TopicPartition]int64) error
 		case <-ctx.Done():
 			return fmt.Errorf("read %s up to offset %d: %w", rest[0].Topic, rest[0].To, ctx.Err())
 		case <-time.After(readerPause):
-			// Compaction can remove the last records, in which case no record signals that the reader has reached the
-			// end.
+			// Compaction may have removed the last records, so that the reader never sees the end offset. Ask the
+			// brokers whether any records are left.
 			if left, err := r.Cluster.Unread(ctx, rest, true); err == nil && len(left) == 0 {
 				r.advance(func() {
 					for _, one := range rest {

@@ -68,8 +68,8 @@ func (c *Client) alterAssignments(ctx context.Context, request kadm.AlterPartiti
 }
 
 // Reassign starts moving partitions and returns without waiting for their replicas to be copied. If no move changes the
-// replication factor, the request asks the cluster to enforce that (KIP-860). The cluster then rejects a move if the
-// replication factor has changed since the move was planned.
+// replication factor, the request asks the cluster to forbid such changes (KIP-860). The cluster then rejects a move if
+// the replication factor has changed since the move was planned.
 func (c *Client) Reassign(ctx context.Context, moves []placement.Move) error {
 	var request kadm.AlterPartitionAssignmentsReq
 	sameNumber := true

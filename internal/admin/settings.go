@@ -10,7 +10,7 @@ import (
 )
 
 // WriteSettings creates a directory of client configuration files for the connection: java.properties for Java,
-// librdkafka.conf for librdkafka and kcat, env with environment variables, and ca.pem with the CA certificates. Only
+// librdkafka.conf for librdkafka and kcat, "env" with environment variables, and ca.pem with the CA certificates. Only
 // the owner can read them, because they contain the password. If the directory exists, WriteSettings fails unless
 // replace is set.
 func (c Connection) WriteSettings(dir string, replace bool) error {
@@ -39,7 +39,7 @@ func (c Connection) WriteSettings(dir string, replace bool) error {
 	return nil
 }
 
-// SettingsFiles returns the files that WriteSettings writes, except ca.pem, by name.
+// SettingsFiles returns the files that WriteSettings writes, except ca.pem, as a map from file name to content.
 func (c Connection) SettingsFiles() map[string]string {
 	var conf, env strings.Builder
 	for _, s := range c.settings() {

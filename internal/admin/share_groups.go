@@ -17,13 +17,14 @@ import (
 // ShareType is the Type of a share group (KIP-932).
 const ShareType = "share"
 
-// otherGroup describes a group that DescribeGroups does not know: a consumer protocol group or a share group.
+// otherGroup describes a group that DescribeGroups does not know: a consumer protocol group, a streams group or a share
+// group.
 func (c *Client) otherGroup(ctx context.Context, name string) (Group, error) {
 	g, err := c.consumerGroup(ctx, name)
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		g, err = c.streamsGroup(ctx, name)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, kerr.TopicAuthorizationFailed) && !kerr.IsRetriable(err) {
-			return c.shareGroup(ctx, name) // also if the brokers lack streams groups
+			return c.shareGroup(ctx, name) // not a streams group, or the brokers do not support streams groups
 		}
 	}
 	return g, err

@@ -13,7 +13,8 @@ import (
 // StreamsType is the Type of streams groups (KIP-1071).
 const StreamsType = "streams"
 
-// streamsGroup describes a streams group. A member reads the input partitions of its active tasks.
+// streamsGroup describes a streams group. It reports the input partitions of each member's active tasks as that
+// member's assigned partitions.
 func (c *Client) streamsGroup(ctx context.Context, name string) (Group, error) {
 	coordinator := NewCoordinator(c.kafka, name)
 	resp, err := coordinator.Request(ctx, &kmsg.StreamsGroupDescribeRequest{Groups: []string{name}})

@@ -16,7 +16,7 @@ type Delayed struct {
 }
 
 // Delayed returns the delayed records of a topic by partition. It omits the partitions whose leaders do not respond or
-// are still counting, and all partitions if the cluster is not a Gregor cluster.
+// are still counting their delayed records. If the cluster is not a Gregor cluster, the result is empty.
 func (c *Client) Delayed(ctx context.Context, topic Topic) map[int32]Delayed {
 	request := kmsg.NewPtrListOffsetsRequest()
 	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic.Name}}

@@ -20,7 +20,7 @@ import (
 type Topic struct {
 	Name       string
 	ID         string
-	Internal   bool // the brokers use the topic for their own state, like __consumer_offsets
+	Internal   bool // the brokers keep their own state in the topic, as they do in __consumer_offsets
 	Partitions []Partition
 }
 

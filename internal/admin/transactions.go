@@ -119,7 +119,7 @@ type HangingTransaction struct {
 }
 
 // HangingTransactions returns the hanging transactions in the given topics. If no topics are given, it searches all of
-// them. quiet is the minimum time since a transaction's last write; transactions with a more recent write are omitted.
+// them. It returns only transactions that have not written anything for at least the duration quiet.
 func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, topics ...string) ([]HangingTransaction, error) {
 	found, err := c.admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 
 // handleActAs handles a request from a node that acts as a proxy for a client, such as an HTTP client. From then on,
 // the session has that client's identity and permissions, so a second ActAs request is accepted only if the client has
-// the permissions of a node. ActAs gives nodes no additional privileges, because they already act on behalf of clients
-// when they forward requests (see forward.go).
+// the permissions of a node. ActAs gives nodes no privileges that they lack otherwise: they already act on behalf of
+// clients when they forward requests (see forward.go).
 func handleActAs(_ *API, r *request) {
 	req := r.body.(*wire.ActAsRequest)
 	p, err := auth.ParsePrincipal(req.Principal)

@@ -227,8 +227,8 @@ func TestDescribeConfigsSources(t *testing.T) {
 	}
 }
 
-// As in Kafka, clients can set configs that a broker does not know. The cluster stores them, but they have no effect,
-// even after a restart.
+// As in Kafka, clients can set configs that a broker does not know. The cluster stores these configs, but they have no
+// effect, even after a restart.
 func TestUnknownBrokerConfigsAreStored(t *testing.T) {
 	b := gregortest.Start(t)
 	p := connect(t, b)

@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/storage"
 )
 
-// handleAlterReplicaLogDirs starts to move replicas between this node's log directories (KIP-113). If the request
-// names a partition more than once, the last directory counts, as in Kafka.
+// handleAlterReplicaLogDirs starts moving replicas between this node's log directories (KIP-113). If the request
+// names a partition more than once, the last directory wins, as in Kafka.
 func handleAlterReplicaLogDirs(a *API, r *request) {
 	resp, targets := moveResults(r.body.(*kmsg.AlterReplicaLogDirsRequest), kafka.None)
 	var left atomic.Int64
@@ -40,7 +40,8 @@ func handleAlterReplicaLogDirs(a *API, r *request) {
 	finish()
 }
 
-// moveResults returns a response with the same code for each partition of a request, and each partition's directory.
+// moveResults returns a response that reports the given code for every partition in the request. It also returns each
+// partition's target directory.
 func moveResults(
 	req *kmsg.AlterReplicaLogDirsRequest, code kafka.ErrorCode,
 ) (*kmsg.AlterReplicaLogDirsResponse, map[kafka.TopicPartition]string) {
@@ -69,7 +70,8 @@ func moveResults(
 // maxPathBytes is longer than any path that the operating system accepts.
 const maxPathBytes = 4096
 
-// findMove returns a replica and a log directory, which dir may also name by its entry in log.dirs.
+// findMove returns the replica to move and its target log directory. dir is either the path of that log directory, or
+// the log.dirs entry that contains it as its "logs" subdirectory.
 func (a *API) findMove(tp kafka.TopicPartition, dir string) (*replica.Partition, *storage.Directory, kafka.ErrorCode) {
 	switch {
 	case len(tp.Topic) > kafka.MaxTopicName:

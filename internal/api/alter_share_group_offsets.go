@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleAlterShareGroupOffsets sets the start offsets of a share group without members (KIP-932).
+// handleAlterShareGroupOffsets sets the start offsets of a share group, which must have no members (KIP-932).
 func handleAlterShareGroupOffsets(a *API, r *request) {
 	req := r.body.(*kmsg.AlterShareGroupOffsetsRequest)
 	if r.refused(auth.Read, auth.Group, req.GroupID) {

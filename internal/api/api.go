@@ -1,10 +1,10 @@
 // Package api implements the Kafka protocol: one file per API, plus a table that lists them all.
 //
-// A handler turns a decoded request into calls to other packages. It returns as soon as the connection's next request
-// may be handled. It replies exactly once, possibly later and from another goroutine. ApiVersions is generated from the
-// table, so only APIs that work are advertised.
+// A handler turns a decoded request into calls to other packages. The connection's next request is handled once the
+// handler returns, so the handler returns as early as it safely can. It replies exactly once, possibly later and from
+// another goroutine. ApiVersions is generated from the table, so only APIs that work are advertised.
 //
-// The package uses the versions and error codes of Apache Kafka. A connection may collect the batches of several
+// The package uses the API versions and error codes of Apache Kafka. A connection may collect the batches of several
 // produce requests, but it always appends them to the logs before it handles a request of any other kind. A malformed
 // request closes its connection.
 //
@@ -61,11 +61,11 @@ type Options struct {
 	// Shares delivers the records of this node's partitions to share groups. ShareStates is the share coordinator.
 	Shares      *share.Manager
 	ShareStates *sharestate.Service
-	// Verifier makes sure that this node's partitions belong to the transactions that write to them.
+	// Verifier checks that a partition has been added to a transaction before the transaction writes to it.
 	Verifier *txn.Verifier
-	// Send sends a request to a node, which may be this one, and calls answered once, later.
+	// Send sends a request to a node, which may be this one, and calls answered exactly once, asynchronously.
 	Send func(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
-	// Layers returns the configs that apply to a topic, or to this broker for "".
+	// Layers returns the configs that apply to a topic, or to this broker if topic is "".
 	Layers func(image *metadata.Image, topic string) config.Layers
 	// Advertised returns this node's advertised address for the listener that peer is connected to.
 	Advertised func(peer server.Peer) (host string, port int32)
@@ -76,7 +76,7 @@ type Options struct {
 	CommittedOffset func() int64
 	// Quorum describes the metadata quorum.
 	Quorum func() QuorumState
-	// Features are the feature levels that this version supports.
+	// Features are the feature levels that this version of Gregor supports.
 	Features []metadata.FeatureRange
 	// Authorizer returns the authorizer with the latest ACLs. It is nil if authorization is disabled.
 	Authorizer func() *auth.Authorizer
@@ -85,8 +85,8 @@ type Options struct {
 	// Serving reports whether the node serves clients. A starting node serves other nodes before it serves clients. If
 	// Serving is nil, the node always serves clients.
 	Serving func() bool
-	// Admit issues the secrets for a new node with an invitation. It is called only in secure clusters, and may be nil
-	// otherwise.
+	// Admit issues the secrets for a new node that presents an invitation. It is called only in secure clusters, and
+	// may be nil otherwise.
 	Admit func(auth.NodeIdentity, *wire.JoinClusterRequest) ([]byte, error)
 	// Registry handles a schema registry request forwarded by another node. It is nil if this node has no registry.
 	Registry func(*wire.RegistryRequest, func(*wire.RegistryResponse))
@@ -176,14 +176,15 @@ func (r *request) reply(response kmsg.Response) {
 	}
 	depth := 2 // topics and their partitions
 	if r.header.Key == int16(kmsg.Metadata) {
-		depth = 1 // the response lists all partitions, whose errors do not mean that the request failed
+		depth = 1 // an error on a partition does not mean that the Metadata request failed
 	}
 	r.session.api.Stats.count(r.header.Key, firstError(reflect.ValueOf(response).Elem(), depth), r.throttle)
 	r.slot.Send(wire.AppendResponse(r.slot.Buffer(), r.header.Correlation, response), nil)
 }
 
 // replyApplied sends a response once this node has applied the change that the response reports. The client's next
-// request therefore sees the change. If another node forwarded the request, that node waits instead.
+// request therefore sees the change. If another node forwarded the request, replyApplied responds immediately, and the
+// forwarding node waits until it has applied the change itself.
 func (r *request) replyApplied(response kmsg.Response) {
 	if r.session.forwarded {
 		r.reply(response)
@@ -216,7 +217,7 @@ type session struct {
 	telemetry telemetryState
 
 	client Client
-	listed bool // list has been called
+	listed bool // session.list has been called
 	counts bool // the connection is included in the count for s.client
 
 	transactionalID string // from the last produce request that had one
@@ -319,7 +320,8 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 		return fmt.Errorf("%w: the node is still starting", server.ErrNotReady)
 	}
 	if row.callers == nodes && !s.mayActAsNode() {
-		return fmt.Errorf("%w: %s is for nodes, and the client is %v; if it is a node, use a certificate that names it, or add %v to super.users",
+		return fmt.Errorf("%w: %s is an inter-node API, but the caller is %v; if the caller is a node, "+
+			"give it a certificate that identifies it as one, or add %v to super.users",
 			wire.ErrMalformed, wire.Name(h.Key), s.principal, s.principal)
 	}
 	if s.api.Observe != nil {
@@ -349,7 +351,7 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	}
 	// This request must see the records produced by earlier requests on this connection.
 	s.records.Flush()
-	if !fromClient && h.Key != wire.KeyActAs { // after ActAs, the connection belongs to a client, and needs limits
+	if !fromClient && h.Key != wire.KeyActAs { // after ActAs, the connection serves a client, so limits apply
 		slot.Exempt()
 	} else if !slot.Reserve(decodedSize(frame)) {
 		slot.Abort()

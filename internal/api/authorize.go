@@ -106,8 +106,8 @@ func (r *request) mayUseCluster(o auth.Operation) bool {
 	return r.may(o, auth.Cluster, auth.ClusterName)
 }
 
-// serve handles a request if the client may perform the cluster operation that the API requires, and refuses it
-// otherwise. For inter-node APIs, session.Request has already made this check.
+// serve handles a request if the client may perform the cluster operation that the API requires, and refuses the
+// request otherwise. For inter-node APIs, session.Request has already made this check.
 func (row *row) serve(a *API, r *request) {
 	if a.Audit != nil && (row.controller || row.changes) {
 		r = r.withAudit()
@@ -149,8 +149,8 @@ func permitted[T any](a *API, all []T, may func(*T) bool, refuse func(*T)) []T {
 	return kept
 }
 
-// repeats returns a function that reports whether an element shares its key with another element. Handlers pass such
-// elements to the controller without checking permissions, because the controller rejects duplicates anyway.
+// repeats returns a function that reports whether an element of the list has the same key as another element. Handlers
+// pass such elements to the controller without checking permissions, because the controller rejects duplicates anyway.
 func repeats[T any, K comparable](a *API, all []T, key func(*T) K) func(*T) bool {
 	times := map[K]int{}
 	if a.Authorizer != nil {

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// Client describes a program that is connected.
+// Client describes a client program that is connected to this node.
 type Client struct {
 	Software, Version string // as reported in ApiVersions (KIP-511)
 	ID, Host          string
@@ -41,7 +41,8 @@ func clientText(text string) string {
 	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), 64)], ""))
 }
 
-// list adds the connection to the counts that Clients returns. It is called for the connection's first client request.
+// list adds the connection to the counts that Clients returns. It is called for the first request, other than
+// ApiVersions, that a client sends on the connection.
 func (s *session) list(id []byte) {
 	if s.listed = true; s.forwarded || s.peer.RemotePort == 0 { // the session has no connection of its own
 		return

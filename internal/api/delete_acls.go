@@ -6,7 +6,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleDeleteACLs deletes the ACLs that match the request's filters. Without an authorizer, it refuses each filter.
+// handleDeleteACLs deletes the ACLs that match the request's filters. If the node has no authorizer, it returns
+// SECURITY_DISABLED for each filter.
 func handleDeleteACLs(a *API, r *request) {
 	req := r.body.(*kmsg.DeleteACLsRequest)
 	if a.Authorizer == nil {

@@ -7,7 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleDeleteShareGroupOffsets deletes what a share group without members has stored about topics (KIP-932).
+// handleDeleteShareGroupOffsets deletes a share group's offsets and delivery state for the given topics (KIP-932). The
+// group must have no members.
 func handleDeleteShareGroupOffsets(a *API, r *request) {
 	req := r.body.(*kmsg.DeleteShareGroupOffsetsRequest)
 	if r.refused(auth.Delete, auth.Group, req.GroupID) {

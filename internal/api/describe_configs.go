@@ -240,8 +240,8 @@ func (d *describer) group() describedConfigs {
 	return all
 }
 
-// subscription returns all configs of a subscription to client metrics. As in Kafka, one that does not exist has the
-// defaults.
+// subscription returns all configs of a client metrics subscription. As in Kafka, it returns the default values if the
+// subscription does not exist.
 func (d *describer) subscription() (all describedConfigs) {
 	set := d.image.Configs(metadata.ClientMetricsResource, d.want.ResourceName)
 	for _, name := range []string{telemetry.IntervalKey, telemetry.MatchKey, telemetry.MetricsKey} {

@@ -36,7 +36,7 @@ func handleFetch(a *API, r *request) {
 			fetch.Access = r.session
 		}
 		fetch.MaxBytes = min(fetch.MaxBytes, int32(a.Layers(a.Image(), "").Int("fetch.max.bytes")))
-		if limit = r.session.throttle.quotas[quota.Fetch]; limit.Rate > 0 { // smaller responses mean shorter delays
+		if limit = r.session.throttle.quotas[quota.Fetch]; limit.Rate > 0 { // smaller responses, shorter throttling
 			burst := int32(min(a.Quotas.Burst(limit), math.MaxInt32))
 			fetch.MaxBytes, fetch.MinBytes = min(fetch.MaxBytes, burst), min(fetch.MinBytes, burst)
 		}

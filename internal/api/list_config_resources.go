@@ -42,7 +42,8 @@ func handleListConfigResources(a *API, r *request) {
 	r.reply(resp)
 }
 
-// uniqueTypes removes repeated types, each of which would add all its resources to the response again.
+// uniqueTypes removes duplicate resource types. Otherwise, each duplicate would add all resources of that type to the
+// response again.
 func uniqueTypes(types []int8) (unique []int8) {
 	var seen [256]bool
 	for _, kind := range types {

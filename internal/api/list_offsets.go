@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/replica"
 )
 
-// handleListOffsets looks up offsets by timestamp, as well as log start and end offsets (KIP-79, KIP-734, KIP-405,
+// handleListOffsets returns the offset for a given timestamp, or the log start or end offset (KIP-79, KIP-734, KIP-405,
 // KIP-1005).
 func handleListOffsets(_ *API, r *request) {
 	req := r.body.(*kmsg.ListOffsetsRequest)

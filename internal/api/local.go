@@ -10,7 +10,7 @@ import (
 
 // Call handles a request that this node sends to itself, without encoding it. The answered callback runs exactly once,
 // asynchronously and on an arbitrary goroutine, with the response or an error. Call does not forward requests, so it
-// must not be used for controller requests.
+// must not be used for requests that the controller has to handle.
 func (a *API) Call(body kmsg.Request, answered func(kmsg.Response, error)) {
 	a.local.Do(func() {
 		row := a.rows[body.Key()]

@@ -11,11 +11,11 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// A node has one logger, whose level can be changed until the node restarts (KIP-412).
+// A node has one logger. Clients can change its level, and the change lasts until the node restarts (KIP-412).
 
 const rootLogger = "root"
 
-// levelNames are Kafka's names for log levels. Like slog's levels, they are four apart.
+// levelNames are Kafka's names for log levels. They map to slog levels, whose numeric values increase in steps of four.
 var levelNames = []string{"TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"}
 
 const levelTrace = slog.LevelDebug - 4
@@ -29,7 +29,8 @@ func (a *API) levelName() string {
 	return levelNames[min(max(int(level-levelTrace)/4, 0), len(levelNames)-1)]
 }
 
-// altersLoggers reports whether a request changes only loggers. The node that receives it handles it itself.
+// altersLoggers reports whether a request changes only loggers. Such a request is not forwarded to the controller: the
+// receiving node handles it.
 func altersLoggers(body kmsg.Request) bool {
 	req, ok := body.(*kmsg.IncrementalAlterConfigsRequest)
 	return ok && len(req.Resources) > 0 &&
@@ -65,7 +66,7 @@ func (a *API) alterLogger(c *kmsg.IncrementalAlterConfigsRequestResource, valida
 		case change.Name != rootLogger:
 			return kafka.InvalidConfig, "the logger does not exist: Gregor has only the logger " + rootLogger
 		case change.Op != kmsg.IncrementalAlterConfigOpSet || change.Value == nil || level >= 0:
-			return kafka.InvalidRequest, "the level of the root logger can only be set, to one value"
+			return kafka.InvalidRequest, "the root logger supports only the SET operation, with a single log level"
 		case a.LogLevel == nil:
 			return kafka.InvalidRequest, "the program that embeds this node controls its log level"
 		}

@@ -64,7 +64,7 @@ type Login struct {
 	before *Login
 }
 
-// claim is the user that a client claims to be, with the credential or token that proves it.
+// claim holds the user that a client claims to be, and the credential or token against which that claim is checked.
 type claim struct {
 	user       string
 	credential *metadata.UserCredential // nil if the client uses an OAuth or delegation token

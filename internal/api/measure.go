@@ -11,7 +11,8 @@ import (
 
 // Stats counts logins, and the requests that failed, were denied or were throttled.
 type Stats struct {
-	// Results is indexed by API key. A request counts at most once, by the first error in its response.
+	// Results is indexed by API key. Each request is counted at most once, according to the first error in its
+	// response.
 	Results [128]struct{ Failed, Denied, Throttled atomic.Int64 }
 	// Denied counts the operations that no ACL allowed, by the type of their resource.
 	Denied loop.Tally[auth.ResourceType]
@@ -35,8 +36,8 @@ func (s *Stats) count(key int16, code kafka.ErrorCode, throttle int32) {
 	}
 }
 
-// firstError returns the first error code in a response, or in its lists down to the given depth. Produce and Fetch
-// have their own encoders, so their responses do not pay for the reflection.
+// firstError returns the first error code in a response, searching nested lists down to the given depth. It uses
+// reflection, which is slow, but Produce and Fetch responses have their own encoders and never come here.
 func firstError(response reflect.Value, depth int) kafka.ErrorCode {
 	for i := range response.NumField() {
 		switch field := response.Field(i); {

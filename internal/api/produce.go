@@ -60,7 +60,8 @@ func (s *session) produce(h wire.Header, slot server.Slot, throttle int32) error
 	if err != nil {
 		return err
 	}
-	// A partition keeps a copy of the batches until the transaction coordinator has confirmed the transaction.
+	// A partition keeps a copy of the batches until the transaction coordinator has confirmed the transaction, so
+	// reserve memory for that copy.
 	if parsed.TransactionalID != nil && !slot.Reserve(int64(len(h.Body))) {
 		slot.Abort()
 		return nil
@@ -209,8 +210,8 @@ func (r *produceRequest) stagePartition(place int, topic *replica.Topic, number 
 const redirectDelay = 20 * time.Millisecond
 
 // mustDelay reports whether the response has to wait for redirectDelay. The new leader may learn about the election a
-// moment later than this node. If the client gets there first, the new leader also refuses the request, and the client
-// then backs off for ten times as long as redirectDelay. After the delay, mustDelay returns false.
+// moment later than this node. If the client reaches the new leader before then, the new leader also refuses the
+// request, and the client backs off for ten times as long as redirectDelay. After the delay, mustDelay returns false.
 func (r *produceRequest) mustDelay() bool {
 	redirects := false
 	for i := range r.Batches {
@@ -221,8 +222,8 @@ func (r *produceRequest) mustDelay() bool {
 }
 
 // mustConfirm reports whether the metadata quorum must first confirm that this node is still the leader. A leader that
-// is cut off from the cluster is missing the batches that a producer has since sent to the new leader. It would refuse
-// the next batch with a permanent error, after which librdkafka gives up.
+// is cut off from the cluster is missing the batches that a producer has since sent to the new leader. The old leader
+// would refuse the producer's next batch with a permanent error, after which librdkafka gives up.
 func (r *produceRequest) mustConfirm() bool {
 	if r.confirmed {
 		return false
@@ -307,7 +308,7 @@ func (r *produceRequest) answerNothing() {
 	}
 }
 
-// countError counts the error of a batch for its topic, if this node has that topic.
+// countError adds a batch's error to the metrics of its topic, if this node has that topic.
 func (r *produceRequest) countError(s *replica.Staged) {
 	named := &r.topics[s.Topic]
 	topic := r.api.Replicas.TopicByID(named.ID)
@@ -319,7 +320,7 @@ func (r *produceRequest) countError(s *replica.Staged) {
 	}
 }
 
-// release counts the request's result, and frees the object.
+// release records the request's result in the metrics, and returns the object to the pool.
 func (r *produceRequest) release() {
 	code := kafka.None
 	for i := range r.Batches {

@@ -22,7 +22,7 @@ func TestEveryVersionOfProduceAppends(t *testing.T) {
 			t.Fatalf("version %d: %+v", version, part)
 		}
 		if version < 13 && resp.Topics[0].Topic != "t" || version >= 13 && resp.Topics[0].TopicID != id {
-			t.Fatalf("version %d names %+v", version, resp.Topics[0])
+			t.Fatalf("version %d: the response identifies the wrong topic: %+v", version, resp.Topics[0])
 		}
 	}
 }
@@ -262,7 +262,7 @@ func TestIdempotentProducersAreDeduplicated(t *testing.T) {
 			t.Fatalf("batch %d: %+v", i, got)
 		}
 	}
-	for i := int32(2); i < 7; i++ { // the log remembers five batches
+	for i := int32(2); i < 7; i++ { // the log remembers the producer's last five batches
 		if got := send(0, 2*i); got.ErrorCode != 0 || got.BaseOffset != int64(2*i) {
 			t.Fatalf("duplicate of batch %d: %+v", i, got)
 		}

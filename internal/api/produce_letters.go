@@ -14,10 +14,11 @@ import (
 )
 
 // With schema.validation.on.error=dead-letter, the records that fail schema validation go to the topic TOPIC.dlq
-// instead of failing their batch. The partition gets the rest of the batch. Once that is acknowledged, the node writes
-// the dead letters, and only then answers the producer. If they cannot be written, the producer gets a retriable error.
-// The partition ignores the retry as a duplicate, but the node tries again to write the dead letters. That assumes that
-// the records are still invalid; docs/integration.md describes the exception.
+// as dead letters, instead of failing their batch. The valid records are appended to the partition. Once that append is
+// acknowledged, the node writes the dead letters, and only then answers the producer. If the dead letters cannot be
+// written, the producer gets a retriable error. The partition ignores the producer's retry as a duplicate, but the node
+// tries again to write the dead letters. This works only if the same records fail validation again during the retry.
+// docs/integration.md describes the case in which they do not.
 
 const (
 	letterSuffix = ".dlq"
@@ -38,8 +39,9 @@ type deadLetters struct {
 	request *kmsg.ProduceRequest
 }
 
-// divert sets aside the invalid records in the request's last batch, which has just been refused, if the topic asks
-// for that. Otherwise, or if it is impossible, the refusal stands.
+// divert is called when the request's last batch has just been refused. If the topic is configured for dead letters,
+// divert turns the batch's invalid records into dead letters. If the topic is not, or if the records cannot be
+// diverted, the batch stays refused.
 func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now int64) {
 	image, name, index := r.api.Image(), p.Topic+letterSuffix, len(r.Batches)-1
 	s, own, target := &r.Batches[index], r.api.Layers(image, p.Topic), r.api.Layers(image, name)
@@ -73,12 +75,13 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 	}
 }
 
-// setAside returns the dead letters of a batch, and the result of Staged.Divert. The headers are those of Kafka
-// Connect's dead letters, so the same tools can send the records again.
+// setAside returns the dead letters of a batch, and the result of Staged.Divert. The dead letters have the same headers
+// as Kafka Connect's, so tools that replay Connect's dead letters work for them too.
 func (r *produceRequest) setAside(
 	s *replica.Staged, p *replica.Partition, batch record.Batch, now int64,
 ) (record.Batch, func(later bool)) {
-	// A small batch can have maxLetterBytes of dead letters, which no pool accounts for until they are compressed.
+	// Even a small batch can produce maxLetterBytes of dead letters, and no memory pool accounts for them until they
+	// are compressed. The lock bounds this memory by allowing only one batch to be diverted at a time.
 	r.api.diverting.Lock()
 	defer r.api.diverting.Unlock()
 	options := record.DefaultBatchOptions()
@@ -100,10 +103,10 @@ func (r *produceRequest) setAside(
 	if r.letterBytes += builder.Size(); stage == nil {
 		return nil, nil
 	}
-	return slices.Clone(builder.Build()), stage // the built batch has the capacity for its uncompressed records
+	return slices.Clone(builder.Build()), stage // cloning drops the buffer's capacity from before compression
 }
 
-// sendLetters writes the dead letters of the batches that have succeeded, and then resumes the response.
+// sendLetters writes the dead letters of the batches that have succeeded, and then sends the response.
 func (r *produceRequest) sendLetters() {
 	all := r.letters
 	r.letters = nil

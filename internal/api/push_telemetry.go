@@ -20,7 +20,7 @@ func (a *API) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) kafka.Er
 	client, plan := r.telemetryPlan(req.ClientInstanceID)
 	// Only the first terminating push on a connection is exempt from the rate limit.
 	exempt := req.Terminating && state.terminated == [16]byte{}
-	// The wait is longer than an interval if the clock was set back.
+	// A wait longer than one push interval means that the clock was set back. In that case, accept the push.
 	if wait := state.nextPush.Sub(now); !exempt && wait > 0 && wait <= plan.Interval {
 		return kafka.ThrottlingQuotaExceeded
 	}
@@ -37,7 +37,7 @@ func (a *API) pushTelemetry(r *request, req *kmsg.PushTelemetryRequest) kafka.Er
 	}
 	// The errors above do not count against the rate limit, so the client may fetch its subscription and push again
 	// immediately.
-	state.nextPush = now.Add(plan.Interval / 2) // clients' timers are not exact
+	state.nextPush = now.Add(plan.Interval / 2) // only half the interval, because a client's timer may fire early
 	if a.Telemetry.Push(client, &plan, req.Metrics, now) != nil {
 		return kafka.InvalidRecord
 	}

@@ -148,7 +148,7 @@ func (d *describer) refusals() (all describedConfigs) {
 		}
 	}
 	if f.forgotten != nil && d.want.ResourceName == auth.WithoutLogin {
-		add(f.forgotten, " ")
+		add(f.forgotten, " ") // an entry without an address tells the client that the list is incomplete
 	}
 	return all
 }

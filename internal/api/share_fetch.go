@@ -51,7 +51,7 @@ func handleShareFetch(a *API, r *request) {
 		}
 	}
 	limit := r.session.throttle.quotas[quota.Fetch]
-	if limit.Rate > 0 { // smaller responses mean shorter delays
+	if limit.Rate > 0 { // smaller responses keep the quota's throttle delays short
 		burst := int32(min(a.Quotas.Burst(limit), math.MaxInt32))
 		q.MaxBytes, q.MinBytes = min(q.MaxBytes, burst), min(q.MinBytes, burst)
 	}
@@ -96,7 +96,7 @@ func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quot
 // shareRequest builds the request for the share manager.
 type shareRequest struct {
 	share.Request
-	places map[share.PartitionID]int // indexes in Partitions
+	places map[share.PartitionID]int // each partition's index in Partitions
 }
 
 // maxShareID limits the length of the group id and the member id in a share session.

@@ -28,7 +28,8 @@ func handleStreamsGroupHeartbeat(a *API, r *request) {
 		return
 	}
 	client := r.client()
-	// The connection may log in again or close while the topics are being created, so the creator gets its own session.
+	// The client may re-authenticate or disconnect while the topics are being created, so the creator gets its own
+	// session.
 	client.Creator = topicCreator{&request{header: r.header,
 		session: &session{api: a, peer: r.session.peer, principal: r.session.principal, address: r.session.address}}}
 	a.Groups.StreamsGroupHeartbeat(client, req, func(resp *kmsg.StreamsGroupHeartbeatResponse) {

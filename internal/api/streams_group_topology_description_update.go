@@ -8,7 +8,8 @@ import (
 )
 
 // handleStreamsGroupTopologyDescriptionUpdate responds like a Kafka broker without a topology description plugin, which
-// is Kafka's default (KIP-1331). Members send this request only if a heartbeat response asks for it, and none does.
+// is Kafka's default (KIP-1331). Members send this request only if a heartbeat response asks for it, and Gregor never
+// asks.
 func handleStreamsGroupTopologyDescriptionUpdate(_ *API, r *request) {
 	req := r.body.(*kmsg.StreamsGroupTopologyDescriptionUpdateRequest)
 	if r.refused(auth.Read, auth.Group, req.Group) {

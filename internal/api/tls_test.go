@@ -23,9 +23,9 @@ func TestSessionsWithTLS(t *testing.T) {
 			t.Errorf("%q: %v", user, s.principal)
 		}
 		if user != "" {
-			s.peer.TLS = false // as after a login without TLS
+			s.peer.TLS = false // simulate a client that has logged in without TLS
 		}
-		// With TLS, a node needs a certificate that names it.
+		// With TLS, a peer may send these requests only if its certificate identifies it as a node.
 		for _, r := range []kmsg.Request{&wire.JoinClusterRequest{}, kmsg.NewPtrBrokerRegistrationRequest()} {
 			err := s.Request(wire.AppendRequest(nil, 0, "", r)[4:], nil)
 			if err == nil || !strings.Contains(err.Error(), "for nodes") {

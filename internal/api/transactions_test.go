@@ -25,7 +25,8 @@ func startTransactional(t *testing.T) *peer {
 	return p
 }
 
-// initTransactional sends InitProducerId for "x" until the coordinator has loaded its log. It returns the response.
+// initTransactional sends InitProducerId for "x", and retries while the coordinator is loading its log. It returns the
+// final response.
 func (p *peer) initTransactional() *kmsg.InitProducerIDResponse {
 	p.t.Helper()
 	req := kmsg.NewPtrInitProducerIDRequest()

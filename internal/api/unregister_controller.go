@@ -8,9 +8,9 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// handleUnregisterController ends a node's role as a controller (KIP-1312). A node has a single registration for both
-// of its roles, and it remains a broker. So this excludes the node from the metadata quorum, until AddRaftVoter admits
-// it.
+// handleUnregisterController ends a node's role as a controller (KIP-1312). A node has a single registration for its
+// broker and controller roles. That registration must stay, because the node remains a broker. So the request only
+// excludes the node from the metadata quorum, until an AddRaftVoter request admits the node again.
 func handleUnregisterController(a *API, r *request) {
 	id := r.body.(*kmsg.UnregisterControllerRequest).ControllerID
 	if a.Controller.Active() && kafka.NodeID(id) == a.Node {

@@ -75,7 +75,7 @@ func TestUnknownTagsAreSkipped(t *testing.T) {
 func TestAuthorizedOperations(t *testing.T) {
 	p := connect(t, gregortest.Start(t))
 	p.createTopic("t", 1)
-	const topic, cluster, group = 3576, 8096, 3400 // bit sets of all operations, which Kafka returns without an authorizer
+	const topic, cluster, group = 3576, 8096, 3400 // bit sets of all operations, as in Kafka with no authorizer
 	for version := int16(8); version <= 10; version++ {
 		req := kmsg.NewPtrMetadataRequest()
 		req.Version, req.IncludeClusterAuthorizedOperations, req.IncludeTopicAuthorizedOperations = version, true, true

@@ -40,7 +40,7 @@ var layers = [][]string{
 var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate", "abuse", "differential", "tour", "upgrade", "examples", "scripts"}
 
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure: they
-// use none of these. This lets the simulator run a whole node in one goroutine, where a random seed determines
+// use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
 // everything the node does.
 var ioPackages = []string{"loop", "vfs", "server", "peer", "streams", "connect", "console", "registry",
 	"daemon", "admin", "browse", "monitor", "gateway", "cli", "gregortest", "cmd"}

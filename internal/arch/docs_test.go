@@ -58,7 +58,7 @@ func TestDocumentationRefersToExistingThings(t *testing.T) {
 			}
 		}
 		if page == "CHANGELOG.md" {
-			return nil // it describes the past
+			return nil // the changelog may name files that no longer exist
 		}
 		for _, m := range quoted.FindAllStringSubmatch(string(text), -1) {
 			if strings.Contains(m[1], "/") && strings.HasSuffix(m[1], ".go") && !exists(root, m[1]) && !exists(root, "internal", m[1]) && !exists(dir, m[1]) {
@@ -66,7 +66,7 @@ func TestDocumentationRefersToExistingThings(t *testing.T) {
 			}
 		}
 		if !strings.HasPrefix(page, "docs/") && !strings.HasPrefix(page, "internal/") {
-			return nil // it may mention tests of other projects, or examples
+			return nil // the page may mention example tests, or tests of other projects
 		}
 		for _, name := range testName.FindAllString(string(text), -1) {
 			if !tests[name] {

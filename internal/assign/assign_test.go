@@ -225,15 +225,16 @@ func TestUniformBalancesDifferentSubscriptions(t *testing.T) {
 					return slices.ContainsFunc(other.Topics, func(t Topic) bool { return t.ID == p.Topic })
 				}
 				if load[i]-load[j] > 1 && slices.ContainsFunc(assigned[i], shared) {
-					t.Fatalf("the members have %v partitions, but %d could give one to %d", load, i, j)
+					t.Fatalf("the partition counts are %v, but member %d could give a partition to member %d",
+						load, i, j)
 				}
 			}
 		}
 	}
 }
 
-// The group coordinator does nothing else during an assignment, so the time to move one partition must be almost
-// independent of the number of partitions and members. Otherwise, this test takes minutes.
+// The group coordinator does nothing else during an assignment, so the assignor must be fast. If the cost of moving one
+// partition grew in proportion to the number of partitions or members, this test would take minutes.
 func TestUniformBalancesLargeGroup(t *testing.T) {
 	large, small := Topic{kafka.TopicID{'a'}, 100_000}, Topic{kafka.TopicID{'b'}, 1}
 	members := []Member{{ID: "x", Topics: []Topic{large, small}}}

@@ -49,7 +49,7 @@ func TestSimpleCoversAllPartitionsAndMembers(t *testing.T) {
 					}
 				}
 				if !slices.Equal(again, members[i].Partitions) {
-					t.Fatalf("the assignment changes from %v to %v without a reason", members[i].Partitions, again)
+					t.Fatalf("a second run changed the assignment from %v to %v", members[i].Partitions, again)
 				}
 			}
 		}

@@ -37,8 +37,8 @@ type TaskOffset struct {
 // StreamsMember is a member of a streams group.
 type StreamsMember struct {
 	ID string
-	// Process identifies the instance of the application. Its members share a state directory, so a process never gets
-	// two copies of a task.
+	// Process identifies the instance of the application. The members in one process share a state directory, so the
+	// assignor never gives a process two copies of a task.
 	Process  string
 	Previous Tasks // may include tasks that no longer exist
 	Offsets  []TaskOffset
@@ -85,7 +85,7 @@ type plannedTask struct {
 	Task
 	stateful bool
 	owner    *worker   // the member on which the task was active
-	copies   []*worker // the members that had a standby of it
+	copies   []*worker // the members that had a standby of the task
 	leftover []holding // the members that report state on disk
 	placed   []*worker // the processes that get the task
 }
@@ -105,8 +105,8 @@ type worker struct {
 	tasks   *Tasks  // nil for a process
 }
 
-// compare orders workers by their tasks per member. Processes with the same load are ordered by their least loaded
-// members.
+// compare orders workers by load, which is the number of tasks per member. Processes with the same load are ordered by
+// their least loaded members.
 func (w *worker) compare(other *worker) int {
 	c := cmp.Compare(w.count*max(len(other.members), 1), other.count*max(len(w.members), 1))
 	if c == 0 && w.process == nil {
@@ -133,8 +133,9 @@ func (h *workers) Pop() any {
 	return w
 }
 
-// fairShare is the number of tasks that a member may keep. It shrinks as members reach it, so that only as many members
-// as necessary get one task more than the others.
+// fairShare computes the limit on how many tasks a member may keep: the remaining tasks divided by the remaining
+// members, rounded up. When a member reaches the limit, that member and its tasks leave the calculation, which can
+// lower the limit. As a result, if the tasks do not divide evenly, no more members than necessary get an extra task.
 type fairShare struct{ tasks, members int }
 
 func (s fairShare) limit() int {
@@ -198,8 +199,8 @@ func (w *worker) remember(m *StreamsMember, tasks map[Task]*plannedTask) {
 	}
 }
 
-// byPartition returns tasks ordered by partition. A member that keeps only some of its tasks then keeps some of each
-// subtopology.
+// byPartition returns tasks ordered by partition. This order interleaves the subtopologies, so a member that cannot
+// keep all of its tasks still keeps tasks from each subtopology.
 func byPartition(tasks []*plannedTask) []*plannedTask {
 	tasks = slices.Clone(tasks)
 	slices.SortStableFunc(tasks, func(a, b *plannedTask) int { return cmp.Compare(a.Partition, b.Partition) })

@@ -15,7 +15,7 @@ type Config struct {
 	// topic is internal.
 	Internal func(topic string) bool
 	// AuditTopic is the topic that holds the audit log (audit.topic), or empty. Only nodes may write to it. Super users
-	// may read it, but other clients need an ACL that names it exactly.
+	// may read it. Other clients may read it only with an ACL that names the topic exactly.
 	AuditTopic string
 }
 
@@ -330,8 +330,8 @@ func (a *Authorizer) AuthorizeAny(c Client, o Operation, resource ResourceType) 
 	return permitsAny(c.Principal) || permitsAny(everyone) || slices.ContainsFunc(a.roles[c.Principal], permitsAny)
 }
 
-// find returns the operations that ACLs allow and deny a client on all resources that a pattern covers. It ignores ACLs
-// that apply to only some of these resources.
+// find returns the operations that ACLs allow, and those that they deny, for a client on all resources that a pattern
+// covers. It ignores ACLs that apply to only some of these resources.
 func (a *Authorizer) find(c Client, resource ResourceType, pattern PatternType, name string) (allow, deny operationSet) {
 	address := c.Address.Unmap().WithZone("")
 	for _, principal := range [...]Principal{c.Principal, everyone} {

@@ -9,7 +9,7 @@ import (
 	"unicode/utf16"
 )
 
-// keywords are the attributes that Java writes by name. It writes all others as their object identifiers.
+// keywords are the attributes that Java writes by name. Java writes all other attributes as object identifiers.
 var keywords = map[string]string{
 	"2.5.4.3":                    "CN",
 	"2.5.4.6":                    "C",

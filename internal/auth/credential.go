@@ -116,8 +116,8 @@ func checkParameters(m Mechanism, salt []byte, iterations int) error {
 
 // UnknownUser returns a credential that no password matches, for a user that does not exist. With this credential, a
 // login takes the same steps and the same time as for an existing user, so that clients cannot find out which users
-// exist. Clients see the salt size and the iteration count, so both must match an existing user's; see Resembled. A
-// given name always yields the same salt. The secret must be random and the same on all nodes.
+// exist. Clients see the salt size and the iteration count, so both must match those of an existing user; see
+// Resembled. A given name always yields the same salt. The secret must be random and the same on all nodes.
 func UnknownUser(m Mechanism, secret []byte, user string, saltSize, iterations int) Credential {
 	salt, err := hkdf.Expand(m.newHash, secret, m.String()+" "+user, saltSize)
 	must.Be(err == nil, "the salt is too large")

@@ -15,8 +15,8 @@ type TokenSecret []byte
 // TokenIDSize is the size in bytes of a delegation token's random id.
 const TokenIDSize = 16
 
-// Password returns a delegation token's password, which the protocol calls the HMAC. It consists of the id followed by
-// a MAC of the id. Clients log in with the base64-encoded password.
+// Password returns a delegation token's password, which the protocol calls the HMAC. The password consists of the
+// token's id followed by a MAC of the id. Clients log in with the base64-encoded password.
 func (s TokenSecret) Password(id string) []byte {
 	code := hmac.New(sha512.New384, s)
 	code.Write([]byte(id))

@@ -20,7 +20,7 @@ func newCredential(t testing.TB, m Mechanism, password string) Credential {
 	return c
 }
 
-// franz-go's client checks the server's proof.
+// The test logs in with franz-go's SCRAM client, which also verifies the server's proof.
 func TestScramWithClient(t *testing.T) {
 	for _, m := range []Mechanism{ScramSHA256, ScramSHA512} {
 		known := newCredential(t, m, "pässword")

@@ -49,7 +49,7 @@ type Decoder struct {
 	Schemas Schemas // needed only for the Schema format
 	Tagged  bool    // tag Avro union values with their type names; see schema.Schema.DecodeTagged
 
-	known map[int]*schema.Schema // nil for ids without a schema
+	known map[int]*schema.Schema // cached schemas by id; the value is nil if an id has no schema
 	line  bytes.Buffer
 }
 
@@ -149,8 +149,8 @@ func (d *Decoder) AppendJSON(ctx context.Context, to []byte, r *kgo.Record) ([]b
 	return append(to, d.line.Bytes()...), nil
 }
 
-// field returns a key or value for a JSON record, in one of two results: value holds the data itself, and base holds
-// its base64 encoding.
+// field converts a key or value for use in a JSON record. It sets at most one of two results: either value, which holds
+// the data itself, or base, which holds the data in base64.
 func (d *Decoder) field(ctx context.Context, data []byte) (value any, base string, err error) {
 	shown, isJSON, err := d.Decode(ctx, data)
 	switch {

@@ -18,17 +18,19 @@ import (
 )
 
 // Parsing each value as JSON would make an expression ten times slower than a search for text. Two measures avoid
-// that. If the expression needs a string, such as "DECLINED", a value without those bytes is skipped unparsed. All
-// other values are read lazily: object finds only the fields that the expression asks for.
+// that. First, if the expression can match only values that contain a certain string, such as "DECLINED", values
+// without that string are skipped and never parsed. Second, all other values are parsed lazily: the object type looks
+// up only the fields that the expression asks for.
 
 // These limits bound the time and memory that an expression can use on one record.
 const (
 	maxAdditions    = 4       // each can double the length of a string
-	maxInstructions = 300     // of all regular expressions
-	maxCost         = 100_000 // of expressions with loops, in CEL's units
-	maxFailures     = 8       // the number of different fields or errors that are counted
+	maxInstructions = 300     // total size of the compiled regular expressions
+	maxCost         = 100_000 // in CEL's cost units; applies only to expressions with loops
+	maxFailures     = 8       // how many distinct missing fields, or distinct errors, are tracked
 	// maxWork limits the bytes that an expression scans. CEL's cost ignores the size of the record, but a loop
-	// can scan all of it in each round. Each converted value and each header counts as valueWork bytes.
+	// can scan the whole record in each iteration. Each value that is converted for CEL, and each header, counts as
+	// valueWork bytes.
 	maxWork, valueWork = 256 << 20, 1 << 10
 )
 
@@ -53,7 +55,7 @@ type expression struct {
 	record     *Record
 	key, value content
 	lacks      string // the last field that the current record lacked
-	work       int    // on the current record; see maxWork
+	work       int    // bytes scanned for the current record; see maxWork
 
 	missing, failures map[string]int64
 }
@@ -64,7 +66,7 @@ type content struct {
 	hadSchema bool
 }
 
-// compile returns nil if text is not meant as an expression.
+// compile compiles text as a CEL expression. It returns nil if text looks like a plain text search instead.
 func compile(text string) (*expression, error) {
 	words := strings.FieldsFunc(text, func(r rune) bool { return r == '-' || !isPlain(r) })
 	if !slices.ContainsFunc(words, func(w string) bool { return slices.Contains(variables, w) }) ||
@@ -97,8 +99,8 @@ func compile(text string) (*expression, error) {
 	return e, nil
 }
 
-// resemblesExpression reports whether text that does not compile was probably meant as an expression. Searching for it
-// as text would find nothing, and hide the mistake.
+// resemblesExpression reports whether text that does not compile was probably meant as an expression. Treating a
+// mistyped expression as a plain text search would find nothing, and would hide the mistake.
 func resemblesExpression(text string) bool {
 	text = strings.TrimLeft(text, " (!")
 	return slices.ContainsFunc(variables, func(name string) bool {
@@ -254,7 +256,8 @@ func (e *expression) ResolveName(name string) (any, bool) {
 	return nil, false
 }
 
-// variable returns a key or value as JSON if it is an object or an array or has a schema, and otherwise as a string.
+// variable converts a record's key or value for CEL. It parses the content as JSON if the content is a JSON object or
+// array, or was decoded with a schema. Otherwise, it returns a string.
 func (e *expression) variable(name string, c content) ref.Val {
 	if c.data == nil {
 		return types.NullValue
@@ -270,8 +273,8 @@ func (e *expression) variable(name string, c content) ref.Val {
 // Time returns the record's timestamp.
 func (r *Record) Time() time.Time { return Time(r.Timestamp) }
 
-// Time converts a timestamp. Producers can send any number, so it limits the result to the years that RFC 3339 can
-// express.
+// Time converts a timestamp in Unix milliseconds. Producers can send any number, so Time clamps the result to the years
+// that RFC 3339 can express.
 func Time(ms int64) time.Time {
 	const endOf9999 = 253402300799999
 	return time.UnixMilli(min(max(ms, -1), endOf9999)).UTC()

@@ -36,7 +36,7 @@ const (
 	Open    = "open"
 )
 
-// maxHeaders limits the headers of a record. A few compressed bytes can hold millions of them.
+// maxHeaders limits the number of headers in a record. A small compressed batch can expand to millions of headers.
 const maxHeaders = 10_000
 
 // Headers returns the record's headers, or none if there are too many.
@@ -63,7 +63,7 @@ func (r *Record) Kafka(topic string) (*kgo.Record, error) {
 // FilterError is a mistake in a filter.
 type FilterError struct {
 	Message  string
-	Position int // in characters from 1; 0 if the mistake has no particular place
+	Position int // 1-based character position; 0 if the error is not at a particular position
 }
 
 func (e *FilterError) Error() string {
@@ -107,7 +107,7 @@ func ParseFilter(text string, schemas Schemas) (*Filter, error) {
 	return f, nil
 }
 
-// Kind returns none, text or expression.
+// Kind returns "none", "text" or "expression".
 func (f *Filter) Kind() string {
 	switch {
 	case f == nil:
@@ -118,8 +118,9 @@ func (f *Filter) Kind() string {
 	return "expression"
 }
 
-// Failures counts the records for which the expression had no result. Such records do not match. The keys of missing
-// are the fields that records lacked, and those of other are error messages. Later calls to Match update both maps.
+// Failures counts the records for which the expression could not be evaluated. Such records do not match. The first map
+// counts the records that lacked a field, by field name. The second map counts all other failures, by error message.
+// Later calls to Match update both maps.
 func (f *Filter) Failures() (missing, other map[string]int64) {
 	if f == nil || f.expression == nil {
 		return nil, nil

@@ -16,8 +16,9 @@ const (
 	fewIntervals, histogramTime = 8, time.Second
 )
 
-// Histogram counts the offsets in ranges by the time of their records, in intervals of equal length between the oldest
-// record and now. It may use fewer intervals than asked for. It returns no counts if the ranges are empty.
+// Histogram divides the time between the oldest record and now into equal intervals, and counts how many offsets of the
+// given ranges fall into each interval. It may use fewer intervals than asked for. It returns no counts if the ranges
+// are empty.
 func (s *Source) Histogram(ctx context.Context, ranges []admin.Range, now time.Time, intervals int) (
 	from time.Time, counts []int64, err error) {
 	ranges = slices.DeleteFunc(slices.Clone(ranges), func(r admin.Range) bool { return r.From >= r.To })
@@ -72,7 +73,8 @@ func Length(ranges []admin.Range) (n int64) {
 	return n
 }
 
-// before returns how many offsets of the ranges lie before a time, and the first timestamp at or after it, or -1.
+// before returns the number of offsets in the ranges that lie before the time ms. It also returns the first record
+// timestamp at or after ms, or -1 if there is none.
 func (s *Source) before(ctx context.Context, ranges []admin.Range, ms int64) (n, first int64, err error) {
 	request, topic, byNumber := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopic(), map[int32]admin.Range{}
 	for _, r := range ranges {

@@ -18,7 +18,7 @@ const masked = "•••"
 // MaskRule hides a field in the records of some topics.
 type MaskRule struct {
 	topics string   // a pattern for path.Match
-	field  []string // key, value or headers, and then names; * stands for any name
+	field  []string // "key", "value" or "headers", followed by nested field names; * matches any name
 }
 
 // ParseMaskRules parses rules of the form TOPIC:FIELD, such as payments:value.card.* and *:headers.token.
@@ -27,7 +27,7 @@ func ParseMaskRules(list []string) (rules []MaskRule, err error) {
 		topics, field, _ := strings.Cut(text, ":")
 		r := MaskRule{topics, strings.Split(field, ".")}
 		if r.field[0] == "headers" {
-			r.field = strings.SplitN(field, ".", 2) // the names of headers contain dots
+			r.field = strings.SplitN(field, ".", 2) // header names may contain dots
 		}
 		if _, err := path.Match(topics, ""); err != nil || topics == "" || slices.Contains(r.field, "") ||
 			!slices.Contains([]string{"key", "value", "headers"}, r.field[0]) {
@@ -83,7 +83,8 @@ func (f fields) all() bool {
 	return slices.ContainsFunc(f, func(path []string) bool { return len(path) == 0 })
 }
 
-// apply changes a record, but not the bytes that it refers to. A key or value with a schema becomes JSON.
+// apply masks a record. It replaces the record's slices without modifying the bytes that they point to. A masked key or
+// value that has a schema is converted to JSON.
 func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 	if f := m.fields.under("headers"); f != nil {
 		headers := append([]batch.Header{}, r.Headers()...)
@@ -100,7 +101,8 @@ func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 	return err
 }
 
-// hide hides all of the data if it is not a JSON object or array, because the fields could be anywhere in it.
+// hide masks the given fields in data. If data is not a JSON object or array, all of it is masked, because the fields
+// could be anywhere in it.
 func (m *Mask) hide(ctx context.Context, data []byte, f fields) ([]byte, error) {
 	if f == nil || data == nil {
 		return data, nil
@@ -112,7 +114,8 @@ func (m *Mask) hide(ctx context.Context, data []byte, f fields) ([]byte, error) 
 	return appendMasked(nil, text, f, 0), nil
 }
 
-// appendMasked appends valid JSON text. A path applies to each element of an array.
+// appendMasked appends text, which must be valid JSON, to out, with the given fields masked. A path that reaches an
+// array applies to each of its elements.
 func appendMasked(out, text []byte, f fields, depth int) []byte {
 	switch {
 	case f != nil && (f.all() || depth > maxDepth):

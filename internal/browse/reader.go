@@ -34,7 +34,7 @@ type Query struct {
 // Reader reads records. It is not safe for concurrent use.
 type Reader struct {
 	Client *kgo.Client // set by Open
-	// Ranges contains where reading starts, and where it stops if the query has an end.
+	// Ranges contains, for each partition, where reading starts and, if the query has an end, where it stops.
 	Ranges []admin.Range
 
 	query      Query

@@ -15,9 +15,10 @@ import (
 // Kafka reads only forwards and one partition at a time, but people want the newest matches of a whole topic first.
 // Reading everything and sorting it would take too long, and splitting the topic into time ranges would rely on
 // timestamps, which producers choose. A Search instead reads each partition in chunks of offsets, and merges the
-// partitions by time. It always continues with the partition whose next record is the newest, as far as it knows. Each
-// partition's matches come in offset order, so what is left to search is one range for each partition, whatever the
-// timestamps are. Those ranges are the cursor: no record is found twice or left out.
+// partitions by time. It always continues with the partition that is likely to hold the newest remaining record,
+// judging by the timestamps read so far. Each partition's matches come in offset order, so the part that remains to be
+// searched is a single offset range per partition, whatever the timestamps are. The cursor consists of those ranges, so
+// a resumed search neither repeats nor skips a record.
 
 const (
 	// maxPending limits the number of matches that have been found but not returned, in all partitions together.
@@ -26,7 +27,7 @@ const (
 	maxChunk, maxChunkBytes = 1 << 18, 64 << 20
 )
 
-// Search finds records in order of time. T is what the caller keeps of each match.
+// Search finds matching records in timestamp order. T is the type that the caller converts each match to.
 type Search[T any] struct {
 	source  *Source
 	filter  *Filter
@@ -68,7 +69,8 @@ func (h *strands[T]) Swap(i, j int)      { h.list[i], h.list[j] = h.list[j], h.l
 func (h *strands[T]) Push(x any)         { h.list = append(h.list, x.(*strand[T])) }
 func (h *strands[T]) Pop() any           { h.list = h.list[:len(h.list)-1]; return nil }
 
-// rank converts between a timestamp and its rank, in either direction. The search returns lower ranks first.
+// rank converts a timestamp to its rank, or a rank back to its timestamp. A rank is a sort key: the search returns
+// records with lower ranks first, whether it runs forwards or backwards.
 func (h *strands[T]) rank(n int64) int64 {
 	if h.backwards {
 		return ^n
@@ -94,7 +96,7 @@ func NewSearch[T any](source *Source, ranges []admin.Range, filter *Filter, newe
 // Finished reports whether all matches have been returned.
 func (s *Search[T]) Finished() bool { return s.order.Len() == 0 }
 
-// Reached returns the timestamp up to which, or back to which, all partitions have been searched.
+// Reached returns the timestamp that the search has reached in all partitions, going forwards or backwards.
 func (s *Search[T]) Reached() (ms int64, ok bool) {
 	if s.Finished() || s.order.list[0].rank() == math.MinInt64 {
 		return 0, false
@@ -163,7 +165,7 @@ func (s *Search[T]) read(ctx context.Context, p *strand[T]) error {
 }
 
 // Newest appends the newest n matches in the ranges to found, newest first. It returns the total number of matches.
-// Without a filter, that is the number of offsets in the ranges, and only the newest records are read.
+// Without a filter, the total is the number of offsets in the ranges, and only the newest records are read.
 func Newest[T any](ctx context.Context, source *Source, ranges []admin.Range, filter *Filter, n int,
 	convert func(*Record) (T, error), found *[]T) (matches int64, err error) {
 	s := NewSearch(source, ranges, filter, true, n, convert)
@@ -212,7 +214,7 @@ func (s *Search[T]) Cursor() string {
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
-var errCursor = errors.New("invalid cursor: use the one that ended an earlier search of this topic")
+var errCursor = errors.New("invalid cursor: use the cursor that an earlier search of this topic returned")
 
 // ParseCursor returns the ranges in a cursor.
 func ParseCursor(cursor string, topic admin.Topic) (ranges []admin.Range, err error) {

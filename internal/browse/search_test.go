@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 )
 
-// TestCursorsFindEachMatchOnce searches in pages of many sizes. In the topic "random", timestamps are in no order.
+// TestCursorsFindEachMatchOnce searches in pages of many sizes. In the topic "random", timestamps are unordered.
 func TestCursorsFindEachMatchOnce(t *testing.T) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.ProducerBatchMaxBytes(2000),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
@@ -76,7 +76,7 @@ func TestScanNoticesAnAbortWhileItReads(t *testing.T) {
 	source := browse.NewSource(client, topics[0], time.Minute)
 	source.Fetched = func() error { // the first response ends before the open transaction
 		source.Fetched = nil
-		// The next transaction can write only after the marker of this one.
+		// Writing in a second transaction waits for the abort marker of the first transaction to be written.
 		return errors.Join(client.EndTransaction(ctx, kgo.TryAbort), client.BeginTransaction(),
 			client.ProduceSync(ctx, &kgo.Record{Topic: "t"}).FirstErr())
 	}

@@ -26,7 +26,8 @@ const (
 )
 
 // Source reads ranges of a topic. Unlike Reader, it sends its own Fetch requests and visits the records inside their
-// batches. It can therefore jump between ranges, and allocates nothing for a record. It is not safe for concurrent use.
+// batches. It can therefore jump between ranges, and makes no allocations per record. It is not safe for concurrent
+// use.
 type Source struct {
 	// Fetched is called after the records of each response have been visited. It may be nil. An error ends the scan.
 	Fetched func() error
@@ -41,7 +42,7 @@ type Source struct {
 	topic     string
 	id        kafka.TopicID
 	leaders   map[int32]int32
-	perOffset int64 // the estimated size in the log, in bytes
+	perOffset int64 // the estimated number of bytes that one offset takes up in the log
 }
 
 // NewSource returns a source for a topic. The timeout limits each fetch, including retries.
@@ -62,10 +63,10 @@ func (s *Source) locate(t admin.Topic) {
 // ErrStop can be returned by a visit function to end a scan early. Scan then returns nil.
 var ErrStop = errors.New("stop reading")
 
-// Scan calls visit for the records of a partition from offset from up to, but not including, offset to. It skips
+// Scan calls visit for the records of a partition in the offset range [from, to). It skips
 // control records.
 func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visit func(*Record) error) error {
-	// Only a read_committed fetch lists aborted transactions, but it ends before the first open one.
+	// Only a read_committed fetch lists aborted transactions, but such a fetch stops at the first open transaction.
 	for committed, stable := true, int64(0); from < to; {
 		p, err := s.fetch(ctx, partition, from, to, committed)
 		next := from

@@ -282,7 +282,8 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 		}
 		return replicas
 	}
-	// The dry run should fail because of the topic "wide", but succeeds until the responding node knows that topic.
+	// The dry run should fail because of the topic "wide". Retry, because it succeeds as long as the responding node
+	// has not yet learned of that topic.
 	r := run("", "cluster", "drain", "1", "--dry-run")
 	for deadline := time.Now().Add(10 * time.Second); r.status == 0 && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
 		r = run("", "cluster", "drain", "1", "--dry-run")

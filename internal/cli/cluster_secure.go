@@ -45,16 +45,19 @@ func clusterSecure(c *connection) *cobra.Command {
 		Long: `Switch a cluster to TLS and logins, one step at a time. Each run prepares the
 next step and tells you what to do. Run the command again after each step:
 
-  1. It creates the cluster's keys and the admin user. Restart the node.
-  2. It prints a command for each other node. Run it, then restart that node.
-  3. Configure your programs to log in, one by one. The rest keep working.
-  4. With --finish, all clients must log in.
+  1. The first run creates the cluster's keys and the admin user. Restart the
+     node afterwards.
+  2. The second run prints a command for each of the other nodes. Run that
+     command on the node's machine, then restart the node.
+  3. Configure your programs to log in, one by one. Programs that do not log in
+     yet keep working.
+  4. Run the command with --finish. From then on, all clients must log in.
 
 Run this on a node's machine, as the user who runs the node.
 
 JSON fields: state (restart, invite, ready or secure), nodes (node, invitation),
-clients (address, client_id, last), more_clients (if there were more than the
-nodes can track).`,
+clients (address, client_id, last), more_clients (true if there were more
+clients than the nodes can track).`,
 		Example: `  gregor cluster secure
   gregor cluster secure --finish`,
 		Args: noArguments,
@@ -146,8 +149,8 @@ func (s *session) checkListeners(node int32) error {
 	return nil
 }
 
-// secureCluster invites the nodes that have no secrets yet. If there are none, it lists the clients that do not log in.
-// If finish is true, it instead requires all clients to log in, and rotates the admin's credentials.
+// secureCluster invites the nodes that have no secrets yet. If all nodes have their secrets, it lists the clients that
+// do not log in. If finish is true, it instead requires all clients to log in, and rotates the admin's credentials.
 func (s *session) secureCluster(result *securing, finish bool) error {
 	cluster, err := s.admin.Cluster(s.ctx)
 	if err != nil {
@@ -254,8 +257,9 @@ const (
 	ownClientID = "gregor-cluster-secure"
 )
 
-// openAddresses returns the addresses that accept clients without TLS. It also returns an error if a node is unreachable
-// or does not answer, because that node may still be open. A node that is not running is not open.
+// openAddresses returns the addresses of the nodes that are open, which means that they accept clients without TLS. It
+// also returns an error if a node is unreachable or does not answer, because that node may still be open. A node that
+// refuses the connection is not running, so it does not count as open.
 func openAddresses(ctx context.Context, addresses []string) (open []string, unknown error) {
 	for _, address := range addresses {
 		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID(ownClientID), kgo.RetryTimeout(time.Second))

@@ -121,7 +121,7 @@ func (c *connection) runWorker(cmd *cobra.Command, options worker.Options, addre
 	daemon.TuneHeap()
 	ballast := make([]byte, ballastSize)
 	defer runtime.KeepAlive(ballast)
-	first, err := c.dial(ctx) // its error explains why the cluster cannot be reached
+	first, err := c.dial(ctx) // dial once up front, to get a helpful error if the cluster is unreachable
 	if err != nil {
 		return err
 	}
@@ -175,5 +175,6 @@ func (c *connection) runWorker(cmd *cobra.Command, options worker.Options, addre
 
 // ballastSize is the size of an allocation that a worker never touches, so it takes no physical memory. It makes the
 // garbage collector run less often. Connectors allocate heavily but keep little, and with a small heap the collections
-// would take a fifth of their throughput. A higher GOGC would also multiply the memory of sinks with large buffers.
+// would take a fifth of their throughput. Raising GOGC would help too, but it would multiply the memory usage of sinks
+// that have large buffers.
 const ballastSize = 40 << 20

@@ -115,8 +115,7 @@ type service struct {
 }
 
 // service returns the URL and credentials of an HTTP service. The URL is the value of flag or, if that is empty, of the
-// named environment variable. If neither is set, the URL points to the service's default HOST:PORT address, which is
-// the last argument.
+// named environment variable. If neither is set, the URL points to usual, the service's default HOST:PORT address.
 func (c *connection) service(flag, variable, usual string) (s service, err error) {
 	conn, err := c.resolve()
 	if err != nil {

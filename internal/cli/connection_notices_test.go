@@ -20,7 +20,7 @@ func TestNoticesNameUnreachableBrokersButNotAbandonedAttempts(t *testing.T) {
 	_, abandoned := (&net.Dialer{}).DialContext(ctx, "tcp", "127.0.0.1:9092")
 	n.OnBrokerConnect(broker, 0, nil, abandoned)
 	if out.Len() > 0 {
-		t.Errorf("an abandoned attempt prints %q", out.String())
+		t.Errorf("a canceled connection attempt printed %q, want no output", out.String())
 	}
 	n.OnBrokerConnect(broker, 0, nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED})
 	n.OnBrokerConnect(broker, 0, nil, abandoned)

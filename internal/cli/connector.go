@@ -32,7 +32,7 @@ type connectorFlags struct {
 	url string
 }
 
-// connectorSession is a running command that uses the Connect REST API.
+// connectorSession holds the state of a running command that uses the Connect REST API.
 type connectorSession struct {
 	ctx   context.Context
 	cmd   *cobra.Command
@@ -114,7 +114,7 @@ func (s *connectorSession) call(method, path string, body, into any) error {
 	return err
 }
 
-// request is like call, but takes a whole path, and also returns the status of a successful response.
+// request is like call, but takes the full URL path, and also returns the status of a successful response.
 func (s *connectorSession) request(method, path string, body, into any) (status int, err error) {
 	ctx, cancel := context.WithTimeout(s.ctx, s.flags.timeout)
 	defer cancel()

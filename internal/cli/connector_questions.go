@@ -25,7 +25,7 @@ type interview struct {
 	terminal *os.File // nil if the answers do not come from a terminal
 }
 
-// ask returns the answer to a question. A terminal does not show a secret answer.
+// ask prints a prompt and returns the user's answer. If secret is true, the terminal does not echo the answer.
 func (i *interview) ask(prompt string, secret bool) (string, error) {
 	read := func() (string, error) { return i.in.ReadString('\n') }
 	if secret && i.terminal != nil {
@@ -96,7 +96,7 @@ func (s *connectorSession) askForConnector() (map[string]string, error) {
 		}
 		for _, o := range open {
 			if first {
-				o.Value.Errors = nil // they only say that the option is missing
+				o.Value.Errors = nil // at this point, the errors only say that the option is missing
 			}
 			if err := i.askForOption(o, config); err != nil {
 				return nil, err

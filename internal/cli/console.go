@@ -29,8 +29,8 @@ func consoleCommand() *cobra.Command {
 3.0 or later, until you press Ctrl-C.
 
 The console needs no login, and uses the permissions of this command's connection. It therefore listens only on this
-machine, and changes nothing unless you give --allow-changes. It does not show what only Gregor's nodes can tell:
-schemas, connectors, clients, processor time and the audit log.`,
+machine, and changes nothing unless you give --allow-changes. It omits the information that only Gregor nodes
+provide: schemas, connectors, clients, processor time and the audit log.`,
 		Example: `  gregor console --bootstrap kafka.example.org:9092
   gregor console --command-config client.properties --allow-changes`,
 		Args: noArguments,

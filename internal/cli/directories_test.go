@@ -19,7 +19,7 @@ func eventually(t *testing.T, text string, args ...string) {
 	end := time.Now().Add(time.Minute)
 	for ; !strings.Contains(run("", args...).text(), text); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("%v: %q is missing in:\n%s", args, text, run("", args...).text())
+			t.Fatalf("%v: %q is missing from:\n%s", args, text, run("", args...).text())
 		}
 	}
 }

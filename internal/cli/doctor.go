@@ -44,7 +44,7 @@ type doctor struct {
 	client   *kgo.Client   // nil if no broker answers
 	view     *monitor.View // nil if no broker answers
 	http     error         // why the node's HTTP port cannot be used
-	private  bool          // omit what may quote records
+	private  bool          // omit messages that may quote the contents of records
 }
 
 func (d *doctor) flags(cmd *cobra.Command) {
@@ -119,7 +119,7 @@ func (d *doctor) close() {
 	}
 }
 
-// examine runs all checks. It fails only for a mistake in the command line.
+// examine runs all checks. It returns an error only for a usage error.
 func (d *doctor) examine(ctx context.Context) (err error) {
 	var usage usageError
 	if d.client, err = d.dial(ctx); errors.As(err, &usage) {
@@ -190,7 +190,7 @@ func (d *doctor) checkDisk() {
 	}
 }
 
-// timeFlushes appends to a temporary file as a node appends to a log.
+// timeFlushes measures how long it takes to append to a temporary file and sync it, as a node does with a log.
 func timeFlushes(dir string) (median, worst time.Duration, err error) {
 	f, err := os.CreateTemp(dir, ".doctor-*")
 	if err != nil {
@@ -210,8 +210,8 @@ func timeFlushes(dir string) (median, worst time.Duration, err error) {
 }
 
 func (d *doctor) checkLimits(partitions int) {
-	// Half of the file descriptors are for logs, which need about three each. The other half should fit a thousand
-	// connections.
+	// A node uses half of its file descriptors for logs, and each log needs about three. The other half should be
+	// enough for a thousand connections.
 	if files, needed := vfs.MaxOpenFiles(), int64(2*max(3*partitions, 1000)); files < needed {
 		d.add("files", "warning", "may open %s, but needs about %s. Raise the limit, for example with LimitNOFILE",
 			countText(files), countText(needed))
@@ -229,7 +229,7 @@ func (d *doctor) checkLimits(partitions int) {
 	}
 }
 
-// hangingAfter is how long a transaction must be idle to count as hanging, if no coordinator knows it.
+// hangingAfter is how long a transaction that no coordinator knows about must be idle before it counts as hanging.
 const hangingAfter = 15 * time.Minute
 
 func (d *doctor) checkCluster(ctx context.Context) {
@@ -238,7 +238,7 @@ func (d *doctor) checkCluster(ctx context.Context) {
 	problems := slices.Concat(d.view.Found, d.view.Advice())
 	for _, p := range d.askConsole(ctx) {
 		if i := slices.IndexFunc(problems, func(other diagnose.Problem) bool { return other.ID == p.ID }); i >= 0 {
-			problems[i] = p // the node has watched the cluster for longer
+			problems[i] = p // prefer the node's version: the node has watched the cluster for longer
 		} else {
 			problems = append(problems, p)
 		}
@@ -298,9 +298,9 @@ func (d *doctor) getJSON(ctx context.Context, path string, into any) error {
 	return json.Unmarshal(body, into)
 }
 
-// get returns a page of the node's HTTP port.
+// get requests a path from the node's HTTP port, and returns the response body.
 func (d *doctor) get(ctx context.Context, path string) ([]byte, error) {
-	own := d.connection // service changes it, and several requests may run at once
+	own := d.connection // a copy, because the service method modifies it and requests may run concurrently
 	s, err := own.service(d.url, consoleVariable, daemon.DefaultHTTP)
 	if err != nil {
 		return nil, err

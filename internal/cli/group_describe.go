@@ -15,9 +15,8 @@ func groupDescribe(c *connection) *cobra.Command {
 		Use:   "describe GROUP…",
 		Short: "Show the offsets, lag and members of groups",
 		Long: `COMMITTED is the next offset that the group will read, END is the offset after the last record, and LAG
-is the number of records in between. For a share group, START is the first record that is not done,
-	and LAG is the number
-of records that are not done. In JSON, START is called committed.
+is the number of records in between. For a share group, START is the offset of the first record that the
+group has not finished processing, and LAG is the number of such records. In JSON, START is called committed.
 
 JSON fields of each item: group, state, type, assignor, coordinator, lag, members (member, instance, client, host, partitions, tasks, standbys), offsets (topic, partition, committed, end, lag, metadata, member, client, host, error).`,
 		Example: `  gregor group describe billing

@@ -62,10 +62,10 @@ type redrive struct {
 
 	session *session
 	dryRun  bool
-	// sources contains the partitions that the group reads. Dead letters that name other partitions are skipped,
-	// because a client that may write dead letters must not be able to have records written elsewhere.
+	// sources contains the partitions that the group reads. Dead letters that name other partitions are skipped.
+	// Otherwise, a client with write access to the dead letter topic could make this command write to any topic.
 	sources map[admin.TopicPartition]bool
-	batch   []*kgo.Record // the original records that were read last
+	batch   []*kgo.Record // the most recently read batch of original records
 }
 
 func (r *redrive) progressGroup() string { return r.Group + "-redrive" }
@@ -140,7 +140,8 @@ func (r *redrive) plan() (*browse.Reader, error) {
 		Resume: resume, Timeout: s.flags.timeout})
 }
 
-// returnAll produces the original records of some dead letters to their topics again, and then stores the progress.
+// returnAll redrives a batch of dead letters: it produces each original record to its topic again, and then commits the
+// progress.
 func (r *redrive) returnAll(producer *kgo.Client, letters browse.Batch) error {
 	s := r.session
 	var records []*kgo.Record
@@ -207,7 +208,7 @@ func (r *redrive) original(letter *kgo.Record) (*kgo.Record, error) {
 	} else if letter.Key == nil && letter.Value == nil {
 		return skip("the original record has been deleted or has expired, and the dead letter has no copy")
 	}
-	// The copies let the batch be freed while this record waits to be produced.
+	// Copy the bytes, so that the batch can be freed while this record waits to be produced.
 	again := &kgo.Record{Topic: tp.Topic, Partition: tp.Partition, Key: slices.Clone(from.Key),
 		Value: slices.Clone(from.Value)}
 	for _, h := range from.Headers {

@@ -37,8 +37,8 @@ func (o *produceOptions) encoders(ctx context.Context, cmd *cobra.Command, topic
 	return key, value, err
 }
 
-// encoder returns an encoder for the named schema. If name is a file, encoder registers the schema in that file under
-// subject. Otherwise it treats name as a subject and uses that subject's latest schema.
+// encoder returns an encoder for the named schema. If name is a file, encoder reads the schema from that file and
+// registers it under subject. Otherwise it treats name as a subject and uses that subject's latest schema.
 func (o *produceOptions) encoder(ctx context.Context, cmd *cobra.Command, name, subject string) (*schemaEncoder, error) {
 	if name == "" {
 		return nil, nil

@@ -24,7 +24,7 @@ func quotaCommand() *cobra.Command {
 	return family
 }
 
-const entityHelp = `An entity is user=NAME, client-id=NAME, both of these, or ip=ADDRESS. The name * stands for the default: each user, client id or address that has no quota of its own gets that much. Each node enforces quotas on its own.`
+const entityHelp = `An entity is user=NAME, client-id=NAME, both of these, or ip=ADDRESS. The name * stands for the default: each user, client id or address that has no quota of its own gets a separate quota of that size. Each node enforces quotas on its own.`
 
 const quotaFields = `JSON fields of each item: user, client_id, ip (each null if it is not part of the entity, and "" for the default), quota, value.`
 
@@ -32,8 +32,8 @@ const quotaFields = `JSON fields of each item: user, client_id, ip (each null if
 var quotaUsage = [quota.Kinds]string{
 	quota.Produce:     "`BYTES` per second that clients may write, such as 10MB",
 	quota.Fetch:       "`BYTES` per second that clients may read",
-	quota.RequestTime: "`PERCENT` of one processor that their requests may use",
-	quota.Mutations:   "`NUMBER` of partitions per second that they may create or delete",
+	quota.RequestTime: "`PERCENT` of one processor that clients' requests may use",
+	quota.Mutations:   "`NUMBER` of partitions per second that clients may create or delete",
 	quota.Connections: "`NUMBER` of connections per second that an address may open",
 }
 

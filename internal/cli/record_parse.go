@@ -35,7 +35,7 @@ func (s *valueSource) next(r *kgo.Record) error {
 	return nil
 }
 
-// wholeSource makes a record from each file, or from all of standard input.
+// wholeSource makes one record from the entire contents of each file, or of standard input.
 type wholeSource struct {
 	parts []io.Reader
 	limit int
@@ -74,7 +74,7 @@ func (s *lineSource) next(r *kgo.Record) error {
 	return nil
 }
 
-// setKeyAndValue splits text into a key and a value at the first delimiter. If there is no delimiter, all of text is
+// setKeyAndValue splits text into a key and a value at the first delimiter. If there is no delimiter, the whole text is
 // the value.
 func setKeyAndValue(r *kgo.Record, text, delimiter []byte) {
 	r.Partition = -1

@@ -36,7 +36,7 @@ func TestGroupCommandsManageShareGroups(t *testing.T) {
 		t.Helper()
 		if r := run("", args...); r.status != 0 ||
 			!strings.Contains(strings.Join(strings.Fields(r.stdout), " "), text) {
-			t.Fatalf("%v: %q is missing in:\n%s", args, text, r.text())
+			t.Fatalf("%v: %q is missing from:\n%s", args, text, r.text())
 		}
 	}
 	for ctx.Err() == nil && !strings.Contains(must(t, "", "group", "describe", "workers"), "lag          0") {

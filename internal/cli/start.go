@@ -85,7 +85,7 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 	f.BoolVar(&o.Secure, "secure", false, "secure a new cluster with TLS and passwords")
 	f.BoolVar(&o.Insecure, "insecure", false, "let clients on other machines use a new cluster\nwithout logging in")
 	f.BoolVar(&o.Create, "create-cluster", false,
-		"create the cluster if --join names this node first and no other node answers")
+		"create the cluster if this node is first in the --join list and no other node answers")
 	f.StringVar(&authority, "authority", "",
 		"create or join a secure cluster with the files ca.pem and ca.key in `DIR`, without an invitation")
 	f.StringVar(&o.AdminPasswordFile, "admin-password-file", "",

@@ -29,8 +29,8 @@ func statusCommand() *cobra.Command {
 	cmd := c.command(&cobra.Command{
 		Use:   "status",
 		Short: "Show the health of a cluster on one screen",
-		Long: `The command says what needs attention, why, and what helps. A cluster is healthy if nothing critical is
-wrong and all replicas are in sync. Warnings, such as a group that is behind, do not change the exit status.
+		Long: `The command lists each problem with its cause and how to fix it. A cluster is healthy if it has no
+critical problems and all replicas are in sync. Warnings, such as a group that is behind, do not change the exit status.
 
 Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable.
 
@@ -93,8 +93,8 @@ type brokerStatus struct {
 	Replicas int `json:"replicas"`
 }
 
-// degrades reports whether a problem makes a cluster unhealthy. Scripts that restart one node after the other wait for
-// the cluster to be healthy, so replicas that are catching up count, too.
+// degrades reports whether a problem makes a cluster unhealthy. Besides critical problems, out-of-sync replicas also
+// do, because a rolling restart script that waits for a healthy cluster must wait until they have caught up.
 func degrades(p diagnose.Problem) bool {
 	return p.Severity == diagnose.Critical || p.Kind == "out_of_sync"
 }

@@ -37,7 +37,7 @@ func TestGroupCommandsShowStreamsGroups(t *testing.T) {
 	want := func(text string, args ...string) {
 		t.Helper()
 		if r := run("", args...); !strings.Contains(strings.Join(strings.Fields(r.text()), " "), text) {
-			t.Fatalf("%v: %q is missing in:\n%s", args, text, r.text())
+			t.Fatalf("%v: %q is missing from:\n%s", args, text, r.text())
 		}
 	}
 	want("compact", "topic", "describe", "app-changelog")

@@ -96,7 +96,7 @@ func (d *doctor) support(ctx context.Context, cmd *cobra.Command, name string, s
 	return asOutputError(contents.write(cmd.OutOrStdout()))
 }
 
-// localParts returns the parts that come from this machine and from Kafka's protocol.
+// localParts returns the parts that are collected on this machine or fetched over the Kafka protocol.
 func (d *doctor) localParts() []*part {
 	parts := []*part{
 		{name: "doctor.txt", get: func(context.Context) ([]byte, error) {
@@ -111,7 +111,7 @@ func (d *doctor) localParts() []*part {
 		return parts
 	}
 	parts = append(parts, &part{name: "cluster.json", get: func(context.Context) ([]byte, error) {
-		return json.MarshalIndent(d.view, "", " ") // a single snapshot does not sample record keys, so it reveals none
+		return json.MarshalIndent(d.view, "", " ") // contains no record keys: a single snapshot samples none
 	}})
 	for _, n := range d.view.Nodes {
 		if n.Up() {

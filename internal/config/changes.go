@@ -18,8 +18,8 @@ const maxStoredBytes = 1<<15 - 1
 // listenerPrefix is the prefix of per-listener keys. It is followed by the listener name.
 const listenerPrefix = "listener.name."
 
-// changeError is the error returned to a client that requests an invalid change. Client test suites compare its text
-// with Kafka's.
+// changeError is the error returned to a client that requests an invalid change. The test suites of Kafka clients
+// expect its text to match Kafka's error message.
 type changeError string
 
 func (e changeError) Error() string { return string(e) }
@@ -125,11 +125,11 @@ func (k *Key) holdsSecret() bool {
 // TimedDelivery is the topic config that enables the deliver-at and expires-at headers.
 const TimedDelivery = "timed.delivery.enable"
 
-// IsTimed reports whether a topic's own configs enable timed delivery.
+// IsTimed reports whether the configs that are set on the topic itself enable timed delivery.
 func IsTimed(topic Layer) bool { return Layers{Topic: topic}.TopicBool(TimedDelivery) }
 
-// CheckTopicConfigs checks the rules that involve more than one value, when a topic's own configs change from before to
-// after.
+// CheckTopicConfigs checks the rules that involve more than one value, when a topic's own configs change. The before
+// argument holds the old configs, and after holds the new ones.
 func CheckTopicConfigs(before, after Layer) error {
 	policy, _ := after("cleanup.policy")
 	switch {

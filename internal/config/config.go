@@ -1,5 +1,5 @@
 // Package config contains the table of all configuration keys. It parses properties files, validates values, finds the
-// effective value of a key, and suggests the nearest key for a misspelt one.
+// effective value of a key, and suggests a correction for a misspelt key.
 //
 // Keys, types, valid values and defaults match Apache Kafka's, except where a note in docs/decisions explains a
 // difference. Keys that only Kafka uses are in the table too, marked as ignored or unsupported. Unknown keys are
@@ -48,8 +48,9 @@ type Key struct {
 	// DescribeConfigs returns unlisted keys only if they are set.
 	Unlisted bool
 	Ignored  bool // the key has no effect in Gregor
-	// Unsupported keys protect or restrict the cluster in Kafka. A broker does not start if one of them is set to
-	// anything but its default, because it would silently run without that protection.
+	// Unsupported marks a key that protects or restricts the cluster in Kafka, but that Gregor does not implement. A
+	// broker refuses to start if such a key is set to anything but its default, because the broker would otherwise
+	// silently run without that protection.
 	Unsupported bool
 	Doc         string
 	// Synonyms are the broker keys that provide the default of a key, in order of precedence (KIP-226).

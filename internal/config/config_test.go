@@ -152,7 +152,8 @@ func TestConfigsCannotNameClasses(t *testing.T) {
 	}
 }
 
-// A broker that ignored these keys would be unprotected without anyone noticing.
+// These keys ask for protection that Gregor does not support. If the broker ignored them, it would be unprotected
+// without anyone noticing.
 func TestSecuritySettingsAreRefused(t *testing.T) {
 	for _, s := range []Static{
 		{"sasl.jaas.config": "x"},

@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// InternalTopic is a topic that holds the state of a Kafka coordinator. The active controller creates it when a
+// InternalTopic is a topic that holds the state of a Kafka coordinator. The active controller creates the topic when a
 // client first looks up the coordinator.
 type InternalTopic struct {
 	Name        string

@@ -337,8 +337,8 @@ func unsupported(name string, k *Key) error {
 		name, strings.TrimSuffix(strings.TrimPrefix(k.Doc, unsupportedPrefix), "."))
 }
 
-// prefixed reports whether a key has one of the prefixes after which Kafka accepts any name, such as the listener and
-// plug-in prefixes.
+// prefixed reports whether a key starts with a prefix under which Kafka accepts arbitrary keys, such as the listener
+// and plug-in prefixes.
 func prefixed(name string) bool {
 	for _, prefix := range []string{"listener.name.", "rlmm.config.", "rsm.config.", "config.providers.", "zookeeper.", "confluent."} {
 		if strings.HasPrefix(name, prefix) {

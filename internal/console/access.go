@@ -83,7 +83,7 @@ func grantOf(principal string, r admin.Right) *Grant {
 	return g
 }
 
-// grantCommand returns the command that allows, denies or revokes a grant, or "" if there is none.
+// grantCommand returns the CLI command that allows, denies or revokes a grant, or "" if the CLI cannot express it.
 func grantCommand(verb string, g *Grant) string {
 	kind, name, _ := strings.Cut(g.Principal, ":")
 	if kind+":" != userPrefix && (kind+":" != rolePrefix || verb == "deny") || strings.HasPrefix(name, "-") ||
@@ -210,10 +210,11 @@ func (c *call) user() (UserDetail, error) {
 			return UserDetail{}, err
 		}
 	}
-	if users[name] == nil && len(needs) == 0 { // certificate and token users may be known only from denials
+	if users[name] == nil && len(needs) == 0 { // users with a certificate or token may appear only in denied requests
 		return UserDetail{}, &admin.NotFoundError{Kind: "user", Name: name, Known: slices.Collect(maps.Keys(users))}
 	}
-	// The denied client chose these names. Leave out those that end in *, which a grant would treat as prefixes.
+	// The resource names come from the client whose requests were denied, so they cannot be trusted. Leave out names
+	// that end in *, which a grant would treat as prefixes.
 	needs = slices.DeleteFunc(needs, func(n admin.Need) bool { return strings.HasSuffix(n.Name, "*") })
 	return UserDetail{*cmp.Or(users[name], &User{Name: name, Roles: []string{}, Rules: []Rule{}}),
 		convert(needs, func(n *admin.Need) Denial {
@@ -259,7 +260,8 @@ func (c *call) createUser(u *NewUser) (result CreatedUser, err error) {
 	return result, admin.New(c.kafka, timeout).CreateUser(c.ctx, u.Name, result.Password, u.Replace)
 }
 
-// alter makes a change that needs the Alter permission on the cluster, and that the snapshot does not show.
+// alter makes a change that needs the Alter permission on the cluster. It is meant for changes that do not affect the
+// console's snapshot of the cluster.
 func (c *call) alter(result Change, change func(*admin.Client) error) (Change, error) {
 	if err := c.needCluster(auth.Alter); err != nil || c.dryRun {
 		return result, err
@@ -416,7 +418,8 @@ func (c *call) explainAccess() (e Explanation, err error) {
 	return e, nil
 }
 
-// conclude sets the sentence and the remedy. byACL means that the ACLs alone allow the operation.
+// conclude sets the sentence that explains the decision and, if access is denied, the command that would allow it.
+// byACL means that the ACLs alone allow the operation.
 func (e *Explanation) conclude(user string, right admin.Right, byACL bool) {
 	deciding := func(permission string) int {
 		return slices.IndexFunc(e.Rules, func(r Rule) bool {

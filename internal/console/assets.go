@@ -23,7 +23,7 @@ import (
 var built embed.FS
 
 // contentPolicy allows only the console's own scripts, styles and fonts. The browser refuses to turn any string into
-// markup (Trusted Types), so a record cannot inject any, even if the front end has a bug.
+// markup (Trusted Types), so a Kafka record's content cannot inject HTML into a page, even if the front end has a bug.
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; " +
 	"img-src 'self' data:; connect-src 'self'; base-uri 'self'; form-action 'none'; frame-ancestors 'none'; " +
 	"require-trusted-types-for 'script'"
@@ -34,8 +34,9 @@ var pageRoots = []string{
 	"transactions",
 }
 
-// assets returns a handler that serves the front end. The files are under /-/HASH/, so browsers can keep them until
-// the next version. The URL of any page returns index.html. The handler does no work before its first request.
+// assets returns a handler that serves the front end. The files are served under /-/HASH/, where HASH depends on their
+// content, so browsers can cache them until the next version. For the URL of any page, the handler returns index.html.
+// The handler does no work before its first request.
 func assets() http.Handler {
 	load := sync.OnceValue(loadSite)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { load().serve(w, r) })
@@ -48,7 +49,7 @@ type site struct {
 }
 
 type siteFile struct {
-	name   string        // in built
+	name   string        // the file's name in the embedded assets directory
 	packed func() []byte // compresses the file on the first call; nil if the format is already compressed
 }
 
@@ -125,7 +126,8 @@ func (f *siteFile) serve(w http.ResponseWriter, r *http.Request) {
 	http.ServeFileFS(w, r, built, "assets/"+f.name) // does not copy the file for each request
 }
 
-// assetType returns a file's media type. Package mime would read the system's tables, which differ between machines.
+// assetType returns a file's media type. It does not use package mime, because that package reads the system's media
+// type tables, which differ between machines.
 func assetType(name string) string {
 	switch path.Ext(name) {
 	case ".js":
@@ -148,7 +150,8 @@ func acceptsGzip(r *http.Request) bool {
 }
 
 // BasePath returns the path under which the browser sees the console, with a slash at each end. A reverse proxy sends
-// that path in X-Forwarded-Prefix. A prefix that could name another host or end the HTML attribute is ignored.
+// that path in X-Forwarded-Prefix. BasePath ignores a prefix that could refer to another host, or break out of the HTML
+// attribute into which it is inserted.
 func BasePath(r *http.Request) string {
 	prefix := path.Clean("/" + r.Header.Get("X-Forwarded-Prefix"))
 	unsafe := func(c rune) bool {

@@ -26,7 +26,7 @@ type auditLine struct {
 	}
 }
 
-// auditVerbs says in words what the most common requests do.
+// auditVerbs maps the most common requests to the phrases that describe them in an audit entry.
 var auditVerbs = map[string]string{
 	"CreateTopics": "created", "DeleteTopics": "deleted", "CreatePartitions": "added partitions to",
 	"DeleteRecords": "deleted records of", "AlterConfigs": "changed the configs of", "DeleteGroups": "deleted the group",
@@ -38,7 +38,7 @@ var auditVerbs = map[string]string{
 func (c *call) audit() (List[AuditEntry], error) {
 	if c.Host == nil {
 		return List[AuditEntry]{}, unsupported("the audit log")
-	} else if err := c.needCluster(auth.Alter); err != nil { // the log names everything that anyone has used
+	} else if err := c.needCluster(auth.Alter); err != nil { // the log reveals the names of all users' resources
 		return List[AuditEntry]{}, err
 	}
 	v, err := c.view()
@@ -72,7 +72,7 @@ func (l *auditLine) entry(node int32) AuditEntry {
 	switch e.Type {
 	case "change":
 		var change any
-		_ = json.Unmarshal(d.Change, &change) // the sentence then has no names
+		_ = json.Unmarshal(d.Change, &change) // if this fails, the sentence names no resources
 		e.Sentence = user + " " + cmp.Or(auditVerbs[d.API], "sent "+d.API+" for") + " " +
 			cmp.Or(diagnose.Names(slices.Compact(namesIn(change, false))), "the cluster")
 	case "authorization":

@@ -16,13 +16,15 @@ import (
 )
 
 const (
-	// maxWindow limits the memory for unpacking a value. It is the most that zstd uses without special options.
+	// maxWindow limits the memory for unpacking a value. It is the largest window that zstd uses by default.
 	maxWindow = 8 << 20
-	// Other data often happens to be valid Protobuf. maxField and maxDepth reject much of it.
+	// Arbitrary binary data often happens to parse as Protobuf. Limiting the field numbers (maxField) and the nesting
+	// depth (maxDepth) rejects many of these false matches.
 	maxField, maxDepth = 2047, 16
 )
 
-// interpret returns what a binary value probably means, in at most limit bytes. It returns nil if it cannot tell.
+// interpret guesses the format of a binary value and decodes it into at most limit bytes of text. It returns nil if it
+// does not recognize the format.
 func interpret(topic string, key, value []byte, limit int) *Reading {
 	kind, text := unpack(value, limit+1)
 	switch {
@@ -43,7 +45,8 @@ func interpret(topic string, key, value []byte, limit int) *Reading {
 	return &Reading{kind, c}
 }
 
-// unpack returns the first n bytes of a compressed value, and the name of the codec. The name is "" for other values.
+// unpack decompresses a value, and returns the name of the codec and the first n bytes of the result. The name is ""
+// if the value is not compressed with gzip or zstd.
 func unpack(value []byte, n int) (codec string, data []byte) {
 	var r io.Reader
 	var err error
@@ -70,7 +73,7 @@ func unpack(value []byte, n int) (codec string, data []byte) {
 	return codec, data
 }
 
-// commitOf describes a record of __consumer_offsets. It returns nil if the record is not a commit.
+// commitOf describes a record of __consumer_offsets. It returns nil if the record is not an offset commit.
 func commitOf(key, value []byte) []byte {
 	k, v := kmsg.NewOffsetCommitKey(), kmsg.NewOffsetCommitValue()
 	if len(key) < 2 || binary.BigEndian.Uint16(key) > 1 || k.ReadFrom(key) != nil || v.ReadFrom(value) != nil {
@@ -79,8 +82,8 @@ func commitOf(key, value []byte) []byte {
 	return fmt.Appendf(nil, "%s committed %s/%d at %d", k.Group, k.Topic, k.Partition, v.Offset)
 }
 
-// appendFields appends a Protobuf message as a JSON object with the fields' numbers as keys. A repeated field repeats
-// its key. It returns nil if data is not such a message.
+// appendFields appends a Protobuf message as a JSON object with the fields' numbers as keys. The key of a repeated
+// field appears once for each element. appendFields returns nil if data is not a Protobuf message.
 func appendFields(to, data []byte, depth int) []byte {
 	if len(data) == 0 || depth > maxDepth {
 		return nil
@@ -97,7 +100,7 @@ func appendFields(to, data []byte, depth int) []byte {
 			var v uint64
 			v, n = protowire.ConsumeVarint(data)
 			to = strconv.AppendInt(to, int64(v), 10)
-		case protowire.Fixed32Type, protowire.Fixed64Type: // only the schema says whether it is an integer
+		case protowire.Fixed32Type, protowire.Fixed64Type: // without a schema, this may be an integer or a float
 			if n = protowire.ConsumeFieldValue(number, kind, data); n > 0 {
 				to = fmt.Appendf(to, `"% x"`, data[:n])
 			}
@@ -118,7 +121,7 @@ func appendFields(to, data []byte, depth int) []byte {
 
 // appendBytesField appends a field that is a string, a message, or other bytes in Base64.
 func appendBytesField(to, field []byte, depth int) []byte {
-	if isText(field) && !bytes.HasPrefix(field, []byte("\n")) { // that byte is also the tag of a message's first field
+	if isText(field) && !bytes.HasPrefix(field, []byte("\n")) { // a leading '\n' may be the tag of field 1
 		text, _ := json.Marshal(string(field)) // cannot fail
 		return append(to, text...)
 	} else if message := appendFields(to, field, depth+1); message != nil {

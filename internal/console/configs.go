@@ -13,7 +13,8 @@ import (
 	"github.com/gregorhq/gregor/internal/monitor"
 )
 
-// configSubjects groups configs by subject. A key belongs to the first entry with a word that the key contains.
+// configSubjects groups configs by subject. A key belongs to the first subject for which the key contains one of the
+// listed words.
 var configSubjects = []struct {
 	subject string
 	words   []string
@@ -120,7 +121,8 @@ func (c *call) changeGroupConfig(change *ConfigChange) (Change, error) {
 	return result, err
 }
 
-// changeSettings changes configs, or only lets the brokers check them in a dry run. The result has no command.
+// changeSettings changes configs. In a dry run, the brokers only validate the changes. The caller must fill in the
+// Command field of the result.
 func (c *call) changeSettings(of admin.Resource, change *ConfigChange) (Change, error) {
 	if len(change.Config) == 0 {
 		return Change{}, invalid("config", "missing config: give at least one key")
@@ -142,7 +144,7 @@ func (c *call) changeSettings(of admin.Resource, change *ConfigChange) (Change, 
 	return result, brokers.AlterConfigs(c.ctx, of, changes, c.dryRun)
 }
 
-// deletesMore reports whether a new value lowers a limit on retention.
+// deletesMore reports whether a new value lowers a retention limit.
 func deletesMore(t *diagnose.Topic, key string, value *string) bool {
 	if value == nil || !strings.HasPrefix(key, "retention.") || summarize(t).Records == 0 {
 		return false

@@ -5,7 +5,7 @@ import (
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
-// connectors adds up what the nodes report about their tasks.
+// connectors returns the activity of each connector, summed over the tasks that the nodes report.
 func (c *call) connectors() (List[ConnectorActivity], error) {
 	if c.Host == nil {
 		return List[ConnectorActivity]{}, unsupported("listing connectors")

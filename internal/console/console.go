@@ -1,11 +1,12 @@
 // Package console serves the web console and /v1, the JSON API that the console uses.
 //
-// Requests for pages' data are answered from the latest snapshot of package monitor, so their cost to the cluster does
-// not depend on how many browsers are open. A user sees only the part of the snapshot that the cluster's ACLs let that
-// user describe. Everything else, such as reading records or making changes, runs through a Kafka client with the
-// user's own permissions, so the brokers authorize it.
+// The data that the pages display comes from the latest cluster snapshot that package monitor has taken, so the load on
+// the cluster does not depend on how many browsers are open. A user sees only the part of the snapshot that the
+// cluster's ACLs let that user describe. Everything else, such as reading records or making changes, runs through a
+// Kafka client with the user's own permissions, so the brokers authorize it.
 //
-// The caller authenticates requests. Package daemon does so for a node, and Standalone for any other Kafka cluster.
+// The code that calls the console must authenticate requests. Package daemon does so when the console runs in a Gregor
+// node. Standalone does so when the console is used with any other Kafka cluster.
 package console
 
 import (
@@ -39,7 +40,8 @@ import (
 const (
 	// timeout limits how long the cluster may take to answer a request.
 	timeout = 15 * time.Second
-	// maxBody is the maximum size of a request. A record of the brokers' default maximum size fits, even in base64.
+	// maxBody is the maximum size of a request. It leaves room for the largest record that brokers accept by default,
+	// even if that record is base64-encoded.
 	maxBody = 2 << 20
 )
 
@@ -54,13 +56,13 @@ type Caller struct {
 	Client
 	Valid     func() bool // reports whether the client's login is still valid
 	HasCookie bool        // the client has logged in with POST /v1/session
-	Local     bool        // only this machine can reach the port
+	Local     bool        // only this machine can reach the console's port
 	Bootstrap string      // the address at which the client reaches the Kafka port
 }
 
 // Host is the node that a console runs in.
 type Host interface {
-	// May reports whether the ACLs allow an operation. Unless quiet is set, a denial is recorded.
+	// May reports whether the ACLs allow an operation. Unless quiet is set, a denial is recorded in the audit log.
 	May(c Client, o auth.Operation, resource auth.ResourceType, name string, quiet bool) bool
 	// Features returns the features that the node offers, out of schemas, connectors, acls and audit.
 	Features() []string
@@ -74,7 +76,7 @@ type Host interface {
 	Registry(ctx context.Context, c Client, path string) (int, []byte)
 	// Schema returns a schema, or nil if it does not exist or the client may not see it.
 	Schema(ctx context.Context, c Client, id int) (*schema.Schema, error)
-	// Series returns the series of a node, by name.
+	// Series returns the named time series of a node's metrics, keyed by name.
 	Series(ctx context.Context, node int32, names []string, span time.Duration) (map[string]monitor.Samples, error)
 	// Tasks returns an entry for each connector task that runs on a node.
 	Tasks(ctx context.Context, node int32) ([]ConnectorActivity, error)
@@ -89,12 +91,12 @@ type Options struct {
 	Monitor *monitor.Monitor
 	// Connect returns a function that creates Kafka clients with the given client's permissions.
 	Connect func(Client) admin.Connect
-	// Host is nil outside a node. The console then shows all that the monitor sees.
+	// Host is nil if the console does not run in a node. The console then shows everything that the monitor sees.
 	Host          Host
 	Name, Version string // of the cluster and of Gregor
 	ReadOnly      bool
 	HideMessages  bool
-	Masks         []browse.MaskRule // apply to the users that lack the role unmasked
+	Masks         []browse.MaskRule // these rules apply to users that do not have the role "unmasked"
 }
 
 // Console answers requests. It is safe for concurrent use.
@@ -105,10 +107,12 @@ type Console struct {
 	bodies  *server.Bodies
 	closing context.Context // canceled by Close
 	stop    context.CancelFunc
-	// These limit four kinds of requests. In order: those that read the snapshot, use a Kafka client briefly, scan many
-	// records, and wait for records or for a group.
+	// These fields limit how many requests of each kind run concurrently. views is for requests that read the snapshot,
+	// calls for those that use a Kafka client briefly, searches for those that scan many records, and waits for those
+	// that wait for new records or for a group to become empty.
 	views, calls, searches, waits *limit
-	// encoding is held while a value is encoded with a schema, which can take 50 times its size in memory.
+	// encoding is held while a value is being encoded with a schema, because encoding can use 50 times as much memory
+	// as the value's size.
 	encoding  sync.Mutex
 	readBytes atomic.Int64 // see Activity
 }
@@ -188,7 +192,7 @@ func (c *Console) answer(w http.ResponseWriter, r *http.Request, route route) {
 	if err == nil {
 		result, err = route.serve(one)
 	}
-	one.finish() // before a slow client reads the response
+	one.finish() // release the request's resources now, because the client may be slow to read the response
 	switch {
 	case err != nil:
 		WriteError(w, one.explain(err))
@@ -200,14 +204,14 @@ func (c *Console) answer(w http.ResponseWriter, r *http.Request, route route) {
 // check returns an error if the request is not valid for the route, or if the console's settings forbid it.
 func (c *call) check(route route) (err error) {
 	query, err := url.ParseQuery(c.r.URL.RawQuery)
-	if err != nil { // URL.Query would drop the parameter, which may be dry_run
+	if err != nil { // URL.Query would silently drop a malformed parameter, and that parameter may be dry_run
 		return invalid("", "invalid query: %v", err)
 	}
 	for name := range query {
 		if name == "dry_run" && route.changes {
 			continue
 		}
-		if !slices.Contains(route.parameters, name) { // a misspelt dry_run must not delete a topic
+		if !slices.Contains(route.parameters, name) { // a request with a misspelled dry_run must not take effect
 			return invalid(name, "unknown parameter %q", name)
 		}
 	}
@@ -290,11 +294,13 @@ func (c *call) decode(into any) error {
 	return err
 }
 
-// maxCommas limits the number of values in a request, because a value can take far more memory than its text.
+// maxCommas limits the number of commas in a request body, and thus the number of JSON values. A decoded value can take
+// far more memory than its text.
 const maxCommas = 100_000
 
 func decode(bodies *server.Bodies, w http.ResponseWriter, r *http.Request, into any) (release func(), err error) {
-	// A form on another site cannot send this type, even in a browser that does not say where a request comes from.
+	// CSRF protection: a form on another site cannot send this content type. The check also works with browsers that
+	// send neither an Origin nor a Sec-Fetch-Site header.
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
 		return func() {}, &Error{Status: http.StatusUnsupportedMediaType, Code: "invalid",
 			Message: "the request needs a JSON body", Hint: "send the header Content-Type: application/json"}
@@ -316,7 +322,8 @@ func decode(bodies *server.Bodies, w http.ResponseWriter, r *http.Request, into 
 	return release, err
 }
 
-// maxLogin is the maximum size of a Login. Its sender has not logged in yet.
+// maxLogin is the maximum size of a login request's body. The limit is small because the sender is not authenticated
+// yet.
 const maxLogin = 4 << 10
 
 // ReadLogin reads the body of POST /v1/session.
@@ -342,7 +349,7 @@ func (c *call) flag(name string) (bool, error) {
 	}
 }
 
-// number returns a parameter that has to be between 1 and most.
+// number returns the value of an integer query parameter, which must be in the range [1, most].
 func (c *call) number(name string, byDefault, most int) (int, error) {
 	text := c.parameter(name)
 	if text == "" {

@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	// A list shows listBytes of a record's key, of its value, and of its headers. A single record shows detailBytes.
+	// In a list, a record's key, value and headers are each truncated to listBytes. When a single record is shown, the
+	// limit is detailBytes.
 	listBytes, detailBytes = 2 << 10, 1 << 20
-	// headerBytes is what each header counts toward these limits, in addition to its text.
+	// headerBytes is the overhead that each header counts toward these limits, in addition to its key and value.
 	headerBytes = 32
 	// maxColumns and columnBytes limit Record.Columns.
 	maxColumns, columnBytes = 20, 200
 )
 
-// schemas returns the user's access to the registry, or nil if there is none.
+// schemas returns a function that looks up schemas with the user's permissions, or nil if there is no registry.
 func (c *call) schemas() browse.Schemas {
 	if c.Host == nil {
 		return nil
@@ -37,9 +38,9 @@ func (c *call) schemas() browse.Schemas {
 type presenter struct {
 	ctx     context.Context
 	decoder browse.Decoder
-	limit   int // in bytes, as listBytes
+	limit   int // the size in bytes at which content is truncated; see listBytes
 	columns []string
-	topic   string // if it is set, binary values get a Reading
+	topic   string // if set, binary values also get a Reading, which is a guess at their meaning
 }
 
 func (c *call) presenter(limit int) (*presenter, error) {
@@ -163,13 +164,14 @@ func isText(data []byte) bool {
 	return utf8.Valid(data)
 }
 
-// encode returns the bytes of a key or value. If it has a schema, fits names the schema.
+// encode returns the bytes of a key or value. If the data is encoded with a schema, the fits result is the name of that
+// schema.
 func (c *call) encode(topic, field string, v *Content) (data []byte, fits string, err error) {
 	switch {
 	case v == nil:
 		return nil, "", nil
 	case v.Truncated:
-		return nil, "", invalid(field, "the %s is only the beginning of a record: use replay to copy all of it", field)
+		return nil, "", invalid(field, "the %s is truncated: use replay to copy the whole record", field)
 	}
 	switch v.Format {
 	case "", "text":
@@ -209,7 +211,7 @@ func (c *call) encodeWithSchema(subject, field string, v *Content) (data []byte,
 	} else {
 		var versions []registered
 		_, body := c.Host.Registry(c.ctx, c.Client, fmt.Sprintf("/schemas/ids/%d/versions", v.SchemaID))
-		_ = json.Unmarshal(body, &versions) // without them, the schema has only its id as a name
+		_ = json.Unmarshal(body, &versions) // if this fails, the schema is named by its id
 		for _, one := range versions {
 			if one.Subject == subject {
 				found.Version = one.Version

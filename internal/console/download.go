@@ -13,7 +13,7 @@ import (
 )
 
 // eachMatch calls visit for the matches in a selection, partition by partition. It skips the records of open and
-// aborted transactions, because a copy of them would count as committed.
+// aborted transactions, because a downloaded or replayed copy of such a record would look committed.
 func (c *call) eachMatch(s *selection, visit func(*browse.Record) error) error {
 	for _, r := range s.ranges {
 		err := s.source.Scan(c.ctx, r.Partition, r.From, r.To, func(r *browse.Record) error {
@@ -47,7 +47,7 @@ func (c *call) download() error {
 	if err != nil {
 		return err
 	}
-	p.topic = "" // a file has no readings
+	p.topic = "" // downloads do not include interpretations of binary values (see interpret)
 	c.attach(s.name + "." + format)
 	if format == "csv" {
 		err = c.downloadCSV(s, p)
@@ -60,7 +60,8 @@ func (c *call) download() error {
 	return nil
 }
 
-// downloadLines writes the records as "gregor produce --json" reads them, so they are not decoded.
+// downloadLines writes the records in the format that "gregor produce --json" reads. That command needs the original
+// bytes, so keys and values are not decoded.
 func (c *call) downloadLines(s *selection) error {
 	out := bufio.NewWriterSize(&stream{call: c, mediaType: ndjson}, 64<<10)
 	var decoder browse.Decoder
@@ -80,7 +81,7 @@ func (c *call) downloadLines(s *selection) error {
 
 func (c *call) downloadCSV(s *selection, p *presenter) error {
 	out := csv.NewWriter(bufio.NewWriterSize(&stream{call: c, mediaType: "text/csv; charset=utf-8"}, 64<<10))
-	_ = out.Write(append([]string{"time", "partition", "offset", "key", "value"}, p.columns...)) // see out.Error
+	_ = out.Write(append([]string{"time", "partition", "offset", "key", "value"}, p.columns...)) // checked below
 	err := c.eachMatch(s, func(r *browse.Record) error {
 		shown, err := p.record(r)
 		if err != nil {
@@ -99,7 +100,7 @@ func (c *call) downloadCSV(s *selection, p *presenter) error {
 	return cmp.Or(err, out.Error())
 }
 
-// cell keeps a spreadsheet from running text as a formula.
+// cell escapes text that a spreadsheet would otherwise evaluate as a formula (CSV injection).
 func cell(text string) string {
 	if _, err := strconv.ParseFloat(text, 64); err != nil && strings.IndexAny(text, "=+-@\t\r") == 0 {
 		return "'" + text

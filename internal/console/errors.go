@@ -56,7 +56,8 @@ func unsupported(what string) *Error {
 		Message: what + " needs a console that runs in a node of Gregor"}
 }
 
-// nearest returns the most similar name, or "". Comparing takes time, so it gives up on long names and lists.
+// nearest returns the most similar name, or "". The comparison is expensive, so nearest also returns "" if the name or
+// the list is very long.
 func nearest(name string, known []string) string {
 	if len(name) > 100 || len(known) > 10_000 {
 		return ""
@@ -145,7 +146,8 @@ func (c *call) need(o auth.Operation, resource auth.ResourceType, name string) e
 
 func (c *call) needCluster(o auth.Operation) error { return c.need(o, auth.Cluster, auth.ClusterName) }
 
-// operations returns the names of those operations that the user may perform here.
+// operations returns the names of the given operations that the user may perform on a resource. If the console is
+// read-only, it leaves out operations that change anything.
 func (c *call) operations(resource auth.ResourceType, name string, all ...auth.Operation) []string {
 	names := []string{}
 	for _, o := range all {

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	// maxGroupRows limits the members and the partitions in a GroupDetail.
+	// maxGroupRows limits the number of members and the number of partitions in a GroupDetail.
 	maxGroupRows = 1000
 	// emptyTimeout is how long a request waits for the members of a group to leave.
 	emptyTimeout = time.Minute
 )
 
-// groupOf returns a group without its trend.
+// groupOf converts a group to its API form. It leaves the Trend field empty.
 func groupOf(g *diagnose.Group, behind bool) Group {
 	p := g.Progress()
 	return Group{Name: g.Name, Type: g.Type, State: g.State, Members: len(g.Members), Lag: p.Lag,
@@ -53,7 +53,7 @@ func (c *call) groups() (List[Group], error) {
 	return list, err
 }
 
-// viewGroup returns the group that the path names, if the user may perform the operation on it.
+// viewGroup returns the group named in the request's path, if the user may perform the operation on that group.
 func (c *call) viewGroup(o auth.Operation) (*monitor.View, *diagnose.Group, error) {
 	name := c.r.PathValue("group")
 	if err := c.need(o, auth.Group, name); err != nil {
@@ -133,7 +133,7 @@ func (c *call) removeMember() (Change, error) {
 	return c.apply(result, func(brokers *admin.Client) error { return brokers.RemoveMember(c.ctx, g.Name, m.ID) }, nil)
 }
 
-// target returns where the offsets go, and the arguments of "gregor group reset" that say so.
+// target returns the position to move the offsets to, and the equivalent arguments for "gregor group reset".
 func (m *OffsetMove) target() (admin.Position, []string, error) {
 	topic := m.Topic
 	if len(m.Partitions) > 0 {
@@ -144,7 +144,7 @@ func (m *OffsetMove) target() (admin.Position, []string, error) {
 	case m.Topic == "":
 		return admin.Position{}, nil, invalid("topic", "missing topic: offsets move in one topic at a time")
 	case (m.To == "") == (m.By == 0) || m.By > far || m.By < -far:
-		return admin.Position{}, nil, invalid("to", "give either to or by")
+		return admin.Position{}, nil, invalid("to", `set exactly one of the fields "to" and "by"`)
 	case m.By != 0:
 		shift := admin.Position{Kind: admin.FromGroup, N: m.By}
 		return shift, []string{"--topic", topic, "--to", fmt.Sprintf("%+d", m.By)}, nil
@@ -230,7 +230,7 @@ func position(field, text string) (admin.Position, error) {
 }
 
 // choosePartitions asks the brokers for a topic, and returns the given partitions, or all partitions if none are given.
-// The request must have called enter.
+// The caller must already have called c.enter.
 func (c *call) choosePartitions(name string, numbers []int32) (admin.Topic, []admin.TopicPartition, error) {
 	brokers, err := c.connectEntered()
 	if err != nil {

@@ -13,7 +13,7 @@ type limit struct {
 	mu    sync.Mutex
 	total int
 	users map[Client]int
-	freed chan struct{} // closed when a request leaves
+	freed chan struct{} // closed when a request releases its slot
 }
 
 func newLimit(most, each int) *limit {
@@ -43,8 +43,9 @@ func (l *limit) leave(c Client) {
 	l.freed = make(chan struct{})
 }
 
-// enter waits until the request may run, and takes a slot in the limit until the request ends. If waiting is nil, enter
-// gives up after the usual timeout. Otherwise, it calls waiting once a second until that returns an error.
+// enter waits until the request may run, and takes one of l's slots, which is released when the request ends. If
+// waiting is nil, enter gives up shortly before the request would time out. Otherwise, it calls waiting at least once a
+// second, and gives up if waiting returns an error.
 func (c *call) enter(l *limit, waiting func() error) error {
 	for began := time.Now(); ; {
 		freed := l.try(c.Client)
@@ -68,7 +69,7 @@ func (c *call) enter(l *limit, waiting func() error) error {
 	}
 }
 
-// sleep returns an error if the request ends first.
+// sleep waits for d. It returns an error if the request ends first.
 func (c *call) sleep(d time.Duration) error {
 	select {
 	case <-c.ctx.Done():

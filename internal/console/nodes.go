@@ -127,7 +127,7 @@ func (c *call) removeNode() (Change, error) {
 		func(v *monitor.View) bool { return v.Node(n.ID) == nil })
 }
 
-// apply makes a change, unless this is a dry run, and waits as settle does.
+// apply makes a change, unless this is a dry run. It then waits until the monitor's view shows the change; see settle.
 func (c *call) apply(result Change, change func(*admin.Client) error, shows func(*monitor.View) bool) (Change, error) {
 	if c.dryRun {
 		return result, nil

@@ -53,10 +53,10 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 }
 
 var parameterDocs = map[string]string{
-	"q":      "In lists, a part of the name. For records, words that must all occur, or an expression in CEL.",
-	"sort":   "A field, with - in front for descending order.",
+	"q":      "For lists, a substring of the name. For records, words that must all occur, or a CEL expression.",
+	"sort":   "The field to sort by. Prefix it with - for descending order.",
 	"limit":  "The maximum number of items, up to 1000. The default is 100.",
-	"cursor": "The value of next from the previous response.",
+	"cursor": "The value of the next field in the previous response.",
 	"name": "Names of series, separated by commas. Cluster or node: bytes_in, bytes_out, records_in, ack_p50_seconds, " +
 		"ack_p99_seconds, connections, cpu, memory_used, disk_used. Topic: records_in, bytes_in. " +
 		"Group: written, read, lag, lag_seconds.",
@@ -66,17 +66,17 @@ var parameterDocs = map[string]string{
 	"group":     "The name of a group.",
 	"state":     "Only groups in this state, such as Stable or Empty.",
 	"internal":  "true to include internal topics.",
-	"partition": "Numbers of partitions, separated by commas. The default is all.",
+	"partition": "Partition numbers, separated by commas. The default is all partitions.",
 	"from":      "Where the range begins: beginning, end, an offset, -N records before the end, or @TIME such as @-1h.",
 	"until":     "Where the range ends, in the same form as from.",
 	"before":    "The first record to keep: end, an offset, -N records before the end, or @TIME such as @-7d.",
 	"columns":   "Fields to extract, such as value.amount,headers.source.",
 	"order":     "newest (the default), oldest, or live for a sample of at most 50 new records per second.",
 	"format":    "ndjson (the default), which \"gregor produce --json\" reads, or csv.",
-	"buckets":   "The number of intervals. A topic that takes long to examine gets fewer.",
+	"buckets":   "The number of time intervals. The response has fewer if the topic takes a long time to examine.",
 	"user":      "The name of a user.",
 	"right":     "OPERATION=RESOURCE, such as read=orders, read=group:billing or alter=cluster.",
-	"by":        "Only entries of this user.",
+	"by":        "Only entries for actions by this user.",
 	"on":        "Only entries that mention this name.",
 	"dry_run":   "true to check the request and describe its effect, without changing anything.",
 }

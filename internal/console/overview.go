@@ -62,7 +62,7 @@ func (c *call) cluster() (Cluster, error) {
 	s.addNodes(v)
 	s.Headline, s.Summary = diagnose.Headline(len(problems)), s.summary(len(problems) > 0)
 	if v.Failure != "" {
-		s.Summary = "The numbers on this page are the last ones that are known."
+		s.Summary = "This page shows the last known values."
 	}
 	return s, nil
 }

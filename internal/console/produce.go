@@ -124,7 +124,7 @@ func (c *call) deleteRecords() (Change, error) {
 }
 
 const (
-	// replayedHeader says which record a copy was made from, as TOPIC/PARTITION/OFFSET.
+	// replayedHeader is the header that identifies the original of a replayed record, as TOPIC/PARTITION/OFFSET.
 	replayedHeader = "gregor.replayed-from"
 	// errorHeaders is the prefix of the headers that Kafka Connect adds to a dead letter.
 	errorHeaders = "__connect.errors."
@@ -174,7 +174,7 @@ func (c *call) replay() (err error) {
 	if err = cmp.Or(err, failed); err == nil {
 		line.Done = true
 		err = r.send(line)
-	} else if line.Sent > 0 { // the user has to learn how far the replay got
+	} else if line.Sent > 0 { // start the stream, so that the user learns how far the replay got
 		_, _ = r.Write(nil)
 	}
 	return r.end(err, func(e *Error) any { line.Error = e; return line })
@@ -196,7 +196,7 @@ func (r *replaying) report() error {
 	return r.send(line)
 }
 
-// addTarget checks that the user may write to a topic.
+// addTarget adds a topic to the replay's destinations, after checking that the user may write to it.
 func (r *replaying) addTarget(topic string) error {
 	if slices.Contains(r.line.Topics, topic) {
 		return nil
@@ -252,7 +252,7 @@ func (r *replaying) copy(original *browse.Record) error {
 	return nil
 }
 
-// pace waits until the next record is due. It returns the error of an earlier record.
+// pace waits until the next record is due. It returns an error if an earlier record could not be produced.
 func (r *replaying) pace() error {
 	for {
 		if err := r.report(); err != nil || r.Rate == 0 {

@@ -18,15 +18,16 @@ import (
 const (
 	// progressInterval is how often a stream reports its progress, and checks the user's login.
 	progressInterval = 500 * time.Millisecond
-	// recordsDelay is how long a match may wait for others before it is sent.
+	// recordsDelay is how long a matching record may be held back so that it can be sent along with later matches.
 	recordsDelay = 50 * time.Millisecond
-	// maxSearchTime is how long one request searches. Its cursor continues the search.
+	// maxSearchTime limits how long one request searches. The client can continue with the cursor in the response.
 	maxSearchTime = 5 * time.Minute
 	// stallTimeout is how long a client may go without reading a stream.
 	stallTimeout = time.Minute
-	// A live stream looks for new records every liveInterval, and shows at most liveRecords of them: 50 per second.
+	// A live stream looks for new records every liveInterval, and shows at most liveRecords of them each time, which
+	// is 50 per second.
 	liveInterval, liveRecords = 200 * time.Millisecond, 10
-	// liveBurst is how many records a live stream shows at once after a quiet second.
+	// liveBurst is how many records a live stream shows at once after a second without new records.
 	liveBurst = 50
 )
 
@@ -43,7 +44,7 @@ type selection struct {
 	source     *browse.Source
 }
 
-// selectRecords checks a selection of the topic that the path names.
+// selectRecords checks that the user may read the topic in the URL path, and parses the filter q and the positions.
 func (c *call) selectRecords(q, from, until string, partitions []int32) (s *selection, err error) {
 	s = &selection{name: c.r.PathValue("topic"), numbers: partitions}
 	if err := c.need(auth.Read, auth.Topic, s.name); err != nil {
@@ -77,7 +78,7 @@ func (c *call) partitionParameter() ([]int32, error) {
 	return partitions, nil
 }
 
-// selectByQuery is like selectRecords, with the parameters of the query.
+// selectByQuery is like selectRecords, but takes its arguments from the URL's query parameters.
 func (c *call) selectByQuery() (*selection, error) {
 	partitions, err := c.partitionParameter()
 	if err != nil {
@@ -86,7 +87,7 @@ func (c *call) selectByQuery() (*selection, error) {
 	return c.selectRecords(c.parameter("q"), c.parameter("from"), c.parameter("until"), partitions)
 }
 
-// open finds the offsets of a selection. The request must have called enter.
+// open finds the offsets of a selection. The caller must have called enter first.
 func (c *call) open(s *selection) (err error) {
 	if s.topic, s.partitions, err = c.choosePartitions(s.name, s.numbers); err != nil {
 		return err
@@ -136,7 +137,7 @@ func (s *stream) write(b []byte) (int, error) {
 
 func (s *stream) send(line any) error { return json.NewEncoder(s).Encode(line) }
 
-// end returns the error if the response has not begun. Otherwise, it sends the error as the last line.
+// end returns err if nothing has been sent yet. Otherwise, it sends err as the last line of the response.
 func (s *stream) end(err error, line func(*Error) any) error {
 	if err == nil || !s.began {
 		return err
@@ -200,7 +201,7 @@ func (s *search) report() *Progress {
 	return &s.progress
 }
 
-// begin waits for the search's turn, and finds the ranges to read.
+// begin waits until the concurrency limit lets the search run, and then finds the offset ranges to read.
 func (s *search) begin() (err error) {
 	if s.filter == nil { // without a filter, the request is cheap: it reads little more than it returns
 		err = s.enter(s.calls, nil)
@@ -282,8 +283,8 @@ func (s *search) follow() (err error) {
 	return err
 }
 
-// readNew reads the records that have arrived, and keeps the newest n matches, oldest first. Without a filter, it
-// counts the others without reading them.
+// readNew reads the records that have arrived, and keeps the newest n matches, oldest first. If there is no filter,
+// it counts the remaining records without reading them.
 func (s *search) readNew(n int) error {
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
@@ -314,7 +315,7 @@ func (c *call) checkFilter() (FilterCheck, error) {
 	return FilterCheck{filter.Kind()}, err
 }
 
-// readOne calls visit for the record that the path names.
+// readOne calls visit for the record that the URL path identifies.
 func (c *call) readOne(visit func(*browse.Record) error) error {
 	partition, err := strconv.ParseUint(c.r.PathValue("partition"), 10, 31)
 	offset, err2 := strconv.ParseUint(c.r.PathValue("offset"), 10, 62)
@@ -369,7 +370,8 @@ func (c *call) value() error {
 	})
 }
 
-// attach makes browsers save the response. The name may contain only characters that are valid in topic names.
+// attach makes browsers download the response as a file. The name may contain only characters that are valid in topic
+// names.
 func (c *call) attach(name string) {
 	c.w.Header().Set("Content-Disposition", `attachment; filename="`+name+`"`)
 }

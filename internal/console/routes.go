@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// route is one operation of /v1. The OpenAPI document is generated from the routes.
+// route is one operation of the /v1 API. The OpenAPI document is generated from the routes.
 type route struct {
 	method, path, summary string
-	parameters            []string // of the query; each is described in openapi_test.go
+	parameters            []string // the query parameters; each is described in openapi_test.go
 	body, result          reflect.Type
-	mediaType             string // of a result that is not one JSON value
-	changes               bool   // it takes dry_run, and a read-only console refuses it
-	messages              bool   // it shows the contents of records
-	streams               bool   // it has no deadline
+	mediaType             string // the response's media type, unless the response is a single JSON value
+	changes               bool   // the route makes changes: it accepts dry_run, and a read-only console refuses it
+	messages              bool   // the route shows the contents of records
+	streams               bool   // the route has no deadline
 	serve                 func(*call) (any, error)
 }
 
@@ -100,10 +100,10 @@ func accessRoutes() []route {
 		withBody("POST /v1/roles", "Create a role", (*call).createRole),
 		plain("DELETE /v1/roles/{role}", "Delete a role", (*call).deleteRole),
 		plain("PUT /v1/roles/{role}/members/{user}", "Give a user a role", (*call).changeMember),
-		plain("DELETE /v1/roles/{role}/members/{user}", "Take a role from a user", (*call).changeMember),
+		plain("DELETE /v1/roles/{role}/members/{user}", "Remove a role from a user", (*call).changeMember),
 		plain("GET /v1/acls"+listParameters+"&topic", "List ACLs", (*call).acls),
 		withBody("POST /v1/access/allow", "Allow operations", (*call).grant),
-		withBody("POST /v1/access/deny", "Deny operations, whatever else allows them", (*call).grant),
+		withBody("POST /v1/access/deny", "Deny operations, even if other ACLs allow them", (*call).grant),
 		withBody("POST /v1/access/revoke", "Remove the ACLs that allow or deny operations", (*call).grant),
 		plain("GET /v1/access/explain?user&right", "Say whether a user may do something, and why", (*call).explainAccess),
 		plain("GET /v1/quotas"+listParameters, "List client quotas", (*call).quotas),

@@ -62,7 +62,7 @@ func (c *call) samples(v *monitor.View, of diagnose.Subject, names []string, spa
 	switch {
 	case of.Kind != "node":
 		own(of)
-	case c.Host == nil && of.Name == "": // from outside, only what is written to the topics can be measured
+	case c.Host == nil && of.Name == "": // outside a node, the console can measure only the writes to topics
 		for _, t := range v.Topics {
 			if !t.Internal {
 				own(diagnose.Subject{Kind: "topic", Name: t.Name})
@@ -79,7 +79,8 @@ func (c *call) samples(v *monitor.View, of diagnose.Subject, names []string, spa
 	return parts
 }
 
-// fromNodes asks all running nodes at once. It returns the answers and the ids of the nodes that gave them.
+// fromNodes calls ask for all running nodes concurrently. It returns the answers and the ids of the nodes that gave
+// them.
 func fromNodes[T any](c *call, v *monitor.View, ask func(context.Context, int32) (T, error)) (
 	answers []T, ids []int32) {
 	ctx, cancel := context.WithTimeout(c.ctx, nodeTimeout)

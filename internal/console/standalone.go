@@ -10,8 +10,8 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 )
 
-// CheckOrigin returns an error if another site's page may have sent a request to /v1. This applies even to GET
-// requests: such a page cannot read their answers, but it could start searches.
+// CheckOrigin returns an error if a request to /v1 may have come from another site's page (CSRF protection). This
+// applies even to GET requests: such a page cannot read the responses, but it could start searches.
 func CheckOrigin(r *http.Request) *Error {
 	strict := r.WithContext(r.Context())
 	strict.Method = http.MethodPost
@@ -21,9 +21,9 @@ func CheckOrigin(r *http.Request) *Error {
 	return nil
 }
 
-// CheckHost returns an error unless a request uses an IP address, localhost, or one of the given names. A port that
-// needs no login must check this. The owner of any other name can point it at the port's address (DNS rebinding), and
-// the browser would then let that owner's pages use the API.
+// CheckHost returns an error unless the request's Host header is an IP address, localhost, or one of the given names.
+// Every port that requires no login must make this check. The owner of any other name can point it at the port's
+// address (DNS rebinding), and the browser would then let that owner's pages use the API.
 func CheckHost(r *http.Request, names []string) *Error {
 	host := strings.ToLower(r.Host)
 	if name, _, err := net.SplitHostPort(host); err == nil {
@@ -39,8 +39,8 @@ func CheckHost(r *http.Request, names []string) *Error {
 		Hint:    "use localhost or an IP address, or add the name to the node's setting console.hosts"}
 }
 
-// Standalone returns a handler for a console outside a node. It needs no login, and all its users share one
-// connection's permissions, so the caller must serve it on a loopback address only.
+// Standalone returns a handler for a console that runs outside a node. It requires no login, and all its users share
+// one connection's permissions, so the caller must serve it on a loopback address only.
 func (c *Console) Standalone(bootstrap string) http.Handler {
 	caller := Caller{Client: Client{Principal: auth.Anonymous}, Valid: func() bool { return true }, Local: true,
 		Bootstrap: bootstrap}

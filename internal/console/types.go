@@ -16,11 +16,11 @@ type Error struct {
 	Code    string `json:"code"` // such as topic_exists, not_found, forbidden, login_required or invalid
 	Message string `json:"message"`
 	Hint    string `json:"hint,omitempty"`    // what to do
-	Command string `json:"command,omitempty"` // a command that helps, such as the one that grants a missing right
+	Command string `json:"command,omitempty"` // a command that helps, such as one that grants a missing permission
 	Field   string `json:"field,omitempty"`   // the field or parameter that is invalid
 	Kafka   string `json:"kafka,omitempty"`   // Kafka's error code, such as TOPIC_ALREADY_EXISTS
 	Nearest string `json:"nearest,omitempty"` // for not_found, the most similar name
-	// Position is the place of a syntax error in a filter, in characters from 1.
+	// Position is the character position of a syntax error in a filter, counting from 1.
 	Position int `json:"position,omitempty"`
 }
 
@@ -34,10 +34,10 @@ type List[T any] struct {
 
 // Change is the result of a request that changes something.
 type Change struct {
-	DryRun   bool     `json:"dry_run"`  // the request was only checked
+	DryRun   bool     `json:"dry_run"`  // the request was validated but not executed
 	Effect   string   `json:"effect"`   // what the request does, in full sentences
 	Warnings []string `json:"warnings"` // what the user should know first
-	Command  string   `json:"command"`  // the gregor command that does the same; empty if there is none
+	Command  string   `json:"command"`  // the equivalent gregor command; empty if there is none
 }
 
 // Session describes the user and what the console offers.
@@ -54,7 +54,7 @@ type Session struct {
 	Cluster   string   `json:"cluster"`   // the cluster's name
 	Bootstrap string   `json:"bootstrap"` // the address for Kafka clients
 	Version   string   `json:"version"`   // of Gregor
-	Kafka     string   `json:"kafka"`     // the Kafka version that the nodes implement; empty for other clusters
+	Kafka     string   `json:"kafka"`     // the Kafka version that the nodes implement; empty for non-Gregor clusters
 }
 
 // Login is a user's name and password.
@@ -63,7 +63,7 @@ type Login struct {
 	Password string `json:"password"`
 }
 
-// Cluster summarizes the cluster, as far as the user may see it.
+// Cluster summarizes the parts of the cluster that the user may see.
 type Cluster struct {
 	ID       string    `json:"id"`
 	AsOf     time.Time `json:"as_of"`    // when the cluster was last examined
@@ -84,10 +84,10 @@ type Cluster struct {
 	Connectors       int  `json:"connectors"`
 	ConnectorsFailed int  `json:"connectors_failed"`
 	Transactions     int  `json:"transactions"` // open ones
-	Connections      *int `json:"connections"`  // of Kafka clients, without the nodes' own
+	Connections      *int `json:"connections"`  // from Kafka clients, excluding those that nodes open
 
-	Size          int64    `json:"size"`      // bytes on disk, with all replicas
-	DiskUsed      *float64 `json:"disk_used"` // from 0 to 1, of the fullest disk
+	Size          int64    `json:"size"`      // bytes on disk, counting all replicas
+	DiskUsed      *float64 `json:"disk_used"` // used fraction of the fullest disk, from 0 to 1
 	RecordsIn     *float64 `json:"records_in"`
 	BytesIn       *float64 `json:"bytes_in"`
 	BytesOut      *float64 `json:"bytes_out"`
@@ -108,11 +108,11 @@ type Dismissal struct {
 	For string `json:"for"` // a duration such as 1h or 7d, "ever", or "0" to show the problem again
 }
 
-// Found is a result of the command menu.
+// Found is a search result in the command menu.
 type Found struct {
 	Kind   string `json:"kind"` // topic, group, schema, connector or node
 	Name   string `json:"name"`
-	Detail string `json:"detail"` // such as "12 partitions, 86/s"
+	Detail string `json:"detail"` // such as "86 records in 12 partitions"
 	Link   string `json:"link"`   // its page in the console
 }
 
@@ -120,7 +120,7 @@ type Found struct {
 type Series struct {
 	Times []int64 `json:"times"` // in seconds since 1970, ascending; starts at the first sample
 	Step  int     `json:"step"`  // seconds between samples
-	// Values has one value for each time, by the name of the series. Null is a gap.
+	// Values maps the name of each series to its values, one for each time. Null means that a sample is missing.
 	Values map[string][]*float64 `json:"values"`
 }
 
@@ -132,7 +132,7 @@ type Nodes struct {
 	Quorum   *Quorum `json:"quorum"`
 	// Leaders shows which nodes lead the partitions of the 20 largest topics.
 	Leaders     []TopicLeaders `json:"leaders"`
-	JoinCommand string         `json:"join_command"` // how to add a node; empty for other clusters
+	JoinCommand string         `json:"join_command"` // how to add a node; empty for non-Gregor clusters
 }
 
 // Node is a broker.
@@ -154,13 +154,13 @@ type Node struct {
 	DiskUsed    *int64     `json:"disk_used"`
 	DiskFullAt  *time.Time `json:"disk_full_at"` // a forecast; null if the disk is not filling
 	Cores       *int       `json:"cores"`
-	CPU         *float64   `json:"cpu"` // from 0 to 1, of all cores
+	CPU         *float64   `json:"cpu"` // utilization across all cores, from 0 to 1
 	MemoryUsed  *int64     `json:"memory_used"`
 	MemoryTotal *int64     `json:"memory_total"`
 	Connections *int       `json:"connections"`
 	BytesIn     *float64   `json:"bytes_in"`
 	BytesOut    *float64   `json:"bytes_out"`
-	// CertificateExpires is when the first of the node's TLS certificates expires.
+	// CertificateExpires is the earliest expiry time among the node's TLS certificates.
 	CertificateExpires *time.Time `json:"certificate_expires"`
 }
 
@@ -202,10 +202,10 @@ type ClientSoftware struct {
 	Connections int      `json:"connections"`
 }
 
-// ConnectorActivity is what the running tasks of a connector have done since they started. /connect has the rest.
+// ConnectorActivity is what the running tasks of a connector have done since they started. For more, see /connect.
 type ConnectorActivity struct {
 	Name    string  `json:"name"`
-	Records float64 `json:"records"` // written each second, in about the last minute
+	Records float64 `json:"records"` // records written per second, averaged over roughly the last minute
 	Skipped int64   `json:"skipped"` // records that a task has left out because of an error
 }
 
@@ -217,7 +217,7 @@ type Transaction struct {
 	Producer       int64            `json:"producer,string"`
 	Started        time.Time        `json:"started"`
 	TimeoutSeconds float64          `json:"timeout_seconds"`
-	Partitions     []TopicPartition `json:"partitions"` // where read_committed consumers have to wait for it
+	Partitions     []TopicPartition `json:"partitions"` // where this transaction blocks read_committed consumers
 }
 
 // TopicPartition identifies a partition.

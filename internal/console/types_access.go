@@ -14,7 +14,7 @@ type User struct {
 // UserDetail describes a user.
 type UserDetail struct {
 	User
-	Denials []Denial `json:"denials"` // of the last day
+	Denials []Denial `json:"denials"` // from the last 24 hours
 }
 
 // Rule is an ACL.
@@ -29,7 +29,7 @@ type Rule struct {
 
 // Denial is an operation that a user attempted and that no ACL allows.
 type Denial struct {
-	Right    string    `json:"right"`    // for Grant.rights
+	Right    string    `json:"right"`    // in the format that Grant.rights accepts
 	Sentence string    `json:"sentence"` // such as "read the topic orders"
 	Times    int64     `json:"times"`
 	Last     time.Time `json:"last"`
@@ -77,7 +77,7 @@ type Explanation struct {
 	Sentence string `json:"sentence"`
 	Rules    []Rule `json:"rules"`           // all ACLs that apply to the user and the resource
 	Command  string `json:"command"`         // the command that would allow it; empty if it is allowed
-	Grant    *Grant `json:"grant,omitempty"` // the same, for POST /v1/access/allow
+	Grant    *Grant `json:"grant,omitempty"` // the equivalent request for POST /v1/access/allow
 }
 
 // Quotas contains the limits of a user, a client id or an IP address. Each node enforces them on its own.

@@ -14,10 +14,11 @@ type Topic struct {
 	Replicas        int    `json:"replicas"`
 	UnderReplicated int    `json:"under_replicated"`
 	Offline         int    `json:"offline"`
-	// Records is the number of offsets between the start and the end. Compacted topics have fewer records.
+	// Records is the number of offsets between the start offsets and the end offsets of the partitions. A compacted
+	// topic may contain fewer records than this.
 	Records     int64     `json:"records"`
-	Deleted     int64     `json:"deleted"` // the number of offsets before the start
-	Size        int64     `json:"size"`    // bytes on disk, with all replicas
+	Deleted     int64     `json:"deleted"` // the number of offsets below the log start offsets
+	Size        int64     `json:"size"`    // bytes on disk, summed over all replicas
 	RecordsIn   *float64  `json:"records_in"`
 	BytesIn     *float64  `json:"bytes_in"`     // estimated from the average size of a record
 	Trend       []float64 `json:"trend"`        // records_in during the last hour; at most 30 values, oldest first
@@ -25,7 +26,7 @@ type Topic struct {
 	Compacted   bool      `json:"compacted"`
 	Groups      int       `json:"groups"`  // the number of groups that read it
 	Slowest     *Reader   `json:"slowest"` // the group that is furthest behind
-	Schema      string    `json:"schema"`  // the subject for its values; empty if there is none
+	Schema      string    `json:"schema"`  // the schema registry subject for its values; empty if there is none
 }
 
 // TopicDetail describes a topic.
@@ -34,7 +35,8 @@ type TopicDetail struct {
 	ID        string `json:"id"`
 	Nodes     int    `json:"nodes"` // the number of nodes that have replicas
 	KeySchema string `json:"key_schema"`
-	// May lists the user's operations: read, write, alter, delete, describe_configs and alter_configs.
+	// May lists the operations that the user may perform on the topic, out of read, write, alter, delete,
+	// describe_configs and alter_configs.
 	May []string `json:"may"`
 }
 
@@ -45,7 +47,7 @@ type Reader struct {
 	Members    int      `json:"members"`
 	Lag        int64    `json:"lag"` // in this topic
 	LagSeconds *float64 `json:"lag_seconds"`
-	Behind     bool     `json:"behind"` // the group's lag is a problem
+	Behind     bool     `json:"behind"` // the group's lag is reported as a problem
 }
 
 // NewTopic describes a topic to create.
@@ -73,7 +75,7 @@ type TopicChange struct {
 type Setting struct {
 	Key      string  `json:"key"`
 	Value    *string `json:"value"`
-	Text     string  `json:"text"` // the value in human units, such as "7 days"
+	Text     string  `json:"text"` // the value in human-readable form, such as "7 days"
 	Default  *string `json:"default"`
 	Set      bool    `json:"set"`     // the value was set for this topic or group
 	Source   string  `json:"source"`  // topic, group, broker, broker-defaults, start or default
@@ -111,16 +113,16 @@ type Delayed struct {
 // Group summarizes a consumer group.
 type Group struct {
 	Name    string   `json:"name"`
-	Type    string   `json:"type"`  // classic, consumer, share, streams, connect, or offsets if it never had members
+	Type    string   `json:"type"`  // classic, consumer, share, streams or connect; "offsets" if it never had members
 	State   string   `json:"state"` // as in Kafka, such as Stable, Empty or PreparingRebalance
 	Members int      `json:"members"`
 	Topics  []string `json:"topics"`
 	Lag     int64    `json:"lag"`
 	// LagSeconds is how long the oldest unread record has been waiting.
 	LagSeconds *float64  `json:"lag_seconds"`
-	Written    *float64  `json:"written"` // records per second
+	Written    *float64  `json:"written"` // records per second that are written to the group's partitions
 	Read       *float64  `json:"read"`
-	Behind     bool      `json:"behind"` // the lag is a problem
+	Behind     bool      `json:"behind"` // the lag is reported as a problem
 	Trend      []float64 `json:"trend"`  // lag_seconds during the last hour; at most 30 values, oldest first
 }
 
@@ -138,7 +140,8 @@ type GroupDetail struct {
 	Offsets    []GroupOffset    `json:"offsets"`
 	Partitions int              `json:"partitions"`
 	Events     []diagnose.Event `json:"events"` // newest first
-	// May lists the user's operations: read (needed to move offsets), delete, describe_configs and alter_configs.
+	// May lists the operations that the user may perform on the group, out of read (needed to move offsets), delete,
+	// describe_configs and alter_configs.
 	May []string `json:"may"`
 }
 
@@ -171,8 +174,9 @@ type OffsetMove struct {
 	// To is beginning, end, an offset, -N for N records before the end, or @TIME, such as @-1h or
 	// @2026-12-17T06:45:52Z. Give either To or By.
 	To string `json:"to,omitempty"`
-	By int64  `json:"by,omitempty"` // records from the committed offset; negative to read them again
-	// WhenEmpty waits up to a minute for the members to leave. The error group_in_use means that they have not.
+	By int64  `json:"by,omitempty"` // how many records to move the committed offset forward; negative to rewind
+	// WhenEmpty makes the request wait up to a minute for the group's members to leave. If the group still has members
+	// after that, the request fails with the error group_in_use.
 	WhenEmpty bool `json:"when_empty,omitempty"`
 }
 
@@ -193,7 +197,7 @@ type MovedOffset struct {
 	Change    int64  `json:"change"`
 }
 
-// Record is a record, decoded for people.
+// Record is a record, decoded into a human-readable form.
 type Record struct {
 	Partition int32     `json:"partition"`
 	Offset    int64     `json:"offset,string"`
@@ -208,7 +212,7 @@ type Record struct {
 	Columns map[string]string `json:"columns,omitempty"`
 	// Truncated means that a part of the key, value or headers is missing.
 	Truncated bool     `json:"truncated,omitempty"`
-	Reading   *Reading `json:"reading,omitempty"` // of a value whose format is base64
+	Reading   *Reading `json:"reading,omitempty"` // an interpretation of the value, if its format is base64
 }
 
 // Content is a key or a value. It is always text, so that no JSON parser rounds its numbers.
@@ -223,9 +227,11 @@ type Content struct {
 	SchemaType string `json:"schema_type,omitempty"` // AVRO, PROTOBUF or JSON; ignored in requests
 }
 
-// Reading is what a binary value probably means. Searches and downloads use the value itself.
+// Reading is a best-guess interpretation of a binary value. Searches and downloads use the original value, not this
+// interpretation.
 type Reading struct {
-	// Kind is gzip or zstd for compressed text, protobuf for a message without a schema, or commit for a group's offset.
+	// Kind is "gzip" or "zstd" for compressed text, "protobuf" for a Protobuf message without a schema, or "commit" for
+	// an offset that a group has committed.
 	Kind    string  `json:"kind"`
 	Content Content `json:"content"`
 }
@@ -234,13 +240,13 @@ type Reading struct {
 type Header struct {
 	Key    string  `json:"key"`
 	Value  *string `json:"value"`
-	Base64 bool    `json:"base64,omitempty"` // the value is not text, and is encoded
+	Base64 bool    `json:"base64,omitempty"` // the value is not text, so it is base64-encoded
 }
 
 // RecordsLine is one line of a stream of records. The first line has the field "filter". The last has "done" or
 // "error".
 type RecordsLine struct {
-	Filter   string    `json:"filter,omitempty"` // how q was understood: none, text or expression
+	Filter   string    `json:"filter,omitempty"` // how the q parameter was parsed: none, text or expression
 	Records  []Record  `json:"records,omitempty"`
 	Progress *Progress `json:"progress,omitempty"`
 	// Done is "end" if all records were read, "limit" if enough were found, or "time" if the search ran for too long.
@@ -249,21 +255,21 @@ type RecordsLine struct {
 	Error *Error `json:"error,omitempty"`
 }
 
-// Progress says how far a search has got. The numbers count from the start of the request.
+// Progress says how far a search has advanced. The counts are totals since the start of the request.
 type Progress struct {
 	Read    int64      `json:"read"`
-	Of      int64      `json:"of"` // 0 in a live stream
+	Of      int64      `json:"of"` // the total number of records to read; 0 in a live stream
 	Matches int64      `json:"matches"`
-	Reached *time.Time `json:"reached,omitempty"` // the time up to which, or back to which, all records were read
-	Rate    float64    `json:"rate"`              // records read per second; in a live stream, records that arrive
-	// Missing counts the records that lack a field of the expression, by field.
+	Reached *time.Time `json:"reached,omitempty"` // the record timestamp that the search has reached so far
+	Rate    float64    `json:"rate"`              // records read per second; in a live stream, the arrival rate
+	// Missing counts, for each field that the search expression refers to, the records that lack that field.
 	Missing map[string]int64 `json:"missing,omitempty"`
-	// Failures counts the records for which the expression had another error, by message.
+	// Failures counts the records for which the expression failed for any other reason, grouped by error message.
 	Failures map[string]int64 `json:"failures,omitempty"`
 	Waiting  bool             `json:"waiting,omitempty"` // other searches have to finish first
 }
 
-// FilterCheck says how a filter is understood.
+// FilterCheck says how a search filter is parsed.
 type FilterCheck struct {
 	Filter string `json:"filter"` // none, text or expression
 }
@@ -277,27 +283,29 @@ type Histogram struct {
 
 // NewRecord is a record to produce.
 type NewRecord struct {
-	Partition *int32   `json:"partition,omitempty"` // chosen by the key if absent
+	Partition *int32   `json:"partition,omitempty"` // if absent, the key determines the partition
 	Key       *Content `json:"key"`
 	Value     *Content `json:"value"`
 	Headers   []Header `json:"headers,omitempty"`
 }
 
-// Produced says where a record was written. A value that does not fit its schema is an error with the field "value".
+// Produced says where a record was written. If the record's value does not match its schema, the request fails instead,
+// and the error names "value" as the invalid field.
 type Produced struct {
 	Change
 	Partition *int32 `json:"partition"`      // in a dry run, null if the record has no key
 	Offset    *int64 `json:"offset,string"`  // null in a dry run
-	Fits      string `json:"fits,omitempty"` // the schema that the value fits, such as "payments-value v4"
+	Fits      string `json:"fits,omitempty"` // the schema that the value matches, such as "payments-value v4"
 }
 
-// Replay produces the matches of a search again.
+// Replay is a request to produce copies of the records that match a search.
 type Replay struct {
 	Q          string  `json:"q,omitempty"`
 	From       string  `json:"from,omitempty"`
 	Until      string  `json:"until,omitempty"`
 	Partitions []int32 `json:"partitions,omitempty"`
-	// Topic is the target. The default is the topic that a dead letter came from, or else the topic itself.
+	// Topic is the topic to write the copies to. By default, a dead letter goes to the topic that it originally came
+	// from, and any other record goes to the topic that was searched.
 	Topic string  `json:"topic,omitempty"`
 	Rate  float64 `json:"rate,omitempty"` // at most this many records per second
 }
@@ -309,7 +317,7 @@ type ReplayLine struct {
 	Matches int64    `json:"matches"`
 	Sent    int64    `json:"sent"`     // 0 in a dry run
 	Copies  int64    `json:"replayed"` // matches that are themselves copies from an earlier replay
-	Topics  []string `json:"topics"`   // the targets
+	Topics  []string `json:"topics"`   // the topics that the copies are written to
 	Done    bool     `json:"done,omitempty"`
 	Error   *Error   `json:"error,omitempty"`
 }

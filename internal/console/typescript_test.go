@@ -14,7 +14,8 @@ import (
 
 var writeTypeScript = flag.Bool("write-typescript", false, "generate the front end's types")
 
-// TestFrontEndKnowsTheTypes compares the front end's types with those of the routes.
+// TestFrontEndKnowsTheTypes checks that the front end's generated TypeScript types match the Go types of the API
+// routes.
 func TestFrontEndKnowsTheTypes(t *testing.T) {
 	const file = "web/src/api/generated.ts"
 	declared := typeScript{}

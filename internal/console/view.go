@@ -23,8 +23,8 @@ func (c *call) view() (*monitor.View, error) {
 	return c.viewWith(func(*monitor.View) bool { return true })
 }
 
-// viewWith is like view, but takes a new snapshot if has returns false for the latest one. What the caller is looking
-// for may have been created since that snapshot.
+// viewWith is like view, but takes a new snapshot if the has callback returns false for the latest one, because the
+// item that the caller is looking for may have been created since then.
 func (c *call) viewWith(has func(*monitor.View) bool) (*monitor.View, error) {
 	v, err := c.Monitor.View(c.ctx)
 	if err == nil && v.Failure == "" && !has(v) {
@@ -39,11 +39,11 @@ func (c *call) viewWith(has func(*monitor.View) bool) (*monitor.View, error) {
 	return c.visible(v), nil
 }
 
-// settleTimeout limits how long a change waits until the snapshot shows it.
+// settleTimeout limits how long a request waits for its change to appear in the snapshot.
 const settleTimeout = 2 * time.Second
 
-// settle waits until the snapshot shows a change, so that the user's next request does, too. If shows is nil, one new
-// snapshot is enough.
+// settle waits until the snapshot shows a change, so that the user's next request sees the change. The shows callback
+// reports whether a snapshot contains the change. If shows is nil, settle takes just one new snapshot.
 func (c *call) settle(shows func(*monitor.View) bool) {
 	ctx, cancel := context.WithTimeout(c.ctx, settleTimeout)
 	defer cancel()
@@ -69,7 +69,7 @@ func keep[T any](list []T, f func(*T) bool) []T {
 	return kept
 }
 
-// visible removes from a snapshot what the brokers would not tell the user.
+// visible returns a snapshot without the information that the user is not allowed to see.
 func (c *call) visible(all *monitor.View) *monitor.View {
 	if !c.offers("acls") && !c.HideMessages && c.Masks == nil {
 		return all
@@ -128,7 +128,7 @@ func (c *call) seesEvent(e *diagnose.Event) bool {
 	return c.may(auth.Describe, auth.Cluster, auth.ClusterName)
 }
 
-// viewTopic returns the topic that the path names.
+// viewTopic returns the topic named in the request's path.
 func (c *call) viewTopic() (*monitor.View, *diagnose.Topic, error) {
 	name := c.r.PathValue("topic")
 	if err := c.need(auth.Describe, auth.Topic, name); err != nil {
@@ -151,7 +151,7 @@ func (c *call) viewTopic() (*monitor.View, *diagnose.Topic, error) {
 	return nil, nil, e
 }
 
-// convert returns a list that is not nil.
+// convert applies f to each element of list and returns the results. It never returns nil.
 func convert[From, To any](list []From, f func(*From) To) []To {
 	converted := make([]To, len(list))
 	for i := range list {
@@ -192,13 +192,13 @@ func whole[T any](items []T) List[T] {
 
 // ordering says how a list is searched and sorted.
 type ordering[T any] struct {
-	name      func(*T) string             // unique; q searches it
-	byDefault string                      // a value of the sort parameter
-	keys      map[string]func(*T) float64 // by field; nil for a field that sorts by name
+	name      func(*T) string             // returns an item's unique name, which the q parameter searches
+	byDefault string                      // the default value of the sort parameter
+	keys      map[string]func(*T) float64 // the sort key for each field; nil means sort by name
 }
 
-// place is the position of an item in a sorted list. A cursor holds the place of the last item on a page. If items are
-// added or deleted between two requests, no other item is therefore repeated or skipped.
+// place is the position of an item in a sorted list. A cursor holds the place of the last item on a page. As a result,
+// adding or deleting items between two requests does not cause other items to be repeated or skipped.
 type place struct {
 	key   float64
 	name  string
@@ -221,7 +221,7 @@ func parsePlace(cursor string) (p place, err error) {
 	return p, nil
 }
 
-// page applies the parameters q, sort, limit and cursor.
+// page returns one page of items, according to the request parameters q, sort, limit and cursor.
 func page[T any](c *call, items []T, o ordering[T]) (List[T], error) {
 	field, descending := strings.CutPrefix(cmp.Or(c.parameter("sort"), o.byDefault), "-")
 	key, ok := o.keys[field]
@@ -280,7 +280,7 @@ func (c *call) choose(places []place, descending, byName bool) (list List[place]
 // trendPoints is the maximum length of a trend.
 const trendPoints = 30
 
-// trend returns the last hour of a series as a few averages, without its gaps.
+// trend returns the last hour of a series as a few averages. It skips missing samples.
 func (c *call) trend(v *monitor.View, kind, name, series string) []float64 {
 	values := c.Monitor.Samples(diagnose.Subject{Kind: kind, Name: name}, series, v.Time, time.Hour).Values
 	values = slices.DeleteFunc(values, func(value float32) bool { return value < 0 })
@@ -295,7 +295,7 @@ func (c *call) trend(v *monitor.View, kind, name, series string) []float64 {
 	return trend
 }
 
-// round keeps four digits of a sample, which is enough for a chart.
+// round keeps four significant digits of a sample, which is enough for a chart.
 func round(value float64) float64 {
 	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(value, 'e', 3, 64), 64)
 	return rounded

@@ -51,7 +51,8 @@ func aclOf(c *kmsg.CreateACLsRequestCreation) auth.ACL {
 		Principal: c.Principal, Host: c.Host, Operation: auth.Operation(c.Operation), Permission: auth.Permission(c.PermissionType)}
 }
 
-// checkACL returns an error if the ACL cannot be created. added is the number of ACLs that the same request creates.
+// checkACL returns an error if the ACL cannot be created. added is the number of ACLs that the same request has added
+// so far.
 func (m *machine) checkACL(a *auth.ACL, added int) *apiError {
 	if err := a.Validate(); err != nil {
 		return errorFrom(kafka.InvalidRequest, err)

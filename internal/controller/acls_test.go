@@ -50,7 +50,7 @@ func TestNumberOfACLsIsLimited(t *testing.T) {
 	c := newCluster(t, 0)
 	c.options.Features = append(c.options.Features, metadata.FeatureRange{Name: metadata.ACLFeature})
 	if got := c.createACLs(0, maxRecords+1); got[kafka.None] != maxRecords || got[kafka.PolicyViolation] != 1 {
-		t.Errorf("too many in a request: %v", got)
+		t.Errorf("too many ACLs in one request: %v", got)
 	}
 	for from := maxRecords; from < maxACLs; from += maxRecords {
 		if got := c.createACLs(from, maxRecords); got[kafka.None] != maxRecords {

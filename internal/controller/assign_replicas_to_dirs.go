@@ -11,11 +11,11 @@ import (
 
 // AssignReplicasToDirs handles brokers' reports of which log directories hold their replicas (KIP-858).
 //
-// A Gregor broker keeps track of that itself. It uses this request to report replicas that are damaged or in a failed
-// directory: it assigns them to DirectoryLost. The controller removes such a replica from the ISR and the ELR (the
-// eligible leader replicas) and starts a new leader epoch, so that the leader no longer relies on the replica's earlier
-// progress. If no other replica has all committed records, and no unclean election is possible, the response is
-// ELIGIBLE_LEADERS_NOT_AVAILABLE and nothing changes.
+// A Gregor broker keeps track of its replicas' directories itself. It uses this request to report replicas that are
+// damaged or in a failed directory: it assigns them to DirectoryLost. The controller removes such a replica from the
+// ISR and the ELR (the eligible leader replicas) and starts a new leader epoch, so that the leader no longer relies on
+// the replica's earlier progress. If no other replica has all committed records, and no unclean election is possible,
+// the response is ELIGIBLE_LEADERS_NOT_AVAILABLE and nothing changes.
 func (c *Controller) AssignReplicasToDirs(
 	req *kmsg.AssignReplicasToDirsRequest, reply func(*kmsg.AssignReplicasToDirsResponse),
 ) {

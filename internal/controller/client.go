@@ -105,8 +105,8 @@ type Forward struct {
 
 // Forward makes the active controller handle a client's request. If that controller is on this node, the answered
 // callback receives its response unchanged. Otherwise the callback receives a *wire.ForwardResponse once this node has
-// applied the metadata that the response is based on. If that takes too long, the callback receives both the response
-// and an error.
+// applied the metadata that the response is based on. If applying the metadata takes too long, the callback receives
+// both the response and an error.
 func (c *Client) Forward(f Forward, answered func(kmsg.Response, error)) {
 	c.forward(peer.Forwarded, f, answered)
 }
@@ -176,9 +176,9 @@ func (c *Client) sendBarrier() {
 		}
 	})
 	w.after(barrierTimeout, func() { w.finish(nil, kafka.RequestTimedOut) })
-	// Any forwarded request will do: only the offset in the response matters. This one is answered as soon as a
-	// majority of the voters has confirmed that the controller is still active, so it need not use the connection for
-	// slow requests.
+	// Any forwarded request will do: only the offset in the response matters. The controller answers this request as
+	// soon as a majority of the voters has confirmed that it is still active. That is quick, so the request uses the
+	// control connection, not the connection for forwarded requests, which can be slow.
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
 	request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
 	c.forward(peer.Control, Forward{Request: wire.ForwardRequest{Frame: wire.AppendRequest(nil, 0, "", request)[4:]}, Timeout: barrierTimeout,

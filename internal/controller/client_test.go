@@ -51,8 +51,8 @@ func (s *forwardServer) Request(frame []byte, slot server.Slot) error {
 	return nil
 }
 
-// newForwardingClient returns a client on a node that forwards requests to a server. The node has applied the metadata
-// up to *applied.
+// newForwardingClient returns a client that forwards requests to the server s. *applied is the offset up to which the
+// client's node has applied the metadata.
 func newForwardingClient(t *testing.T) (c *Client, s *forwardServer, applied *int64) {
 	world := sim.New(1)
 	network := sim.NewNetwork(world, t.Errorf)

@@ -37,7 +37,7 @@ func (c *cluster) alter(kind metadata.ResourceType, name string, validateOnly bo
 	c.IncrementalAlterConfigs(req, func(r *kmsg.IncrementalAlterConfigsResponse) {
 		got = kafka.ErrorCode(r.Resources[0].ErrorCode).Error()
 		if m := r.Resources[0].ErrorMessage; (m == nil) != (got == "NONE") {
-			c.t.Errorf("%s with a message: %v", got, m != nil)
+			c.t.Errorf("got %s; the response has an error message: %v", got, m != nil)
 		}
 	})
 	c.settle()

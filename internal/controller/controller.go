@@ -6,8 +6,8 @@
 // metadata that it is based on is committed.
 //
 // Package api forwards requests from clients and nodes to the controller, and package node calls Lead and Resign. The
-// controller does not apply its decisions to this node: they reach all nodes, including this one, through the metadata
-// log. The Client type sends requests to the active controller.
+// controller does not apply its decisions directly to the node that it runs on: they reach all nodes, including that
+// one, through the metadata log. The Client type sends requests to the active controller.
 package controller
 
 import (

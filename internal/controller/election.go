@@ -20,7 +20,7 @@ import (
 // The eligible leader replicas (ELR, KIP-966) solve this problem. Nothing is committed while the ISR is smaller than
 // min.insync.replicas. So a replica that leaves the ISR in that state still has all committed records, and moves to the
 // ELR. When the ISR is empty, the controller elects a member of the ELR. When the ISR is large enough again, the
-// partition commits new records that the ELR members lack, so the ELR is cleared.
+// controller clears the ELR, because the partition can then commit new records that the ELR members lack.
 //
 // removeFromISR, elect and electUnclean are pure functions. Their live callback reports whether a broker can lead.
 type outcome struct {

@@ -132,7 +132,7 @@ func TestElectLeaders(t *testing.T) {
 	if _, err := c.heartbeat(Heartbeat{Broker: 2}); err != nil {
 		t.Fatal(err)
 	}
-	// Only broker 1 has all records of partition 1, but an operator accepts broker 2 as its leader.
+	// Only broker 1 has all records of partition 1, but an operator forces the election of broker 2.
 	c.expectPartition("t", 1, "replicas=[2 1] isr=[] elr=[1] leader=-1/2 epoch=2")
 	c.expect(t, c.elect(uncleanElection, map[string][]int32{"t": {1}}), "t-1=NONE")
 	c.expectPartition("t", 1, "replicas=[2 1] isr=[2] elr=[] leader=2/3 epoch=3")

@@ -22,8 +22,8 @@ type JoinRequest struct {
 	RaftID  uint64       // identifies the node across retries
 	// Directory is the id of a log directory that the node already has, or zero.
 	Directory metadata.DirectoryID
-	// Machine is the SHA-256 hash of the node's certificate request if the node joins with an invitation, in which case
-	// RaftID identifies the invitation. Machine is zero if the node has no invitation.
+	// Machine is the SHA-256 hash of the node's certificate request if the node joins with an invitation. In that case,
+	// RaftID also identifies the invitation. Machine is zero if the node has no invitation.
 	Machine [32]byte
 	Revoke  bool // revoke the invitation instead of joining
 }

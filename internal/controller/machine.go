@@ -16,8 +16,8 @@ type machine struct {
 	current *metadata.Image
 	delta   *metadata.Delta // changes that are not in current yet; may be nil
 
-	// topicByMetricName finds topics whose names differ only in '.' and '_'. A cluster cannot have two such topics,
-	// because they would have the same metric name.
+	// topicByMetricName maps metric names to topic names, to detect topic names that differ only in '.' versus '_'. A
+	// cluster cannot have two such topics, because they would have the same metric name.
 	topicByMetricName map[string]string
 
 	sessions map[kafka.NodeID]*session

@@ -57,7 +57,7 @@ func (c *Controller) setQuorumExclusion(
 	})
 }
 
-// otherVoters returns how many other running brokers can be voters.
+// otherVoters returns how many running brokers, apart from the given one, are eligible to be voters.
 func (m *machine) otherVoters(id kafka.NodeID) (count int) {
 	m.image().Brokers(func(b *metadata.Broker) bool {
 		if b.ID != id && b.Active() && !b.ExcludedFromQuorum && b.RaftID != 0 {

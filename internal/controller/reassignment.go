@@ -259,8 +259,8 @@ func toInt32s(ids []kafka.NodeID) []int32 {
 	return list
 }
 
-// cancelReassignmentsTo cancels reassignments that are waiting for a broker that is being unregistered, because they
-// would never complete.
+// cancelReassignmentsTo is called when a broker is unregistered. It cancels the reassignments that are waiting for that
+// broker to catch up, because they would never complete.
 func (m *machine) cancelReassignmentsTo(gone kafka.NodeID) (records []metadata.Record) {
 	m.image().Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {

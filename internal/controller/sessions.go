@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// suspectTimeout is how long a suspected broker has to send a heartbeat before it is fenced.
+	// suspectTimeout is how long the controller waits for a heartbeat from a suspected broker before fencing it.
 	suspectTimeout = 200 * time.Millisecond
 	// maxSuspectTimeout caps that timeout, which grows on a slow network.
 	maxSuspectTimeout = time.Second
@@ -19,12 +19,12 @@ const (
 // Each heartbeat renews the broker's session. When the session expires (broker.session.timeout.ms, 9 s), the
 // controller fences the broker: it removes the broker from all ISRs and elects new leaders.
 //
-// Nine seconds is a long time for clients that produce to a broker that was killed. In most cases, though, its
+// When a broker is killed, nine seconds is a long time for its producers to wait. In most cases, though, the broker's
 // connections break immediately, and the nodes' failure detectors notice. This does not prove that the broker has
 // failed, because the network may have failed instead. So the controller only suspects the broker, and fences it if no
-// heartbeat arrives within 200 ms. Brokers send one every 100 ms. On a slow network, the controller waits for twice the
-// average time between heartbeats, up to 1 s. A false positive costs a leader change, and the next heartbeat unfences
-// the broker.
+// heartbeat arrives within 200 ms. Brokers send a heartbeat every 100 ms. On a slow network, the controller waits for
+// twice the average time between heartbeats, up to 1 s. Fencing a healthy broker by mistake only costs a leader change,
+// because the broker's next heartbeat unfences it.
 //
 // Sessions are not replicated. A new controller starts a session for each broker as soon as it has loaded the
 // metadata. So if a broker fails together with the old controller, its partitions would get new leaders only after the
@@ -36,7 +36,7 @@ type session struct {
 	lastHeartbeat  time.Time
 	interval       time.Duration // average time between heartbeats
 	appliedOffset  int64         // the metadata offset that the broker has applied
-	shutdownOffset int64         // metadata offset at which it had no partitions left to lead, or -1
+	shutdownOffset int64         // metadata offset at which the stopping broker no longer led any partition, or -1
 	suspected      bool          // a connection to the broker broke, and the suspect timer is running
 	diskFull       bool          // as of the last heartbeat
 }

@@ -19,7 +19,7 @@ const maxUsers = 100_000
 
 // AlterUserScramCredentials sets and deletes user credentials (KIP-554). The response has one result for each user. If
 // one change to a user is invalid, none of that user's credentials change. Unlike in Kafka, a request may change a
-// user's credentials for both mechanisms.
+// user's credentials for both SCRAM mechanisms.
 func (c *Controller) AlterUserScramCredentials(
 	req *kmsg.AlterUserSCRAMCredentialsRequest, reply func(*kmsg.AlterUserSCRAMCredentialsResponse),
 ) {

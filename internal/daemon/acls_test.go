@@ -19,7 +19,7 @@ import (
 
 const standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-// A node must not start if its authorizer would enforce less than its settings imply.
+// A node must refuse to start if its settings ask for access control that it would not actually enforce.
 func TestAuthorizerSettings(t *testing.T) {
 	for _, c := range []struct {
 		static config.Static
@@ -82,7 +82,7 @@ func TestOnlyAdministratorsManageACLs(t *testing.T) {
 		t.Errorf("describe with permission: %v", err)
 	}
 	if err := create(alice, kadm.OpAlter); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		t.Errorf("create with permission to describe: %v", err)
+		t.Errorf("create with only the Describe permission: %v", err)
 	}
 	if err := create(admin, kadm.OpAlter); err != nil {
 		t.Fatal(err)

@@ -249,7 +249,7 @@ func (l *auditLog) append(line []byte) (err error) {
 	return err
 }
 
-// tail returns the last bytes of the current file. Any goroutine may call it.
+// tail returns the end of the current file, up to the given number of bytes. Any goroutine may call it.
 func (l *auditLog) tail(most int64) ([]byte, error) {
 	file, err := l.fs.Open(l.name)
 	if err != nil {

@@ -21,10 +21,11 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// WithAuthority returns the options for a node of a secure cluster whose certificate authority is in the directory
-// keys. Such nodes need no invitation from the operator, so they can all have the same settings, as the pods of a
-// StatefulSet do. A new node that creates the cluster gets its secrets here. Any other new node invites itself. A node
-// that already belongs to a cluster does not read the directory.
+// WithAuthority returns the options for a node of a secure cluster whose certificate authority is stored in the
+// directory named by the keys argument. Such nodes need no invitation from the operator, so they can all have the same
+// settings, as the pods of a StatefulSet do. If a new node is going to create the cluster, WithAuthority writes that
+// node's secrets. Any other new node uses the authority's key to create its own invitation. A node that already belongs
+// to a cluster does not read the directory.
 func (o Options) WithAuthority(ctx context.Context, keys string) (Options, error) {
 	static, _, err := o.Resolve()
 	if err != nil {
@@ -34,7 +35,7 @@ func (o Options) WithAuthority(ctx context.Context, keys string) (Options, error
 	if o.Secure = true; o.Insecure {
 		return o, errors.New("the cluster is secure: remove --insecure")
 	} else if slices.ContainsFunc(l.List("join"), auth.IsInvitation) {
-		return o, errors.New("a node with --authority needs no invitation: give --join only addresses")
+		return o, errors.New("a node with --authority needs no invitation: pass only addresses to --join")
 	}
 	dir, err := dataDir(l)
 	if err != nil {
@@ -63,8 +64,9 @@ func (o Options) WithAuthority(ctx context.Context, keys string) (Options, error
 	return o, err
 }
 
-// readAuthority returns the secrets for the directory dir, with the authority in the directory keys. Unlike
-// openSecrets, it accepts files that a group can read, because that is how Kubernetes mounts them.
+// readAuthority reads the certificate authority from the directory named by keys. It returns secrets that use this
+// authority and are stored in dir. Unlike openSecrets, it accepts group-readable files, because that is how
+// Kubernetes mounts them.
 func readAuthority(keys, dir string) (*secrets, error) {
 	var text []byte
 	for _, name := range []string{authorityFile, authorityKeyFile} {

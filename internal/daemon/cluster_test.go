@@ -34,7 +34,7 @@ func TestRollingRestart(t *testing.T) {
 		daemons[i] = start(t, Config{FS: disks[i], Dir: "/data", Static: static})
 		addresses = append(addresses, daemons[i].Addresses()[0].String())
 		if id := int(daemons[i].Node().ID()); id != i {
-			t.Errorf("node %d in join order has id %d", i, id)
+			t.Errorf("the node that joined in position %d has id %d", i, id)
 		}
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.DefaultProduceTopic("t"), kgo.MetadataMinAge(50*time.Millisecond))
@@ -163,8 +163,8 @@ func TestNodeCannotJoinItself(t *testing.T) {
 	}
 }
 
-// A client that connects through a listener is given, for every node, that node's address on the listener of the same
-// name. Nodes connect to each other through the listener named in inter.broker.listener.name.
+// When a client connects through a listener, all node addresses that the client receives belong to listeners with that
+// same name. Nodes connect to each other through the listener named in inter.broker.listener.name.
 func TestClientsStayOnTheirListener(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -219,7 +219,7 @@ func TestClientsStayOnTheirListener(t *testing.T) {
 	if self.Listener != "IN" || int(self.Port) != second.Addresses()[1].(*net.TCPAddr).Port {
 		t.Errorf("other nodes connect to %+v", self)
 	}
-	// The same holds for a node that is down.
+	// Clients also get the address on their own listener for a node that is down.
 	client, err := kgo.NewClient(kgo.SeedBrokers(first.Addresses()[0].String()))
 	if err != nil {
 		t.Fatal(err)

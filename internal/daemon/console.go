@@ -37,20 +37,21 @@ const apiPath = "/v1/"
 // used.
 type webConsole struct {
 	*Daemon
-	name    string            // of the cluster
-	names   []string          // by which a browser may reach a port that needs no login
+	name    string            // the cluster's name
+	names   []string          // the host names that browsers may use if the HTTP port requires no login
 	clients metadata.Endpoint // the listener that the console recommends to Kafka clients
 	super   []auth.Principal  // super.users
-	connect admin.Connect     // as this node
+	connect admin.Connect     // creates clients that authenticate as this node
 	monitor *monitor.Monitor
 
 	options console.Options
 	once    sync.Once
 	console *console.Console // nil until it is used
-	used    atomic.Bool      // console is set
+	used    atomic.Bool      // true once the console field has been set
 }
 
-// newConsole returns the node's console. endpoints are those of its listeners, with the one for other nodes first.
+// newConsole returns the node's console. endpoints lists the node's listeners, starting with the listener that other
+// nodes connect to.
 func (d *Daemon) newConsole(l config.Layers, endpoints []metadata.Endpoint) *webConsole {
 	own := endpoints[0]
 	c := &webConsole{Daemon: d, name: cmp.Or(l.String("console.name"), "gregor"), connect: d.clientsAsNode(own),
@@ -227,7 +228,7 @@ func getFrom(ctx context.Context, path string, handler http.HandlerFunc) (int, [
 
 // Schema implements console.Host.
 func (c *webConsole) Schema(ctx context.Context, client console.Client, id int) (*schema.Schema, error) {
-	if c.node.Image().Topic(registry.Topic) == nil { // binary values often seem to start with a schema id
+	if c.node.Image().Topic(registry.Topic) == nil { // common: binary values often only appear to have a schema id
 		return nil, nil
 	}
 	return c.gateway.Schema(ctx, gatewayClient(client), id)

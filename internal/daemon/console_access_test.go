@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/console"
 )
 
+// TestOtherSitesCannotUseTheConsole checks the protection against CSRF and DNS rebinding.
 func TestOtherSitesCannotUseTheConsole(t *testing.T) {
 	b := startConsole(t, "console.hosts=kafka.example.org")
 	for _, other := range []*browser{b.with("Sec-Fetch-Site", "cross-site"), b.with("Sec-Fetch-Site", "same-site"),
@@ -32,7 +33,7 @@ func TestOtherSitesCannotUseTheConsole(t *testing.T) {
 	b.want("GET /v1/topics", "", `"total":0`)
 }
 
-// logIn returns a browser with a session.
+// logIn logs in, and returns a browser that sends the session cookie.
 func (b *browser) logIn(user, password string) *browser {
 	b.t.Helper()
 	response := b.open("POST /v1/session", fmt.Sprintf(`{"user":%q,"password":%q}`, user, password))
@@ -70,7 +71,7 @@ func TestSessions(t *testing.T) {
 	stranger.with("Sec-Fetch-Site", "cross-site").want("POST /v1/session", `{"user":"ann","password":"secret"}`, "403")
 	page := stranger.with("X-Requested-With", "console")
 	if page.open("GET /registry/subjects", "").Header.Get("WWW-Authenticate") != "" {
-		t.Error("the browser would show its own form")
+		t.Error("the response has a WWW-Authenticate header, so the browser would show its own login dialog")
 	}
 	ann := stranger.logIn("ann", "secret")
 	ann.want("GET /v1/session", "", `"user":"ann"`, `"can_log_out":true`, `"may":[]`)
@@ -82,10 +83,10 @@ func TestSessions(t *testing.T) {
 	name, value, _ := strings.Cut(ann.header[1], "=")
 	parts := strings.Split(value, ".")
 	for what, forged := range map[string]string{
-		"another user": encode([]byte(AdminUser)) + "." + parts[1] + "." + parts[2],
-		"a later end":  parts[0] + ".9" + parts[1] + "." + parts[2], "no signature": parts[0] + "." + parts[1] + ".",
+		"another user":   encode([]byte(AdminUser)) + "." + parts[1] + "." + parts[2],
+		"a later expiry": parts[0] + ".9" + parts[1] + "." + parts[2], "no signature": parts[0] + "." + parts[1] + ".",
 		"an unknown user": encode([]byte("eve")) + "." + parts[1] + ".", "nothing": "",
-		"a past end": access.sign("ann", time.Now().Unix()-1, byPassword),
+		"a past expiry": access.sign("ann", time.Now().Unix()-1, byPassword),
 	} {
 		if got := stranger.with("Cookie", name+"="+forged).text("GET /v1/session", ""); !strings.HasPrefix(got, "401") {
 			t.Errorf("a cookie with %s: %s", what, got)
@@ -96,7 +97,7 @@ func TestSessions(t *testing.T) {
 		t.Errorf("an old session was not renewed: %v", cookies)
 	}
 	if cookies := ann.open("DELETE /v1/session", "").Cookies(); len(cookies) != 1 || cookies[0].MaxAge >= 0 {
-		t.Errorf("logging out leaves %v", cookies)
+		t.Errorf("logging out did not delete the cookie: %v", cookies)
 	}
 
 	admin.want("POST /v1/topics", `{"name":"t"}`, "200")
@@ -107,7 +108,7 @@ func TestSessions(t *testing.T) {
 		last = live.Text()
 	}
 	if !strings.Contains(last, "login_required") {
-		t.Errorf("after a new password, the stream ended with %s", last)
+		t.Errorf("after a password change, the stream ended with %s", last)
 	}
 	ann.want("GET /v1/session", "", "401")
 }
@@ -188,7 +189,8 @@ func TestLoginThroughProvider(t *testing.T) {
 	alice.want("DELETE /v1/session", "", "204")
 	alice.want("GET /v1/session", "", "401")
 
-	// An attacker must not be able to finish a login in another browser, or with a code of another login.
+	// An attacker must not be able to complete a login in the victim's browser (login CSRF), or to complete one with
+	// an authorization code that was issued for a different login.
 	attacker, victim := newBrowser(), newBrowser()
 	attacker.web.CheckRedirect = func(r *http.Request, _ []*http.Request) error {
 		if r.URL.Path == "/login/callback" {

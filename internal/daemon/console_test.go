@@ -88,12 +88,12 @@ func (b *browser) want(request, body string, parts ...string) string {
 	return got
 }
 
-// until takes snapshots until a response contains part.
+// until refreshes the console's snapshot of the cluster and repeats a request until the response contains part.
 func (b *browser) until(request, part string) {
 	b.t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); !strings.Contains(b.text(request, ""), part); {
 		if _, err := b.d.console.monitor.Refresh(b.t.Context()); err != nil || time.Now().After(deadline) {
-			b.t.Fatalf("%s: %q never came: %s", request, part, b.text(request, ""))
+			b.t.Fatalf("%s: %q never appeared in %s", request, part, b.text(request, ""))
 		}
 	}
 }
@@ -168,7 +168,7 @@ func (b *browser) search(topic, query string) (keys string, last console.Records
 
 func TestConsoleAnswersWithoutNullLists(t *testing.T) {
 	b := startConsole(t)
-	for range 2 { // first an empty cluster
+	for range 2 { // the cluster is empty in the first round, and has a topic in the second
 		fetch[console.Session](b, "GET /v1/session", "")
 		fetch[console.Problems](b, "GET /v1/problems", "")
 		fetch[console.Nodes](b, "GET /v1/nodes", "")
@@ -358,7 +358,7 @@ func TestHostileRecordsStayData(t *testing.T) {
 	if h.Get("Content-Type") != "application/octet-stream" || h.Get("X-Content-Type-Options") != "nosniff" ||
 		!strings.HasPrefix(h.Get("Content-Disposition"), "attachment") ||
 		!strings.Contains(h.Get("Content-Security-Policy"), "sandbox") {
-		t.Errorf("a browser could run the value: %v", h)
+		t.Errorf("these headers would let a browser run a script in the value: %v", h)
 	}
 	b.want("POST /v1/topics/t/records",
 		`{"partition":0,"headers":[{"key":"__connect.errors.topic","value":"__consumer_offsets"}]}`, "200")

@@ -52,8 +52,8 @@ type Daemon struct {
 	consoleHosts  []string          // console.hosts
 	masks         []browse.MaskRule // console.mask
 	providerLogin *providerLogin    // nil unless browsers can log in through an OAuth provider
-	// ownMachineOnly is set if other machines could use the HTTP port without a login, although they cannot use the
-	// Kafka ports that way. The port's APIs then answer only this machine.
+	// ownMachineOnly is set if the HTTP port would give other machines access without a login, while the Kafka ports
+	// would not. The HTTP APIs then accept only requests from this machine.
 	ownMachineOnly bool
 	stats          *nodeStats
 	watchers       sync.WaitGroup // the goroutines that take samples and send notifications
@@ -86,17 +86,18 @@ type Config struct {
 	Dir    string // the data directory; "" for the one in Static
 	HTTP   string // as in Options
 	Logger *slog.Logger
-	// LogLevel is the level of Logger, if clients may change it (KIP-412). It may be nil.
+	// LogLevel controls the level of Logger, so that clients can change the level (KIP-412). If it is nil, they cannot.
 	LogLevel *slog.LevelVar
-	Version  string // of Gregor, as the console shows it
+	Version  string // Gregor's version, as the console shows it
 	// Connectors lists the connector plugins that the node can run. If it is empty or HTTP is off, the node does not
 	// run any of the cluster's connectors.
 	Connectors []*connect.Plugin
-	// Secure makes a new cluster secure. A node in a secure cluster stays secure even if Secure is false.
+	// Secure makes a new cluster secure, which means that it uses TLS and requires logins. A node in a secure cluster
+	// stays secure even if Secure is false.
 	Secure bool
 	// Insecure allows a new cluster to have listeners that clients on other machines can use without a login.
 	Insecure bool
-	// Create lets the first node in the join setting create the cluster, so that all nodes can have the same
+	// Create lets the first node listed in the join setting create the cluster, so that all nodes can have the same
 	// settings.
 	Create bool
 	// AdminPasswordFile holds the admin's password for a new secure cluster. If it is empty, the password is random.

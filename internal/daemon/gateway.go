@@ -93,7 +93,7 @@ func (d *Daemon) dialAs(c gateway.Client) admin.Dial {
 
 // serveGateway serves the gateway, with the same authentication and authorization as the Kafka port.
 func (d *Daemon) serveGateway(w http.ResponseWriter, r *http.Request) {
-	if err := console.CheckOrigin(r); err != nil { // such pages could exhaust the user's limit on open streams
+	if err := console.CheckOrigin(r); err != nil { // cross-site requests could use up the user's stream limit
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}
@@ -206,8 +206,8 @@ func (d *Daemon) answerForGateway(path string, r *wire.RegistryRequest) *wire.Re
 // localName reports whether a request over the loopback interface uses a host name that always belongs to this machine.
 // The owner of any other host name can point it at 127.0.0.1 (DNS rebinding). A web page under that name could then
 // read records and change schemas and connectors without a login, because the browser would treat this node as part of
-// the same site. For requests over other interfaces, localName returns true.
-// It also accepts the given names.
+// the same site. Host names in the names argument are also accepted. For requests over other interfaces, localName
+// returns true.
 func localName(r *http.Request, names []string) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if local == nil || !local.IP.IsLoopback() {

@@ -170,7 +170,7 @@ func TestGatewayEventsResume(t *testing.T) {
 		seen[r.Value] = true
 	}
 	if resp := open(t, http.DefaultClient, url+"?until=end", "", "Accept", "text/event-stream", "Last-Event-ID", id); resp.StatusCode != http.StatusNoContent {
-		t.Errorf("after the end: %s", resp.Status)
+		t.Errorf("resuming after the last event: %s", resp.Status)
 	}
 	if resp := open(t, http.DefaultClient, url, "", "Last-Event-ID", "0:-1"); resp.StatusCode != http.StatusBadRequest {
 		t.Errorf("invalid id: %s", resp.Status)
@@ -207,7 +207,7 @@ func TestGatewayWebSocket(t *testing.T) {
 		t.Errorf("with a foreign Host header: %s", resp.Status)
 	}
 	if resp := open(t, http.DefaultClient, url+"?until=end", "", "Host", "localhost:1"); resp.StatusCode != http.StatusOK {
-		t.Errorf("as localhost: %s", resp.Status)
+		t.Errorf("with Host localhost: %s", resp.Status)
 	}
 	if resp := open(t, http.DefaultClient, url+"?until=end", "", "Sec-Fetch-Site", "cross-site"); resp.StatusCode != http.StatusForbidden {
 		t.Errorf("a cross-origin page can open a stream: %s", resp.Status)
@@ -460,12 +460,12 @@ func TestGatewayWhileClusterBecomesSecure(t *testing.T) {
 	url := "http" + strings.TrimPrefix(d.HTTPURL(), "https") + gatewayPath + "/v1/topics/orders/records"
 	for host, want := range map[string]int{"localhost": http.StatusNotFound, "example.com": http.StatusMisdirectedRequest} {
 		if resp := open(t, http.DefaultClient, url, "", "Host", host); resp.StatusCode != want {
-			t.Errorf("as %s: %s", host, resp.Status)
+			t.Errorf("with Host %s: %s", host, resp.Status)
 		}
 	}
 	schemas := strings.Replace(url, gatewayPath+"/v1/topics/orders/records", registryPath+"/subjects", 1)
 	if resp := open(t, http.DefaultClient, schemas, "", "Host", "example.com"); resp.StatusCode != http.StatusMisdirectedRequest {
-		t.Errorf("schemas as example.com: %s", resp.Status)
+		t.Errorf("schema registry with Host example.com: %s", resp.Status)
 	}
 }
 

@@ -35,7 +35,7 @@ var otherSites = http.NewCrossOriginProtection()
 // other pages report that the node is starting.
 func (h *httpHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if h.access != nil {
-		w.Header().Set("Connection", "close") // unless the client logs in: httpAccess.login removes this header
+		w.Header().Set("Connection", "close") // httpAccess.login removes this header if the client logs in
 	}
 	switch err := otherSites.Check(r); {
 	case err != nil:
@@ -188,7 +188,7 @@ func (d *Daemon) healthz(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ok")
 }
 
-// alive reports that the process answers. It depends neither on the disk nor on other nodes.
+// alive serves the liveness check. It always succeeds, whatever the state of the disk or of other nodes.
 func alive(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprintln(w, "ok") }
 
 func (d *Daemon) readyz(w http.ResponseWriter, _ *http.Request) {
@@ -199,9 +199,9 @@ func (d *Daemon) readyz(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ready")
 }
 
-// notReady returns "" if the node serves clients and all its replicas have caught up since it started. An
-// orchestrator that waits for this before it restarts the next node never has two replicas of a partition unavailable
-// at once.
+// notReady returns the reason why the node is not ready. It returns "" if the node serves clients and all its replicas
+// have caught up since it started. If an orchestrator waits until a node is ready before it restarts the next node, it
+// never makes two replicas of a partition unavailable at once.
 func (d *Daemon) notReady() string {
 	select {
 	case <-d.ready:

@@ -25,8 +25,8 @@ type httpAccess struct {
 	like   listener
 }
 
-// listen returns a listener for clients that authenticate. While the cluster is being secured and logins are still
-// optional, it also returns a plaintext listener.
+// listen returns a TLS listener for clients that authenticate. While an existing cluster is being migrated to TLS and
+// authentication, logins are still optional, and listen also returns a plaintext listener.
 func (a *httpAccess) listen(l net.Listener) (secure, plain net.Listener) {
 	if a.daemon.open.Load() {
 		l, plain = split(l, a.daemon.open.Load)
@@ -139,7 +139,8 @@ func (a *httpAccess) headerLogin(w http.ResponseWriter, r *http.Request, c *http
 		askForLogin(w, r, "log in with a user name and a password")
 		return ""
 	}
-	// A proxy may send requests from several clients over one connection.
+	// A proxy may send requests from several clients over one connection, so reuse the last login only if the header
+	// is the same.
 	header := r.Header.Get("Authorization")
 	if c.login == nil || !hmac.Equal([]byte(c.authorization), []byte(header)) || c.login.Revoked() {
 		if !a.checkPassword(w, r, c, user, password) {
@@ -161,8 +162,8 @@ func (a *httpAccess) checkPassword(w http.ResponseWriter, r *http.Request, c *ht
 	return true
 }
 
-// askForLogin refuses a request. The console has its own form, so its requests must not make the browser show its login
-// dialog.
+// askForLogin responds with 401 Unauthorized. The console has its own login form, so responses to the console omit the
+// WWW-Authenticate header, which would make the browser show its built-in login dialog.
 func askForLogin(w http.ResponseWriter, r *http.Request, reason string) {
 	if r.Header.Get("X-Requested-With") == "" {
 		w.Header().Set("WWW-Authenticate", `Basic realm="Gregor", charset="UTF-8"`)

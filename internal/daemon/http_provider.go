@@ -18,21 +18,21 @@ import (
 	"github.com/gregorhq/gregor/internal/console"
 )
 
-// providerLogin logs browsers in through the OAuth provider whose tokens the Kafka listener accepts, with OpenID
-// Connect's authorization code flow and PKCE. A login in progress is stored only in a cookie, so it costs the node no
-// memory.
+// providerLogin logs browser users in through the OAuth provider whose tokens the Kafka listener accepts. It uses
+// OpenID Connect's authorization code flow with PKCE. A login in progress is stored only in a cookie, so it costs the
+// node no memory.
 type providerLogin struct {
 	*httpAccess
 	issuer         *tokenIssuer
 	client, secret string
 	urls           atomic.Pointer[providerURLs] // nil until they are needed
-	asking         chan struct{}                // limits the requests to the provider, which any client can cause
+	asking         chan struct{}                // limits requests to the provider, which any client can trigger
 }
 
 // loginSeconds is how long a user has to fill in the provider's forms.
 const loginSeconds = 600
 
-// newProviderLogin returns nil if logins through a provider are not configured. a may be nil.
+// newProviderLogin returns nil if logins through a provider are not configured. The argument a may be nil.
 func newProviderLogin(a *httpAccess, l config.Layers) (*providerLogin, error) {
 	p := &providerLogin{httpAccess: a, client: l.String("console.oidc.client.id"), asking: make(chan struct{}, 4)}
 	if p.client == "" {
@@ -48,7 +48,7 @@ func newProviderLogin(a *httpAccess, l config.Layers) (*providerLogin, error) {
 }
 
 func (p *providerLogin) register(h *httpHost) {
-	h.handle("GET /login/provider", 0, func(w http.ResponseWriter, _ *http.Request) { // tells the login page to offer it
+	h.handle("GET /login/provider", 0, func(w http.ResponseWriter, _ *http.Request) { // for the login page
 		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.issuer.rules.Issuer})
 	})
 	h.handle("GET /login/start", 0, p.start)
@@ -82,7 +82,8 @@ func (p *providerLogin) discover(ctx context.Context) (*providerURLs, error) {
 	return p.urls.Load(), err
 }
 
-// loginCookie holds the PKCE verifier, a dot, and the page to return to.
+// loginCookie returns the cookie for a login in progress. Its value is the PKCE verifier, a dot, and the page to return
+// to.
 func (p *providerLogin) loginCookie(value string, seconds int) *http.Cookie {
 	return &http.Cookie{Name: p.cookieName() + "-login", Value: value, Path: "/", MaxAge: seconds, Secure: true,
 		HttpOnly: true, SameSite: http.SameSiteLaxMode}

@@ -14,10 +14,10 @@ import (
 )
 
 // A browser logs in once and gets a cookie with the user's name, an expiry time and a signature. Nodes store nothing,
-// so any node accepts the cookie, also after a restart. The signature covers the user's stored credentials: a new
+// so any node accepts the cookie, even after a restart. The signature covers the user's stored credentials: a new
 // password, or deleting the user, ends all of the user's sessions.
 
-// sessionLifetime is how long a session lasts after its last use, roughly.
+// sessionLifetime is roughly how long a session lasts after its last use.
 const sessionLifetime = 12 * time.Hour
 
 // origin is how a session began.
@@ -25,16 +25,18 @@ type origin int
 
 const (
 	byPassword origin = iota
-	// The node does not learn when a provider removes a user, so a session that began there is never extended.
+	// byProvider is a login through an external identity provider. The node is not notified when the provider removes a
+	// user, so such a session is never extended.
 	byProvider
 )
 
-// cookieName includes a part of the cluster's id, because browsers send a cookie to all ports of a host.
+// cookieName returns the name of the session cookie. The name includes a hash of the cluster's id, because browsers
+// send a cookie to all ports of a host, and those ports may belong to different clusters.
 func (a *httpAccess) cookieName() string {
 	return fmt.Sprintf("__Host-gregor-%x", sha256.Sum256([]byte(a.daemon.node.ClusterID())))[:22]
 }
 
-// sign returns the value of a session cookie, or "" if the user cannot log in that way.
+// sign returns the value of a session cookie, or "" if the user cannot log in with the method that o specifies.
 func (a *httpAccess) sign(user string, end int64, o origin) string {
 	image := a.daemon.node.Image()
 	var secrets []string
@@ -57,8 +59,8 @@ func (a *httpAccess) sign(user string, end int64, o origin) string {
 	return claim + "." + base64.RawURLEncoding.EncodeToString(code.Sum(nil))
 }
 
-// session returns the user of a request's cookie, or "" if it has no valid one. An Authorization header takes
-// precedence over the cookie.
+// session returns the user named in a request's session cookie, or "" if the request has no valid cookie. An
+// Authorization header takes precedence over the cookie.
 func (a *httpAccess) session(r *http.Request) (user string, end time.Time, o origin) {
 	cookie, err := r.Cookie(a.cookieName())
 	if err != nil || r.Header.Get("Authorization") != "" {
@@ -99,7 +101,7 @@ func (a *httpAccess) renewSession(w http.ResponseWriter, r *http.Request) bool {
 }
 
 // changeSession handles the requests that log in and out, and leaves all others alone. After a login, it returns the
-// request with the new cookie. If it returns false, it has written the response.
+// request with the new cookie. If it returns false, it has already written the response.
 func (a *httpAccess) changeSession(w http.ResponseWriter, r *http.Request) (*http.Request, bool) {
 	c, secure := r.Context().Value(httpConnKey{}).(*httpConn)
 	switch {
@@ -141,6 +143,6 @@ func (a *httpAccess) stillValid(r *http.Request) func() bool {
 		end := c.tokenEnd
 		return func() bool { return time.Now().Before(end) }
 	}
-	login := c.login // a later request may replace it
+	login := c.login // a later request on this connection may replace c.login
 	return func() bool { return !login.Revoked() }
 }

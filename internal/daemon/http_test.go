@@ -68,7 +68,8 @@ func webClient(t *testing.T, d *Daemon, own ...tls.Certificate) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-// TestOtherSitesCannotChangeSchemas sends the requests that a browser would send on behalf of a web page.
+// TestOtherSitesCannotChangeSchemas checks the CSRF protection. It sends the requests that a browser would send on
+// behalf of a cross-site page and a same-origin page.
 func TestOtherSitesCannotChangeSchemas(t *testing.T) {
 	d := startHTTP(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}})
 	for site, want := range map[string]int{"cross-site": http.StatusForbidden, "same-origin": http.StatusOK} {
@@ -169,7 +170,8 @@ func TestHTTPWithClientCertificates(t *testing.T) {
 	}
 }
 
-// TestHTTPSharesLimitsForLogins opens idle connections to both ports. They must not lock out other clients.
+// TestHTTPSharesLimitsForLogins opens many idle connections to the Kafka port and the HTTP port. These connections must
+// not lock out other clients.
 func TestHTTPSharesLimitsForLogins(t *testing.T) {
 	d := startHTTP(t, secure(t, ""))
 	for i := range 400 {
@@ -218,7 +220,7 @@ func TestOpenHTTPPortNeedsInsecure(t *testing.T) {
 	if _, err := Start(t.Context(), c); err == nil || !strings.Contains(err.Error(), "could use http://") {
 		t.Fatalf("a new cluster with an open HTTP port: %v", err)
 	}
-	// The first start creates the cluster. The second one is like that of a node that has been upgraded.
+	// The first start creates the cluster. The second start, without Insecure, imitates a node that has been upgraded.
 	for _, c.Insecure = range []bool{true, false} {
 		d, err := Start(t.Context(), c)
 		if err != nil {

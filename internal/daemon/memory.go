@@ -20,7 +20,8 @@ const unknownMemory = 2 << 30
 // memory and false.
 func AvailableMemory() (bytes int64, limited bool) { return availableMemory() }
 
-// availableMemory reads the limits only once, because that takes several files and startup needs them three times.
+// availableMemory caches its result, because finding the limits means reading several files, and the node needs the
+// result three times during startup.
 var availableMemory = sync.OnceValues(func() (bytes int64, limited bool) {
 	machine, err := memlimit.FromSystem()
 	if err != nil || machine == 0 {

@@ -18,7 +18,7 @@ import (
 //go:embed metrics_aliases.txt
 var aliasTable string
 
-// alias is a row of aliasTable, which explains the fields.
+// alias is a row of aliasTable. The comments in metrics_aliases.txt explain the fields.
 type alias struct {
 	name, source, where string
 	labels              []string
@@ -40,7 +40,7 @@ func aliasesFor(sets []string) (all []alias) {
 	return all
 }
 
-// rename returns the metrics of the sources under the names of the aliases.
+// rename gathers the metrics from the sources, and returns those that have an alias under their alias names.
 func rename(aliases []alias, sources []prometheus.Gatherer) ([]*dto.MetricFamily, error) {
 	from, to := map[string]*dto.MetricFamily{}, map[string]*dto.MetricFamily{}
 	for _, source := range sources {
@@ -105,8 +105,8 @@ func (a alias) convert(source []*dto.Metric) (converted []*dto.Metric) {
 	return converted
 }
 
-// forAliases reports values that only the dashboards for other brokers ask for. They are served only under the names of
-// aliases.
+// forAliases reports values that are needed only by dashboards written for other Kafka implementations. These values
+// are served only under their alias names.
 func (c *collector) forAliases(e *emitter) {
 	n := c.d.node
 	quorum := n.Quorum()
@@ -114,7 +114,7 @@ func (c *collector) forAliases(e *emitter) {
 	e.emit("quorum_leader", "Id of the active controller, or -1.", float64(quorum.LeaderNode))
 	e.emit("quorum_committed", "Offset below which metadata is committed.", float64(quorum.Committed))
 	e.emit("quorum_end", "End offset of this node's metadata log.", float64(quorum.End))
-	e.emit("metadata_behind_ms", "How long this node has had committed metadata left to apply.",
+	e.emit("metadata_behind_ms", "How long this node has been behind in applying committed metadata.",
 		float64(n.MetadataBehind().Milliseconds()))
 	for _, t := range n.Replicas.Topics() {
 		for name, counts := range map[string]map[kafka.ErrorCode]int64{ // any order
@@ -130,8 +130,8 @@ func (c *collector) forAliases(e *emitter) {
 	c.leaderMetrics(e)
 }
 
-// leaderMetrics reports the partitions that this node leads. On the active controller, it adds the numbers that only
-// Kafka's active controller reports, because dashboards sum them.
+// leaderMetrics reports the partitions that this node leads. On the active controller, it also reports cluster-wide
+// counts. As in Kafka, no other node reports these counts, because dashboards sum them over all nodes.
 func (c *collector) leaderMetrics(e *emitter) {
 	n := c.d.node
 	image, counts := n.Image(), map[string]float64{}

@@ -8,8 +8,8 @@ import (
 	"github.com/gregorhq/gregor/internal/telemetry"
 )
 
-// Clients choose the names and attributes of their metrics. They are exported as label values, so that no client can
-// break a scrape with a name that conflicts with another metric.
+// Clients choose the names and attributes of their metrics. The node exports these as label values, so that no client
+// can break a scrape with a name that conflicts with another metric.
 var (
 	clientLabels      = []string{"client_id", "client_instance_id", "name", "attributes"}
 	descClientGauge   = describe("client_metric", "A gauge that a client has pushed.", clientLabels...)

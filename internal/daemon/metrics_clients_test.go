@@ -58,7 +58,7 @@ func TestClientMetricsAreExported(t *testing.T) {
 	broker := client.SeedBrokers()[0] // so that all requests use one connection
 	plan, err := kmsg.NewPtrGetTelemetrySubscriptionsRequest().RequestWith(t.Context(), broker)
 	if err != nil || len(plan.RequestedMetrics) != 0 {
-		t.Fatalf("a client that does not match got %+v, %v", plan, err)
+		t.Fatalf("client without a matching subscription: got %+v, %v", plan, err)
 	}
 	for i, c := range []struct {
 		push kmsg.PushTelemetryRequest

@@ -32,19 +32,20 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	b.until("GET /metrics?names=cluster", `gregor_connector_lag_seconds{connector="out"`)
 	b.until("GET /metrics", `gregor_connector_records_total{connector="out"} 30`)
 	if got := b.want("GET /v1/connectors", "", `"name":"out"`, `"skipped":0`); strings.Contains(got, `"records":0,`) {
-		t.Errorf("a connector that has just written has no rate: %s", got)
+		t.Errorf("the connector has just written records, but its rate is zero: %s", got)
 	}
 	page := b.want("GET /metrics?names=cluster,kafka_exporter", "", `gregor_topic_records_in_total{topic="orders"} 30`,
 		`gregor_consumer_group_lag_seconds{group="billing",topic="orders"} 35`, "gregor_ready 1",
 		"gregor_active_controller 1",
 		`kafka_consumergroup_lag_sum{consumergroup="billing",topic="orders"} 6`)
 	if strings.Contains(page, `gregor_acknowledge_seconds_count{waits_for="disk"} 0`) {
-		t.Error("no write was timed")
+		t.Error("no write latency was recorded")
 	}
 	b.want("GET /metrics?names=jmx", "", "400")
 	checkAliases(t, b)
 	b.want("GET /livez", "", "200")
-	page += "\ngregor_problems{\ngregor_certificate_expiry_timestamp_seconds{" // these need a problem and TLS
+	// These two metrics are missing from the page, because they need an active problem and TLS, respectively.
+	page += "\ngregor_problems{\ngregor_certificate_expiry_timestamp_seconds{"
 	for _, file := range []string{"alerts.yml", "dashboard.json"} {
 		text, err := os.ReadFile("../../packaging/monitoring/" + file)
 		if err != nil {
@@ -63,7 +64,7 @@ func textSink(file, topic string) string {
 		`StringConverter","key.converter":"StringConverter`, 1)
 }
 
-// checkAliases checks that each row of the table yields a metric.
+// checkAliases checks that each row of the table of metric aliases yields a metric.
 func checkAliases(t *testing.T, b *browser) {
 	client, records := b.kafka(), 30
 	for ; b.d.server.Stats.Times[wire.KeyProduce].Load().Sum == 0; records++ { // only some requests are timed
@@ -109,7 +110,7 @@ func TestRequestsAndErrorsAreCounted(t *testing.T) {
 		`gregor_connections{listener="PLAINTEXT"}`)
 	for _, name := range []string{`topic_bytes_out_total{topic="orders"}`, "flush_bytes_total", "flush_seconds_count"} {
 		if !strings.Contains(page, "\ngregor_"+name+" ") || strings.Contains(page, "\ngregor_"+name+" 0\n") {
-			t.Errorf("gregor_%s has not counted", name)
+			t.Errorf("gregor_%s is missing or zero", name)
 		}
 	}
 }
@@ -129,6 +130,6 @@ func TestSumOfOtherTopicsNeverFalls(t *testing.T) {
 	}
 	page := b.want("GET /metrics", "", records+`{topic="small"} 103`, records+`{topic="(other)"} 4`)
 	if strings.Contains(page, `topic="large"`) {
-		t.Error("two topics have series of their own")
+		t.Error("two topics have their own series, but the limit is one")
 	}
 }

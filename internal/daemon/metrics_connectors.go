@@ -14,7 +14,7 @@ import (
 // maxConnectMetrics limits the number of connectors, and of tasks, for which a node exports metrics.
 const maxConnectMetrics = 1000
 
-// describeConnect describes a metric that uses Kafka Connect's name, so that existing dashboards work.
+// describeConnect describes a metric that has the same name as in Kafka Connect, so that existing dashboards work.
 func describeConnect(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("kafka_connect_"+name, help, labels, nil)
 }

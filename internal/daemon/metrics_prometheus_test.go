@@ -26,7 +26,7 @@ import (
 	"github.com/gregorhq/gregor/packaging/monitoring"
 )
 
-// TestPrometheus lets Prometheus scrape a cluster of three nodes that has traffic and then loses a node.
+// TestPrometheus has Prometheus scrape a three-node cluster under load, and then stops one of the nodes.
 func TestPrometheus(t *testing.T) {
 	const dir = "../../packaging/monitoring/"
 	for _, args := range [][]string{{"check", "rules", dir + "alerts.yml"}, {"test", "rules", dir + "alerts_test.yml"}} {
@@ -64,10 +64,10 @@ func TestPrometheus(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		await("(" + variables.Replace(query) + ") > -Inf") // NaN is not data
+		await("(" + variables.Replace(query) + ") > -Inf") // the comparison filters out NaN
 	}
 	if t.Logf("%d queries return data", len(queries)); len(queries) < 30 {
-		t.Error("the test has missed queries")
+		t.Error("found too few queries in the dashboard")
 	}
 }
 
@@ -110,7 +110,7 @@ func startBusyCluster(t *testing.T) (nodes []*Daemon) {
 	return nodes
 }
 
-// startPrometheus returns a function that waits until a query has a result.
+// startPrometheus starts Prometheus and returns a function that waits until a query has a result.
 func startPrometheus(t *testing.T, nodes []*Daemon, rules string) (await func(query string)) {
 	var targets []string
 	for _, d := range nodes {
@@ -148,7 +148,7 @@ func startPrometheus(t *testing.T, nodes []*Daemon, rules string) (await func(qu
 			}
 			r, err := http.Get("http://" + free.Addr().String() + "/api/v1/query?query=" + url.QueryEscape(query))
 			if err == nil {
-				_ = json.NewDecoder(r.Body).Decode(&answer) // Prometheus answers with text while it starts
+				_ = json.NewDecoder(r.Body).Decode(&answer) // Prometheus returns plain text during startup
 				_ = r.Body.Close()
 			}
 		}

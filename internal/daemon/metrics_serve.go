@@ -18,7 +18,8 @@ import (
 	"github.com/gregorhq/gregor/internal/monitor"
 )
 
-// collector reads the node's counters only when Prometheus scrapes them, so that counting costs just an addition.
+// collector reads the node's counters only when Prometheus scrapes them. The code that updates a counter therefore pays
+// only for an integer addition.
 type collector struct {
 	d     *Daemon
 	large chan struct{} // has an element for each running scrape that asks for more than the node's own metrics
@@ -80,8 +81,9 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 	promhttp.HandlerFor(all, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 }
 
-// fromMonitor gathers metrics about the whole cluster. A node runs the monitor only if it has to. Only the active
-// controller reports these metrics, so that Prometheus gets each series once even if it scrapes all nodes.
+// fromMonitor gathers metrics about the whole cluster. Only the active controller reports these metrics, so that
+// Prometheus gets each series once even if it scrapes all nodes. On the other nodes, a scrape does not start the
+// monitor.
 func (c *collector) fromMonitor(r *http.Request, report func(*emitter, *monitor.View)) prometheus.Gatherer {
 	return gatherOnce(collect(func(e *emitter) {
 		if c.d.node.Quorum().Leads && c.d.notReady() != "starting" {
@@ -107,7 +109,8 @@ func (f collect) Collect(out chan<- prometheus.Metric) {
 	f(&emitter{out, map[string]*prometheus.Desc{}})
 }
 
-// emitter sends metrics. It describes them when they are scraped, so that they cost an idle node nothing.
+// emitter sends metrics. It creates their descriptors during the scrape, so metrics cost nothing on a node that is not
+// being scraped.
 type emitter struct {
 	out   chan<- prometheus.Metric
 	descs map[string]*prometheus.Desc
@@ -132,12 +135,13 @@ func (e *emitter) emit(name, help string, value float64, labels ...string) {
 	e.out <- prometheus.MustNewConstMetric(e.descs[name], kind, value, values...)
 }
 
-// count is like emit, for a whole number and a name without the prefix "gregor_".
+// count is like emit, but takes an integer value and adds the prefix "gregor_" to the name.
 func (e *emitter) count(name, help string, value int64, labels ...string) {
 	e.emit("gregor_"+name, help, float64(value), labels...)
 }
 
-// histogram sends a histogram with one bucket for every step buckets of l. The name lacks the prefix "gregor_".
+// histogram sends l as a histogram, and adds the prefix "gregor_" to the name. It merges adjacent buckets of l; step is
+// the number of buckets that become one.
 func (e *emitter) histogram(name, help string, l loop.Latencies, step int, labels prometheus.Labels) {
 	buckets, count := map[float64]uint64{}, uint64(0)
 	for i, n := range l.Counts {

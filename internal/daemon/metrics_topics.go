@@ -27,10 +27,10 @@ type labelled struct {
 	values map[series]int64
 }
 
-// overflow limits how many topics or groups have series of their own. Those with the highest weights do, and the rest
-// are summed under otherLabel. A plain sum of counters would fall whenever a topic is no longer part of it, which looks
-// like a restart to Prometheus. So each summed counter instead grows by what its topics or groups have added since the
-// previous scrape.
+// overflow limits how many topics or groups have series of their own. Those with the highest weights get their own
+// series, and the rest are summed under otherLabel. A plain sum of counters would decrease whenever a topic drops out
+// of the sum, and Prometheus would mistake that for a restart. So each summed counter instead grows by what its topics
+// or groups have added since the previous scrape.
 type overflow struct {
 	previous map[string]map[series]int64 // the values at the previous scrape, by topic or group
 	rest     map[series]int64
@@ -107,7 +107,7 @@ func (c *collector) topicTraffic(e *emitter) {
 // rebalances reports the groups that this node coordinates.
 func (c *collector) rebalances(e *emitter) {
 	var all []labelled
-	s := series{name: "consumer_group_rebalances_total", help: "Rebalances of a group: its generation or its epoch."}
+	s := series{name: "consumer_group_rebalances_total", help: "Number of a group's rebalances (generation or epoch)."}
 	seen := map[string]bool{} // a group can be in two partitions of the offsets topic if partitions were added
 	c.d.node.Groups.Epochs(func(group string, epoch int32) {
 		if !seen[group] {

@@ -35,8 +35,8 @@ func TestSilentClientsGoToSecureListener(t *testing.T) {
 	}
 }
 
-// TestWaitingHandshakesAreLimited opens one connection more than the limit on connections that are waiting for a TLS
-// handshake. One of the connections must be closed.
+// TestWaitingHandshakesAreLimited opens maxWaiting+1 connections that wait for a TLS handshake, which is one more than
+// the limit. One of the connections must be closed.
 func TestWaitingHandshakesAreLimited(t *testing.T) {
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

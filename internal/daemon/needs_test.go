@@ -53,7 +53,7 @@ func TestUserNeeds(t *testing.T) {
 		t.Errorf("needs %+v, want %+v", grant, want)
 	}
 	if later, _, err := root.Needs(t.Context(), "alice", time.Now().Add(time.Hour)); err != nil || len(later) > 0 {
-		t.Errorf("needs in the future: %v, %v", later, err)
+		t.Errorf("with a start time in the future: got needs %v and error %v, want neither", later, err)
 	}
 	if _, err := root.GrantACLs(t.Context(), "User:alice", grant, auth.Allow); err != nil {
 		t.Fatal(err)

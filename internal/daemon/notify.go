@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	// reportedKey is the cluster-wide config in which the nodes share what they have reported.
+	// reportedKey is the cluster-wide config in which the nodes record which problems they have already reported.
 	reportedKey = "notify.reported"
-	// notifyInterval is how often a node looks for something to report. Errors double it, up to maxNotifyInterval.
+	// notifyInterval is how often a node looks for something to report. The interval doubles after each error, up to
+	// maxNotifyInterval.
 	notifyInterval, maxNotifyInterval = 500 * time.Millisecond, 30 * time.Second
 )
 

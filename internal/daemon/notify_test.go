@@ -15,14 +15,15 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// TestStoppedControllerIsReportedOnce stops the node that would have sent the notification.
+// TestStoppedControllerIsReportedOnce stops the active controller, which is the node that normally sends
+// notifications. The webhook must still receive exactly one notification that the node is down.
 func TestStoppedControllerIsReportedOnce(t *testing.T) {
 	notes := make(chan string, 100)
 	webhook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var n monitor.Notification
 		if err := json.NewDecoder(r.Body).Decode(&n); err != nil {
 			t.Error(err)
-		} else if n.Problem.Kind == "node_down" { // with so short a delay, a slow election would be reported, too
+		} else if n.Problem.Kind == "node_down" { // the delay is so short that a slow election is also reported
 			notes <- n.Event + " " + n.Problem.ID
 		}
 	}))
@@ -41,7 +42,7 @@ func TestStoppedControllerIsReportedOnce(t *testing.T) {
 	}
 	b := &browser{t: t, d: nodes[1], web: new(http.Client)}
 	b.until("GET /v1/nodes", "Any one of them may fail")
-	b.want("GET /v1/nodes/2", "", `"version":"unknown"`) // only node 2 itself knows it
+	b.want("GET /v1/nodes/2", "", `"version":"unknown"`) // only node 2 knows its own version
 	leader := slices.IndexFunc(nodes, func(d *Daemon) bool { return d.node.Quorum().Leads })
 	expect := func(event string) {
 		t.Helper()

@@ -210,7 +210,7 @@ func (t *tokenIssuer) fetch(ctx context.Context) (keys auth.TokenKeys, err error
 	return keys, err
 }
 
-// providerURLs is what a provider publishes about itself.
+// providerURLs holds the URLs from a provider's OpenID Connect discovery document.
 type providerURLs struct {
 	Issuer       string `json:"issuer"`
 	KeysURL      string `json:"jwks_uri"`
@@ -250,7 +250,7 @@ func download(ctx context.Context, from string) ([]byte, error) {
 	return askProvider(request)
 }
 
-// askProvider returns the body of a successful response.
+// askProvider sends a request to the provider and returns the response body. Any status other than 200 is an error.
 func askProvider(request *http.Request) ([]byte, error) {
 	from := request.URL.String()
 	if err := checkProviderURL(from); err != nil {

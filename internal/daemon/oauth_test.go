@@ -41,7 +41,8 @@ func startProvider(t *testing.T) *provider {
 		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.URL, "jwks_uri": p.URL + "/keys",
 			"authorization_endpoint": p.URL + "/authorize", "token_endpoint": p.URL + "/token"})
 	})
-	// The provider logs alice in without a form. Its code is the PKCE challenge, so it has to remember nothing.
+	// The provider logs alice in without a form. It uses the PKCE challenge as the authorization code, so it does not
+	// need to keep any state.
 	mux.HandleFunc("/authorize", func(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, r.FormValue("redirect_uri")+"?code="+r.FormValue("code_challenge")+"&state="+r.FormValue("state"), http.StatusFound)
 	})
@@ -141,7 +142,7 @@ func TestLoginWithToken(t *testing.T) {
 		t.Errorf("with a new key: %v", err)
 	}
 	if err := try(oauth.Auth{Token: old}); err == nil {
-		t.Error("the node accepted a token with a key that the provider has removed")
+		t.Error("the node accepted a token signed with a key that the provider has removed")
 	}
 	p.setDown(true)
 	if err := try(oauth.Auth{Token: p.token(t, "kafka", time.Hour)}); err != nil {
@@ -149,7 +150,7 @@ func TestLoginWithToken(t *testing.T) {
 	}
 	p.rotate("third")
 	if err := try(oauth.Auth{Token: p.token(t, "kafka", time.Hour)}); err == nil {
-		t.Error("the node accepted a token with an unknown key")
+		t.Error("the node accepted a token signed with an unknown key")
 	}
 	p.setDown(false)
 	if err := try(oauth.Auth{Token: p.token(t, "kafka", time.Hour)}); err != nil {
@@ -157,7 +158,7 @@ func TestLoginWithToken(t *testing.T) {
 	}
 }
 
-// Clients that send tokens with unknown keys must not make the node flood the provider with requests.
+// Clients that send tokens signed with unknown keys must not make the node flood the provider with requests.
 func TestUnknownKeysCauseFewFetches(t *testing.T) {
 	p := startProvider(t)
 	static := p.settings()
@@ -178,7 +179,7 @@ func TestUnknownKeysCauseFewFetches(t *testing.T) {
 	for range 2000 {
 		logins.Go(func() {
 			if _, _, err := issuer.check(token); err == nil {
-				t.Error("accepted a token with an unknown key")
+				t.Error("accepted a token signed with an unknown key")
 			}
 		})
 	}
@@ -186,7 +187,7 @@ func TestUnknownKeysCauseFewFetches(t *testing.T) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.fetches != 1 || p.atOnce != 1 {
-		t.Errorf("%d fetches, %d at once", p.fetches, p.atOnce)
+		t.Errorf("got %d fetches, up to %d at a time; want a single fetch", p.fetches, p.atOnce)
 	}
 }
 

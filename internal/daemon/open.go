@@ -70,7 +70,8 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 		// The node already belongs to a cluster. That cluster may have been created before the Insecure option existed,
 		// so log a warning instead of refusing to start.
 		if len(open) > 0 {
-			d.logger.Warn("clients on other machines need no login: run \"gregor cluster secure\" to require logins without downtime, or add --insecure to accept the risk", "listeners", open)
+			d.logger.Warn("clients on other machines can connect without logging in: run \"gregor cluster secure\" "+
+				"to require logins without downtime, or add --insecure to accept the risk", "listeners", open)
 		}
 	case d.admission != nil:
 		o.Admission = d.admission

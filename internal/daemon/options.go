@@ -56,7 +56,7 @@ var serviceVariable = regexp.MustCompile(`^GREGOR(_[A-Z0-9]+)*?_(SERVICE_HOST|SE
 // setVariable is the environment variable for the --set flag. As with all variables, flags take precedence over it.
 const setVariable = "GREGOR_SET"
 
-// Resolve merges and validates all settings. The notices list settings that have no effect.
+// Resolve merges and validates all settings. It also returns a notice for each setting that has no effect.
 func (o Options) Resolve() (static config.Static, notices []string, err error) {
 	static = config.Static{}
 	from := map[string]string{} // where each key was set, for error messages

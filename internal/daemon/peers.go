@@ -23,8 +23,8 @@ import (
 
 // peerLink connects this node to other nodes, using TLS where they require it.
 //
-// Nodes authenticate each other with certificates. If a certificate names a node (see auth.NodeIdentity), that must be
-// the node that the other side expects. Otherwise, as in Kafka, the certificate must contain the host name.
+// Nodes authenticate each other with certificates. If a certificate names a node (see auth.NodeIdentity), it must name
+// the node that the other side expects. A certificate that names no node must contain the host name, as in Kafka.
 type peerLink struct {
 	protocol   string       // the protocol of this node's inter-node listener
 	identity   *tlsIdentity // the certificate for inter-node connections; nil if there is no TLS listener

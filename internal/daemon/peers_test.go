@@ -88,7 +88,7 @@ func TestReplicationWithTLSWhileCertificatesAreReplaced(t *testing.T) {
 	}
 	produce := func() {
 		t.Helper()
-		for i := range 30 { // each record waits for all three nodes
+		for i := range 30 { // each record is acknowledged only once all three nodes have it
 			if err := client.ProduceSync(ctx, kgo.StringRecord(fmt.Sprint(i))).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
@@ -247,7 +247,7 @@ func TestNodeChecksWhichNodeItReaches(t *testing.T) {
 		nodes[1].tls["SSL"].current.Store(changed)
 		to := nodes[1].Node().Image().Broker(1).Endpoints[0]
 		answered := make(chan error, 1)
-		network := nodes[0].newSockets(nodes[0].Node) // without open connections
+		network := nodes[0].newSockets(nodes[0].Node) // a new network, which has no open connections to reuse
 		defer network.Close()
 		network.Call(peer.Address{Host: to.Host, Port: to.Port}, peer.Control, kmsg.NewPtrDescribeClusterRequest(), func(_ kmsg.Response, err error) { answered <- err })
 		if err := <-answered; (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {

@@ -45,7 +45,7 @@ func (d *Daemon) newRegistry(own metadata.Endpoint) *registry.Registry {
 }
 
 // checkRecords returns the function that validates records for a topic with the given configs, or nil if the topic
-// accepts any record. refused counts a record that has failed.
+// accepts any record. The caller calls refused to count each record that fails validation.
 func (d *Daemon) checkRecords(topic string, configs config.Layers) (_ record.Check, refused func()) {
 	strategy := func(part string) *schema.Strategy {
 		s, err := schema.ParseStrategy(configs.TopicString("confluent." + part + ".subject.name.strategy"))

@@ -94,8 +94,8 @@ func TestRegistryWithoutLoginUsesACLs(t *testing.T) {
 	}
 }
 
-// TestRegistryInCluster registers schemas through each node. All nodes must see them immediately, even after the node
-// that wrote them has stopped.
+// TestRegistryInCluster registers schemas through each node. All nodes must see each new schema immediately. This must
+// still hold after the node that leads the registry's topic has stopped.
 func TestRegistryInCluster(t *testing.T) {
 	nodes := make([]*Daemon, 3)
 	for i := range nodes {

@@ -97,7 +97,8 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 }
 
 // tune tunes the Go runtime for a broker workload. With more threads than processors, network I/O continues while some
-// threads wait for the disk. Buffers are pooled, so frequent garbage collections would only cost time.
+// threads wait for the disk. tune also makes garbage collection less frequent: buffers are pooled, so frequent
+// collections would cost time and free little.
 func tune() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2) // the default respects the CPU limit of a container

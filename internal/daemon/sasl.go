@@ -59,7 +59,7 @@ func loadSASL(static config.Static, listens []listener) (map[string]saslSettings
 }
 
 // enabledMechanisms returns the configured mechanisms, or all safe ones by default. The private argument says whether
-// the connection keeps the client's secrets from eavesdroppers.
+// the listener's connections are safe from eavesdropping, because they use TLS or the loopback interface.
 func enabledMechanisms(l config.Layers, private bool) ([]string, error) {
 	if l.Values(config.BrokerKey("sasl.enabled.mechanisms"), false)[0].Source == config.FromDefault {
 		switch {

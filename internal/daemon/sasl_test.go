@@ -74,7 +74,8 @@ func TestLogins(t *testing.T) {
 		}
 		for _, wrong := range []map[string]sasl.Mechanism{logins("alice", "Secret"), logins("eve", "secret")} {
 			for name, m := range wrong {
-				// Before version 1 of SaslHandshake, the node can only close the connection.
+				// Before version 1 of SaslHandshake, the node cannot return an error for a failed login; it can only
+				// close the connection.
 				if err := try(m); err == nil || i != 1 && !errors.Is(err, kerr.SaslAuthenticationFailed) {
 					t.Errorf("%d: %s with a wrong user name or password: %v", i, name, err)
 				}
@@ -174,7 +175,7 @@ func TestEnabledMechanisms(t *testing.T) {
 		static := config.Static{"listeners": "PLAINTEXT://:0", key: value}
 		listens, _ := listeners(config.Layers{Static: static.Layer()})
 		if err := checkSecurityKeys(static, listens); err == nil || !strings.Contains(err.Error(), "no listener") {
-			t.Errorf("%s without a listener: %v", key, err)
+			t.Errorf("%s without a SASL listener: %v", key, err)
 		}
 	}
 }

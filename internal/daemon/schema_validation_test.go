@@ -88,7 +88,7 @@ func TestInvalidRecordsBecomeDeadLetters(t *testing.T) {
 		return client
 	}
 
-	// The producer is idempotent, so a hole in its sequence numbers would fail the next batch.
+	// The producer is idempotent, so a gap in its sequence numbers would make the next batch fail.
 	const valid = "\x00\x00\x00\x00\x01\x0e"
 	producer := connect(kgo.DefaultProduceTopic("orders"), kgo.ProducerLinger(50*time.Millisecond))
 	for _, values := range [][]string{{"bad 0", valid, "bad 2"}, {"bad 3"}, {valid}} {
@@ -109,7 +109,7 @@ func TestInvalidRecordsBecomeDeadLetters(t *testing.T) {
 	if kept := read("orders", 2); len(kept) != 2 || kept[0].Offset != 1 || kept[1].Offset != 4 {
 		t.Errorf("the topic has %d records, the first at offset %d", len(kept), kept[0].Offset)
 	}
-	// Several clients mishandle empty batches, such as the one that had "bad 3".
+	// Several clients mishandle empty batches, so a fetch must skip the batch that contained only "bad 3".
 	want := kmsg.NewFetchRequestTopicPartition()
 	want.FetchOffset, want.PartitionMaxBytes = 3, 1<<20
 	fetch, topic := kmsg.NewPtrFetchRequest(), b.d.node.Image().Topic("orders")
@@ -137,6 +137,6 @@ func TestInvalidRecordsBecomeDeadLetters(t *testing.T) {
 
 	err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "strict", Value: []byte("bad")}).FirstErr()
 	if !errors.Is(err, kerr.InvalidRecord) {
-		t.Errorf("a topic whose dead letter topic has not agreed: %v", err)
+		t.Errorf("the dead letter topic has not opted in: got %v, want INVALID_RECORD", err)
 	}
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// secrets is the directory that holds a secure node's keys. Only its owner may read it.
+// secrets is the directory that holds a secure node's keys. Only the directory's owner may read it.
 //
 // The cluster has its own certificate authority. Every node holds the authority's key, so any node can renew its own
 // certificate and admit new nodes, even if all the others are down.
@@ -45,7 +45,7 @@ const (
 const (
 	authorityLifetime = 10 * 365 * 24 * time.Hour
 	nodeLifetime      = 90 * 24 * time.Hour
-	// renewBefore is how long before its expiry a certificate is replaced.
+	// renewBefore determines when a certificate is replaced: this long before it expires.
 	renewBefore = 30 * 24 * time.Hour
 	// clockDifference is the clock skew tolerated between nodes and clients.
 	clockDifference = time.Hour

@@ -32,8 +32,8 @@ import (
 )
 
 // A secure node has its own keys and certificates (see secrets), and uses TLS on every connection. Clients log in with
-// a password, and nodes with their certificates. A node is secure if its secrets directory exists, so later starts need
-// no flag.
+// a password, and nodes with their certificates. A node is secure if its secrets directory exists, so only its first
+// start needs the --secure flag.
 
 // secretsName is the name of the secrets directory within the data directory.
 const secretsName = "secrets"
@@ -118,8 +118,9 @@ func (c *Config) useSecrets() (secure bool, err error) {
 	return true, err
 }
 
-// AdminSettings returns the path of the admin's client settings file for the secure node on this machine, or "" if
-// there is no such file. It looks in the data directory that a node uses when started without flags.
+// AdminSettings returns the path of the file with the client settings that the admin user needs to connect to the
+// secure node on this machine. It returns "" if there is no such file. It looks in the data directory that a node uses
+// when started without flags.
 func AdminSettings() string {
 	dir, err := DataDir()
 	if file := filepath.Join(dir, secretsName, adminFile); err == nil && exists(file) {
@@ -154,7 +155,8 @@ func checkSecure(listens []listener, insecure bool) error {
 	return nil
 }
 
-// prepareSecrets opens this node's secrets, creates them for a new cluster, or obtains them by redeeming an invitation.
+// prepareSecrets opens this node's existing secrets. If the node is new, prepareSecrets instead creates the secrets for
+// a new cluster, or obtains them from an existing cluster by redeeming an invitation.
 func (d *Daemon) prepareSecrets(ctx context.Context, c Config, listens []listener) (err error) {
 	formatted, err := node.Formatted(c.FS, c.Dir)
 	if err != nil {
@@ -197,8 +199,8 @@ func (d *Daemon) prepareSecrets(ctx context.Context, c Config, listens []listene
 	return d.updateAdmin()
 }
 
-// secureFile is an empty file in the data directory of a secure node. It records that the node is secure. Otherwise, a
-// node that has lost its secrets directory would start with neither TLS nor authentication.
+// secureFile is an empty file in the data directory of a secure node. It records that the node is secure. Without this
+// file, a node that has lost its secrets directory would start with neither TLS nor authentication.
 const secureFile = "secure"
 
 func markSecure(c Config) error {
@@ -212,8 +214,8 @@ func markSecure(c Config) error {
 	return vfs.WriteFile(c.FS, name, nil)
 }
 
-// createSecrets creates the secrets for a cluster's first node, including the admin settings. mark names an empty
-// marker file to create alongside them.
+// createSecrets creates the secrets for a cluster's first node, including the admin settings. It also creates an empty
+// marker file in the secrets directory; the mark argument is that file's name.
 func (d *Daemon) createSecrets(c Config, first auth.NodeIdentity, mark string) error {
 	password, err := newAdminPassword(c.AdminPasswordFile)
 	if err != nil {

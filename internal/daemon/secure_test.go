@@ -83,7 +83,7 @@ func TestSecureNodeStaysSecure(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Start(t.Context(), c); err == nil || !strings.Contains(err.Error(), "chmod") {
-		t.Errorf("other users can read a key: %v", err)
+		t.Errorf("start with a key file that other users can read: %v", err)
 	}
 	if err := os.RemoveAll(c.Secrets); err != nil {
 		t.Fatal(err)

@@ -20,9 +20,9 @@ import (
 	"github.com/gregorhq/gregor/internal/peer"
 )
 
-// This file has what service managers and container platforms need from a node.
+// This file contains the node's support for service managers and container platforms.
 
-// notifySystemd sends a state to systemd, if it has started this process. See sd_notify(3).
+// notifySystemd sends a state notification to systemd, if systemd started this process. See sd_notify(3).
 func notifySystemd(state string) error {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" {
@@ -37,7 +37,8 @@ func notifySystemd(state string) error {
 	return err
 }
 
-// newAdminPassword returns the password for the admin of a new secure cluster: the one in a file, or else a random one.
+// newAdminPassword returns the password for the admin of a new secure cluster. It reads the password from the given
+// file, or generates a random one if file is "".
 func newAdminPassword(file string) (string, error) {
 	if file == "" {
 		return rand.Text(), nil
@@ -79,9 +80,9 @@ func kafkaVariables(environ []string) (settings config.Static, sources map[strin
 const probeTime = 3 * time.Second
 
 // createsCluster reports whether a node with Config.Create and an empty data directory has to create the cluster. Only
-// the first node in the join setting may, so nodes with equal settings never create two clusters at once. But that
-// node's directory may be empty because it has lost its disk. The node therefore joins instead if any other node
-// answers, even if the cluster has no controller. Nodes that are still waiting to join do not answer.
+// the first node in the join setting may create it, so nodes with identical settings never create two clusters at once.
+// But that node's directory may be empty because it has lost its disk. The node therefore joins instead if any other
+// node answers, even if the cluster has no controller. Nodes that are still waiting to join do not answer.
 func createsCluster(ctx context.Context, l config.Layers, self []metadata.Endpoint, others []peer.Address) bool {
 	first, _ := node.ParseAddress(l.List("join")[0]) // the function seeds has validated the address
 	isFirst := func(e metadata.Endpoint) bool { return e.Host == first.Host && e.Port == first.Port }
@@ -107,8 +108,8 @@ func createsCluster(ctx context.Context, l config.Layers, self []metadata.Endpoi
 	return ctx.Err() == nil && !errors.Is(probe.Err(), context.Canceled)
 }
 
-// answers reports whether a server reacts to an ApiVersions request. A listener with TLS reacts by closing the
-// connection.
+// answers reports whether a server reacts to an ApiVersions request in any way. Closing the connection counts too,
+// because that is how a TLS listener reacts.
 func answers(ctx context.Context, address peer.Address) bool {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", address.String())
 	if err != nil {

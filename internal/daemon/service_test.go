@@ -63,6 +63,6 @@ func TestOnlyFirstNodeCreatesClusterAndOnlyIfNoneAnswers(t *testing.T) {
 		t.Error("a node would create a second cluster")
 	}
 	if !creates(t.Context(), "a", silent) {
-		t.Error("the first node does not create the cluster")
+		t.Error("the first node did not create the cluster")
 	}
 }

@@ -25,13 +25,13 @@ import (
 )
 
 const (
-	// statsPath is the prefix of the requests that one node's console sends to another node.
+	// statsPath is the path prefix of the requests that one node's console sends to another node.
 	statsPath = "/console/"
 	// ownClients is the prefix of the client ids that nodes use. The console does not count them as clients.
 	ownClients = "gregor-"
 	// historyFile keeps the node's samples across restarts. It is written every saveInterval.
 	historyFile, maxHistoryFile, saveInterval = "history", 1 << 20, 10 * time.Minute
-	// maxClients limits the programs that a node lists, and auditTail limits how much of its audit log it returns.
+	// maxClients limits how many clients a node lists, and auditTail limits how much of its audit log it returns.
 	maxClients, auditTail = 500, 256 << 10
 )
 
@@ -54,11 +54,12 @@ func newNodeStats(c Config) *nodeStats {
 		started: time.Now(), p50: diagnose.Unknown, p99: diagnose.Unknown}
 }
 
-// history returns the recorder. Loading it late keeps the file from delaying the node's start.
+// history returns the recorder. It loads the history file on first use, so that reading the file does not delay the
+// node's start.
 func (s *nodeStats) history() *monitor.Recorder {
 	s.loaded.Do(func() {
 		if data, err := vfs.ReadFile(s.fs, s.file, maxHistoryFile); err == nil {
-			_ = s.recorder.Load(data) // the charts then start empty
+			_ = s.recorder.Load(data) // after an error, the charts start empty
 		}
 	})
 	return &s.recorder
@@ -97,7 +98,7 @@ func (d *Daemon) record() {
 	}
 }
 
-// measure returns the node's statistics, except the forecast for its disk.
+// measure returns the node's statistics, except for the forecast of when its disk will be full.
 func (d *Daemon) measure() *monitor.Stats {
 	in := d.node.Replicas.Totals()
 	memory, _ := AvailableMemory()
@@ -108,7 +109,7 @@ func (d *Daemon) measure() *monitor.Stats {
 	d.stats.mu.Lock()
 	s.AckP50, s.AckP99 = d.stats.p50, d.stats.p99
 	d.stats.mu.Unlock()
-	for _, directory := range d.node.Directories().Online() { // the fullest one counts
+	for _, directory := range d.node.Directories().Online() { // report the fullest directory
 		if total, free, err := directory.Usage(); err == nil && total > 0 {
 			s.DiskUsed = max(s.DiskUsed, 1-float64(free)/float64(total))
 		}
@@ -130,7 +131,7 @@ func (d *Daemon) measure() *monitor.Stats {
 	return s
 }
 
-// residentMemory returns the process's resident memory in bytes, where the system has /proc.
+// residentMemory returns the process's resident memory in bytes, or diagnose.Unknown if the system has no /proc.
 func residentMemory() int64 {
 	var size, pages int64
 	text, _ := os.ReadFile("/proc/self/statm")
@@ -152,13 +153,13 @@ func (d *Daemon) askNode(ctx context.Context, id int32, question string, into an
 	if err != nil {
 		return err
 	} else if response.ErrorCode != 0 || response.Status != http.StatusOK {
-		return fmt.Errorf("node %d does not answer this question; it may be running an older version", id)
+		return fmt.Errorf("node %d does not support this request; it may be running an older version", id)
 	}
 	return json.Unmarshal(response.Body, into)
 }
 
-// answerQuestion answers a request from the console of this or another node. That console has checked its user's
-// permissions.
+// answerQuestion answers a request from the console of this or another node. The console that sends the request has
+// already checked its user's permissions.
 func (d *Daemon) answerQuestion(question string) *wire.RegistryResponse {
 	var answer any
 	u, err := url.Parse(question)

@@ -234,7 +234,8 @@ type tlsConn struct {
 // Authenticate is like authenticate, but also reports failures to the audit log.
 func (c *tlsConn) Authenticate() (kind, name string, err error) {
 	kind, name, err = c.authenticate()
-	// A client that hangs up has not tried to log in. Browsers do that with connections that they open in advance.
+	// A client that hangs up has not tried to log in. For example, browsers open connections in advance and close the
+	// ones that they do not need.
 	if err != nil && c.identity.audit != nil && !errors.Is(err, io.EOF) {
 		host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
 		c.identity.audit.add(api.AuditEvent{Type: api.AuditAuthentication, Subject: "TLS", Address: host, Listener: c.identity.listener, Reason: api.AuditText(err.Error())})

@@ -158,7 +158,7 @@ func TestProduceAndConsumeWithTLS(t *testing.T) {
 		t.Error("there is no certificate expiry metric")
 	}
 	if err := ping(t, secure, kgo.DialTLSConfig(newAuthority(t).client(t, ""))); err == nil {
-		t.Error("a client that trusts another authority can connect")
+		t.Error("a client that trusts only a different CA was able to connect")
 	}
 }
 
@@ -378,7 +378,7 @@ func TestClientsWithTheWrongProtocolAreLogged(t *testing.T) {
 		{nil, "set security.protocol=SSL"}, {[]kgo.Opt{kgo.DialTLSConfig(ca.client(t, ""))}, "set security.protocol=PLAINTEXT"},
 	} {
 		if err := ping(t, d.Addresses()[i].String(), c.options...); err == nil {
-			t.Errorf("%s: the client can connect", c.want)
+			t.Errorf("%s: the client connected with the wrong protocol", c.want)
 		}
 		for !strings.Contains(<-lines, c.want) {
 		}

@@ -16,7 +16,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// leader is a partition whose high watermark the test moves. A failover drops a random part of the uncommitted log.
+// leader is a fake partition leader whose high watermark the test controls. A failover drops a random part of the
+// uncommitted log.
 type leader struct {
 	t         *testing.T
 	world     *sim.World
@@ -146,7 +147,7 @@ func (l *leader) deliver(r record.Record) error {
 	l.delivered[string(r.Value)]++
 	if !ok || times != r.Times() || times.DeliverAt > l.now() || times.Expired(l.now()) ||
 		l.delivered[string(r.Value)] > 1 {
-		return fmt.Errorf("record %q with %v (committed: %v) is delivered at %d, %d times", r.Value, times, ok,
+		return fmt.Errorf("record %q with %v (committed: %v) was delivered at %d (%d times)", r.Value, times, ok,
 			l.now(), l.delivered[string(r.Value)])
 	}
 	return nil
@@ -208,7 +209,7 @@ func TestEachRecordIsDeliveredOnceAndOnTime(t *testing.T) {
 		l.run(5 * time.Second)
 		for value, times := range l.want { // any order
 			if l.delivered[value] == 0 && times.ExpiresAt == 0 {
-				t.Fatalf("seed %d: record %s with %v is lost", seed, value, times)
+				t.Fatalf("seed %d: record %s with %v was lost", seed, value, times)
 			}
 		}
 		if status, _ := l.scheduler.Status(); status != (Status{0, -1}) || l.log.LogStart() != l.log.End() ||

@@ -24,8 +24,9 @@ func (p progress) encode() []byte {
 	return b
 }
 
-// decodeProgress returns the progress in a batch of copies. ok is false if a scheduler cannot have written the batch.
-// A client can set the attributes of such a batch before the topic has timed delivery.
+// decodeProgress returns the progress stored in a batch of released copies. ok is false if a scheduler cannot have
+// written the batch. That is possible because, until timed delivery is enabled for the topic, a client can produce a
+// batch with the same attributes.
 func decodeProgress(b record.Batch) (p progress, ok bool) {
 	r, _, ok := record.Decode(b[record.HeaderSize:])
 	if !ok || len(r.Value) < progressSize {
@@ -36,8 +37,8 @@ func decodeProgress(b record.Batch) (p progress, ok bool) {
 	return p, p.floor <= p.scanned && p.scanned <= b.BaseOffset()
 }
 
-// search looks for the last progress record. A log can only be read forward, so the search reads ever longer ranges
-// of offsets, starting with the range at the end of the log.
+// search looks for the last progress record. A log can only be read forward, so the search first reads a range of
+// offsets at the end of the log, and then works backward in ranges of increasing length.
 type search struct {
 	from, next, to int64 // the current range, and the position in it
 	found          *progress
@@ -45,7 +46,7 @@ type search struct {
 
 func newSearch(end int64) *search { return &search{from: end, next: end, to: end} }
 
-// load continues the search. When it is over, load starts the scan that counts the pending records.
+// load continues the search. When the search is complete, load starts the scan that counts the pending records.
 func (c *Scheduler) load() error {
 	s, start := c.search, c.log.LogStart()
 	if s.next = max(s.next, start); s.next < s.to {
@@ -60,7 +61,7 @@ func (c *Scheduler) load() error {
 		c.progress = *s.found
 	}
 	c.floor, c.scanned = max(c.floor, start), max(c.scanned, start)
-	c.search, c.written = nil, c.log.End() // the record may not be committed yet
+	c.search, c.written = nil, c.log.End() // the progress record may not be committed yet
 	c.horizon, c.admits, c.spilled = c.released, lastKey, math.MaxInt64
 	c.refill = &refill{next: c.floor, end: c.scanned, after: c.released, counts: true}
 	return nil

@@ -9,7 +9,7 @@ import (
 // key orders delayed records: by due time, and then by offset.
 type key struct{ due, offset int64 }
 
-// firstKey and lastKey are before and after the keys of all records.
+// firstKey sorts before the keys of all records, and lastKey sorts after them.
 var firstKey, lastKey = key{}, key{math.MaxInt64, math.MaxInt64}
 
 func (k key) after(other key) bool {
@@ -20,7 +20,7 @@ func (k key) after(other key) bool {
 type entry struct {
 	key
 	position, size uint32 // within the record's batch
-	crc            uint32 // of the record, which is read without the rest of its batch
+	crc            uint32 // the record's own checksum, because it is read without the rest of its batch
 }
 
 // entryBytes is the memory for an entry, including the unused capacity of a growing queue.
@@ -58,9 +58,9 @@ func (q queue) sink(i int) {
 	}
 }
 
-// trim removes about the last quarter of the queue, which must have at least two entries. It returns the last key that
-// is left, and the lowest offset that it removed. It picks that key from a sample, because sorting a large queue would
-// delay releases.
+// trim removes about the last quarter of the queue, which must have at least two entries. It returns the highest
+// remaining key, and the lowest offset that it removed. It chooses the cutoff key from a sample, because sorting a
+// large queue would delay the release of records that are due.
 func (q *queue) trim() (last key, lowest int64) {
 	h := *q
 	sample := make([]key, min(len(h), 64))
@@ -84,7 +84,7 @@ func (q *queue) trim() (last key, lowest int64) {
 	return last, lowest
 }
 
-// shrink frees the memory of a queue that is less than half full.
+// shrink frees the unused memory of a queue that is less than half full.
 func (q *queue) shrink() {
 	if len(*q) < cap(*q)/2 {
 		*q = append(queue(nil), *q...)

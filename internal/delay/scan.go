@@ -9,11 +9,12 @@ import (
 	"github.com/gregorhq/gregor/internal/storage"
 )
 
-// scanBytes is how much of a log one step reads.
+// scanBytes is how many bytes of a log the scheduler reads in one step of a scan.
 const scanBytes = 512 << 10
 
-// read visits the next batches that start below offset to, and returns the offset at which to continue. It skips the
-// batches of aborted transactions, and those whose header is not wanted. If visit returns false, read stops.
+// read reads about scanBytes of the log, starting at the offset "from", and calls visit for each batch that starts
+// below the offset "to". It returns the offset at which to continue. It skips the batches of aborted transactions, and
+// the batches for whose header wanted returns false. If visit returns false, read stops.
 func (c *Scheduler) read(from, to int64, wanted, visit func(record.Batch) bool) (next int64, err error) {
 	found, all, err := c.log.ReadCommitted(from, scanBytes, math.MaxInt64, true)
 	if err != nil || found.File == nil {
@@ -54,7 +55,8 @@ func (c *Scheduler) readDelayed(from, to int64, visit func(entry, record.Record)
 	stop := int64(-1)
 	produced := func(header record.Batch) bool { return header.Timed() && !header.Released() }
 	next, err = c.read(from, to, produced, func(b record.Batch) bool {
-		// Only a batch from before the topic had timed delivery can be malformed. It has no delayed records.
+		// The error can be ignored: a batch can be malformed only if it was written before timed delivery was enabled
+		// for the topic, and such a batch has no delayed records.
 		_ = b.Encoded(func(r record.Record, position int, encoded []byte) bool {
 			due := r.Times().DeliverAt
 			if due == 0 || r.Offset < from || r.Offset >= to {
@@ -75,7 +77,8 @@ func (c *Scheduler) readDelayed(from, to int64, visit func(entry, record.Record)
 	return next, err
 }
 
-// scan reads new records, and reports whether there are more. It stops at open transactions, which may be aborted.
+// scan reads new records, and reports whether there are more. It stops at the first open transaction, because that
+// transaction may still be aborted.
 func (c *Scheduler) scan(now int64) (more bool, err error) {
 	end := c.partition.LastStableOffset()
 	if c.blocked = 0; c.scanned >= end {
@@ -104,7 +107,7 @@ func (c *Scheduler) scan(now int64) (more bool, err error) {
 // refill is a scan for the pending records that are missing from the queue.
 type refill struct {
 	next, end int64
-	after     key  // the queue has the records up to this key, or they have been released
+	after     key  // the records up to this key are already in the queue, or have been released
 	counts    bool // this is the first scan, which also counts the pending records
 }
 

@@ -13,19 +13,20 @@ import (
 	"github.com/gregorhq/gregor/internal/storage"
 )
 
-// A scheduler could keep the set of pending records in memory. That set has no limit, and a new leader would have to
-// rebuild all of it. Instead, the scheduler releases records in the order of their keys, so that three values describe
-// the set (see progress). A record that arrives with a key that the scheduler has already passed is released during
-// the scan, which keeps that description true.
+// A scheduler could keep the set of pending records in memory. That set can grow without limit, and a new leader would
+// have to rebuild all of it. Instead, the scheduler releases records in the order of their sort keys (due time, then
+// offset), so three values are enough to describe the set (see progress). If a new record has a key that the scheduler
+// has already passed, the scan of the log releases the record as soon as it reads it, so the three values stay
+// accurate.
 //
-// The queue in memory is only a cache of the pending records with the first keys. When memory is short, the largest
-// queue of the node drops its last entries. When a queue has used up half of its entries, a second scan of the log
+// The queue in memory is only a cache of the pending records with the lowest keys. When memory is short, the largest
+// queue on the node drops its last entries. When a queue has used up half of its entries, a second scan of the log
 // refills it, while the releases continue.
 
 const (
 	// maxBatchBytes is the size at which a batch of copies is full.
 	maxBatchBytes = 256 << 10
-	// writeGap is the least time between two batches that are not full. It bounds the number of syncs.
+	// writeGap is the minimum time between two batches that are not full. It bounds the number of syncs.
 	writeGap = 5 * time.Millisecond
 	// maxSleep bounds the effect of a jump of the wall clock. It is also how often the floor is recomputed.
 	maxSleep = time.Second
@@ -51,7 +52,7 @@ type Service struct {
 	free       int    // the number of entries that the queues may still add
 }
 
-// NewService returns a service whose schedulers use about the given number of bytes together.
+// NewService returns a service whose schedulers use about the given number of bytes of memory in total.
 func NewService(rt loop.Runtime, memory int64, logger *slog.Logger) *Service {
 	return &Service{rt: rt, loop: rt.Loop("timed delivery"), logger: logger, free: int(memory / entryBytes)}
 }
@@ -110,7 +111,7 @@ type Status struct {
 	NextDue int64 // Unix milliseconds; -1 if no record is pending
 }
 
-// Start starts a scheduler. It does not call the partition before it returns.
+// Start starts a scheduler. Start itself calls no method of p.
 func (s *Service) Start(p Partition, log *storage.Log) *Scheduler {
 	c := &Scheduler{service: s, partition: p, log: log, stopTimer: func() {}}
 	s.loop.Do(func() {
@@ -139,7 +140,7 @@ func (c *Scheduler) Wake() {
 	}
 }
 
-// Status returns the pending records. ok is false until the scheduler has read the log.
+// Status returns a summary of the pending records. ok is false until the scheduler has read the log.
 func (c *Scheduler) Status() (s Status, ok bool) {
 	if p := c.status.Load(); p != nil {
 		return *p, true
@@ -147,8 +148,8 @@ func (c *Scheduler) Status() (s Status, ok bool) {
 	return Status{}, false
 }
 
-// Hold returns the offset from which retention must keep the log. The copies of all earlier delayed records are
-// committed.
+// Hold returns the offset from which retention must keep the log. All delayed records before that offset have been
+// released, and their copies are committed.
 func (c *Scheduler) Hold() int64 { return c.hold.Load() }
 
 // reset forgets everything that the scheduler knows about the log.

@@ -19,7 +19,7 @@ const (
 )
 
 // Problems returns what needs attention: critical problems first, and otherwise in the order of the rules. A failure
-// that has many effects is one problem.
+// that has many effects is reported as a single problem.
 func (s *Snapshot) Problems() []Problem {
 	if s.Failure != "" {
 		p := s.problem("cluster_unreachable", Critical, Subject{"cluster", ""}, "The cluster ", "does not answer", "")
@@ -75,7 +75,7 @@ func (p *Problem) fact(format string, args ...any) {
 	p.Evidence = append(p.Evidence, Evidence{Text: fmt.Sprintf(format, args...)})
 }
 
-// sentence makes a sentence of the first line of an error message.
+// sentence turns the first line of an error message into a sentence.
 func sentence(message string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(message), "\n")
 	return strings.TrimSuffix(Clip(line, 300), ".") + "."
@@ -339,7 +339,7 @@ func abortRemedy(t *Transaction) Remedy {
 		Command: Command("txn", "abort", t.ID), Label: "See transactions", Link: "/transactions"}
 }
 
-// Advice returns the risks that a cluster runs although nothing is wrong yet.
+// Advice returns warnings about risks in the cluster's setup that have not caused a failure yet.
 func (s *Snapshot) Advice() (all []Problem) {
 	cluster := Subject{"cluster", ""}
 	single := s.partitionsWhere(func(_ *Topic, p *Partition) bool { return len(p.Replicas) == 1 })

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// healthy returns three nodes, a topic with four partitions, and a group of two members that keeps up.
+// healthy returns a snapshot of a healthy cluster: three nodes, a topic with four partitions, and a two-member consumer
+// group that keeps up with the producers.
 func healthy() *Snapshot {
 	s := &Snapshot{Time: time.Date(2026, 12, 17, 7, 0, 0, 0, time.UTC), LagLimit: DefaultLagLimit}
 	for id := range int32(3) {
@@ -40,7 +41,7 @@ func check(t *testing.T, p *Problem, want []string) {
 	t.Helper()
 	for _, part := range want {
 		if !strings.Contains(text(p), part) {
-			t.Errorf("%q is missing in:\n%s", part, text(p))
+			t.Errorf("%q is missing from:\n%s", part, text(p))
 		}
 	}
 }

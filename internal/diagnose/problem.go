@@ -7,7 +7,7 @@ type Severity string
 
 const (
 	Critical Severity = "critical" // data is unavailable or at risk, or has stopped flowing
-	Warning  Severity = "warning"  // a person should look soon
+	Warning  Severity = "warning"  // an operator should investigate soon
 	Info     Severity = "info"     // explains a state that needs no action
 )
 
@@ -17,7 +17,7 @@ type Subject struct {
 	Name string `json:"name"` // for a node, its id
 }
 
-// Problem is something that needs attention, with its cause and what helps.
+// Problem is something that needs attention, with its cause and its remedies.
 type Problem struct {
 	// ID stays the same for as long as the problem lasts, such as "group_behind/billing".
 	ID       string   `json:"id"`
@@ -30,19 +30,19 @@ type Problem struct {
 	Sentence string `json:"sentence"`
 	// Highlight is the part of Sentence that names the state, such as "10 min behind".
 	Highlight string `json:"highlight"`
-	// Cause says why, in full sentences.
+	// Cause explains why the problem occurs, in full sentences.
 	Cause    string     `json:"cause"`
 	Evidence []Evidence `json:"evidence"`
 	Remedies []Remedy   `json:"remedies"` // the best one first
 }
 
-// Evidence is a fact that supports the cause of a problem.
+// Evidence is a fact that supports the explanation given as a problem's cause.
 type Evidence struct {
 	Time *time.Time `json:"time,omitempty"` // absent if the fact describes the present
 	Text string     `json:"text"`
 }
 
-// Remedy is something that helps.
+// Remedy is an action that helps to solve a problem.
 type Remedy struct {
 	Text    string `json:"text"`              // a full sentence
 	Label   string `json:"label,omitempty"`   // the text of a button for Link or Request

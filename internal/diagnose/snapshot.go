@@ -1,4 +1,4 @@
-// Package diagnose says what is wrong with a cluster, why, and what helps.
+// Package diagnose reports what is wrong with a cluster, why, and how to fix it.
 //
 // Its rules are pure functions of a Snapshot, so they are tested without a cluster. The console, "gregor status",
 // "gregor doctor" and the notifications all use them. Package monitor takes the snapshots.
@@ -15,7 +15,7 @@ import (
 const Unknown = -1
 
 // DefaultLagLimit is the default of Snapshot.LagLimit. Kafka Connect commits once a minute, so a lower limit would
-// report healthy connectors.
+// report healthy connectors as lagging.
 const DefaultLagLimit = 2 * time.Minute
 
 // Snapshot is the state of a cluster at one time. It must not be changed once it is shared.
@@ -116,10 +116,11 @@ type Position struct {
 	Lag            int64
 	Lost           int64         // unread records that retention has deleted
 	Waiting        time.Duration // how long the oldest unread record has been waiting
-	Stalled        time.Duration // how long Committed has been seen unchanged while there was lag
+	Stalled        time.Duration // how long Committed has not advanced even though there is lag
 	Written, Read  float64       // records per second
-	// Unfinished is the lag that the brokers report for a share group. It is 0 or negative for other groups. A share
-	// group can finish records that come after Committed, which is its oldest unfinished record.
+	// Unfinished is the lag that the brokers report for a share group. It is 0 or negative for other groups. In a share
+	// group, Committed is the offset of the oldest unfinished record. Later records may already be finished, so the lag
+	// cannot be computed from Committed.
 	Unfinished int64
 	// HotKey is the most frequent key among the newest records, and HotShare is its share of them, from 0 to 1.
 	HotKey   string
@@ -165,7 +166,7 @@ func progressOf(positions []Position) Progress {
 	return sum
 }
 
-// CatchUp returns how long the group needs to read its lag, or Unknown if it is not catching up.
+// CatchUp returns how long the group needs to work off its backlog, or Unknown if it is not catching up.
 func (p Progress) CatchUp() time.Duration {
 	const longest = 365 * 24 * 3600
 	if p.Lag == 0 || p.Written < 0 || p.Read <= p.Written {
@@ -174,7 +175,7 @@ func (p Progress) CatchUp() time.Duration {
 	return time.Duration(min(float64(p.Lag)/(p.Read-p.Written), longest) * float64(time.Second))
 }
 
-// AddKnown adds two numbers, and ignores one that is Unknown.
+// AddKnown returns the sum of two numbers. If one of them is Unknown, it returns the other.
 func AddKnown(a, b float64) float64 {
 	if a < 0 || b < 0 {
 		return max(a, b)
@@ -241,8 +242,8 @@ func find[T any, K cmp.Ordered](sorted []T, want K, key func(*T) K) *T {
 	return &sorted[i]
 }
 
-// Sort is like slices.SortStableFunc, for lists that are short or sorted rarely. slices.SortStableFunc adds 25 kB to
-// the binary for each type that it sorts.
+// Sort is like slices.SortStableFunc, for lists that are short or rarely sorted. It exists because
+// slices.SortStableFunc adds 25 kB to the binary for each type that it sorts.
 func Sort[T any](list []T, compare func(a, b T) int) {
 	sort.SliceStable(list, func(i, j int) bool { return compare(list[i], list[j]) < 0 })
 }

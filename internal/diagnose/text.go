@@ -33,7 +33,7 @@ func Verb[N int | int32 | int64](n N, one, many string) string {
 	return many
 }
 
-// Rate formats a rate, with a decimal only if it is below 10.
+// Rate formats a rate. It shows one decimal place for rates below 10, and none otherwise.
 func Rate(r float64) string {
 	if r < 10 {
 		return strings.TrimSuffix(strconv.FormatFloat(r, 'f', 1, 64), ".0")
@@ -96,7 +96,7 @@ func Command(arguments ...string) string {
 	return line
 }
 
-// Clip shortens text to at most n bytes and an ellipsis.
+// Clip truncates text that is longer than n bytes, and appends an ellipsis to it.
 func Clip(text string, n int) string {
 	if len(text) <= n {
 		return text

@@ -11,8 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// decompressor limits the memory that a stream's decompressed batches use. Without it, the Kafka client decompresses
-// all batches of a fetch at once, and a batch of a few bytes can expand to megabytes.
+// decompressor limits how much memory a stream uses for decompressed batches. Without this limit, the Kafka client
+// would decompress all batches of a fetch at once, and a batch of a few bytes can expand to megabytes.
 type decompressor struct{ used atomic.Int64 }
 
 // errLater makes the Kafka client fetch a batch again later. It wraps context.DeadlineExceeded, so that

@@ -2,9 +2,9 @@
 // records, as well as the v2 and v3 APIs of Confluent's REST proxy.
 //
 // Each request runs on behalf of the client that sent it: the gateway uses Kafka clients with exactly that client's
-// permissions. It connects lazily, when a request arrives. Each stream buffers a few fetches' worth of records. To
-// bound this memory, the gateway limits the number of streams, and a stream fetches more records only after its client
-// has received the previous ones.
+// permissions. It connects to the brokers lazily, when a request arrives. Each stream buffers a few fetches' worth of
+// records. To bound this memory, the gateway limits the number of streams, and a stream fetches more records only after
+// its client has received the previous ones.
 package gateway
 
 import (
@@ -39,7 +39,8 @@ const (
 	endTimeout = time.Second
 	// maxClients limits how many clients have open connections.
 	maxClients = 256
-	// maxClientStreams limits the number of streams per client. Consumers that read records count as streams.
+	// maxClientStreams limits the number of streams per client. A v2 API consumer that reads records also counts as a
+	// stream.
 	maxClientStreams = 16
 	// maxBody is the maximum size of a v1 API request. It is slightly above the brokers' default limit on record size.
 	maxBody = 1 << 20
@@ -99,7 +100,7 @@ type Gateway struct {
 	consumers map[consumerKey]*consumer
 	streams   map[Client]int
 	total     int           // the total number of streams
-	ended     chan struct{} // closed after Close, when there are no more streams
+	ended     chan struct{} // closed once Close has been called and all streams have ended
 }
 
 // connected is a client with open connections.
@@ -119,7 +120,7 @@ func New(o Options) *Gateway {
 	return g
 }
 
-// addRoutes fills the mux. It runs at the first request, so that it does not slow down the start of a node.
+// addRoutes fills the mux. It runs when the first request arrives, so that it does not slow down the start of a node.
 func (g *Gateway) addRoutes() {
 	g.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		reply(w, http.StatusNotFound, jsonType, &Error{http.StatusNotFound, "HTTP 404 Not Found"})
@@ -273,7 +274,7 @@ func (g *Gateway) Close() {
 	}
 }
 
-// Error is an error for clients. The first three digits of the code are the HTTP status.
+// Error is an error that is returned to clients. The first three digits of the code are the HTTP status.
 type Error struct {
 	Code    int    `json:"error_code"`
 	Message string `json:"message"`

@@ -123,8 +123,8 @@ func (c *call) stream() error {
 	return nil
 }
 
-// enter counts a client's new stream, or a consumer that starts reading records. It returns an error if the client or
-// the node already has too many streams and consumers.
+// enter counts a new stream, or a consumer that starts reading records, against the limits. It returns an error if the
+// client or the node already has too many streams and consumers.
 func (g *Gateway) enter(c Client) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -225,7 +225,7 @@ type output interface {
 	record(line []byte, resumable bool) error
 	alive() error // sends a keepalive to an idle client
 	flush() error
-	end(err error) // sends the error, which may be nil
+	end(err error) // ends the stream, and sends err to the client if it is not nil
 }
 
 // open starts the response in the format that the client requested. The returned context is canceled when the client

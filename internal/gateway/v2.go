@@ -67,7 +67,7 @@ func explainV2(err error) error {
 	return err
 }
 
-// replyV2 sends an answer without records.
+// replyV2 sends a response that contains no records.
 func (c *call) replyV2(answer any) error {
 	if !c.accepts(v2Type) {
 		return &Error{http.StatusNotAcceptable, "HTTP 406 Not Acceptable"}
@@ -310,7 +310,7 @@ func (c *call) replyProduced(records []*kgo.Record, pending []func() error, key,
 			continue
 		}
 		e := explain(err)
-		if e.Code == 40401 || e.Code == 40402 && c.r.PathValue("partition") != "" { // this applies to all records
+		if e.Code == 40401 || e.Code == 40402 && c.r.PathValue("partition") != "" { // all records have this error
 			return e
 		}
 		if e.status() == http.StatusForbidden {

@@ -400,7 +400,8 @@ func (c *call) seekToLimit(s *consumer, list func(context.Context, ...string) (a
 const (
 	// maxWait limits how long a request waits for records.
 	maxWait = 20 * time.Second
-	// maxResponse limits the total size of the keys and values in a response, in bytes. A single record may be larger.
+	// maxResponse limits the total size of the keys and values in a response, in bytes. A response with a single record
+	// may exceed the limit.
 	maxResponse = 1 << 20
 )
 

@@ -130,7 +130,7 @@ func each[T any](all []T, resource func(T) object) iter.Seq[object] {
 	}
 }
 
-// number returns the number that the path contains for a wildcard such as "partition".
+// number parses the value of a path wildcard, such as "partition", as a number.
 func (c *call) number(name string) (int32, error) {
 	text := c.r.PathValue(name)
 	n, err := strconv.ParseInt(text, 10, 32)

@@ -52,7 +52,7 @@ func (c *call) listGroups() error {
 		for some := range slices.Chunk(names, maxDescribed) {
 			described, err := c.brokers.DescribeGroups(c.r.Context(), some...)
 			if err != nil {
-				panic(http.ErrAbortHandler) // the response has begun, so it is too late for an error
+				panic(http.ErrAbortHandler) // the response has begun, so it is too late to send an error status
 			}
 			for _, g := range described {
 				if !yield(c.groupResource(g)) {

@@ -40,7 +40,7 @@ type headerV3 struct {
 
 // recordResponse describes where a record was written.
 type recordResponse struct {
-	ID        string    `json:"id,omitempty"` // of an entry in a batch
+	ID        string    `json:"id,omitempty"` // the entry's id, if the record was sent in a batch
 	Code      int       `json:"error_code,omitempty"`
 	Cluster   string    `json:"cluster_id"`
 	Topic     string    `json:"topic_name"`
@@ -67,7 +67,7 @@ func (w *writer) writeRequest(r *recordRequest) func() (*recordResponse, error) 
 	}
 }
 
-// record returns the record for a request, and describes its key and value in the response.
+// record returns the record for a request. It also fills in the Key and Value fields of response.
 func (w *writer) record(r *recordRequest, response *recordResponse) (record *kgo.Record, err error) {
 	record = &kgo.Record{Topic: w.topic, Partition: -1}
 	if r.Partition != nil {

@@ -34,8 +34,8 @@ import (
 // timeout, the coordinator removes it and starts the next rebalance.
 //
 // A member's session does not expire while one of its requests is waiting. The session restarts when the coordinator
-// responds. However, a new member can wait for its first generation only for newMemberTimeout, after which the
-// coordinator removes it.
+// responds. The exception is a new member: the coordinator removes it if it waits longer than newMemberTimeout for its
+// first generation.
 
 // groupState is the state of a classic group.
 type groupState int

@@ -149,8 +149,8 @@ func (g *classicGroup) rejoin(
 		answerJoin(d, req.MemberID, reply, joinFailed(req.MemberID, code))
 		return
 	}
-	// The last response may have been lost, so the member gets the same response again. The leader of a stable group,
-	// however, rejoins to request a rebalance.
+	// A member that rejoins with unchanged protocols may have lost the last response, so it gets the same response
+	// again. The exception is the leader of a stable group, which rejoins in order to request a rebalance.
 	if m.matches(req.Protocols) && (g.state == completingRebalance || g.state == stable && g.leader != m.id) {
 		answerJoin(d, m.id, reply, g.joinResponse(m))
 		return

@@ -23,7 +23,8 @@ type member struct {
 	assignment       []byte
 	bytes            int64 // memory charged to the group for this member
 
-	// isNew is true until the member's first generation. Only new members can expire while they wait in JoinGroup.
+	// isNew is true until the member has joined its first generation. Only new members can expire while they wait in
+	// JoinGroup.
 	isNew     bool
 	replyJoin func(*kmsg.JoinGroupResponse) // answers a waiting JoinGroup request; may be nil
 	replySync func(*kmsg.SyncGroupResponse) // answers a waiting SyncGroup request; may be nil

@@ -35,7 +35,7 @@ func (g *classicGroup) prepareRebalance(d *decision) {
 
 // delayFirstGeneration waits for more members to join a group that was empty. Otherwise a hundred consumers that start
 // together would cause a hundred rebalances (KIP-134). If more members join during the delay, the delay is extended.
-// The remaining argument caps the total of these extensions.
+// The argument named remaining caps the total length of these extensions.
 func (g *classicGroup) delayFirstGeneration(delay, remaining time.Duration) {
 	g.stopJoinTimer = g.machine.host.After(delay, func(d *decision) {
 		if g.joinedDuringDelay && remaining > 0 {

@@ -46,7 +46,7 @@ const departedSession = time.Millisecond
 // start the rebalance again, even if it is an older version of Gregor.
 func (g *classicGroup) recordDeparture(d *decision, removed []*member) {
 	if len(g.members) == 0 && len(g.pendingIDs) == 0 {
-		return // the group becomes empty, which is written immediately
+		return // the group becomes empty, and the record of the empty group is written immediately
 	}
 	removed = slices.DeleteFunc(removed, func(m *member) bool { return m.isNew || m.sessionTimeout == departedSession })
 	if len(removed) == 0 {

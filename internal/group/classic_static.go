@@ -44,7 +44,7 @@ func (g *classicGroup) replaceStatic(
 		resp.SkipAssignment = m.id == g.leader
 	default:
 		// Versions before 9 have no such flag. If the client is the leader, the response names the client's former
-		// member id as the leader. The client then takes itself for a follower, and does not send a new assignment.
+		// member id as the leader. The client then concludes that it is a follower, and does not send a new assignment.
 		resp.LeaderID, resp.Members = formerLeader, nil
 	}
 	answerJoin(d, m.id, reply, resp)

@@ -30,7 +30,7 @@ func (m *Machine) syncGroup(d *decision, req *kmsg.SyncGroupRequest, reply func(
 		answerSync(d, reply, g.syncResponse(member.assignment))
 		return
 	}
-	member.finishSync(d, syncFailed(kafka.RebalanceInProgress)) // an earlier request from the same member
+	member.finishSync(d, syncFailed(kafka.RebalanceInProgress)) // fail the member's earlier request, if any
 	member.replySync = reply
 	if member.id == g.leader {
 		g.storeAssignment(d, req.GroupAssignment)

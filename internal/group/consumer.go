@@ -112,7 +112,7 @@ func (g *consumerGroup) expiresFrom(topic string, o *offset) (int64, bool) {
 
 func (g *consumerGroup) unused() bool { return len(g.members) == 0 }
 
-// tombstones returns the records that delete the group, in the order that Kafka needs to load them.
+// tombstones returns the records that delete the group, in the order that Kafka requires when it replays them.
 func (g *consumerGroup) tombstones() []Record {
 	var all []Record
 	ids := g.memberIDs()

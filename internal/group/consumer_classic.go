@@ -11,8 +11,8 @@ import (
 
 // While the clients of a consumer group are being upgraded, some of its members still use the classic protocol. They
 // are called classic members here. The coordinator treats their JoinGroup requests as heartbeats, and assigns their
-// partitions itself. The response to SyncGroup contains the assignment. The generation field of their requests holds
-// the member epoch.
+// partitions itself. The response to SyncGroup contains the assignment. The generation field in a classic member's
+// requests holds the member epoch.
 //
 // When a classic member has to give up partitions, or can take on more, its next Heartbeat request fails with
 // REBALANCE_IN_PROGRESS. The client then rejoins. Other members do not wait for it.
@@ -105,7 +105,7 @@ func (g *consumerGroup) asHeartbeat(
 }
 
 // supports reports whether a JoinGroup request uses the consumer protocol type and shares a protocol with all other
-// classic members. If it admitted a member that fails this check, the group could never be converted back to a classic
+// classic members. If the group admitted a member that fails this check, it could never be converted back to a classic
 // group.
 func (g *consumerGroup) supports(req *kmsg.JoinGroupRequest) bool {
 	return req.ProtocolType == consumerProtocol && slices.ContainsFunc(req.Protocols, func(p kmsg.JoinGroupRequestProtocol) bool {
@@ -126,8 +126,8 @@ func (g *consumerGroup) expectSync(memberID string) {
 	}
 }
 
-// limitRejoin starts the timeout for the JoinGroup or SyncGroup request that the member has to send next. When it
-// expires, the group removes the member. limitRejoin does nothing if the timeout is already running.
+// limitRejoin starts the timeout for the JoinGroup or SyncGroup request that the member has to send next. When the
+// timeout expires, the group removes the member. limitRejoin does nothing if the timeout is already running.
 func (g *consumerGroup) limitRejoin(m *consumerMember) {
 	if m.timers.rejoin.stopTimer == nil {
 		m.timers.rejoin.set(g.machine.host, milliseconds(m.rebalanceTimeoutMs), func(d *decision) { g.expire(d, m) })

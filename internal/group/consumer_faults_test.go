@@ -15,10 +15,10 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// TestPartitionsHaveOneOwner runs clients of both protocols in one group. Clients crash and restart, responses are
-// lost, the coordinator moves, its log stalls, and partitions are added to topics. A client must never be assigned a
-// partition that another client still owns. Once the faults stop, every partition must have an owner, and the
-// partitions must be spread about evenly over the clients.
+// TestPartitionsHaveOneOwner runs clients of the classic and the consumer protocol in one group. Clients crash and
+// restart, responses are lost, the coordinator moves, its log stalls, and partitions are added to topics. A client must
+// never be assigned a partition that another client still owns. Once the faults stop, every partition must have an
+// owner, and the partitions must be spread about evenly over the clients.
 func TestPartitionsHaveOneOwner(t *testing.T) {
 	for seed := range uint64(60) {
 		f := newFaultyGroup(t, seed)

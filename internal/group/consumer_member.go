@@ -29,8 +29,9 @@ func (m *consumerMember) standing() standing {
 	return standing{m.id, m.epoch, m.previousEpoch, m.classic != nil}
 }
 
-// memberMetadata is what a member reports about itself. Strings are empty if the member has not set them. An
-// update keeps the pointers of unchanged parts, so a member's old and new metadata can be compared with ==.
+// memberMetadata is what a member reports about itself. Strings are empty if the member has not set them. When the
+// metadata is updated, pointer fields whose contents have not changed keep the same pointer, so a member's old and new
+// metadata can be compared with ==.
 type memberMetadata struct {
 	instanceID, rackID   string
 	clientID, clientHost string

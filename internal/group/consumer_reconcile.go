@@ -35,7 +35,7 @@ type ownedPartition struct {
 
 // reconciliation contains everything that determines the next assignment of a member.
 type reconciliation struct {
-	epoch               int32              // of the target
+	epoch               int32              // epoch of the target assignment
 	target              []assign.Partition // sorted
 	owned               []assign.Partition // as reported by the client; nil if the request omits them
 	subscriptionChanged bool

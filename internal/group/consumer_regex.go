@@ -126,7 +126,7 @@ func (g *consumerGroup) regexesOutdated() bool {
 type regexResolution struct {
 	group     *consumerGroup
 	version   int64               // Topics.Version when the resolution began
-	remaining []string            // expressions
+	remaining []string            // the expressions that have not been resolved yet
 	last      string              // the last topic that was compared with the first remaining expression
 	topics    map[string][]string // by expression
 	bytes     int64               // size of the topics field, as charged to the machine's memory
@@ -168,7 +168,7 @@ func (r *regexResolution) match() (done bool) {
 		}
 		expression := r.remaining[0]
 		if _, ok := slices.BinarySearch(used, expression); !ok {
-			delete(r.topics, expression) // its last member has left
+			delete(r.topics, expression) // no member uses the expression any more
 			continue
 		}
 		p, err := pattern.Compile(expression) // not kept between rounds, because it can take hundreds of kilobytes

@@ -23,9 +23,9 @@ func (s *scenario) After(name string, visit func(string) bool) {
 
 func (s *scenario) Version() int64 { return s.topicsVersion }
 
-// beat A: client A sends ConsumerGroupHeartbeat with its member epoch. With epoch=0, it joins the group. Options:
-// v, group, id, instance, rack, rebalance, topics, regex, assignor, owned (such as t/0,t/1; the request omits the
-// partitions if it is "null").
+// beat A: client A sends ConsumerGroupHeartbeat with its member epoch. With epoch=0, it joins the group. Options: v,
+// group, id, instance, rack, rebalance, topics, regex, assignor, owned. The owned option lists partitions, such as
+// t/0,t/1. With owned=null, the request omits the owned partitions.
 func (s *scenario) beat(c command) {
 	client := c.word(0)
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()

@@ -11,9 +11,9 @@ type deadline struct {
 	stopTimer   func()
 }
 
-// set moves the deadline to d from now. When the deadline is reached, the timer calls expire, unless set or clear is
-// called first. All calls for one deadline must pass the same expire function, because a timer that is already running
-// keeps the function that it was started with.
+// set moves the deadline to the current time plus d. When the deadline is reached, the timer calls expire, unless set
+// or clear is called first. All calls for one deadline must pass the same expire function, because a timer that is
+// already running keeps the function that it was started with.
 func (t *deadline) set(h host, d time.Duration, expire func(*decision)) {
 	t.at = h.Now().Add(d)
 	if t.stopTimer == nil || t.at.Before(t.timerAt) {

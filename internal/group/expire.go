@@ -72,8 +72,8 @@ func (m *Machine) topicsDeleted(d *decision, topics []string) {
 }
 
 // deleteTopics deletes the given groups' offsets for the given topics, in as many decisions as necessary. It keeps
-// offsets that were written after log offset upTo: they were committed in the meantime, for recreated topics with the
-// same names.
+// offsets whose commit records come after log offset upTo, because those were committed after the deletion and belong
+// to recreated topics with the same names.
 func (m *Machine) deleteTopics(d *decision, topics, groups []string, upTo int64) {
 	for i, id := range groups {
 		for _, topic := range topics {

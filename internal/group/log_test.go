@@ -70,7 +70,7 @@ func (l *memoryLog) OnCommitted(f func(int64)) {
 	l.notify()
 }
 
-// commit commits everything, and reports it a little later, like a log with followers on other nodes.
+// commit commits all records and notifies the listener a little later, like a log with followers on other nodes.
 func (l *memoryLog) commit() {
 	if !l.held {
 		l.committed = l.end

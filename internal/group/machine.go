@@ -37,8 +37,8 @@ type Machine struct {
 	listed       atomic.Int64 // estimated size of the groups in a ListGroups response; may be read from any goroutine
 
 	transactions map[int64]*transaction // those with offsets in this partition, by producer id
-	// unconfirmed holds each producer's latest TxnOffsetCommit request while it waits for the transaction coordinator
-	// to confirm the transaction.
+	// unconfirmed holds each producer's latest TxnOffsetCommit request while that request waits for the transaction
+	// coordinator to confirm the transaction.
 	unconfirmed map[int64]*kmsg.TxnOffsetCommitRequest
 
 	// changingState holds the share groups that are waiting for the share coordinator, by id.

@@ -17,7 +17,8 @@ type standing struct {
 }
 
 // checkEpoch checks the member epoch of a heartbeat. If the last response was lost, the client sends its previous
-// epoch. That epoch is accepted only if the client reports what it owns, and all of that is still assigned to it.
+// epoch. That epoch is accepted only if the client reports which partitions or tasks it owns, and everything it reports
+// is still assigned to it.
 func (m standing) checkEpoch(epoch int32, ownsOnlyAssigned func() bool) error {
 	relation := "smaller"
 	switch {

@@ -30,9 +30,9 @@ func (m *Machine) use(bytes int64) {
 	m.config.Memory.Add(bytes)
 }
 
-// The pool usage, in percent, up to which a new group, offset or member is accepted. The limits for offsets and members
-// are higher than the limit for groups, so that the consumers of existing groups can still restart after clients have
-// created too many groups.
+// The coordinator accepts a new group, offset or member only while the pool usage is below these limits, in percent.
+// The limits for offsets and members are higher than the limit for groups, so that the consumers of existing groups can
+// still restart after clients have created too many groups.
 const (
 	maxForGroups  = 85
 	maxForOffsets = 95
@@ -120,8 +120,8 @@ func (g *classicGroup) countMember(m *member) {
 type pendingID struct {
 	group *classicGroup
 	id    string
-	stop  func()        // stops the timer that forgets the id
-	place *list.Element // in Machine.pending
+	stop  func()        // stops the timer that expires the id
+	place *list.Element // its element in Machine.pending
 }
 
 func (p *pendingID) size() int { return pendingBytes + len(p.id) }

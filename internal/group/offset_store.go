@@ -6,8 +6,8 @@ import "github.com/gregorhq/gregor/internal/kafka"
 //
 // A client can commit offsets in the same transaction as the records that it produces. These offsets are written in
 // transactional batches. Machine keeps the offsets as pending until the transaction ends. A commit marker turns them
-// into committed offsets, and an abort marker removes them. If the offset of a partition was also committed outside of
-// the transaction, the later record wins.
+// into committed offsets, and an abort marker removes them. If the group has also committed an offset for the same
+// partition outside the transaction, the offset whose record comes later in the log wins.
 
 // topicOffsets contains a group's offsets by topic and partition.
 type topicOffsets map[string]map[int32]partitionOffset
@@ -52,7 +52,7 @@ func (m *Machine) replayOffset(at int64, place groupPartition, r Record) {
 	}
 }
 
-// endTransaction applies a marker.
+// endTransaction applies a transaction's commit or abort marker.
 func (m *Machine) endTransaction(producerID int64, commit bool) {
 	t := m.transactions[producerID]
 	if t == nil {

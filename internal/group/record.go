@@ -14,7 +14,7 @@ import (
 type Record struct {
 	Key, Value []byte
 	// Producer is set if the record belongs to a transaction. All records of a decision must have the same producer,
-	// because it is a property of their batch.
+	// because they are written in one batch, and a batch has only one producer.
 	Producer *kafka.Producer
 	// Marker is set if the record ends the producer's transaction. Key and Value are then unset.
 	Marker *record.Marker

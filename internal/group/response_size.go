@@ -94,7 +94,7 @@ func (m *Machine) memberBytes(group string) int64 {
 	return 0
 }
 
-// SharedPartitions returns an upper bound for the number of partitions for which a share group has state.
+// SharedPartitions returns an upper bound on the number of partitions for which a share group has state.
 func (s *Service) SharedPartitions(group string) int64 {
 	if p := s.Partition(group); p != nil {
 		return p.Machine().memberBytes(group) / sharedBytes

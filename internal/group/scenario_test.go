@@ -93,7 +93,7 @@ type scenario struct {
 	world         *sim.World
 	service       *Service
 	log           *memoryLog
-	printed       int // batches of the log that have been printed
+	printed       int // how many of the log's batches have been printed
 	topics        map[string]int32
 	topicVersions map[string]byte         // how many times a topic has been created or deleted
 	topicsVersion int64                   // how many times any topic has changed
@@ -256,7 +256,7 @@ func (s *scenario) run(c command) {
 		s.t.Fatal(err)
 	}
 	start := s.world.Now()
-	for s.world.Now().Sub(start) < d { // in steps, to print when something happened
+	for s.world.Now().Sub(start) < d { // advance in steps, so that each output line gets a timestamp
 		before := len(s.output)
 		s.world.Run(min(100*time.Millisecond, d-s.world.Now().Sub(start)))
 		for i := before; i < len(s.output); i++ {
@@ -277,7 +277,7 @@ func (s *scenario) elect(c command) {
 // resign: this node no longer leads the partition.
 func (s *scenario) resign(command) { s.service.Resign(0) }
 
-// hold: the log commits nothing until release.
+// hold: the log commits nothing until the "release" command.
 func (s *scenario) hold(command) { s.log.held = true }
 
 func (s *scenario) release(command) {

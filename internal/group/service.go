@@ -74,8 +74,8 @@ func commitError(err error) kafka.ErrorCode {
 	}
 }
 
-// decideOrFail runs a decision about a group. If decide returns an error or cannot run, decideOrFail calls fail.
-// Otherwise, decide must arrange for the response.
+// decideOrFail runs decide on the state machine that manages a group. If decide returns an error or cannot run,
+// decideOrFail calls fail. Otherwise, decide is responsible for sending the response.
 func (s *Service) decideOrFail(id string, decide func(*Machine, *decision) error, fail func(error)) {
 	if id == "" || checkIDs(id) != kafka.None {
 		fail(refuse(kafka.InvalidGroupID, "The group id must be valid UTF-8 of 1 to %d bytes.", maxIDBytes))
@@ -88,7 +88,7 @@ func (s *Service) decideOrFail(id string, decide func(*Machine, *decision) error
 	}, func(code kafka.ErrorCode) { fail(code) })
 }
 
-// whenCommitted calls reply once the decision is committed, or calls fail if the commit fails.
+// whenCommitted calls reply once the decision's records are committed, or calls fail if the commit fails.
 func whenCommitted(d *decision, reply func(), fail func(error)) {
 	d.Answer(func(err error) {
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// maxShareMemberID is the length of the longest member id in a share group, as in Kafka.
+// maxShareMemberID is the maximum length of a member id in a share group, as in Kafka.
 const maxShareMemberID = 36
 
 // decideShare calls decideOrFail if share groups are enabled.
@@ -24,8 +24,8 @@ func (s *Service) decideShare(id string, decide func(*Machine, *decision) error,
 }
 
 // ShareGroupHeartbeat lets a member join, stay in or leave a share group (KIP-932). If the partitions of a new member
-// have yet to be initialized, the response waits for that. Kafka responds at once without partitions, and the member
-// then waits for a whole heartbeat interval.
+// have yet to be initialized, the response is delayed until they are. Kafka instead responds at once without
+// partitions, so the member has to wait a whole heartbeat interval for its assignment.
 func (s *Service) ShareGroupHeartbeat(
 	c Client, req *kmsg.ShareGroupHeartbeatRequest, reply func(*kmsg.ShareGroupHeartbeatResponse),
 ) {
@@ -125,7 +125,7 @@ func (g *shareGroup) describe() kmsg.ShareGroupDescribeResponseGroup {
 }
 
 // SharedTopics returns the partitions for which a share group has state, sorted by topic name. If the id does not
-// belong to a share group, there are none, as in Kafka.
+// belong to a share group, the result is empty, as in Kafka.
 func (s *Service) SharedTopics(
 	id string, done func([]kmsg.DescribeShareGroupOffsetsRequestGroupTopic, kafka.ErrorCode),
 ) {
@@ -148,8 +148,8 @@ func (s *Service) SharedTopics(
 	}, fail)
 }
 
-// AlterShareGroupOffsets sets the start offsets of a share group without members, and creates the group if necessary.
-// It bumps the group epoch, so that the new state fences the partition leaders that still use the old one.
+// AlterShareGroupOffsets sets the start offsets of a share group, which must have no members. It creates the group if
+// necessary. It also bumps the group epoch, which fences any partition leader that still uses the old state.
 func (s *Service) AlterShareGroupOffsets(
 	req *kmsg.AlterShareGroupOffsetsRequest, reply func(*kmsg.AlterShareGroupOffsetsResponse),
 ) {
@@ -183,7 +183,7 @@ func (s *Service) AlterShareGroupOffsets(
 	}, fail)
 }
 
-// maxStartOffset is above the end of any log.
+// maxStartOffset is the highest valid start offset. It is far beyond the end of any real log.
 const maxStartOffset = 1 << 61
 
 // checkStartOffsets returns the response to send if the change succeeds, and the request's valid partitions with their
@@ -219,7 +219,7 @@ func (m *Machine) checkStartOffsets(req *kmsg.AlterShareGroupOffsetsRequest) (
 	return resp, partitions, starts
 }
 
-// DeleteShareGroupOffsets deletes the state of topics from a share group without members.
+// DeleteShareGroupOffsets deletes a share group's state for the requested topics. The group must have no members.
 func (s *Service) DeleteShareGroupOffsets(
 	req *kmsg.DeleteShareGroupOffsetsRequest, reply func(*kmsg.DeleteShareGroupOffsetsResponse),
 ) {

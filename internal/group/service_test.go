@@ -19,8 +19,8 @@ import (
 	"github.com/gregorhq/gregor/internal/sim"
 )
 
-// fixedTopics contains two topics: "t", which has 8 partitions, and __consumer_offsets. Its value is the number of
-// partitions of __consumer_offsets.
+// fixedTopics contains two topics: "t", which has 8 partitions, and __consumer_offsets. The int32 value is the number
+// of partitions of __consumer_offsets.
 type fixedTopics int32
 
 func (f fixedTopics) PartitionCount(topic string) int32 {

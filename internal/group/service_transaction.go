@@ -62,7 +62,8 @@ func (m *Machine) confirmed(req *kmsg.TxnOffsetCommitRequest, code kafka.ErrorCo
 		// The transaction coordinator rejects such requests, but it is not asked if verification is disabled.
 		return kafka.InvalidProducerIDMapping
 	case !current:
-		// The answer may be stale: a marker, another request or a coordinator change intervened. The client will retry.
+		// The answer may be stale: in the meantime, a marker or another request arrived, or the coordinator changed.
+		// The client will retry.
 		return kafka.CoordinatorLoadInProgress
 	}
 	return kafka.None

@@ -27,14 +27,14 @@ type shareGroup struct {
 	epoch           int32
 	metadataHash    int64 // hash of the assignable partitions as of the last group epoch bump
 	assignmentEpoch int32
-	assignedAt      int64 // when the target was computed, in Unix ms
+	assignedAt      int64 // when the target assignment was computed, in Unix ms
 	members         map[string]*shareMember
 	partitions      sharePartitions
 
-	// topicsVersion is the Topics.Version for which metadataHash is known to be up to date and all subscribed
-	// partitions are initialized; 0 for none.
+	// topicsVersion is the last Topics.Version at which metadataHash was known to be up to date and all subscribed
+	// partitions were initialized. It is 0 if there is no such version.
 	topicsVersion int64
-	// waitingSince is when the group began to wait for the share coordinator; zero if it does not wait.
+	// waitingSince is when the group began to wait for the share coordinator; zero if it is not waiting.
 	waitingSince time.Time
 }
 
@@ -99,7 +99,7 @@ func (g *shareGroup) checkDelete() kafka.ErrorCode {
 	return kafka.None
 }
 
-// tombstones returns the records that delete a group without members.
+// tombstones returns the records that delete the group, which must have no members.
 func (g *shareGroup) tombstones() []Record {
 	return []Record{consumerTombstone(keyShareTarget, g.id), consumerTombstone(keySharePartitions, g.id),
 		consumerTombstone(keyShareGroup, g.id)}
@@ -147,8 +147,8 @@ type ShareConfig struct {
 	// share groups are disabled.
 	Enabled func() bool
 	MaxSize int // group.share.max.size
-	// Settings returns the settings of a group, which have the prefix "share." instead of "consumer.". It may be called
-	// from any goroutine.
+	// Settings returns the settings of a group. They are like those of a consumer group, but their keys start with
+	// "share." instead of "consumer.". Settings may be called from any goroutine.
 	Settings func(group string) ConsumerSettings
 	States   ShareStates
 }
@@ -156,8 +156,9 @@ type ShareConfig struct {
 // ShareStates changes the state of share partitions in the share coordinator. Its methods call done once, from any
 // goroutine, with an error code for each partition.
 type ShareStates interface {
-	// Initialize makes partitions[i] start at starts[i], where -1 stands for share.auto.offset.reset. It has no effect
-	// on a partition that has been initialized with the same epoch, and fails if the partition has a higher one.
+	// Initialize makes partitions[i] start at starts[i]. If starts[i] is -1, share.auto.offset.reset determines the
+	// start. Initialize has no effect on a partition that was initialized with the same epoch, and fails if the
+	// partition has a higher epoch.
 	Initialize(partitions []kafka.SharePartition, epoch int32, starts []int64, done func([]kafka.ErrorCode))
 	Delete(partitions []kafka.SharePartition, done func([]kafka.ErrorCode))
 }

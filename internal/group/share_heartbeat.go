@@ -48,7 +48,8 @@ func (m *Machine) shareHeartbeat(
 	return resp, nil
 }
 
-// findMember returns the sender of a heartbeat. A member that is new has no session.
+// findMember returns the member that sent a heartbeat. If the sender is not in the group yet, findMember returns a new
+// member whose session is nil.
 func (g *shareGroup) findMember(req *kmsg.ShareGroupHeartbeatRequest) (*shareMember, error) {
 	m, limit := g.members[req.MemberID], g.machine.config.Share.MaxSize
 	switch {
@@ -98,7 +99,7 @@ func (c *shareChange) updateMember(from Client, req *kmsg.ShareGroupHeartbeatReq
 	return subscribed
 }
 
-// members returns the members after the change, and their input for the assignor.
+// members returns the assignor's input: the members as they will be after the change, with the sender first.
 func (c *shareChange) members() []assign.Member {
 	all := []*shareMember{c.member}
 	for _, id := range c.group.memberIDs() {
@@ -118,8 +119,8 @@ func (c *shareChange) members() []assign.Member {
 	return members
 }
 
-// updateEpoch bumps the group epoch if force is set or the assignable partitions have changed. It also has the share
-// coordinator initialize the subscribed partitions that are not assignable yet.
+// updateEpoch bumps the group epoch if force is set or the assignable partitions have changed. It also asks the share
+// coordinator to initialize the subscribed partitions that are not assignable yet.
 func (c *shareChange) updateEpoch(d *decision, force bool) {
 	g, version := c.group, c.group.machine.topics.Version()
 	if !force && g.topicsVersion == version {
@@ -155,8 +156,9 @@ func (c *shareChange) updateEpoch(d *decision, force bool) {
 	c.records = append(c.records, g.initializeSubscribed(d, sortPartitions(missing), c.epoch)...)
 }
 
-// updateTarget computes a new target assignment if the group epoch has increased. As in a consumer group, assignments
-// are at least share.assignment.interval.ms apart. Unlike in Kafka, a member without partitions does not wait for that.
+// updateTarget computes a new target assignment if the group epoch has increased. As in a consumer group, at least
+// share.assignment.interval.ms must pass between two assignments. Unlike in Kafka, a member without partitions does not
+// have to wait for that interval to end.
 func (c *shareChange) updateTarget() {
 	g := c.group
 	if c.epoch == c.assignmentEpoch ||
@@ -176,11 +178,11 @@ func (c *shareChange) updateTarget() {
 	c.records = append(c.records, targetRecord(keyShareTarget, g.id, c.epoch, g.machine.nowMs()))
 }
 
-// minHeartbeatInterval is the shortest interval that a member is given.
+// minHeartbeatInterval is the shortest heartbeat interval that the coordinator tells a member to use.
 const minHeartbeatInterval = 100 * time.Millisecond
 
-// heartbeatInterval returns when the member should send its next heartbeat. The interval is short while a new
-// assignment is about to become available. It grows if the share coordinator is slow.
+// heartbeatInterval returns how long the member should wait before its next heartbeat. The interval is short while a
+// new assignment is about to become available. It grows if the share coordinator is slow.
 func (c *shareChange) heartbeatInterval() time.Duration {
 	g, settings := c.group, c.group.settings()
 	interval := settings.HeartbeatInterval

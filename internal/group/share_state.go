@@ -10,12 +10,12 @@ import (
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
-// The state of a share group's partitions is in another log, so the group coordinator changes it in three steps. It
-// records its intent, calls the share coordinator once that record is committed, and then records the result. If the
-// coordinator fails between these steps, the record of the intent still names every partition that may have state. A
-// later heartbeat initializes such partitions again, and deleting the group deletes them.
+// The state of a share group's partitions is stored in the share coordinator's log, so the group coordinator changes it
+// in three steps. It records its intent, calls the share coordinator once that record is committed, and then records
+// the result. If the group coordinator fails between these steps, the record of the intent still names every partition
+// that may have state. A later heartbeat initializes such partitions again, and deleting the group deletes their state.
 //
-// A group has one such change in progress at a time (Machine.changingState).
+// A group has at most one such change in progress at a time (Machine.changingState).
 
 // sharePartitions lists the partitions that may have state in the share coordinator.
 type sharePartitions struct {
@@ -97,9 +97,9 @@ func (g *shareGroup) keys(partitions []assign.Partition) []kafka.SharePartition 
 	return keys
 }
 
-// changeState runs the second and third step of a change, once the decision is committed. call calls the share
-// coordinator. conclude records the result, and returns the error for the client. changeState calls done once, after
-// that record is committed or the change has failed.
+// changeState runs the second and third steps of a change, once the decision is committed. The call function sends the
+// request to the share coordinator. The conclude function records the result, and returns the error for the client.
+// changeState calls done once, after the record of the result is committed or the change has failed.
 func (m *Machine) changeState(d *decision, id string, call func(done func([]kafka.ErrorCode)),
 	conclude func(*decision, *shareGroup, []kafka.ErrorCode) kafka.ErrorCode, done func(kafka.ErrorCode),
 ) {
@@ -153,9 +153,9 @@ func (m *Machine) afterChange(change *stateChange, decide func(*decision), faile
 	m.host.After(maxStateWait, func(*decision) { resume() })
 }
 
-// initialize initializes sorted partitions, and returns the record of the intent. The epoch must be higher than in any
-// earlier call that gave these partitions different start offsets. If adopt is set, a partition that already has state
-// with a higher epoch keeps it.
+// initialize starts initializing the given partitions, which must be sorted. It returns the record of the intent. The
+// epoch must be higher than in any earlier call that gave these partitions different start offsets. If adopt is set, a
+// partition that already has state with a higher epoch keeps that state.
 func (g *shareGroup) initialize(
 	d *decision, partitions []assign.Partition, epoch int32, starts []int64, adopt bool, done func(kafka.ErrorCode),
 ) Record {
@@ -185,8 +185,8 @@ func (g *shareGroup) initialize(
 }
 
 // initializeSubscribed initializes partitions that members subscribe to, unless another change is in progress. It
-// returns the records to write. A partition that was added to a topic starts at offset 0, so that the group does not
-// skip the records that were produced before a member noticed the partition.
+// returns the records to write. If the group already reads a topic, a partition that was added to the topic starts at
+// offset 0, so that the group does not skip the records that were produced before a member noticed the partition.
 func (g *shareGroup) initializeSubscribed(d *decision, partitions []assign.Partition, epoch int32) []Record {
 	if g.machine.changingState[g.id] != nil {
 		return nil
@@ -200,7 +200,8 @@ func (g *shareGroup) initializeSubscribed(d *decision, partitions []assign.Parti
 	return []Record{g.initialize(d, partitions, epoch, starts, true, func(kafka.ErrorCode) {})}
 }
 
-// checkIdle returns an error unless an administrator may change the group's state now.
+// checkIdle returns an error if an administrator cannot change the group's state right now, because the group has
+// members or another change is in progress.
 func (g *shareGroup) checkIdle() error {
 	switch {
 	case len(g.members) > 0:

@@ -15,13 +15,14 @@ import (
 
 // This file and the other streams_*.go files implement streams groups (KIP-1071).
 //
-// A streams group has the three epochs, the static members and the timers of a consumer group (see consumer.go). It
-// differs in what it assigns. The first member sends the application's topology: its subtopologies, and the topics that
-// each of them reads and writes. The coordinator derives the tasks from it, and has the internal topics created. A task
-// is active on one member, and other members may keep standby copies of its state.
+// A streams group uses the same three epochs, static membership and timers as a consumer group (see consumer.go), but
+// it assigns tasks instead of partitions. The first member sends the application's topology: its subtopologies, and the
+// topics that each of them reads and writes. The coordinator derives the tasks from the topology, and requests the
+// creation of the internal topics. A task is active on one member, and other members may keep standby copies of its
+// state.
 //
-// The members of a process share a state directory. A task is therefore given to a member only once no other member of
-// the same process holds it, in any role.
+// The members of a process share a state directory. A member therefore does not get a task while another member of the
+// same process still holds that task, whether as an active task or as a standby.
 
 // streamsGroup is a streams group.
 type streamsGroup struct {
@@ -49,7 +50,7 @@ type streamsGroup struct {
 	endpointBytes atomic.Int64 // the size of endpoints; may be read from any goroutine
 }
 
-// streamsEpoch is the group epoch, together with the inputs of the assignment that it stands for.
+// streamsEpoch is the group epoch, together with the inputs from which the assignment for that epoch is computed.
 type streamsEpoch struct {
 	epoch          int32
 	metadataHash   int64

@@ -89,8 +89,8 @@ func (g *streamsGroup) endpointsChanged() {
 	g.endpoints = nil
 }
 
-// describeEndpoints returns the input partitions of each member that has an endpoint. Members use them to route
-// interactive queries. All responses share the result.
+// describeEndpoints returns the input partitions of each member that has an endpoint. Members use this information to
+// route interactive queries. All responses share the result.
 func (g *streamsGroup) describeEndpoints() []endpointPartitions {
 	if g.endpoints != nil || g.topology == nil {
 		return g.endpoints

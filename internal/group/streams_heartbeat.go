@@ -17,7 +17,7 @@ type streamsChange struct {
 	settings StreamsSettings
 	records  []Record
 	statuses []status
-	before   *streamsMember // the sender
+	before   *streamsMember // the sender before the change
 	member   *streamsMember // the sender after the change; nil if the change comes from a timer
 	replaced *streamsMember // the static member whose place the sender takes; nil for none
 	layout   *layout
@@ -49,7 +49,7 @@ func (m *Machine) streamsHeartbeat(
 	if err := c.prepare(from, req, t, owned); err != nil {
 		return nil, err
 	}
-	if m.groups[g.id] != g { // the group must exist before its records do, because it has a timer
+	if m.groups[g.id] != g { // add the group before its records are replayed, because it needs a timer now
 		m.dropGroup(g.id)
 		m.addGroup(g)
 	}
@@ -77,7 +77,8 @@ func (m *Machine) streamsHeartbeat(
 }
 
 // streamsChangeFor starts a change to the group that a heartbeat is addressed to. If a member joins a group that does
-// not exist, or a classic group without members, the change has a new group, which the machine does not store yet.
+// not exist, or a classic group without members, the change applies to a new streams group, which has not been added to
+// the machine yet.
 func (m *Machine) streamsChangeFor(req *kmsg.StreamsGroupHeartbeatRequest) (*streamsChange, error) {
 	classic, isClassic := m.groups[req.Group].(*classicGroup)
 	if req.MemberEpoch == joinEpoch && (m.groups[req.Group] == nil || isClassic && classic.state == empty) {
@@ -118,7 +119,7 @@ func (c *streamsChange) prepare(from Client, req *kmsg.StreamsGroupHeartbeatRequ
 	switch {
 	case g.topology == nil && t == nil:
 		return refuse(kafka.UnknownMemberID, "Group %s has no topology. The member must rejoin.", g.id)
-	case g.topology == nil, len(g.members) == 0 && t.value != g.topology.value: // Kafka refuses a new topology
+	case g.topology == nil, len(g.members) == 0 && t.value != g.topology.value: // Kafka would refuse the change
 		c.write(Record{Key: consumerKey(keyTopology, g.id), Value: []byte(t.value)})
 		need += t.bytes
 	case t != nil && t.Epoch >= g.topology.Epoch && t.value != g.topology.value:
@@ -209,7 +210,7 @@ func (c *streamsChange) takeOffsets(req *kmsg.StreamsGroupHeartbeatRequest) {
 	take(&m.endOffsets, req.TaskEndOffsets)
 }
 
-// checkTasks returns an error if the topology does not have one of the tasks.
+// checkTasks returns an error if any of the tasks does not exist in the topology.
 func (l *layout) checkTasks(tasks taskSet) error {
 	var s *assign.Subtopology
 	for _, t := range tasks {
@@ -284,8 +285,8 @@ func (c *streamsChange) members() []*streamsMember {
 // isSender reports whether m is the sender of the heartbeat, in its state before the change.
 func (c *streamsChange) isSender(m *streamsMember) bool { return m == c.before || m == c.replaced }
 
-// updateTarget computes a new target assignment if the group epoch has increased, unless it has to wait. A group that
-// is not ready gets an empty target.
+// updateTarget computes a new target assignment if the group epoch has increased, unless the assignment has to be
+// delayed. A group that is not ready gets an empty target.
 func (c *streamsChange) updateTarget() {
 	g := c.group
 	switch {
@@ -317,8 +318,8 @@ func (c *streamsChange) updateTarget() {
 	c.write(targetRecord(keyStreamsTarget, g.id, c.epoch, g.machine.nowMs()))
 }
 
-// standbys returns the number of standbys for each stateful task. Members can ask for more than the group's config
-// says.
+// standbys returns the number of standbys for each stateful task. Members can request more standbys than the group's
+// config specifies.
 func (c *streamsChange) standbys(members []*streamsMember) int {
 	n := c.settings.Standbys
 	for _, m := range members {
@@ -342,7 +343,7 @@ func (c *streamsChange) growth(members []*streamsMember, standbys int) int64 {
 }
 
 // assignorInput returns the input for the assignor. It uses the members' current assignments rather than their targets,
-// because a member has no state yet for tasks that are only in its target.
+// because a member has not yet built local state for a task that is in its target but has not been assigned to it.
 func assignorInput(all []*streamsMember) []assign.StreamsMember {
 	members := make([]assign.StreamsMember, len(all))
 	for i, m := range all {
@@ -387,7 +388,8 @@ func (c *streamsChange) reconcile(owned taskSet) {
 	}
 }
 
-// reportProblems adds the statuses that do not concern the assignment. It also has missing internal topics created.
+// reportProblems adds the statuses that do not concern the assignment. It also requests the creation of any missing
+// internal topics.
 func (c *streamsChange) reportProblems(from Client, version int16) {
 	g, m := c.group, c.member
 	if m.topologyEpoch < c.layout.Epoch {
@@ -433,7 +435,8 @@ func (c *streamsChange) response(
 	return resp
 }
 
-// completeHeartbeat does the work that needs the replayed records of a heartbeat. sender is the handler's copy.
+// completeHeartbeat does the work that has to wait until a heartbeat's records have been replayed. sender is the copy
+// of the member that the heartbeat handler worked on.
 func (g *streamsGroup) completeHeartbeat(
 	sender *streamsMember, req *kmsg.StreamsGroupHeartbeatRequest, resp *kmsg.StreamsGroupHeartbeatResponse,
 ) {

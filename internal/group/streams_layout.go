@@ -46,7 +46,7 @@ type layout struct {
 	missing []kmsg.TopicInfo // the internal topics that have to be created, sorted
 }
 
-// layoutOf returns the layout of a topology. The group caches it for its own topology until the topics change.
+// layoutOf returns the layout of a topology. The layout of the group's own topology is cached until the topics change.
 func (g *streamsGroup) layoutOf(t *topology) *layout {
 	topics := g.machine.topics
 	if g.layout != nil && g.layout.topology == t && g.layout.version == topics.Version() {
@@ -108,8 +108,8 @@ func summarize(names []string) string {
 // sizeRepartitionTopics gives each repartition topic the partition count that the topology asks for, or else one
 // partition for each task of the subtopology that writes it.
 func (l *layout) sizeRepartitionTopics() {
-	// known[i] says that subtopology i has an input with a known partition count. It avoids visiting all inputs in each
-	// pass. There can be as many passes as subtopologies.
+	// known[i] is true if subtopology i has an input with a known partition count. Tracking this avoids visiting all
+	// inputs in each pass, which matters because there can be as many passes as subtopologies.
 	known, done := make([]bool, len(l.Subtopologies)), make([]bool, len(l.Subtopologies))
 	readers := map[string][]int{}
 	for i, s := range l.Subtopologies {
@@ -244,11 +244,11 @@ type TopicCreator interface {
 type topicCreation struct {
 	running bool
 	retryAt time.Time
-	failure string // for the members; empty unless the attempt failed
+	failure string // the error text to send to members; empty unless the attempt failed
 }
 
 // createTopics starts to create the missing internal topics, unless an attempt is running or has just failed. It
-// returns what the member should know about that, as a suffix for its status.
+// returns a description of any failure, which the caller appends to the status that it sends to the member.
 func (g *streamsGroup) createTopics(missing []kmsg.TopicInfo, creator TopicCreator) (detail string) {
 	host := g.machine.host
 	if g.creation.running || host.Now().Before(g.creation.retryAt) {

@@ -17,8 +17,8 @@ type streamsMember struct {
 	id string
 	streamsMetadata
 	taskAssignment
-	target taskSet // nil if the log contains none
-	// offsets and endOffsets are the member's latest report about the state on its disk. They are volatile.
+	target taskSet // nil if the log contains no target assignment for the member
+	// offsets and endOffsets are the member's latest report about the state on its disk. They are kept only in memory.
 	offsets, endOffsets []assign.TaskOffset
 	timers              *memberTimers
 	bytes               int64 // memory charged to the group for this member
@@ -88,8 +88,8 @@ func (m *streamsMetadata) update(from Client, req *kmsg.StreamsGroupHeartbeatReq
 	}
 }
 
-// affectsAssignment reports whether a change of metadata needs a new assignment. A static member may restart with
-// another client id, host or endpoint without causing one.
+// affectsAssignment reports whether a change of metadata needs a new assignment. A static member may restart with a
+// different client id, host or endpoint without causing a new assignment.
 func (m streamsMetadata) affectsAssignment(before streamsMetadata) bool {
 	if m.instanceID == "" || before.instanceID == "" {
 		return m != before
@@ -155,7 +155,8 @@ func (g *streamsGroup) setAssignment(m *streamsMember, a taskAssignment) {
 const taskBytes = 200
 
 // countMember updates the memory accounting after a member has changed. A member is charged for its tasks as soon as
-// they are in its target, so that the coordinator never has to refuse a step toward the target.
+// they are in its target assignment. The coordinator therefore never runs out of memory while it moves the member
+// toward that target.
 func (g *streamsGroup) countMember(m *streamsMember) {
 	size := m.size() + taskBytes*int64(max(len(m.target), len(m.assigned)+len(m.revoking)))
 	g.use(size - m.bytes)
@@ -165,7 +166,7 @@ func (g *streamsGroup) countMember(m *streamsMember) {
 // size estimates the memory for a member without its tasks.
 func (m *streamsMember) size() int64 {
 	size := memberBytes + len(m.id) + len(m.instanceID) + len(m.rackID) + len(m.clientID) + len(m.clientHost) +
-		len(m.processID) + len(m.endpoint.host) + 16*len(m.clientTags) // describing the member decodes its tags
+		len(m.processID) + len(m.endpoint.host) + 16*len(m.clientTags) // the tags grow when decoded for a describe
 	return int64(size + ownedBytes*(len(m.offsets)+len(m.endOffsets)))
 }
 

@@ -19,7 +19,7 @@ const (
 	taskRoles
 )
 
-// heldTask is a task in a role.
+// heldTask is a task, together with the role in which a member holds it.
 type heldTask struct {
 	assign.Task
 	role  taskRole
@@ -52,7 +52,7 @@ func tasksFrom(lists ...[]kmsg.TaskIDs) taskSet {
 	return sortTasks(all)
 }
 
-// list returns the tasks that have a role, grouped by subtopology. The result is never nil.
+// list returns the tasks that have the given role, grouped by subtopology. The result is never nil.
 func (s taskSet) list(role taskRole) []kmsg.TaskIDs {
 	list := []kmsg.TaskIDs{}
 	for _, t := range s {
@@ -73,7 +73,7 @@ func (s taskSet) contains(t heldTask) bool {
 	return ok
 }
 
-// roleOf returns the role in which the set contains a task.
+// roleOf returns the role that a task has in the set.
 func (s taskSet) roleOf(t assign.Task) (role taskRole, ok bool) {
 	for role := range taskRoles {
 		if s.contains(heldTask{Task: t, role: role}) {
@@ -156,8 +156,8 @@ func (a taskAssignment) next(r *taskReconciliation, revokingEpoch int32) taskAss
 	return result
 }
 
-// keep returns the tasks that the member keeps during a revocation, and those that it has to revoke. A task that only
-// changes its role never leaves the member, because the member would otherwise close the task's state stores.
+// keep returns the tasks that the member keeps during a revocation, and those that it has to revoke. If only the role
+// of a task changes, the task stays assigned to the member. Otherwise, the member would close the task's state stores.
 func (a taskAssignment) keep(r *taskReconciliation) (kept, revoked taskSet) {
 	for _, t := range a.assigned {
 		role, wanted := r.target.roleOf(t.Task)

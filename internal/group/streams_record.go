@@ -9,7 +9,8 @@ import (
 	"github.com/gregorhq/gregor/internal/assign"
 )
 
-// This file encodes and replays the records of streams groups. They use the same encoding as those of consumer groups.
+// This file encodes and replays the records of streams groups. These records use the same encoding as the records of
+// consumer groups.
 
 const (
 	keyStreamsGroup        = 17 // the group epoch
@@ -88,7 +89,8 @@ func (g *streamsGroup) memberTargetRecord(member string, target taskSet) Record 
 	return Record{Key: consumerKey(keyStreamsMemberTarget, g.id, member), Value: endStruct(value)}
 }
 
-// assignmentRecord returns the record for a current assignment. Kafka numbers the states of streams members from 1.
+// assignmentRecord returns the record for a current assignment. It adds 1 to the member's state, because Kafka numbers
+// the states of streams group members from 1.
 func (g *streamsGroup) assignmentRecord(member string, a taskAssignment) Record {
 	value := kbin.AppendInt32(kbin.AppendInt32([]byte{0, 0}, a.epoch), a.previousEpoch)
 	value = appendTasks(appendTasks(kbin.AppendInt8(value, int8(a.state)+1), a.assigned, true), a.revoking, true)
@@ -101,8 +103,8 @@ func readTaskAssignment(r *kbin.Reader) taskAssignment {
 	return a
 }
 
-// appendTasks appends a list of tasks for each role. With epochs, a tagged field holds the epoch in which each active
-// task was assigned.
+// appendTasks appends a list of tasks for each role. If epochs is true, a tagged field holds the epoch in which each
+// active task was assigned.
 func appendTasks(to []byte, tasks taskSet, epochs bool) []byte {
 	rest := tasks
 	for role := range taskRoles {
@@ -123,7 +125,8 @@ func appendTasks(to []byte, tasks taskSet, epochs bool) []byte {
 	return to
 }
 
-// readTasks reads a list of tasks for each role. Active tasks without an epoch of their own get the given one.
+// readTasks reads a list of tasks for each role. If the record does not store an epoch for an active task, the task
+// gets the given epoch.
 func readTasks(r *kbin.Reader, epoch int32) taskSet {
 	all := []heldTask{}
 	for role := range taskRoles {

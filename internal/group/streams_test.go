@@ -118,7 +118,8 @@ func (s *streamsScenario) want(got any, want string) {
 	}
 }
 
-// TestTasksHaveOneOwner lets members join, leave, crash and miss responses, while the coordinator moves.
+// TestTasksHaveOneOwner lets members join, leave, crash and miss responses, while the coordinator fails over
+// repeatedly.
 func TestTasksHaveOneOwner(t *testing.T) {
 	for seed := range uint64(40) {
 		s, rng := newStreamsScenario(t), rand.New(rand.NewPCG(seed, 0))

@@ -32,7 +32,7 @@ type topology struct {
 	Epoch         int32
 	Subtopologies []subtopology           // ordered by id; numeric ids are in numeric order
 	readers       map[string]*subtopology // by source or repartition topic
-	value         string                  // of its record
+	value         string                  // the value of the topology's record
 	bytes         int64                   // the estimated memory
 }
 
@@ -132,7 +132,7 @@ func checkTopics(from *kmsg.StreamsGroupHeartbeatRequestTopology) error {
 	return nil
 }
 
-// parseTopology returns the topology of a request, which refers to the request's memory.
+// parseTopology returns the topology in a request. The result shares memory with the request.
 func parseTopology(from *kmsg.StreamsGroupHeartbeatRequestTopology) (*topology, error) {
 	t := newTopology(from.Epoch, from.Subtopologies)
 	if len(t.value) > maxTopologyBytes {
@@ -173,7 +173,7 @@ func (t *topology) check() error {
 		for _, c := range s.CopartitionGroups {
 			if !within(c.SourceTopics, len(s.SourceTopics)) || len(c.SourceTopicRegex) > 0 ||
 				!within(c.RepartitionSourceTopics, len(s.RepartitionSourceTopics)) {
-				return invalidTopology("A copartition group of subtopology %s has a topic that it does not read.", id)
+				return invalidTopology("A copartition group of subtopology %s names a topic that it does not read.", id)
 			}
 		}
 	}

@@ -106,7 +106,8 @@ func IsInternal(topic string) bool {
 // Members of a streams group can choose settings with these client tags. In Kafka, which ignores the tags, only the
 // group's configs determine these settings.
 const (
-	// StreamsTagsFeature is a feature without levels. A broker lists it as supported if it applies the tags.
+	// StreamsTagsFeature is the feature name that a broker advertises to show that it honors these tags. The feature
+	// has no levels.
 	StreamsTagsFeature = "streams.client.tags"
 	// SessionTimeoutTag is the member's session timeout in milliseconds.
 	SessionTimeoutTag = "gregor.session.timeout.ms"

@@ -1,5 +1,5 @@
 // Package liveness is a node's failure detector. Every component that talks to other brokers reports suspected failures
-// to it, and it notifies its subscribers.
+// to the detector, which notifies its subscribers.
 //
 // A suspicion is not proof: a network fault can also break a connection. The active controller decides whether a
 // broker is fenced. Until then, the metadata still names the broker as the leader of its partitions. [Detector.Settled]

@@ -25,8 +25,8 @@ type Runtime interface {
 	Rand() *rand.Rand
 	// Loop returns a new event loop. The name is for diagnostics.
 	Loop(name string) Loop
-	// Sleep pauses long background work, leaving the CPU and the disk to other work. In a simulation it returns
-	// at once.
+	// Sleep pauses a long-running background task, leaving the CPU and the disk to other work. In a simulation it
+	// returns at once.
 	Sleep(d time.Duration)
 }
 

@@ -35,7 +35,7 @@ func TestTimersFireAfterTheirDelayUnlessStopped(t *testing.T) {
 		began := time.Now()
 		l.After(d, func() { fired <- time.Since(began) })
 		if took := <-fired; took < d {
-			t.Errorf("%v fired after %v", d, took)
+			t.Errorf("a timer for %v fired after only %v", d, took)
 		}
 		var late atomic.Bool
 		stopped := make(chan struct{})

@@ -10,7 +10,7 @@ import (
 // Latencies is a histogram of durations.
 type Latencies struct {
 	// Counts[i] counts the durations above LatencyBound(i-1), up to and including LatencyBound(i). Counts[0] has no
-	// lower bound. The last element also counts all longer ones.
+	// lower bound. The last element has no upper bound.
 	Counts [40]uint64
 	Sum    time.Duration
 }
@@ -25,8 +25,8 @@ func (l *Latencies) Add(d time.Duration) {
 	l.Sum += d
 }
 
-// Quantile estimates a quantile of the durations that were added after an earlier state, in seconds. It returns -1 if
-// there are none.
+// Quantile estimates a quantile, in seconds. earlier is an older copy of the histogram, and only the durations added
+// since that copy was made are considered. Quantile returns -1 if there are no such durations.
 func (l *Latencies) Quantile(earlier *Latencies, q float64) float64 {
 	total := uint64(0)
 	for i, n := range l.Counts {
@@ -71,7 +71,8 @@ func (t *Timings) Load() Latencies {
 	return t.l
 }
 
-// Tally counts rare events by kind. Clients must not be able to invent kinds. It is safe for concurrent use.
+// Tally counts rare events by kind. Kinds are never removed, so they must come from a fixed set, not from client input.
+// A Tally is safe for concurrent use.
 type Tally[K comparable] struct {
 	mu     sync.Mutex
 	counts map[K]int64

@@ -41,7 +41,7 @@ type Budget struct {
 	MaxPartitions int
 }
 
-// MaxPartitions returns how many partitions a cluster may have if each node has the given number of bytes available.
+// MaxPartitions returns how many partitions a cluster may have if each node has the given number of bytes of memory.
 // Partitions may use a fifth of that memory, and each partition takes about 8 KiB.
 func MaxPartitions(available int64) int { return int(available / 5 / (8 << 10)) }
 

@@ -16,8 +16,8 @@ const (
 	// RoleResource is for roles, which are specific to Gregor. A role has one config key for each of its members, such
 	// as User:alice, plus the key RoleExists.
 	RoleResource ResourceType = 100
-	// QuotaResource is for client quotas. The name is that of a quota.Entity, and each config is one of its quotas.
-	// The config APIs cannot read or change these resources.
+	// QuotaResource is for client quotas. The resource's name identifies a quota.Entity, and each config is one of that
+	// entity's quotas. The config APIs cannot read or change these resources.
 	QuotaResource ResourceType = 101
 )
 

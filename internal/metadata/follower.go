@@ -91,8 +91,8 @@ func (f *Follower) Snapshot(now time.Time) func(visit func(batch []byte) error) 
 	return func(visit func(batch []byte) error) error { return image.Snapshot(now.UnixMilli(), visit) }
 }
 
-// markAll marks everything in an image as changed. After a snapshot, the delta therefore also reports some things that
-// have not changed. Subscribers ignore such entries.
+// markAll marks everything in an image as changed. The delta that follows the loading of a snapshot may therefore
+// report things that have not actually changed. Subscribers ignore such entries.
 func (d *Delta) markAll(i *Image) {
 	d.users = true
 	i.Topics(func(t *Topic) bool {

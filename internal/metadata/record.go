@@ -54,7 +54,7 @@ type RegisterBroker struct {
 // UnregisterBroker removes a broker.
 type UnregisterBroker struct {
 	ID    kafka.NodeID
-	Epoch int64 // of the registration to remove; a newer registration is kept
+	Epoch int64 // the epoch of the registration to remove; a newer registration is kept
 }
 
 // FlagChange sets or clears a flag, or leaves it as it is.
@@ -69,7 +69,7 @@ const (
 // BrokerChange changes a registered broker's flags and directories.
 type BrokerChange struct {
 	ID                 kafka.NodeID
-	Epoch              int64 // of the registration to change; a newer registration is not changed
+	Epoch              int64 // the epoch of the registration to change; a newer registration is not changed
 	Fenced             FlagChange
 	ShuttingDown       FlagChange
 	Directories        []DirectoryID // nil for no change
@@ -119,7 +119,7 @@ type ConfigRecord struct {
 // ProducerIDs allocates a block of producer ids. Afterwards, all ids below Next are allocated.
 type ProducerIDs struct {
 	Broker kafka.NodeID // the broker that gets the block; NoNode in a snapshot
-	Epoch  int64        // of that broker's registration
+	Epoch  int64        // that broker's epoch
 	Next   int64
 }
 

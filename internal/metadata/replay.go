@@ -37,7 +37,7 @@ func copyTree[K int32 | string | kafka.NodeID, V any](tree *btree.Map[K, V]) btr
 	return *tree.Copy()
 }
 
-// Replay applies a record of the batch with the given offset.
+// Replay applies a record. The offset argument is the offset of the batch that contains the record.
 func (d *Delta) Replay(offset int64, record Record) {
 	must.Be(!d.finished, "Replay was called after Image")
 	d.next.offset = offset

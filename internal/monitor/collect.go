@@ -17,16 +17,16 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// collection is a snapshot that is being taken. It asks each broker directly for what that broker leads or coordinates.
-// The number of requests therefore does not grow with the cluster, and a broker that is down does not delay the
-// requests to the others.
+// collection is a snapshot that is being taken. It asks each broker directly about all the partitions that the broker
+// leads, and all the groups and transactions that it coordinates. The number of requests per broker therefore does not
+// grow with the cluster, and a broker that is down does not delay the requests to the others.
 type collection struct {
 	*tracker
 	*View
 	names    map[[16]byte]string // of topics, by id
 	assigned atomic.Int64        // see maxAssigned
 
-	mu sync.Mutex // guards what the brokers' answers change in View
+	mu sync.Mutex // guards the parts of View that are filled in from the brokers' responses
 }
 
 // collect asks the cluster for its state.
@@ -57,7 +57,7 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 	return c.View, nil
 }
 
-// orPrevious returns the answer of ask, or the previous answer if there is none.
+// orPrevious returns the result of calling ask. If ask fails, it returns previous instead.
 func orPrevious[T any](ctx context.Context, ask func(context.Context) ([]T, error), previous []T) []T {
 	if ask == nil {
 		return nil
@@ -147,8 +147,9 @@ func (c *collection) addMissingNodes() {
 	}
 }
 
-// topicOf converts a topic. It removes brokers that are down from leaders and in-sync replicas, because a cluster
-// without a controller still names them.
+// topicOf converts a topic from a Metadata response. If a broker is down, topicOf does not count it as a leader or as
+// an in-sync replica. This is necessary because the metadata still lists such a broker while the cluster has no
+// controller.
 func (c *collection) topicOf(t kmsg.MetadataResponseTopic) diagnose.Topic {
 	topic := diagnose.Topic{Name: *t.Topic, ID: kafka.TopicID(t.TopicID).String(),
 		Internal: t.IsInternal || ownTopic(*t.Topic)}
@@ -167,7 +168,7 @@ func (c *collection) topicOf(t kmsg.MetadataResponseTopic) diagnose.Topic {
 	return topic
 }
 
-// ownTopic reports whether the schema registry or the connectors keep their state in a topic.
+// ownTopic reports whether the named topic holds the state of the schema registry or of the connectors.
 func ownTopic(name string) bool {
 	return slices.Contains([]string{"_schemas", "_connect-configs", "_connect-offsets", "_connect-status"}, name)
 }
@@ -236,7 +237,7 @@ func (c *collection) offsets(ctx context.Context, node int32, timestamp int64, s
 	}
 }
 
-// watchedConfigs are the topic configs in a snapshot.
+// watchedConfigs are the topic configs that a snapshot includes.
 var watchedConfigs = []string{"cleanup.policy", "min.insync.replicas", "retention.bytes", "retention.ms"}
 
 func (c *collection) configs(ctx context.Context) {
@@ -316,7 +317,7 @@ func (c *collection) stats(ctx context.Context, n *diagnose.Node) {
 	}
 	u := &Usage{*s, diagnose.Unknown, diagnose.Unknown, diagnose.Unknown}
 	if before := c.previous.Usage[n.ID]; before != nil && before.Started.Equal(s.Started) {
-		if u.Time.Sub(before.Time) < time.Second { // too short for rates
+		if u.Time.Sub(before.Time) < time.Second { // too little time has passed to compute new rates
 			u.Counters, u.CPU, u.BytesInRate, u.BytesOutRate = before.Counters, before.CPU, before.BytesInRate,
 				before.BytesOutRate
 		} else {

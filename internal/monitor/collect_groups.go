@@ -89,8 +89,9 @@ func (g *groupParts) addMember(id string, instance *string, client, host string)
 	g.Members = append(g.Members, m)
 }
 
-// maxAssigned limits the assigned partitions in a snapshot. Clients write the assignments of classic groups, and each
-// partition in them takes a hundred times more memory here than in the coordinator.
+// maxAssigned limits the number of assigned partitions in a snapshot. In classic groups, clients write the assignments
+// and can make them arbitrarily large, and each assigned partition takes a hundred times more memory here than in the
+// coordinator.
 const maxAssigned = 200_000
 
 func (c *collection) assign(g *groupParts, member, topic string, partitions []int32) {
@@ -186,7 +187,8 @@ func (c *collection) streamsMembers(ctx context.Context, node int32, names []str
 	return true
 }
 
-// shareMembers gives no partition an owner, because several members can read it.
+// shareMembers adds the members of share groups. It records no partition owners, because several members can read the
+// same partition.
 func (c *collection) shareMembers(ctx context.Context, node int32, names []string, parts map[string]*groupParts) bool {
 	if len(names) == 0 {
 		return true
@@ -271,7 +273,7 @@ func (c *collection) commits(ctx context.Context, node int32, parts map[string]*
 	}
 }
 
-// assemble returns the group with its positions. Their lag is not known yet.
+// assemble returns the group with its positions. It does not fill in their lag.
 func (g *groupParts) assemble(s *diagnose.Snapshot) diagnose.Group {
 	diagnose.Sort(g.Members, func(a, b diagnose.Member) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))

@@ -11,7 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
-// maxEvents limits the events in a snapshot, and maxNewEvents limits how many one snapshot adds.
+// maxEvents limits the total number of events in a snapshot. maxNewEvents limits how many of them can be new since the
+// previous snapshot.
 const maxEvents, maxNewEvents = 500, 100
 
 // changes collects the differences between two snapshots.
@@ -27,7 +28,7 @@ func (c *changes) add(kind string, about diagnose.Subject, format string, args .
 	}
 }
 
-// events returns the earlier events, and those that led to v.
+// events returns the events of the previous view, followed by new events for the changes between that view and v.
 func (t *tracker) events(v *View) []diagnose.Event {
 	if len(t.previous.Nodes) == 0 {
 		return nil

@@ -17,9 +17,10 @@ import (
 )
 
 // Only one node sends notifications at a time, and the failures that need reporting can also move that job to another
-// node. If each node remembered what it had sent, the next one would report the same problem again and never report its
-// end. The list of reported problems is therefore part of the cluster's metadata. A node changes it after the webhook
-// has accepted a notification, so a failure in between repeats a notification rather than losing it.
+// node. If each node knew only what it had sent itself, the node that takes over would report an ongoing problem again,
+// and would never report the end of a problem that is already gone. The list of reported problems is therefore part of
+// the cluster's metadata. A node updates the list only after the webhook has accepted a notification. If the node fails
+// between these two steps, the notification is repeated rather than lost.
 
 const (
 	// maxReported limits the number of problems that have been reported and have not ended.
@@ -31,7 +32,7 @@ const (
 type Notification struct {
 	Event   string           `json:"event"` // started or ended
 	Cluster string           `json:"cluster"`
-	Text    string           `json:"text"` // one message for people; Slack and similar services show this field
+	Text    string           `json:"text"` // a human-readable summary; Slack and similar services show this field
 	Problem diagnose.Problem `json:"problem"`
 }
 
@@ -39,27 +40,28 @@ type Notification struct {
 type Notifier struct {
 	URL     string
 	Cluster string
-	// Delay is how long a problem has to last, or be gone, before that is reported.
+	// Delay is how long a problem has to last before its start is reported, and how long it has to be gone before its
+	// end is reported.
 	Delay time.Duration
-	// Load and Store access a text that all nodes share.
+	// Load and Store read and write the encoded list of reported problems, which all nodes share.
 	Load  func() string
 	Store func(ctx context.Context, text string) error
 
 	reported map[string]diagnose.Problem // by id
-	loaded   string                      // the text that reported was last read from
+	loaded   string                      // the text from which the reported field was last decoded
 	unsaved  bool
-	differs  map[string]time.Time // since when each problem has differed from what was reported
+	differs  map[string]time.Time // by id: when the problem started or ended, if that is not reported yet
 }
 
-// Pause tells the notifier that another node is responsible. The notifier still stores what it has reported, so that
-// the other node can load it.
+// Pause tells the notifier that another node now sends the notifications. Pause stores any unsaved changes to the list
+// of reported problems, so that the other node can load them.
 func (n *Notifier) Pause(ctx context.Context) error {
 	n.differs = nil
 	return n.save(ctx)
 }
 
-// Observe reports what has changed. If the snapshot has failed, no problem ends. After an error, the next call tries
-// again.
+// Observe reports the problems that have started or ended. If the cluster could not be examined (s.Failure is set),
+// Observe does not treat any problem as ended. If Observe returns an error, the next call tries again.
 func (n *Notifier) Observe(ctx context.Context, s *diagnose.Snapshot, problems []diagnose.Problem) error {
 	if text := n.Load(); n.reported == nil || text != n.loaded && !n.unsaved {
 		n.reported, n.loaded = map[string]diagnose.Problem{}, text
@@ -97,7 +99,7 @@ func (n *Notifier) Observe(ctx context.Context, s *diagnose.Snapshot, problems [
 	return errors.Join(err, n.save(ctx))
 }
 
-// report sends the start of a problem, or its end if the start has been sent.
+// report sends a notification that a problem has started, or that it has ended if its start was already reported.
 func (n *Notifier) report(ctx context.Context, p diagnose.Problem) error {
 	_, ended := n.reported[p.ID]
 	note := Notification{"started", n.Cluster, fmt.Sprintf("%s: %s. %s", n.Cluster, p.Sentence, p.Cause), p}
@@ -106,7 +108,7 @@ func (n *Notifier) report(ctx context.Context, p diagnose.Problem) error {
 	} else if len(n.reported) >= maxReported || len(p.ID) > 300 {
 		return nil
 	}
-	// Chat services interpret <…> as links and mentions, and clients choose some of these names.
+	// Chat services interpret <…> as links and mentions, and the text can contain names that Kafka clients have chosen.
 	note.Text = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(note.Text)
 	if err := n.post(ctx, note); err != nil {
 		return err
@@ -157,7 +159,7 @@ func (n *Notifier) save(ctx context.Context) error {
 		err = n.Store(ctx, string(text))
 	}
 	if err != nil {
-		return fmt.Errorf("share the list of reported problems: %w", err)
+		return fmt.Errorf("store the list of reported problems: %w", err)
 	}
 	n.unsaved = false
 	return nil

@@ -9,14 +9,14 @@ import (
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
-// RecordInterval is how often a node takes a sample of itself.
+// RecordInterval is how often a node samples its own metrics.
 const RecordInterval = 10 * time.Second
 
-// NodeSeries lists the series of a node.
+// NodeSeries lists the names of the time series that each node records.
 var NodeSeries = []string{"bytes_in", "bytes_out", "records_in", "ack_p50_seconds", "ack_p99_seconds", "connections",
 	"cpu", "memory_used", "disk_used"}
 
-// Counters are the numbers of a node that only grow.
+// Counters holds a node's cumulative counters, and the time at which they were read.
 type Counters struct {
 	Time                         time.Time
 	CPUSeconds                   float64
@@ -82,7 +82,7 @@ func (r *Recorder) Record(s *Stats) {
 	}
 }
 
-// Samples returns a series for the given time before now.
+// Samples returns the samples of the named series from now-span up to now.
 func (r *Recorder) Samples(name string, now time.Time, span time.Duration) Samples {
 	r.mu.Lock()
 	defer r.mu.Unlock()

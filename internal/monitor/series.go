@@ -7,13 +7,15 @@ import (
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
-// resolutions lists the step in seconds and the length of each tier of a series: an hour, a day and two weeks.
+// resolutions lists the tiers of a series, each with its step in seconds and its number of values. The tiers cover an
+// hour, a day and two weeks.
 var resolutions = [...]struct{ step, length int64 }{{10, 360}, {120, 720}, {1800, 672}}
 
 // MaxSpan is how far back samples go.
 const MaxSpan = 14 * 24 * time.Hour
 
-// maxFill is the longest time between two values that does not leave a gap, in seconds.
+// maxFill is a time in seconds. If a new value arrives after a shorter interruption than this, the missing steps are
+// filled with that value. A longer interruption leaves a gap.
 const maxFill = 45
 
 // Samples holds values at regular intervals. A value is never negative, except that diagnose.Unknown marks a gap.
@@ -34,7 +36,7 @@ func (s Samples) At(t int64) float64 {
 // End returns the time after the last value.
 func (s Samples) End() int64 { return s.First + s.Step*int64(len(s.Values)) }
 
-// tier is one resolution of a series. It grows only as values come.
+// tier is one resolution of a series. Its memory is not preallocated, but grows as values are added.
 type tier struct {
 	Samples
 	count int // the number of samples averaged into the last value
@@ -75,7 +77,7 @@ func (s *series) add(now time.Time, value float64, tiers int) {
 	}
 }
 
-// since returns a copy of the values for the given time before now, from the finest tier that goes back so far. It
+// since returns a copy of the values from now-span to now, taken from the finest tier that goes back that far. It
 // considers only the given number of tiers. The series may be nil.
 func (s *series) since(now time.Time, span time.Duration, tiers int) Samples {
 	i, seconds := 0, int64(span.Seconds())
@@ -97,8 +99,8 @@ var (
 	GroupSeries = []string{"written", "read", "lag", "lag_seconds"}
 )
 
-// maxCharted is the number of topics, and of groups, that have series. These series have subjectTiers tiers, so they go
-// back a day.
+// maxCharted limits the number of topics, and separately the number of groups, for which series are kept. These series
+// have only the first subjectTiers tiers, so they go back one day.
 const maxCharted, subjectTiers = 200, 2
 
 // history contains the series of the busiest topics, and of the groups that are furthest behind.
@@ -106,7 +108,7 @@ type history struct{ topics, groups charted }
 
 type charted struct {
 	subjects map[string]*chart
-	lightest float64 // at most the lowest weight
+	lightest float64 // a lower bound on the weights of the subjects
 }
 
 type chart struct {
@@ -136,7 +138,8 @@ func (c *charted) forget(gone func(name string) bool) {
 	}
 }
 
-// add records the values of a subject. If there are too many subjects, it replaces one with less than half its weight.
+// add records the values of a subject, which is a topic or a group. If the subject is new and maxCharted has been
+// reached, the subject is recorded only if it can replace another one whose weight is less than half of its own.
 func (c *charted) add(name string, now time.Time, weight float64, values ...float64) {
 	own := c.subjects[name]
 	if own == nil {
@@ -181,8 +184,8 @@ func (h *history) samples(of diagnose.Subject, name string, now time.Time, span 
 	return s.since(now, span, subjectTiers)
 }
 
-// TopicRates returns the records and bytes that a topic gets per second. Kafka's protocol does not report byte rates,
-// so they are estimated from the average size of a record in each partition.
+// TopicRates returns the records and bytes that a topic receives per second. Kafka's protocol does not report byte
+// rates, so they are estimated from the average size of a record in each partition.
 func TopicRates(t *diagnose.Topic) (records, bytes float64) {
 	records, bytes = diagnose.Unknown, diagnose.Unknown
 	for i := range t.Partitions {

@@ -14,23 +14,23 @@ import (
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
-// Lag in time is how long the oldest unread record has been waiting. The record's timestamp is a poor measure, because
-// producers set it: a group that reads an import of last year's data would be a year behind. Dividing the lag by a rate
-// gives a result that jumps whenever the traffic changes. So a tracker records each partition's end offset over time
-// (see mark), and looks up when the end offset passed the committed offset. It falls back to timestamps only for
-// records that are older than its first mark.
+// Time lag is how long the oldest unread record has been waiting. The record's timestamp is a poor measure, because
+// producers set it: a group that reads an import of last year's data would appear to be a year behind. Dividing the lag
+// by a rate gives a result that jumps whenever the traffic changes. So a tracker records each partition's end offset
+// over time (see mark), and looks up when the end offset passed the committed offset. It falls back to timestamps only
+// for records that are older than its first mark.
 
 const (
-	// A rate is measured over a period of one to two windows. The window for groups is long, because they commit only
-	// now and then.
+	// A rate is measured over a period that varies between one and two times the window. The window for groups is long,
+	// because they commit offsets only periodically.
 	topicWindow, groupWindow = 10 * time.Second, time.Minute
 	// minGroupSpan is how long a group has to be watched before its rates mean anything.
 	minGroupSpan = 10 * time.Second
-	// maxProbes and probeTimeout limit the reading of records for one snapshot.
+	// maxProbes and probeTimeout limit how many positions one snapshot probes, and for how long.
 	maxProbes, probeTimeout = 200, time.Second
-	// fewOffsets is the lag up to which the unread offsets may well be transaction markers only.
+	// A lag of at most fewOffsets may well consist of nothing but transaction markers.
 	fewOffsets = 8
-	// hotKeySample is the number of records in which a tracker looks for a frequent key, once in hotKeyInterval.
+	// To find a hot key, a tracker samples hotKeySample records, at most once per hotKeyInterval.
 	hotKeySample, hotKeyInterval = 1000, time.Minute
 )
 
@@ -40,7 +40,7 @@ type tracker struct {
 	client   *kgo.Client
 	brokers  *admin.Client
 	previous *View
-	topics   map[string][]rate // of each partition, by topic id
+	topics   map[string][]rate // each partition's write rate, by topic id
 	watched  map[string]*groupTrack
 }
 
@@ -55,7 +55,8 @@ func newTracker(client *kgo.Client, o Options) *tracker {
 		watched: map[string]*groupTrack{}}
 }
 
-// snapshot returns the state of the cluster. If the cluster does not answer, the result says so.
+// snapshot returns the state of the cluster. If the cluster does not answer, it returns a copy of the previous snapshot
+// with Failure set.
 func (t *tracker) snapshot(ctx context.Context) *View {
 	v, err := t.collect(ctx)
 	if err != nil {
@@ -78,13 +79,14 @@ func (t *tracker) snapshot(ctx context.Context) *View {
 	return v
 }
 
-// mark is the value that an offset had at a time, in milliseconds since 1970.
+// mark records the value of an offset at a point in time. The time is in Unix milliseconds.
 type mark struct{ time, offset int64 }
 
 // rate measures how fast an offset grows.
 type rate struct{ older, newer mark }
 
-// observe returns the growth per second, or diagnose.Unknown if it has been observed for less than minSpan.
+// observe adds a measurement and returns the offset's growth per second. It returns diagnose.Unknown if the
+// measurements span less than minSpan.
 func (r *rate) observe(now mark, window, minSpan time.Duration) float64 {
 	switch {
 	case now.offset < 0:
@@ -116,16 +118,16 @@ func (t *tracker) partitionRates(v *View) {
 	t.topics = topics
 }
 
-// track is what a tracker remembers about a group in a partition.
+// track is what a tracker remembers about a group's progress in one partition.
 type track struct {
 	ends          []mark // oldest first; begins with the last mark that the group has read up to
 	written, read rate
 	next          int64 // the first unread offset
-	stalled       int64 // since when next has not changed although there was lag
+	stalled       int64 // when the group stopped advancing although it had lag
 	probe         *probe
 }
 
-// probe is what the unread records themselves have shown.
+// probe holds what the tracker learned by fetching a group's unread records.
 type probe struct {
 	at          time.Time
 	next, end   int64 // the range that was read
@@ -137,8 +139,8 @@ type probe struct {
 	hotShare float64
 }
 
-// note records where the partition ends now. It thins out older marks, so that two neighbors are at most a fifth of
-// their age apart. A week of lag then takes fewer than 200 marks.
+// note records the partition's current end offset. It thins out older marks, but only as long as the time between
+// adjacent marks stays within a fifth of their age. A week of lag then takes fewer than 200 marks.
 func (k *track) note(now mark) {
 	switch n := len(k.ends); {
 	case n > 0 && now.offset < k.ends[n-1].offset: // the topic has been replaced or truncated
@@ -171,7 +173,8 @@ func (k *track) arrival() (ms int64, exact bool) {
 	return a.time + int64(float64(b.time-a.time)*float64(k.next+1-a.offset)/float64(b.offset-a.offset)), true
 }
 
-// update sets a position's lag and rates. It reports whether reading the records would make them more accurate.
+// update sets a position's lag and rates. It reports whether probing the unread records would make these values more
+// accurate.
 func (k *track) update(p *diagnose.Position, partition *diagnose.Partition, now int64, minSpan time.Duration) bool {
 	p.End, p.Written, p.Read = partition.End, diagnose.Unknown, diagnose.Unknown
 	if p.End < 0 && len(k.ends) == 0 {
@@ -204,7 +207,7 @@ func (k *track) update(p *diagnose.Position, partition *diagnose.Partition, now 
 	return !known && (!exact || p.Lag <= fewOffsets && p.Stalled > 0)
 }
 
-// applyProbe corrects a position with what its records have shown.
+// applyProbe corrects a position using the results of the last probe.
 func (k *track) applyProbe(p *diagnose.Position, now time.Time, lagLimit time.Duration) {
 	if p.Lag == 0 {
 		return
@@ -246,7 +249,7 @@ func (t *tracker) group(name string, now time.Time) *groupTrack {
 	return g
 }
 
-// lag completes the positions of all groups.
+// lag fills in the lag and rates of every group's positions.
 func (t *tracker) lag(ctx context.Context, v *View) {
 	var all, unsure []tracked
 	for i := range v.Groups {
@@ -271,7 +274,7 @@ func (t *tracker) lag(ctx context.Context, v *View) {
 		watched.positions = positions
 	}
 	for name, g := range t.watched {
-		if v.Time.Sub(g.seen) > groupWindow { // not at once: its coordinator may be moving
+		if v.Time.Sub(g.seen) > groupWindow { // a group can vanish briefly while its coordinator moves
 			delete(t.watched, name)
 		}
 	}
@@ -283,7 +286,8 @@ func (t *tracker) lag(ctx context.Context, v *View) {
 	}
 }
 
-// probe reads records for the positions that have waited longest for it, and looks for frequent keys.
+// probe fetches unread records for the positions in unsure, starting with those that were probed least recently. It
+// also looks for hot keys.
 func (t *tracker) probe(ctx context.Context, v *View, unsure, all []tracked) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -343,7 +347,7 @@ func (one tracked) readTimes(ctx context.Context, source *browse.Source, now tim
 	}
 }
 
-// isHot reports whether a partition gets more than twice the average of the topic's other partitions.
+// isHot reports whether a partition's write rate is more than twice the average rate of the topic's other partitions.
 func isHot(v *View, p *diagnose.Position) bool {
 	partitions, sum := v.Topic(p.Topic).Partitions, 0.0
 	own := partitions[p.Partition].Rate
@@ -356,8 +360,8 @@ func isHot(v *View, p *diagnose.Position) bool {
 	return own*float64(len(partitions)-1) > 2*(sum-own)
 }
 
-// hotKey returns the most frequent key among the newest records, and the fraction of them that have it. It considers
-// only keys that are short text.
+// hotKey returns the most frequent key among the newest records, and the fraction of those records that have this key.
+// It considers only keys that are short text.
 func hotKey(ctx context.Context, source *browse.Source, p *diagnose.Position) (key string, share float64) {
 	counts, total := map[string]int{}, 0
 	_ = source.Scan(ctx, p.Partition, max(p.End-hotKeySample, 0), p.End, func(r *browse.Record) error {

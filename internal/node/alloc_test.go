@@ -106,7 +106,8 @@ func testAllocations(t *testing.T, static config.Static) (fetch float64) {
 			for range 100 {
 				round()
 			}
-			// With acks=all, a flush starts a goroutine and sometimes grows an index or starts a timer.
+			// With acks=all, a few allocations are expected: a flush starts a goroutine and sometimes grows an index or
+			// starts a timer.
 			if allocations := testing.AllocsPerRun(500, round); acks == 1 && allocations > 0 || allocations > 3 {
 				t.Fatalf("%v allocations per request", allocations)
 			}

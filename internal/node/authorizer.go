@@ -22,8 +22,8 @@ type authorizer struct {
 }
 
 // newAuthorizer returns a function that returns the configured authorizer with the current ACLs. The returned function
-// is nil if authorization is disabled. The ACLs come from the committed metadata, even before this node has applied it
-// to its replicas, so revoking a permission takes effect immediately.
+// is nil if authorization is disabled. The ACLs come from the committed metadata, even if this node has not yet applied
+// that metadata to its replicas, so revoking a permission takes effect immediately.
 func newAuthorizer(l config.Layers, image func() *metadata.Image) (func() *auth.Authorizer, error) {
 	switch class := l.String("authorizer.class.name"); class {
 	case standardAuthorizer:

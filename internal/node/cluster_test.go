@@ -256,7 +256,7 @@ func TestCopyOfDataDirectoryIsRefused(t *testing.T) {
 	l := duplicate.process
 	c.await("the copy waits for the original to stop", func() bool { return strings.Contains(l.node.StartingStep(), c.address(2).String()) })
 	if l.failure != nil {
-		t.Error("the copy is refused although the original may be stopping")
+		t.Error("the copy was refused at once; it should first wait in case the original is shutting down")
 	}
 	c.await("the copy is refused", func() bool { return l.failure != nil })
 	if !strings.Contains(l.failure.Error(), "is a copy") || !strings.Contains(l.failure.Error(), c.address(2).String()) {
@@ -482,7 +482,7 @@ func TestEveryNodeKnowsNewTopic(t *testing.T) {
 	if code := c.topicError(c.hosts[1], "no-such-topic"); code != kafka.UnknownTopicOrPartition {
 		t.Errorf("a topic that does not exist: %v", code)
 	}
-	// Without a controller, a node soon answers from its own metadata.
+	// If the controller is unreachable, a node waits only briefly and then answers from its own metadata.
 	var alone *host
 	for _, h := range c.hosts {
 		if h == c.controller() {

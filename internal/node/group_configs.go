@@ -73,7 +73,7 @@ func (n *Node) groupConfigs(image *metadata.Image, id string) config.Group {
 	return config.Group{Own: image.Configs(metadata.GroupResource, id).Get, Broker: n.layers.of(image, "")}
 }
 
-// memberSettings returns a function that looks up the settings with the given prefix for a group.
+// memberSettings returns a function that looks up a group's member settings, whose keys start with prefix.
 func (n *Node) memberSettings(prefix string) func(id string) group.ConsumerSettings {
 	return func(id string) group.ConsumerSettings {
 		g := n.groupConfigs(n.publisher.Image(), id)

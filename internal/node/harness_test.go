@@ -34,7 +34,7 @@ type cluster struct {
 	client   *sim.Process
 	slow     *host         // messages to this host take longer; may be nil
 	config   config.Static // shared by all nodes
-	moreDirs []string      // of all nodes
+	moreDirs []string      // extra data directories, used by all nodes
 }
 
 // host has an address, a disk, and a process that runs a node.

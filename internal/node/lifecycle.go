@@ -41,10 +41,10 @@ const (
 	// startupDelay is the time between heartbeats while the node starts, and between registration attempts while the
 	// quorum has no active controller. It is short, so that nodes start quickly.
 	startupDelay = 5 * time.Millisecond
-	// maxHeartbeatInterval is the longest time between two heartbeats in a cluster. It is shorter than the time after
-	// which the controller fences a broker that has lost its connection. It also keeps controlled shutdowns short: the
-	// controller completes a shutdown only when the heartbeats of all other brokers show that they have the latest
-	// metadata.
+	// maxHeartbeatInterval is the longest time between two heartbeats in a cluster. It is shorter than the time that
+	// the controller waits before fencing a broker that has lost its connection. It also keeps controlled shutdowns
+	// short: the controller completes a shutdown only when the heartbeats of all other brokers show that they have the
+	// latest metadata.
 	maxHeartbeatInterval = 100 * time.Millisecond
 	// refusalTimeout is how long a starting node keeps retrying a rejected registration before it stops. The rejection
 	// may be temporary: an earlier process with the same id may still be shutting down.
@@ -142,8 +142,8 @@ func (l *lifecycle) heartbeat() {
 		if !d.Full() || d.Failed() != nil {
 			continue
 		}
-		// Kafka uses OfflineLogDirs for failed directories (KIP-858). Gregor reports a full directory in it instead,
-		// until the directory has space again.
+		// Kafka uses OfflineLogDirs for failed directories (KIP-858). Gregor uses the field for full directories
+		// instead, and lists a directory there until it has space again.
 		request.Version, request.OfflineLogDirs = 1, append(request.OfflineLogDirs, d.Meta().DirectoryID)
 	}
 	l.node.activeController.Call(request, func(response kmsg.Response, err error) {

@@ -41,7 +41,7 @@ func (c *Changes) count(self kafka.NodeID, delta *metadata.Delta) {
 // Changes returns the counts since the node registered.
 func (n *Node) Changes() *Changes { return &n.publisher.changes }
 
-// MetadataBehind returns for how long the node has had committed metadata that it has not applied yet.
+// MetadataBehind returns how long the node has had committed metadata that it has not applied yet.
 func (n *Node) MetadataBehind() time.Duration {
 	p := n.publisher
 	p.mu.Lock()

@@ -55,7 +55,7 @@ type Options struct {
 	Runtime loop.Runtime
 	FS      vfs.FS
 	Dir     string // the data directory
-	// MoreDirs are the other entries of log.dirs. Like Dir, each has a log directory, but nothing else.
+	// MoreDirs are the other entries of log.dirs. Each contains a log directory, as Dir does, but no metadata.
 	MoreDirs []string
 	Config   config.Static
 	Logger   *slog.Logger
@@ -84,7 +84,7 @@ type Options struct {
 	Audit    func(api.AuditEvent)
 	Registry func(*wire.RegistryRequest, func(*wire.RegistryResponse))
 	// CheckRecords returns the function that checks the records for a topic with these configs, or nil if the topic accepts
-	// all records. refused is as in record.Limits. The field itself may be nil, too.
+	// all records. The result named refused has the same meaning as in record.Limits. CheckRecords itself may be nil.
 	CheckRecords func(topic string, configs config.Layers) (_ record.Check, refused func())
 	// Advertised returns the address at which clients reach this node. peer describes the connection on which the
 	// client asked for the address.
@@ -95,8 +95,8 @@ type Options struct {
 	Memory *memory.Budget
 	// Failed is called once, after a fatal error. The process must then exit.
 	Failed func(error)
-	// UsersChanged is called when users may have been deleted, or may have new passwords. It must not block. It may be
-	// nil.
+	// UsersChanged is called after a change that may have deleted users or changed their passwords. It must not block.
+	// It may be nil.
 	UsersChanged func()
 	// Telemetry stores the metrics that clients push; it may be nil.
 	Telemetry *telemetry.Store
@@ -371,7 +371,7 @@ func (n *Node) run() {
 
 // Clustered reports whether the cluster has other nodes. If so, they must be able to reach this node before it is
 // ready, because the nodes may need each other to start. Checking the quorum is not enough: with
-// controller.quorum.voters.max=1, a node can be its only member even if there are other brokers.
+// controller.quorum.voters.max=1, a node can be the quorum's only member even if there are other brokers.
 func (n *Node) Clustered() bool { return !n.quorum.Alone() || n.peers.knowsOthers() }
 
 // Leave transfers the leadership of this node's partitions and of the metadata quorum to other nodes. It calls done
@@ -421,8 +421,8 @@ func (n *Node) onLeader(epoch int32, leads bool) {
 	}
 }
 
-// directoryFailed is called when a log directory has failed. The node continues unless it is the first directory, whose
-// disk also holds the metadata.
+// directoryFailed is called when a log directory has failed. The node keeps running, unless the failed directory is the
+// first one, whose disk also holds the metadata.
 func (n *Node) directoryFailed(error) {
 	n.Replicas.DirectoryFailed()
 	if err := n.Directory().Failed(); err != nil {

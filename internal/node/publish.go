@@ -17,7 +17,8 @@ import (
 type publisher struct {
 	node  *Node
 	image atomic.Pointer[metadata.Image]
-	// topicsVersion is the offset at which topics or partitions were last created or deleted, but at least 1.
+	// topicsVersion is the metadata offset at which topics or partitions were last created or deleted. It is never less
+	// than 1.
 	topicsVersion atomic.Int64
 	changes       Changes
 
@@ -218,7 +219,7 @@ func (p *publisher) afterOffset(offset int64, f func()) {
 	p.mu.Unlock()
 }
 
-// stop discards the deltas in the queue. It calls done when the replicas have applied the current one.
+// stop discards the deltas in the queue. It calls done when the replicas have finished the delta in progress.
 func (p *publisher) stop(done func()) {
 	p.mu.Lock()
 	p.stopped = true

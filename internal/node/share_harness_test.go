@@ -14,13 +14,13 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// queue is a cluster with topic t, of which share group g reads partition 0.
+// queue is a cluster in which share group g reads partition 0 of topic t.
 type queue struct {
 	*cluster
 	topic kafka.TopicID
 }
 
-// newQueue starts a cluster, and sets the group's configs. Unless they say otherwise, the group starts at offset 0.
+// newQueue starts a cluster, and sets the group's configs. By default, the group starts at offset 0.
 func newQueue(t *testing.T, nodes int, configs ...string) *queue {
 	c := newCluster(t, 1)
 	c.config["offsets.topic.num.partitions"] = "1"
@@ -72,7 +72,7 @@ func lastOfEach(
 	return kept
 }
 
-// produce writes one batch, with a record for each letter. The letter is its key, and "-" stands for none.
+// produce writes one batch, with a record for each letter. The letter is the record's key; "-" means no key.
 func (q *queue) produce(keys string) {
 	q.t.Helper()
 	b := record.NewBuilder(record.DefaultBatchOptions())
@@ -109,7 +109,8 @@ func (q *queue) progress() string {
 	return fmt.Sprintf("start %d lag %d", g.Topics[0].Partitions[0].StartOffset, g.Topics[0].Partitions[0].Lag)
 }
 
-// deadLetters returns the offset, delivery count, key and the first words of the message of each dead letter.
+// deadLetters describes each record in the dead-letter topic: its original offset, its delivery count, its key, and the
+// start of its error message.
 func (q *queue) deadLetters() string {
 	q.t.Helper()
 	leader := q.leader("dlq.t", 0)
@@ -153,7 +154,7 @@ func (q *queue) worker(id string) *worker {
 	q.t.Helper()
 	w := &worker{queue: q, id: id, maxRecords: 500}
 	if resp := w.heartbeat(0); resp.ErrorCode != 0 || len(resp.Assignment.TopicPartitions) == 0 {
-		q.t.Fatalf("the first heartbeat has returned no partitions: %+v", resp)
+		q.t.Fatalf("the first heartbeat returned no partitions: %+v", resp)
 	}
 	return w
 }

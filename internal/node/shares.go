@@ -57,7 +57,7 @@ func (c coordinatorCluster) CreateDeadLetterTopic(name string) {
 		kmsg.CreateTopicsRequestTopicConfig{Name: "message.timestamp.type", Value: kmsg.StringPtr("CreateTime")})
 }
 
-// pruneTimeout is how long the deletion of obsolete share states waits for the followers.
+// pruneTimeout is how long the leader waits for the followers when it deletes obsolete share states.
 const pruneTimeout = 30 * time.Second
 
 // pruneStateTopic deletes the records before an offset. It ignores errors, because the next deletion includes the same

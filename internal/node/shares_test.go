@@ -333,7 +333,7 @@ func TestShareOffsetsCanBeResetAndDeleted(t *testing.T) {
 	q.want(a.ack(3, 3, accept), kafka.None)
 	q.want(alter(1), kafka.NonEmptyGroup)
 	q.want(deleteGroup(), kafka.NonEmptyGroup)
-	a.heartbeat(-1) // its session keeps the old state in the leader's memory
+	a.heartbeat(-1) // a leaves the group, but its share session keeps the old state in the leader's memory
 	q.want(alter(1), kafka.None)
 	b := q.worker("b")
 	q.want(b.fetch(), kafka.NotLeaderOrFollower)

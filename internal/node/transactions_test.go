@@ -42,8 +42,8 @@ func TestCommittedTransactionSurvivesItsCoordinator(t *testing.T) {
 	}
 }
 
-// A WriteTxnMarkers response carries the results of many transactions. If one partition delayed it for too long, the
-// coordinator would time out and resend all markers.
+// A WriteTxnMarkers response carries the results of many transactions. If one partition delayed the response for too
+// long, the coordinator would time out and resend all markers.
 func TestWriteTxnMarkersRespondsBeforeCoordinatorTimesOut(t *testing.T) {
 	c := newCluster(t, 1)
 	first := c.create()

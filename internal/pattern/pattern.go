@@ -1,9 +1,9 @@
 // Package pattern matches names against client-supplied regular expressions.
 //
-// The time for a match is proportional to the size of the compiled expression and to the length of the name. A short
-// expression such as (x?){1000} has a large compiled form. So the package limits both the length of an expression and
-// its compiled size, and estimates the cost of a match in steps. Callers that match many names split the work into
-// rounds, and ask a Pacer when to start the next one.
+// The time that a match takes is proportional to the size of the compiled expression and to the length of the name.
+// Even a short expression, such as (x?){1000}, can have a large compiled form. So the package limits both the length of
+// an expression and its compiled size, and estimates the cost of a match in steps. Callers that match many names split
+// the work into rounds, and ask a Pacer when to start the next one.
 package pattern
 
 import (
@@ -18,7 +18,7 @@ const (
 	maxInstructions = 5_000
 )
 
-// MaxSteps is the number of steps that callers should allow for work that they cannot split into rounds. That many
+// MaxSteps is the limit, in steps, that callers should put on work that they cannot split into rounds. That many
 // steps take less than a second.
 const MaxSteps = 10_000_000
 

@@ -66,7 +66,7 @@ const (
 	Console
 	// ShareStates is for requests to share coordinators, and for looking up the lag of share groups.
 	ShareStates
-	// DeadLetters is for producing dead letters. The leaders respond once they are replicated.
+	// DeadLetters is for producing dead letters. Partition leaders respond once the dead letters are replicated.
 	DeadLetters
 )
 

@@ -207,7 +207,7 @@ func (c *connection) setTimer(due time.Time) {
 }
 
 // checkTimeouts closes the connection if a response is late, because the responses after it would be late too. A large
-// request or response may take longer, as long as there is progress.
+// request or response may exceed its timeout, as long as bytes are still being transferred.
 func (c *connection) checkTimeouts() {
 	c.mu.Lock()
 	now, next, late := time.Now(), time.Time{}, false

@@ -19,7 +19,7 @@ type Broker struct {
 	Rack string // empty for none
 }
 
-// Partition is a partition with its replicas. The first one is the preferred leader.
+// Partition is a partition with its replicas. The first replica is the preferred leader.
 type Partition struct {
 	Topic    string
 	Number   int32
@@ -49,7 +49,7 @@ type Plan struct {
 	rack       map[int32]string
 	partitions []Partition
 	original   [][]int32 // the original replicas of each partition
-	load                 // of the cluster
+	load                 // the cluster-wide counts
 	topics     []load
 	recipients []int32 // the brokers that may receive more replicas and leaders; nil for all
 }
@@ -241,8 +241,9 @@ func (s *Plan) moveReplica() bool {
 }
 
 // findReplica finds a replica that can move from one broker to another without putting more replicas of its partition
-// into the same rack. It favors a preferred leader if the receiving broker has too few of those, and a follower
-// otherwise. Among the candidates, it picks one from the topic that is spread most unevenly over the two brokers.
+// into the same rack. If the receiving broker has too few preferred leaders, findReplica looks for a preferred leader
+// first; otherwise, it looks for a follower first. Among the candidates, it picks one from the topic that is spread
+// most unevenly over the two brokers.
 func (s *Plan) findReplica(from, to int32) (found *Partition, at int) {
 	lead, most, fits := s.leaders[from]-s.leaders[to] >= 2, 0, false
 	for i := range s.partitions {

@@ -179,7 +179,7 @@ func TestSpreadToMovesOnlyToRecipients(t *testing.T) {
 		replicas, _ := s.loads()
 		for _, recipient := range recipients {
 			if slices.Max(replicas)-replicas[recipient] > 1 {
-				t.Fatalf("brokers have %v replicas, but %v should have their fair share: %v",
+				t.Fatalf("replicas per broker: %v; recipients %v did not all get their fair share: %v",
 					replicas, recipients, partitions)
 			}
 		}

@@ -5,19 +5,21 @@ import (
 	"time"
 )
 
-// Each account is a token bucket. It fills at the quota's rate, up to a burst. The node takes what a client has used
-// out of the bucket, even if the bucket does not contain that much, because the node learns the size of a request only
-// when it has received it. The bucket is then in debt, and the client must wait until the debt is paid.
+// The ledger keeps a token bucket for each account, that is, for each set of clients that share a quota. The bucket
+// fills at the quota's rate, up to the burst size. The node subtracts a client's usage from the bucket even if the
+// bucket does not hold enough tokens, because the node learns the size of a request only after receiving it. The bucket
+// is then in debt, and the client must wait until the debt is paid.
 //
 // Kafka instead measures a rate over the last eleven seconds. That lets a new client send ten seconds' worth of data at
 // once, and then stalls it for seconds at a time. A bucket with a small burst keeps the client close to its rate.
 
 const (
-	// maxAccounts limits the size of a ledger. Once it is reached, all further clients share one account for each kind.
+	// maxAccounts limits the size of a ledger. Once the limit is reached, all further clients share one account for
+	// each kind of quota.
 	maxAccounts = 100_000
 	// sweepInterval is the minimum time between two searches for full buckets, which the ledger can forget.
 	sweepInterval = 10 * time.Second
-	// MaxDelay is the longest delay that a ledger returns. The debt may be larger.
+	// MaxDelay is the longest delay that a ledger returns. The actual debt may take longer to pay off.
 	MaxDelay = 24 * time.Hour
 )
 
@@ -32,17 +34,17 @@ type Ledger struct {
 
 type bucket struct {
 	used float64   // how far the bucket is from being full
-	rate float64   // of the quota at the last use
-	at   time.Time // of the last use
+	rate float64   // the quota's rate when the bucket was last used
+	at   time.Time // when the bucket was last used
 }
 
-// usedAt returns how far the bucket is from being full at the given time. The clock may have been set back.
+// usedAt returns how far the bucket is from being full at the given time. It tolerates a clock that has been set back.
 func (b bucket) usedAt(now time.Time) float64 {
 	return max(b.used-b.rate*max(now.Sub(b.at).Seconds(), 0), 0)
 }
 
-// NewLedger returns an empty ledger. An idle client can save up its quota for the duration of burst, or of
-// mutationBurst for Mutations.
+// NewLedger returns an empty ledger. The burst argument sets the size of the buckets: an idle client can accumulate
+// that much time's worth of unused quota. For Mutations quotas, mutationBurst applies instead.
 func NewLedger(burst, mutationBurst time.Duration) *Ledger {
 	l := &Ledger{buckets: map[[16]byte]bucket{}}
 	for kind := range Kinds {

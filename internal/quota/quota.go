@@ -4,7 +4,7 @@
 // may also be "the default", which applies to every name that has no quota of its own. Resolve finds the quotas of a
 // client in Kafka's order of precedence (KIP-55), and a Ledger keeps track of what clients have used.
 //
-// The package stores no quotas and delays no requests. The controller stores them in the metadata, and package api
+// The package stores no quotas and delays no requests. The controller stores quotas in the metadata, and package api
 // enforces them. Each node enforces its quotas on its own, as in Kafka.
 package quota
 
@@ -74,7 +74,7 @@ type Component struct {
 	Name *string // nil for the default
 }
 
-// Entity is what a quota is set on. A user comes before a client id.
+// Entity is what a quota is set on. If it has both a user and a client id, the user is the first component.
 type Entity []Component
 
 // NewEntity validates the components of an entity, and returns the entity in its canonical form.
@@ -141,7 +141,7 @@ func ParseEntity(text string) Entity {
 type Quota struct {
 	Rate    float64
 	Kind    Kind
-	account [16]byte // clients with the same account share the quota
+	account [16]byte // identifies the set of clients that share this quota; see the function account
 }
 
 // Quotas contains a client's quota of each kind.
@@ -173,7 +173,8 @@ func ResolveAddress(store Store, address string) Quota {
 	return quotas[Connections]
 }
 
-// add fills in the quotas that are still missing from those of an entity. name is the client's user name or address.
+// add copies the quotas that are set on an entity, but only for the kinds that have no quota yet. name is the client's
+// user name or IP address.
 func (quotas *Quotas) add(store Store, e Entity, name, clientID string) {
 	if len(e) == 0 || slices.ContainsFunc(e, func(c Component) bool { return c.Name != nil && len(*c.Name) > maxName }) {
 		return
@@ -187,8 +188,8 @@ func (quotas *Quotas) add(store Store, e Entity, name, clientID string) {
 	}
 }
 
-// account identifies the clients that share a quota. It is a hash, because clients choose their own ids, and an id can
-// be 32 KiB long.
+// account returns the key under which a client's usage is tracked. Clients with the same key share a quota. The key is
+// a hash so that it has a fixed size: clients choose their own ids, and an id can be 32 KiB long.
 func account(kind Kind, e Entity, name, clientID string) [16]byte {
 	text := []byte{byte(kind)}
 	for _, c := range e {

@@ -43,7 +43,8 @@ func TestEntityDecidesWhichClientsShareAQuota(t *testing.T) {
 		s := store(map[string]int{entity: 1})
 		own := Resolve(s, "ann", "app")
 		if got := [2]bool{own == Resolve(s, "ann", "other"), own == Resolve(s, "bob", "app")}; got != want {
-			t.Errorf("%s: shared with another client id, and with another user: got %v, want %v", entity, got, want)
+			t.Errorf("%s: is the quota shared with [another client id, another user]? got %v, want %v",
+				entity, got, want)
 		}
 	}
 }
@@ -60,7 +61,7 @@ func TestEntityNames(t *testing.T) {
 	}
 	for _, components := range [][]Component{nil, {{"team", nil}}, {{User, new("")}}, {{User, nil}, {User, nil}}, {{User, nil}, {IP, nil}}, {{IP, new("example.com")}}} {
 		if e, err := NewEntity(components); err == nil {
-			t.Errorf("entity %v is valid", e)
+			t.Errorf("the invalid entity %v was accepted", e)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // applier applies committed batches to the state machine, in order and exactly once, even though they come from two
-// sources. Members of the quorum receive them from raft, and all other nodes receive them from the puller, which
+// sources. Members of the quorum receive the batches from raft, and all other nodes receive them from the puller, which
 // fetches them from another node. A node that is joining or leaving the quorum may receive a batch from both, so
 // applier skips batches that the machine already has.
 type applier struct {

@@ -601,7 +601,7 @@ func TestNodeWithOldLogStops(t *testing.T) {
 	c.start(restored.id)
 	c.waitFor("the node to stop", func() bool { return len(restored.failed) > 0 })
 	if err := restored.failed[0].Error(); !strings.Contains(err, "old backup") || !strings.Contains(err, "--join") {
-		t.Errorf("it failed with %q", err)
+		t.Errorf("the node failed with %q", err)
 	}
 	c.kill(restored.id)
 	c.write()

@@ -62,7 +62,7 @@ func (c *confirmations) take(confirmed []etcd.ReadState, leads bool, applied uin
 	for _, s := range confirmed {
 		number := binary.BigEndian.Uint64(s.RequestCtx)
 		for i := range c.pending {
-			// A confirmation also holds for earlier requests.
+			// Confirming a request also confirms all earlier requests.
 			if p := &c.pending[i]; p.number <= number && !p.confirmed {
 				p.confirmed, p.commit = true, s.Index
 			}

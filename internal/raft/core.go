@@ -19,8 +19,8 @@ const (
 	// yet committed; it leaves space for the batches that package statemachine has in flight.
 	maxBatch       = 8 << 20
 	maxUncommitted = 16 << 20
-	// leaderTimeout is how long after the leader's last message a member still expects raft to deliver committed
-	// entries. After that, the member pulls them from other nodes (see puller).
+	// If a member hears nothing from the leader for leaderTimeout, it stops expecting raft to deliver committed
+	// entries, and pulls them from other nodes instead (see puller).
 	leaderTimeout = 1500 * time.Millisecond
 )
 
@@ -28,7 +28,7 @@ const (
 //
 // RawNode does no I/O. It returns entries to write, entries to apply and messages to send, and needs to know when they
 // have been written and applied. core queues this work in the order in which RawNode returns it. The disk loop writes
-// (see disk); the raft loop applies and sends (see Node.process).
+// entries (see disk); the raft loop applies entries and sends messages (see Node.process).
 //
 // The other components read a copy of the state, and change the RawNode through core.update. RawNode runs under a mutex
 // rather than on a loop, because Append must return an offset immediately.
@@ -57,7 +57,7 @@ type core struct {
 	leader      uint64 // 0 if unknown
 	term        uint64
 	lastLedTerm uint64               // the last term in which this member knew a leader
-	heard       map[uint64]time.Time // when a member last sent a message
+	heard       map[uint64]time.Time // when this node last heard from each member
 
 	closed bool // raft accepts no more input, but queued work still completes
 	failed bool // all work has stopped
@@ -285,7 +285,7 @@ func (c *core) applied(committed []*raftpb.Message) state {
 	return c.stateLocked()
 }
 
-// takeConfirmed returns the confirmations of this member's leadership that have arrived.
+// takeConfirmed returns the queued read states, each of which confirms that this member is still the leader.
 func (c *core) takeConfirmed() []etcd.ReadState {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -19,8 +19,9 @@ const (
 	maxSlowdown = 8
 	// leaderGrace is how long a member waits for another message from the leader after their connection has broken.
 	leaderGrace = 50 * time.Millisecond
-	// campaignStep is the time between the campaigns of two voters that have lost the leader. A successful campaign
-	// takes about that long, because it needs two syncs. A random delay of up to campaignJitter is added.
+	// campaignStep is the time between one voter's campaign and the next voter's, after they have lost the leader. A
+	// successful campaign takes about that long, because it needs two syncs. A random delay of up to campaignJitter is
+	// added.
 	campaignStep   = 60 * time.Millisecond
 	campaignJitter = 10 * time.Millisecond
 )
@@ -74,7 +75,7 @@ func slowdown(leaderlessTerms uint64) int {
 // immediately, and campaigns.
 //
 // The voters campaign one after another, in id order. If two campaigned at the same time, they could split the vote,
-// and the next attempt would not come for half a second.
+// and the next attempt would start only half a second later.
 func (e *elections) disconnected(id uint64) {
 	since := e.runtime.Now()
 	e.raftLoop.After(leaderGrace, func() {

@@ -109,8 +109,8 @@ func (o *Options) formatObserver() (identity, error) {
 	return i, o.writeFiles(i, snapshot{})
 }
 
-// writeFiles writes the first snapshot and an empty log after it. It writes the identity file last, because it marks
-// the directory as formatted.
+// writeFiles writes the first snapshot and an empty log after it. It writes the identity file last, because that file
+// marks the directory as formatted.
 func (o *Options) writeFiles(i identity, first snapshot) error {
 	if err := writeSnapshot(o.FS, o.Dir, first.id, first.members, visitAll(first.batches)); err != nil {
 		return err
@@ -165,7 +165,8 @@ func (o *Options) clearUnfinished() error {
 }
 
 // NewID returns a random raft id for a new metadata directory. A node that has lost its disk no longer knows how it
-// voted. Its new id makes it a different member, so no member can vote twice in a term.
+// voted. The new id makes the node a different member of the quorum, which ensures that no member votes twice in a
+// term.
 func NewID(random *rand.Rand) uint64 {
 	for {
 		// Raft uses the highest ids for its local threads, and 0 for no member.

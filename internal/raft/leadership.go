@@ -30,8 +30,8 @@ type leadership struct {
 	since time.Time // when that epoch started
 	// endTransfer ends the current transfer; it is nil if there is none.
 	endTransfer func()
-	// diskLag tracks a committed entry that is not on this leader's own disk yet, and when the leader noticed that. Its
-	// index is 0 if there is no such entry.
+	// diskLag holds the index of a committed entry that is not on this leader's own disk yet, and the time at which the
+	// leader noticed the lag. The index is 0 if there is no such entry.
 	diskLag struct {
 		index uint64
 		since time.Time

@@ -25,7 +25,7 @@ func TestPlanMembers(t *testing.T) {
 		{"abc", "d", "a b c d", "5", ""},
 		{"abc", "de", "a b c d e", "5", "promote d promote e"},
 		{"abc", "", "a b c?", "3", ""},        // c may come back
-		{"abc", "", "a b c? d!", "3", ""},     // even though d could replace c
+		{"abc", "", "a b c? d!", "3", ""},     // c stays a voter, even though d could replace it
 		{"abc", "", "a b d!", "3", "learn d"}, // c was unregistered
 		{"abc", "d", "a b d!", "3", ""},       // c stays a voter until d is ready
 		{"abc", "d", "a b d", "3", "promote d remove c"},

@@ -14,7 +14,7 @@ const (
 	// maxInFlight is the maximum number of requests in flight to a member. Further messages wait, and are sent
 	// together in the next request.
 	maxInFlight = 4
-	// maxQueued is the number of messages that may wait for a member. Further messages are dropped, and raft resends
+	// maxQueued is the maximum number of messages queued for one member. Further messages are dropped, and raft resends
 	// them.
 	maxQueued = 4096
 )
@@ -110,8 +110,8 @@ func (m *messenger) call(to uint64, class peer.Class, messages [][]byte, answere
 	})
 }
 
-// reportFailure tells the failure detector that a member did not answer. Only a leader does so: other members have
-// little to send, and may have a stale address.
+// reportFailure tells the failure detector that a member did not answer. Only the leader reports failures, because the
+// other members send few messages, and may have a stale address for the recipient.
 func (m *messenger) reportFailure(id uint64) {
 	if m.unreachable == nil || !m.core.state().leads {
 		return

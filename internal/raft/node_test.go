@@ -177,7 +177,7 @@ func TestRestartKeepsCommittedBatches(t *testing.T) {
 			first = m
 		}
 		if m.ID() != first.ID() || m.ClusterID() != first.ClusterID() || round > 0 && m.epoch <= first.epoch {
-			t.Errorf("after a restart, it is member %x of cluster %s in epoch %d", m.ID(), m.ClusterID(), m.epoch)
+			t.Errorf("after a restart, the node is member %x of cluster %s in epoch %d", m.ID(), m.ClusterID(), m.epoch)
 		}
 		for i := range 3 {
 			m.commit(t, fmt.Sprint(round, "-", i))
@@ -247,7 +247,7 @@ func TestDiskErrorStopsNode(t *testing.T) {
 	m.append(t, "lost")
 	world.Run(time.Second)
 	if len(m.failed) != 1 || !strings.Contains(m.failed[0].Error(), "EIO") || m.epoch != 0 {
-		t.Errorf("failed with %v, leads in %d", m.failed, m.epoch)
+		t.Errorf("failed with %v, leads in epoch %d", m.failed, m.epoch)
 	}
 	if _, err := m.Append(epoch, []byte("x")); !errors.Is(err, kafka.NotLeaderOrFollower) {
 		t.Errorf("append after the failure: %v", err)
@@ -373,8 +373,8 @@ func flip(t *testing.T, fs vfs.FS, name string, at int64) {
 	_ = f.Release()
 }
 
-// TestDamagedLogIsRefused damages each byte of the log, and truncates it at each byte. Only the last frame may be
-// discarded as a torn write.
+// TestDamagedLogIsRefused damages each byte of the log, and truncates it at each byte. Open may discard only the last
+// frame as a torn write, and must report damage to any earlier frame.
 func TestDamagedLogIsRefused(t *testing.T) {
 	world, fs := sim.New(1), vfs.NewMemory()
 	m := open(t, world, fs, nil)

@@ -8,10 +8,10 @@ import (
 	"github.com/gregorhq/gregor/internal/peer"
 )
 
-// peers finds other nodes: the node id and address of a member, and the leader. It combines the peer directory, which
-// is built from the metadata, with the addresses that other nodes have sent in their messages. The addresses from
-// messages take precedence, because they are more recent: a leader that was just elected may have changed its address
-// since this node last applied metadata.
+// peers looks up the node id and address of each quorum member, and finds the current leader. It combines the peer
+// directory, which is built from the metadata, with the addresses that other nodes have sent in their messages. The
+// addresses from messages take precedence, because they are more recent: a leader that was just elected may have
+// changed its address since this node last applied metadata.
 type peers struct {
 	*env
 	core      *core
@@ -98,14 +98,14 @@ func (p *peers) addressOf(id uint64) (peer.Address, bool) {
 	return peer.Address{}, false
 }
 
-// moved stores the address that a member has sent with its messages.
+// moved stores the address that a member has announced in its messages.
 func (p *peers) moved(id uint64, to peer.Address) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.addresses[id] = to
 }
 
-// unreachable forgets the address that a member has sent, if the member did not respond at that address.
+// unreachable forgets the address that a member has announced, if the member did not respond at that address.
 func (p *peers) unreachable(id uint64, at peer.Address) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

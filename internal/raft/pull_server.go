@@ -17,8 +17,8 @@ const (
 	observerTimeout = 5 * time.Minute
 )
 
-// pullServer sends committed batches to nodes that pull them (see puller). Every node can serve them, not only the
-// leader, because nodes apply only committed batches.
+// pullServer sends committed batches to nodes that pull them (see puller). Any node can serve them, not only the
+// leader: a node serves only batches that it has applied, and those are always committed.
 //
 // A node that is a little behind receives the most recent batches from memory. A node that is further behind receives a
 // snapshot. A request that finds nothing new is parked until a batch is committed, the leader changes or the request
@@ -141,7 +141,8 @@ func (s *pullServer) observe(r *wire.FetchMetadataRequest) {
 	s.observers[node] = Observer{Node: node, End: r.Offset, At: s.runtime.Now()}
 }
 
-// recentObservers returns the registered brokers that have pulled recently and are not members, sorted by node id.
+// recentObservers returns the registered brokers that have pulled recently and are not quorum members, sorted by node
+// id.
 func (s *pullServer) recentObservers(nodes map[uint64]kafka.NodeID, members []Member) (list []Observer) {
 	isObserver := map[kafka.NodeID]bool{}
 	for _, node := range nodes { // any order

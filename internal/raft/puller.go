@@ -15,9 +15,9 @@ const (
 	// The leader may be unable to send them, for example if a new member needs a snapshot while the leader's disk is
 	// full.
 	stalledTimeout = 3 * time.Second
-	// maxPullWait is how long a request may wait for new entries. If there is no response after a further
-	// pullTimeout, the puller also asks another node. It still accepts a late response from the first node, because a
-	// response with a lot of metadata takes longer.
+	// maxPullWait is how long the responding node may hold a request while it waits for new entries. If there is no
+	// response after a further pullTimeout, the puller also asks another node. It still accepts a late response from
+	// the first node, because a response with a lot of metadata takes longer.
 	maxPullWait = 500 * time.Millisecond
 	pullTimeout = time.Second
 	// maxPulls is the maximum number of requests in flight. More would only slow each other down.
@@ -26,7 +26,7 @@ const (
 	maxPullBytes = 4 << 20
 )
 
-// puller fetches committed batches from other nodes while raft does not deliver them. Nodes that are not members of
+// puller fetches committed batches from other nodes whenever raft is not delivering them. Nodes that are not members of
 // the quorum follow the log this way. So does a member that was removed but does not know it yet, or that is waiting
 // for a snapshot. The puller asks the leader, or each node in turn if the leader is unknown or does not answer.
 //

@@ -4,8 +4,8 @@
 //
 // The package guarantees that
 //   - no vote and no entry is acknowledged before it is synced to disk;
-//   - each node's Machine receives all committed batches in order, exactly once between restarts, or a snapshot in
-//     their place;
+//   - each node's Machine receives all committed batches in order, and each of them exactly once between restarts; a
+//     snapshot may take the place of older batches;
 //   - damage on disk is reported, never repaired, except for a torn write at the end of the log;
 //   - after a disk error, the node acknowledges nothing more, and Options.Failed is called.
 //
@@ -27,7 +27,7 @@ import (
 
 // Machine is the state machine to which committed batches are applied. Its methods are called one at a time.
 type Machine interface {
-	// Reset clears the state. The batches of a snapshot follow.
+	// Reset clears the state. Apply is then called with the batches of a snapshot.
 	Reset()
 	// Apply applies a committed batch. An error stops the node.
 	Apply(offset int64, batch []byte) error

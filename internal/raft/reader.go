@@ -9,14 +9,15 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// reader reads the log from the beginning. A read can stop and continue later, and each call of read is one step.
+// reader reads the log from the beginning. The caller can stop partway and resume later, so one pass over the log may
+// take several calls to read. Each call is one step of the pass.
 type reader struct {
 	core *core
 	fs   vfs.FS
 	dir  string
 
 	mu      sync.Mutex
-	content *logContent // saved by the first step for later steps; nil if no read is in progress
+	content *logContent // saved by the first step for later steps; nil if no pass is in progress
 }
 
 // logContent is the content of the log at one moment: the newest snapshot, and the entries after it. The snapshot's

@@ -116,7 +116,7 @@ func (c *walContents) after(s snapshotID) ([]entry, error) {
 	}
 	entries := c.entries[s.index+1-first:]
 	if entries[0].term < s.term {
-		// The snapshot came from a leader that did not have these entries.
+		// The snapshot came from a leader that did not have these entries, so they are obsolete.
 		return nil, nil
 	}
 	return entries, nil

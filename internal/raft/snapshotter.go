@@ -11,8 +11,8 @@ import (
 
 const (
 	defaultSnapshotBytes = 16 << 20
-	// defaultTail is the number of entries before a snapshot that stay in memory, for followers that are a little
-	// behind.
+	// defaultTail is how many of the last entries that a snapshot covers are still kept in memory, for followers that
+	// are a little behind.
 	defaultTail = 10_000
 	// noSpaceRetry is the delay before retrying a snapshot that failed because the disk was full or too many files were
 	// open.

@@ -1,5 +1,5 @@
-// Package record reads, builds and validates v2 record batches (KIP-98), the unit in which producers send, logs store
-// and consumers receive records. Older formats are not supported.
+// Package record reads, builds and validates v2 record batches (KIP-98). Producers send records in batches, logs store
+// these batches, and consumers receive them. Older formats are not supported.
 //
 // The functions work on a batch's bytes in place and avoid copies. They never panic on invalid input, decompress no
 // more than the caller allows, and do not change batches that they reject.

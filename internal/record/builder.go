@@ -71,14 +71,14 @@ func (b *Builder) Add(timestamp int64, key, value []byte, headers ...Header) {
 	b.records = appendRecord(b.records, b.advance(timestamp, delta), delta, key, value, headers)
 }
 
-// AddRecord appends a record at the offset r.Offset. Offsets must increase, starting at BaseOffset or above. It copies
-// the headers without decoding them, because decoded headers can take twenty times the space.
+// AddRecord appends a record at the offset r.Offset. Offsets must increase, starting at BaseOffset or above. AddRecord
+// copies the headers without decoding them, because decoded headers can take twenty times as much memory.
 func (b *Builder) AddRecord(r Record) {
 	delta := int32(r.Offset - b.options.BaseOffset)
 	b.records = appendCopy(b.records, b.advance(r.Timestamp, delta), delta, r)
 }
 
-// advance counts a new record, and returns its timestamp relative to the batch's.
+// advance counts a new record, and returns its timestamp relative to the batch's base timestamp.
 func (b *Builder) advance(timestamp int64, delta int32) int64 {
 	if b.count == 0 {
 		b.baseTime = timestamp

@@ -42,12 +42,12 @@ func DecompressionFor(maxBytes int, gate *memory.Gate) Decompression {
 
 const (
 	// A batch's decompressed size is not known in advance. The first attempt allows expectedRatio times the compressed
-	// size, and at least minExpected. Each further attempt allows expectedGrowth times as much.
+	// size, and at least minExpected. Each further attempt multiplies the limit by expectedGrowth.
 	expectedRatio  = 32
 	minExpected    = 1 << 20
 	expectedGrowth = 8
-	// A batch takes at least recordWeight bytes from the gate for each record. Reading tiny records needs little memory
-	// but much time, so the gate would otherwise admit enough of these batches to occupy all cores.
+	// A batch reserves at least recordWeight bytes from the gate for each record. Batches of tiny records need little
+	// memory but a lot of CPU time. Without this minimum, the gate would admit enough of them to occupy all cores.
 	recordWeight = 256
 )
 
@@ -321,8 +321,8 @@ func compressLZ4(level int, dst, src []byte) []byte {
 	return out.Bytes()
 }
 
-// lz4Level translates compression.lz4.level (KIP-390) to the library's level. The config's default, 9, selects the fast
-// compressor, and all other positive levels select the high compression mode.
+// lz4Level translates compression.lz4.level (KIP-390) to the library's level. That config's default, 9, selects the
+// fast compressor, and all other positive levels select the high compression mode.
 func lz4Level(level int) lz4.CompressionLevel {
 	switch {
 	case level <= 0 || level == 9:

@@ -26,9 +26,10 @@ func Divert(b Batch, limits *Limits, gate *memory.Gate, now int64, take func(r R
 	}
 	defer release()
 	if b.Codec() == Uncompressed {
-		payload = slices.Clone(payload) // these are the request's bytes
+		payload = slices.Clone(payload) // the payload points into the request, which must not be modified
 	}
-	// The valid records move to the front of the payload, so that a large batch needs no memory beyond the gate's.
+	// The valid records move to the front of the payload, so that a large batch needs no more memory than the gate has
+	// already granted.
 	kept, count, maxTime := payload[:0], uint32(0), int64(NoTimestamp)
 	for f := (fields{}); len(payload) > 0; {
 		rest, _ := f.parse(payload) // Validate has parsed the records

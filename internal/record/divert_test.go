@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// divertLimits refuse the records that have a value.
+// divertLimits returns limits whose Check function refuses every record with a non-empty value.
 func divertLimits() *Limits {
 	return &Limits{MaxBytes: 1 << 20, SegmentBytes: 1 << 20, BeforeMaxMs: 1000, AfterMaxMs: 1000, Compression: KeepCodec,
 		Check: func(_, value []byte) (string, bool) { return string(value), false }}
@@ -51,7 +51,7 @@ func TestCopyingARecordDoesNotDecodeItsHeaders(t *testing.T) {
 	err := batch.Records(Decompression{}, func(r Record) error { copied.AddRecord(r); return nil })
 	runtime.ReadMemStats(&after)
 	if n := after.TotalAlloc - before.TotalAlloc; err != nil || n > 10*uint64(len(batch)) {
-		t.Errorf("copying %d bytes has allocated %d; %v", len(batch), n, err)
+		t.Errorf("copying a batch of %d bytes allocated %d bytes; error: %v", len(batch), n, err)
 	}
 	if string(copied.Build()) != string(batch) {
 		t.Error("the copy differs")

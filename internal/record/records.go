@@ -66,7 +66,8 @@ func (b Batch) Records(d Decompression, visit func(Record) error) error {
 		return err
 	}
 	defer release()
-	// If compaction has set a delete horizon, it replaces the base timestamp, and timestamp deltas are relative to it.
+	// If compaction has set a delete horizon, the base timestamp field holds that horizon. The timestamp deltas are
+	// then relative to the horizon.
 	base, baseTime, appendTime := b.BaseOffset(), b.BaseTimestamp(), b.LogAppendTime()
 	var f fields
 	for range b.Count() {
@@ -273,7 +274,7 @@ func appendRecord(p []byte, timeDelta int64, offsetDelta int32, key, value []byt
 	return p
 }
 
-// appendCopy is like appendRecord, for the key, the value and the encoded headers of a record.
+// appendCopy is like appendRecord, but copies the key, the value and the already encoded headers from r.
 func appendCopy(p []byte, timeDelta int64, offsetDelta int32, r Record) []byte {
 	length := 1 + varintSize(timeDelta) + varintSize(int64(offsetDelta)) + nullableSize(r.Key) + nullableSize(r.Value) +
 		varintSize(int64(r.headerCount)) + len(r.headers)

@@ -8,8 +8,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// Gregor uses two attribute bits that Kafka leaves unused, on topics with timed delivery (docs/decisions/0072).
-// Consumers never see them.
+// On topics with timed delivery (docs/decisions/0072), Gregor uses two attribute bits that Kafka leaves unused.
+// Consumers never see these bits.
 const (
 	attributeReleased = 0x2000
 	attributeTimed    = 0x4000
@@ -20,8 +20,8 @@ func (b Batch) Timed() bool {
 	return b.Attributes()&(attributeTimed|attributeCodec|attributeControl) == attributeTimed
 }
 
-// Released reports whether the leader has written the batch. It then holds the leader's progress, followed by copies
-// of delayed records that were due.
+// Released reports whether the batch was created by the leader rather than by a producer. Such a batch holds a record
+// with the leader's progress in releasing delayed records, followed by copies of delayed records that were due.
 func (b Batch) Released() bool { return b.Timed() && b.Attributes()&attributeReleased != 0 }
 
 // Times holds the values of a record's deliver-at and expires-at headers, in Unix milliseconds. A value is 0 if the
@@ -31,7 +31,7 @@ type Times struct{ DeliverAt, ExpiresAt int64 }
 // Expired reports whether the record must no longer be delivered.
 func (t Times) Expired(now int64) bool { return t.ExpiresAt != 0 && t.ExpiresAt <= now }
 
-// Times returns the record's times. If a header is repeated, the last one counts.
+// Times returns the record's times. If a header is repeated, the last value is used.
 func (r Record) Times() Times {
 	t, _ := parseTimes(r.headers)
 	return t
@@ -66,8 +66,8 @@ const (
 	maxTime = 1e15
 )
 
-// parseTime parses Unix milliseconds, or a time in RFC 3339. It adds round to an RFC 3339 time, and then truncates the
-// result to milliseconds.
+// parseTime parses Unix milliseconds, or a time in RFC 3339. It adds the duration round to an RFC 3339 time, and then
+// truncates the result to milliseconds.
 func parseTime(text []byte, round time.Duration) (ms int64, ok bool) {
 	if len(text) > maxTimeLength {
 		return 0, false
@@ -114,8 +114,8 @@ func (c *validation) markTimed(attributes int16) int16 {
 	return attributes
 }
 
-// Encoded calls visit for each record of an uncompressed batch, with the record's position in the batch and its bytes,
-// until visit returns false. It returns ErrCorrupt if a record is malformed.
+// Encoded calls visit for each record of an uncompressed batch, until visit returns false. It passes the record, its
+// byte position in the batch, and its encoded bytes. It returns ErrCorrupt if a record is malformed.
 func (b Batch) Encoded(visit func(r Record, position int, encoded []byte) bool) error {
 	for at := HeaderSize; at < len(b); {
 		r, size, ok := Decode(b[at:])
@@ -141,8 +141,8 @@ func Decode(p []byte) (r Record, size int, ok bool) {
 }
 
 // AppendVisible appends a batch to out as consumers may see it at the given time: without delayed records, expired
-// records and the leader's progress. Like a compacted batch, it keeps its range of offsets and may be empty. b may be
-// in the unused capacity of out. AppendVisible returns ErrCorrupt if the batch is damaged.
+// records and the leader's progress. Like a compacted batch, it keeps its range of offsets and may be empty. b may
+// overlap the unused capacity of out. AppendVisible returns ErrCorrupt if the batch is damaged.
 func AppendVisible(out []byte, b Batch, now int64) ([]byte, error) {
 	if !b.Timed() {
 		return append(out, b...), nil
@@ -188,7 +188,7 @@ func (b *ReleaseBuilder) Add(r Record) {
 	b.records = appendCopy(b.records, 0, b.count, r)
 }
 
-// Build returns a batch with the progress record and the copies. All records have the timestamp now.
+// Build returns a batch with the progress record and the copies. All records get now as their timestamp.
 func (b *ReleaseBuilder) Build(progress []byte, now int64, logAppendTime bool) Batch {
 	options := DefaultBatchOptions()
 	if logAppendTime {

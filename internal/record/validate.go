@@ -26,7 +26,7 @@ type Limits struct {
 	Levels      CompressionLevels
 	// Check checks each record. It is nil for most topics, which have no rules for record contents.
 	Check Check
-	// Refused, if it is not nil, is called once for each record that Check refuses for good.
+	// Refused, if it is not nil, is called once for each record that Check refuses permanently.
 	Refused func()
 	// Diverts means that the records that Check refuses become dead letters. See Divert.
 	Diverts bool
@@ -35,7 +35,7 @@ type Limits struct {
 	MaxDelayMs int64
 }
 
-// Filtered reports whether the log can have batches that consumers must not get as they are.
+// Filtered reports whether the log can contain batches that must be filtered before they are sent to consumers.
 func (l *Limits) Filtered() bool { return l.Timed || l.Diverts }
 
 // Check decides whether a topic accepts a record. If not, it returns the reason. If it cannot tell yet, undecided is
@@ -93,8 +93,8 @@ const maxRecordErrors = 100
 // for compressed batches. Validate does not check whether the producer id, epoch and sequence are valid for the
 // partition.
 //
-// It changes b in place, but only if it accepts the batch. It takes memory for decompression from gate, which may be
-// nil.
+// It changes b in place, but only if it accepts the batch. It reserves the memory for decompression from gate, which
+// may be nil.
 func Validate(b Batch, limits *Limits, gate *memory.Gate, now int64) ValidationResult {
 	if refused := validateHeader(b, limits); refused.Code != kafka.None {
 		return refused
@@ -235,7 +235,7 @@ func (c *validation) walk(payload []byte) bool {
 			c.reject(i, "Compacted topic cannot accept message without key")
 			continue
 		}
-		if check != nil && (c.badRecord == "" || len(c.errors) < maxRecordErrors) { // otherwise, the result is known
+		if check != nil && (c.badRecord == "" || len(c.errors) < maxRecordErrors) { // otherwise, more errors change nothing
 			reason, undecided := check(f.key, f.value)
 			c.undecided = c.undecided || undecided
 			if reason != "" {
@@ -324,7 +324,7 @@ func (c *validation) accept(batch Batch) ValidationResult {
 	return ValidationResult{Batch: batch, MaxTimestamp: c.maxTime, Undecided: c.undecided}
 }
 
-// renumber rebuilds the batch with the offset deltas 0, 1, 2, …. Some producers do not set them.
+// renumber rebuilds the batch with the offset deltas 0, 1, 2, …. Some producers do not set these deltas.
 func (c *validation) renumber(payload []byte, codec Codec) Batch {
 	options := BatchOptionsOf(c.batch)
 	options.Codec, options.Level = codec, c.limits.Levels.For(codec)

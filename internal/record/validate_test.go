@@ -181,7 +181,7 @@ func TestRecordErrorsOfCompressedBatches(t *testing.T) {
 	}
 }
 
-// As in Kafka, the limit does not apply to uncompressed batches.
+// As in Kafka, the limit on a record's decompressed size does not apply to uncompressed batches.
 func TestMaxDecompressedMessageBytes(t *testing.T) {
 	limits := permissiveLimits()
 	limits.MaxRecordBytes = 100

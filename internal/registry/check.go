@@ -59,11 +59,12 @@ func (g *Registry) Checker(r Rules) func(key, value []byte) (reason string, unde
 	}
 }
 
-// CountReject counts a record that has failed a check. The checker cannot count, because it sees a dead letter twice.
+// CountReject counts a record that has failed a check. The checker cannot do the counting itself: a record that becomes
+// a dead letter is checked twice, and would be counted twice.
 func (g *Registry) CountReject() { g.checker.rejects.Add(1) }
 
-// Counts returns the number of schema versions, and of records that have failed a check. The number of versions is -1
-// until the registry is first used, because it reads its topic only then.
+// Counts returns the number of schema versions and the number of records that have failed a check. The number of
+// versions is -1 until the registry is first used, because the registry does not read its topic before then.
 func (g *Registry) Counts() (versions int, rejects int64) {
 	if versions = -1; g.log.current().complete {
 		versions = g.log.current().subjects.Len()
@@ -133,8 +134,8 @@ func (c *checker) unknown(id int) bool {
 	return false
 }
 
-// learn starts a goroutine, unless one is running. The goroutine reads new schemas, and finds the names of the types
-// that the given schemas describe.
+// learn starts a goroutine, unless the previous one is still running. The goroutine reads new schemas, and finds the
+// names of the types that the given schemas describe.
 func (c *checker) learn(unnamed []*version) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

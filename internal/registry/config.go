@@ -174,7 +174,8 @@ func clusterID(c *call) (any, error) {
 	}{scope{[]string{}, clusters{c.registry.ClusterID(), transactionalID}}}, nil
 }
 
-// release returns the Confluent Schema Registry version whose API this registry implements, because tools check it.
+// release returns the Confluent Schema Registry version whose API this registry implements. Some tools check this
+// version.
 func release(*call) (any, error) {
 	return map[string]string{"version": "8.0.0", "commitId": "gregor"}, nil
 }

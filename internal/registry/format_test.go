@@ -65,8 +65,8 @@ func newClient(t *testing.T, broker *gregortest.Broker, options ...kgo.Opt) *kgo
 	return client
 }
 
-// TestRecordsOfOtherRegistries reads records that other registries have written. Some registries order the fields
-// differently, omit some of them, or write additional record types.
+// TestRecordsOfOtherRegistries reads records that other schema registry implementations have written. Some registries
+// order the fields differently, omit some of them, or write additional record types.
 func TestRecordsOfOtherRegistries(t *testing.T) {
 	broker := gregortest.Start(t)
 	client := newClient(t, broker, kgo.DefaultProduceTopic("_schemas"))

@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/schema"
 )
 
-// Error is an error for clients. The first three digits of the code are the HTTP status.
+// Error is an error that is returned to clients. The first three digits of the code are the HTTP status.
 type Error struct {
 	Code    int    `json:"error_code"`
 	Message string `json:"message"`
@@ -70,7 +70,8 @@ func failure(err error) Response {
 	return Response{Status: status, Body: body}
 }
 
-// maxBody is the maximum size of a request. In JSON, each character of a schema may take several bytes.
+// maxBody is the maximum size of a request. It exceeds the maximum size of a schema, because JSON escaping can turn one
+// character of the schema into several bytes.
 const maxBody = 4 * schema.MaxBytes
 
 // Serve answers an HTTP request for a path relative to the registry's base URL. The "may" callback checks the client's
@@ -144,7 +145,7 @@ type call struct {
 // route defines which permission a request needs, and which function handles it.
 type route struct {
 	method, path string         // in the path, {subject} and {} match anything
-	operation    auth.Operation // 0 if every client may send the request
+	operation    auth.Operation // 0 if any client may send the request
 	handle       func(*call) (any, error)
 }
 

@@ -17,10 +17,10 @@ import (
 
 // topicLog reads the _schemas topic into memory, and writes to it.
 //
-// A change takes two steps, as in the broker's coordinators. First, its decide callback determines which records to
-// write, using a copy of the state. Then, once those records are committed, the reader applies them like all other
-// records. Changes that arrive in the meantime are decided together and written in one transaction. Each change is
-// decided using a copy of the state that includes the changes before it.
+// As in the broker's coordinators, a change takes two steps. First, the change's decide callback determines which
+// records to write, using a copy of the state. Then, once those records are committed, the reader applies them like all
+// other records. Changes that arrive in the meantime are decided together and written in one transaction. Each change
+// is decided using a copy of the state that includes the changes before it.
 //
 // The transactional ID ensures that only one node writes. When a node starts writing, it fences the previous writer and
 // then reads what that node committed.
@@ -69,7 +69,7 @@ func newTopicLog(o Options) *topicLog {
 func (l *topicLog) stop() {
 	l.mu.Lock()
 	l.close()
-	l.mu.Unlock() // no goroutine starts after that
+	l.mu.Unlock() // from here on, no new goroutine starts
 	l.running.Wait()
 }
 
@@ -210,7 +210,7 @@ func (l *topicLog) writeAll() {
 		}
 		cancel()
 		if err != nil && client != nil {
-			client.Close() // its state is unknown
+			client.Close() // the state of the client's transaction is unknown
 			client = nil
 		}
 		for _, c := range together {

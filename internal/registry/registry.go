@@ -64,7 +64,7 @@ type Response struct {
 	Status int // HTTP status; 0 if this registry is not the leader and did not handle the forwarded request
 	Body   []byte
 
-	list list // instead of Body
+	list list // if set, it is sent instead of Body
 }
 
 // list yields the elements of a JSON array that may be too large to fit in memory.
@@ -99,7 +99,7 @@ func (g *Registry) loaded(ctx context.Context) (*state, error) {
 	return g.log.sync(ctx)
 }
 
-// retryDelay is how long a request waits before it is retried, if no registry could make the change.
+// retryDelay is how long to wait before retrying a write request that no registry was able to handle.
 const retryDelay = 50 * time.Millisecond
 
 // Do answers a request.
@@ -166,7 +166,7 @@ func isRetriable(err error) bool {
 	return errors.Is(err, ErrNotLeader) || errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
 }
 
-// forward lets another registry make a change, and waits until this registry has applied it too.
+// forward sends a write request to the leader, and waits until this registry has applied the change too.
 func (c *call) forward() (any, error) {
 	forwarded := c.Request
 	forwarded.Forwarded, forwarded.May = true, nil
@@ -191,7 +191,8 @@ func (c *call) leads() error {
 	return errForward
 }
 
-// followAlias replaces the subject of a read request if it is an alias for another subject.
+// followAlias checks whether the subject of a read request is an alias. If so, it switches the request to the subject
+// that the alias refers to.
 func (c *call) followAlias(r *route) error {
 	own, _ := c.state.settings.Get(c.subject)
 	if own.Alias == "" || r.operation != auth.Describe || !strings.HasPrefix(r.path, "subjects/") {
@@ -231,8 +232,8 @@ func (c *call) change(decide func(*state) ([]*record, error)) error {
 	return c.registry.log.write(c.ctx, decide)
 }
 
-// refresh reads what has been written since the state was read. Another node may have registered a schema just before a
-// client asks this node for that schema.
+// refresh updates c.state with the records that have been written to the topic since c.state was obtained. Another node
+// may have registered a schema just before a client asks this node for that schema.
 func (c *call) refresh() error {
 	s, err := c.registry.log.sync(c.ctx)
 	if err == nil {

@@ -96,7 +96,7 @@ func decode(keyText, valueText []byte, written int64) (*record, error) {
 	}
 	if v, ok := value.(*version); ok {
 		v.written = written
-		v.Format = cmp.Or(v.Format, schema.Avro) // older registries leave it out
+		v.Format = cmp.Or(v.Format, schema.Avro) // older registries omit the format
 		v.identify()
 	}
 	r.value = value

@@ -21,7 +21,7 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	image := delta.Image()
 	m.image.Store(image)
 	updates := m.ownChanges(delta.PartitionsChanged())
-	if m.register(image) { // no replica could lead or follow before the registration, so update all of them
+	if m.register(image) { // replicas cannot lead or follow until the node is registered, so update them all now
 		m.removeReassigned(image)
 		updates = m.ownPartitions(image)
 	}
@@ -95,7 +95,7 @@ func (m *Manager) ownChanges(updates []metadata.PartitionUpdate) []metadata.Part
 			kept = append(kept, u)
 			continue
 		}
-		topic := m.topicFor(u.Topic) // the node also tracks topics of which it has no replica
+		topic := m.topicFor(u.Topic) // the node tracks a topic even if it has no replica of it
 		if m.registered.Load() {
 			m.removeReplica(topic, u.New)
 		}
@@ -213,8 +213,8 @@ func (m *Manager) deleteReplica(p *Partition) {
 	}
 }
 
-// deleteLog deletes a partition's log. If the log could not be opened, the argument is nil, and only the log's
-// placement is deleted.
+// deleteLog deletes a partition's log. If the log could not be opened, the log argument is nil, and deleteLog only
+// removes the entry that records which directory holds the log.
 func (m *Manager) deleteLog(p *Partition, log *storage.Log) error {
 	if log == nil {
 		return m.directories.Forget(p.TopicID, p.TopicPartition.Partition)
@@ -265,7 +265,8 @@ func (p *Partition) configure(settings *Settings) {
 }
 
 // RemoveStrays deletes the logs of partitions that were deleted, reassigned to other nodes, or moved to other
-// directories. The node may have stopped before it could delete them. RemoveStrays then resumes unfinished moves.
+// directories. Such logs remain if the node stopped before it could delete them. RemoveStrays then resumes unfinished
+// moves.
 func (m *Manager) RemoveStrays(image *metadata.Image) error {
 	assigned := func(id kafka.TopicID, number int32) bool {
 		p := image.TopicByID(id).Partition(number)

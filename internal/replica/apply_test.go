@@ -7,8 +7,8 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 )
 
-// A starting node replays old metadata, in which its replica moves away. It must delete the log only if the replica is
-// still elsewhere when the node registers.
+// A starting node replays old metadata, in which one of its replicas is reassigned to another node. The node may delete
+// that replica's log only if the replica has not moved back by the time the node registers.
 func TestOldReassignmentDoesNotDeleteLog(t *testing.T) {
 	assign := func(node kafka.NodeID) metadata.Record {
 		return &metadata.PartitionRecord{Topic: topicT, Partition: metadata.Partition{

@@ -36,9 +36,9 @@ type TopicRef struct {
 }
 
 // noLeaderEpoch is the leader epoch that RefuseMissing stores with a refused batch: a node does not know the epoch of a
-// partition that it does not have. When Stage checks the producer's later batches, it passes epoch 0. Because the two
-// epochs differ, refusedBatches assumes that the leader has changed. If the log already has batches from the producer,
-// refusedBatches then lets the later batches through, and the log itself checks their sequence numbers.
+// partition that it does not have. When Stage checks the producer's later batches, it passes epoch 0. Because 0 differs
+// from noLeaderEpoch, refusedBatches assumes that the leader has changed. If the log already has batches from the
+// producer, refusedBatches then lets the later batches through, and the log itself checks their sequence numbers.
 const noLeaderEpoch = -1
 
 // partitionProducer identifies a producer writing to one partition.

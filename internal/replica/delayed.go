@@ -13,10 +13,10 @@ import (
 // run after the lock is released.
 type completions struct {
 	batches  []*Staged
-	requests []*Produce // Connection.Flush is done with them; some of their batches may still be waiting
+	requests []*Produce // requests that Connection.Flush has finished with; some batches may still be waiting
 	fetches  []waiter
 	commits  []commit
-	flushed  bool // the cause is a flush of this node's disk
+	flushed  bool // a flush of this node's disk triggered these completions
 
 	confirmations []confirmation
 
@@ -104,8 +104,9 @@ func (q *produceQueue) add(s *Staged, need int64) {
 	q.entries = append(q.entries, produceWait{s, need})
 }
 
-// release completes the batches that the high watermark has reached. A duplicate of an older batch waits for a lower
-// high watermark than the batches before it in the queue, so it may complete a little late.
+// release completes the batches that the high watermark has reached. It stops at the first batch that is not
+// ready. A duplicate of an older batch needs a lower high watermark than the batches ahead of it in the queue, but
+// still has to wait for them, so it may complete a little late.
 func (q *produceQueue) release(watermark, logStart int64, done *completions) {
 	for q.head < len(q.entries) && q.entries[q.head].need <= watermark {
 		s := q.entries[q.head].batch
@@ -160,7 +161,7 @@ type deadlines struct {
 	first *Produce // the newest request; the others are linked through deadline.next
 	armed bool     // tick is scheduled
 
-	timed          time.Time      // when the last request that is timed arrived
+	timed          time.Time      // when the last request sampled for the latency metrics arrived
 	disk, replicas loop.Latencies // see Manager.Acknowledgements
 }
 
@@ -169,7 +170,7 @@ type deadline struct {
 	list       *deadlines
 	prev, next *Produce
 	at         time.Time
-	timed      time.Time // when the request arrived; zero if it is not timed
+	timed      time.Time // when the request arrived; zero unless it is sampled for the latency metrics
 }
 
 func (d *deadlines) init(rt loop.Runtime, l loop.Loop) { d.rt, d.loop = rt, l }

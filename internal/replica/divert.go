@@ -5,9 +5,10 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// Divert takes a batch that Stage has refused with INVALID_RECORD, and validates it again with record.Divert. It
-// returns a function that stages what is left of the batch, or nil if the refusal stands. If that function is called
-// with later=true, the producer has to send the batch again.
+// Divert takes a batch that Stage has refused with INVALID_RECORD, and validates it again with record.Divert, which
+// removes the invalid records and passes them to take. Divert returns a function that stages the remaining records, or
+// nil if the batch must still be refused. Call that function with later=true if the removed records cannot be stored
+// yet: the batch then fails with a retriable error, so that the producer sends it again.
 func (s *Staged) Divert(p *Partition, batch record.Batch, nowMs int64, take func(record.Record, string) bool) (stage func(later bool)) {
 	verdict := record.Divert(batch, &p.settings.Load().Limits, p.manager.Directory().Decompression(), nowMs, take)
 	if verdict.Code != kafka.None {

@@ -72,7 +72,7 @@ type FetchRequest struct {
 	timedOut  atomic.Bool
 	copied    int  // bytes that readVisible has read into memory
 	timed     bool // a consumer reads a topic with timed delivery; set before the request is parked
-	throttled bool // a follower has to wait for its quota, although there are records
+	throttled bool // records are available, but the follower must wait because of the replication quota
 	// beyondEnd is set when a consumer seems to have read records that are not in this node's log: it asks for an offset
 	// after the end, or the leader epoch of its last record does not match. This node may have been cut off from the
 	// cluster and lack records that a newer leader has committed. FetchRequest.finish therefore first checks whether
@@ -217,7 +217,7 @@ func (r *FetchRequest) read() (complete bool) {
 			left -= n
 		}
 	}
-	return complete || total >= int(r.MinBytes) || r.copied > 0 // a waiting request must not hold memory
+	return complete || total >= int(r.MinBytes) || r.copied > 0 // copied records must not stay in memory
 }
 
 func (r *FetchRequest) dropResults() {
@@ -276,7 +276,7 @@ func (r *FetchRequest) count() {
 	}
 }
 
-// park makes the request wait. Its partitions wake it when there is something new for it.
+// park makes the request wait. The requested partitions wake it when they have new data.
 func (r *FetchRequest) park() {
 	for i := range r.reading {
 		if p := r.reading[i].partition; p != nil {
@@ -295,8 +295,8 @@ func (r *FetchRequest) park() {
 //
 // Several goroutines may wake a request at the same time, and reading takes a while, so they only increment a signal
 // count: the goroutine that raises the count from zero reads, and reads again until no signal has arrived since the
-// last read began. The count is one when the request arrives, because the goroutine that calls Fetch reads first. After
-// the last read it stays above zero, so later signals have no effect.
+// last read began. The count starts at one, because the goroutine that calls Fetch reads first. Once the request is
+// complete, the count stays above zero, so later signals have no effect.
 func (r *FetchRequest) wake() {
 	switch n := r.signals.Add(1); {
 	case n == 1 && r.timed: // the caller may be a flusher, which must not wait while records are filtered
@@ -431,7 +431,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	}
 	switch {
 	case follows && want.Offset > watermark:
-		// The leader may have committed more than this follower knows.
+		// The leader may have committed records beyond this follower's high watermark.
 		result.Error = kafka.OffsetNotAvailable
 	case want.Offset > log.End():
 		result.Error = r.beyondLogEnd()

@@ -149,7 +149,7 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 	r.SessionID, r.SessionEpoch = f.session, f.epoch
 	if f.session == 0 {
 		r.SessionEpoch = InitialEpoch
-		r.MaxWaitMillis = 0 // partitions can be added to a waiting request only in a session
+		r.MaxWaitMillis = 0 // do not wait: without a session, the request could not be interrupted to add a partition
 	}
 	now := m.rt.Now()
 	var earliest time.Time

@@ -68,7 +68,7 @@ func (p *Partition) admit(r *FetchRequest, want *FetchPartition, result *wire.Fe
 		return log, result.Error
 	}
 	if want.Offset > log.End() || want.Offset < result.LogStart {
-		return refuse(kafka.OffsetOutOfRange) // the result carries the log start, where the follower may start over
+		return refuse(kafka.OffsetOutOfRange) // the follower may restart its log at result.LogStart
 	}
 	return log, kafka.None
 }
@@ -136,8 +136,8 @@ const (
 	fetchFailed               // fetch again after a delay
 )
 
-// applyFetched applies the leader's response to this replica. The requested argument is the state of the log that the
-// fetch request reported.
+// applyFetched applies the leader's response to this replica. The requested argument is the log state that this replica
+// reported in its fetch request.
 func (p *Partition) applyFetched(leader kafka.NodeID, requested logState, r *kmsg.FetchResponseTopicPartition) fetchOutcome {
 	done := completionsPool.Get().(*completions)
 	p.mu.Lock()
@@ -190,9 +190,9 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 	return fetchApplied
 }
 
-// truncate truncates the log to the last offset that it may have in common with the leader's. epoch and end come from
-// the leader's response: they are the last leader epoch that the logs may share, and its end offset in the leader's
-// log.
+// truncate truncates the log to the last offset that it may have in common with the leader's log. The arguments come
+// from the leader's response: epoch is the last leader epoch that the two logs may share, and end is that epoch's end
+// offset in the leader's log.
 func (p *Partition) truncate(log *storage.Log, epoch int32, end int64) fetchOutcome {
 	if own, ownEnd := log.EndOffsetForEpoch(epoch); own >= 0 {
 		end = min(end, ownEnd)

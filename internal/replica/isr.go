@@ -11,15 +11,15 @@ import (
 // leadership is what the leader of a partition knows about its followers in one leader epoch, and the ISR that it has
 // proposed to the controller. It does no I/O: the partition calls it with its lock held, and acts on the results.
 //
-// The high watermark depends on the maximal ISR: the members in the metadata, and those of proposals that the
-// controller may still accept. If all of these members have a record on disk, then every replica that the controller
-// may elect has it, whatever happens to the proposals (KIP-497, KIP-966).
+// The high watermark depends on the maximal ISR: the members of the ISR in the metadata, plus the members of any
+// proposals that the controller may still accept. If all of these members have a record on disk, then every replica
+// that the controller may elect has it, whatever happens to the proposals (KIP-497, KIP-966).
 type leadership struct {
 	self           kafka.NodeID
 	epoch          int32 // leader epoch
 	partitionEpoch int32
 	epochStart     int64          // the end of the log when the epoch began
-	deletedTo      int64          // earlier records were deleted durably: a replica that still has them must not lead
+	deletedTo      int64          // records below it were deleted durably; a replica that still has them must not lead
 	isr            []kafka.NodeID // the ISR in the metadata
 	recovering     bool           // this node was elected although it may lack committed records
 	proposal       *proposal      // pending at the controller; nil for none
@@ -34,12 +34,12 @@ type follower struct {
 	id          kafka.NodeID
 	brokerEpoch int64 // the broker epoch of the process that last fetched; -1 for none
 	fetched     bool  // it has fetched in this leader epoch, so its log matches the leader's up to validated
-	validated   int64 // the end of the part that is known to match
-	durable     int64 // the end of the part that is on its disk
+	validated   int64 // the offset up to which its log is known to match the leader's
+	durable     int64 // the offset up to which its log is on its disk
 	logStart    int64 // the durable start of its log; -1 if unknown
 
 	caughtUp  time.Time // when it last had all records
-	lastEnd   int64     // the end of the leader's log at its last fetch
+	lastEnd   int64     // the end of the leader's log when the follower last fetched
 	lastFetch time.Time
 
 	sentFrom int64 // the first offset in the last response; -1 for none
@@ -185,8 +185,8 @@ func (l *leadership) maximal(visit func(f *follower)) {
 	}
 }
 
-// committed returns the offset up to which every member of the maximal ISR has the log. The "own" argument is the
-// corresponding offset for this node.
+// committed returns the offset up to which every member of the maximal ISR has replicated the log. The "own" argument
+// is the corresponding offset for this node.
 func (l *leadership) committed(own int64, memory bool) int64 {
 	l.maximal(func(f *follower) { own = min(own, f.held(memory)) })
 	return own

@@ -23,7 +23,8 @@ func (l machineLog) Append(epoch int32, batch []byte) (next int64, err error) {
 	return l.p.appendOwn(epoch, batch)
 }
 
-// appendOwn appends a batch that this node has built as the leader in the given epoch. It returns the offset after it.
+// appendOwn appends a batch that this node has built as the leader in the given epoch. It returns the offset that
+// follows the batch's last record.
 func (p *Partition) appendOwn(epoch int32, batch []byte) (next int64, err error) {
 	done := completionsPool.Get().(*completions)
 	defer func() {
@@ -81,8 +82,8 @@ func (l machineLog) Read(from int64, visit func(offset int64, batch []byte) erro
 	return nil
 }
 
-// readBatches reads a range of the log and visits its batches. If one is damaged, the log goes offline, so that another
-// replica can lead.
+// readBatches reads a range of the log and visits its batches. If a batch is damaged, the log goes offline, so that
+// another replica can become the leader.
 func readBatches(log *storage.Log, found storage.Range, visit func(offset int64, batch []byte) error) error {
 	defer found.Release()
 	buffer := make([]byte, found.Size)

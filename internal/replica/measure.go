@@ -13,16 +13,17 @@ import (
 // request an extra clock read.
 const timingInterval = 5 * time.Millisecond
 
-// Acknowledgements returns how long a sample of the produce requests with acks=all waited. A request counts as waiting
-// for replicas if a follower was the last to store one of its batches, and otherwise as waiting for the disk.
+// Acknowledgements returns how long produce requests with acks=all waited to be acknowledged, based on a sample of the
+// requests. A request counts as waiting for replicas if a follower was the last to store one of its batches, and
+// otherwise as waiting for the disk.
 func (m *Manager) Acknowledgements() (disk, replicas loop.Latencies) {
 	m.deadlines.mu.Lock()
 	defer m.deadlines.mu.Unlock()
 	return m.deadlines.disk, m.deadlines.replicas
 }
 
-// Traffic counts what clients have written to a topic and read from it on this node. Each event is counted only here,
-// and readers add up the node's totals.
+// Traffic counts what clients have written to a topic and read from it on this node. There are no separate counters for
+// the whole node: its totals are computed by adding up the counters of all topics.
 type Traffic struct {
 	BatchesIn, RecordsIn, BytesIn atomic.Int64
 	BytesOut                      atomic.Int64 // to consumers
@@ -53,9 +54,9 @@ func (m *Manager) Totals() Totals {
 // Topics returns the topics that may have replicas on this node, sorted by name.
 func (m *Manager) Topics() []*Topic { return m.topics() }
 
-// ReplicaLag returns how long ago the slowest follower that is out of sync last had all records. It covers the
-// partitions that this node leads. Followers in sync are left out, because the leader does not hear from those of idle
-// partitions.
+// ReplicaLag returns the longest time since any out-of-sync follower was last caught up, across the partitions that
+// this node leads. It ignores in-sync followers: while a partition is idle, the leader does not hear from its
+// followers, so they would appear to lag.
 func (m *Manager) ReplicaLag() (lag time.Duration) {
 	now := m.rt.Now()
 	m.Partitions(func(p *Partition) {

@@ -9,9 +9,9 @@ import (
 	"github.com/gregorhq/gregor/internal/storage"
 )
 
-// mover moves replicas between this node's log directories (KIP-113). It copies one piece of one log at a time, so
-// that the throttle applies to the whole node. Leaders and followers keep working, except while the last piece is
-// copied. The rest of the cluster does not notice a move.
+// mover moves replicas between this node's log directories (KIP-113). It copies only one piece of one log at a time, so
+// that the rate limit applies to all of the node's moves together. Leaders and followers keep working, except while the
+// last piece is copied. The rest of the cluster does not notice a move.
 type mover struct {
 	manager *Manager
 	loop    loop.Loop
@@ -22,7 +22,8 @@ type mover struct {
 	running bool         // a step is scheduled
 }
 
-// finishRetry is the pause before a move tries to finish again, for example because the log is being compacted.
+// finishRetry is how long the mover waits before it tries again to finish a move that it could not finish, for example
+// because the log was being compacted.
 const finishRetry = 100 * time.Millisecond
 
 // Move starts to move a replica to another log directory, and cancels any earlier move. If the replica is already in
@@ -74,7 +75,7 @@ func (p *Partition) cancelMove() {
 	}
 }
 
-// step copies a piece for the first move in the queue.
+// step copies the next piece of the log whose move is first in the queue.
 func (v *mover) step() {
 	m := v.manager
 	m.reopening.Lock()
@@ -100,7 +101,7 @@ func (v *mover) step() {
 		m.logger.Error("cannot move replica; it stays in its log directory", "partition", p.TopicPartition.String(),
 			"to", move.Target().Path(), "error", err)
 		p.cancelMove()
-	case move.InActiveSegment(): // a move that cannot catch up with its producers must not block the others
+	case move.InActiveSegment(): // requeue: a copy that cannot keep up with producers must not block other moves
 		v.queue = append(v.queue[1:], p)
 	}
 	if pause < time.Millisecond {
@@ -110,7 +111,8 @@ func (v *mover) step() {
 	}
 }
 
-// finishMove replaces the partition's log with its copy, unless it is too early for that.
+// finishMove replaces the partition's log with its copy, unless the copy is still too far behind or the log is being
+// compacted.
 func (p *Partition) finishMove(move *storage.Move) error {
 	p.mu.Lock()
 	log, err := move.Finish()

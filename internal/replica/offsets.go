@@ -37,8 +37,8 @@ func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool
 		return nothingFound, code
 	}
 	log, end := p.log.Load(), p.watermark.Load()
-	// A new leader does not know yet what was committed before its epoch. It could return a lower offset than the
-	// previous leader did (KIP-207).
+	// A new leader does not know yet what was committed before its epoch. If it answered now, it could return a lower
+	// offset than the previous leader did (KIP-207).
 	lags := end < epochStart
 	if committed {
 		end = p.LastStableOffset()

@@ -31,7 +31,7 @@ type Partition struct {
 	inSync      int         // the size of the ISR in the metadata
 	replicas    int         // the number of assigned replicas
 	deleted     bool
-	failed      string              // why the log could not be opened; empty if it could
+	failed      string              // why the log could not be opened; empty if there was no error
 	absent      error               // the cause, if it is storage.ErrLogLost or storage.ErrDirectoryOffline; else nil
 	damage      damage              // of the current log
 	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
@@ -44,11 +44,11 @@ type Partition struct {
 	parkedFollowers []waiter
 	// deletions are DeleteRecords operations that are complete on this node and are waiting for the followers.
 	deletions []*Deletion
-	// uncommittedDeletions wait until the records that they delete are committed.
+	// uncommittedDeletions are DeleteRecords operations that are waiting for the records they delete to be committed.
 	uncommittedDeletions []*Deletion
 	// savedStart is the durable start of the log, which a follower reports to its leader.
 	savedStart int64
-	// appendError is why the last records from the leader could not be appended; empty if they could.
+	// appendError is why the last records from the leader could not be appended; empty if there was no error.
 	appendError string
 	// committed reports a new high watermark to the state machine that uses this log. It is nil if no state machine
 	// uses the log.
@@ -171,7 +171,7 @@ func (p *Partition) advance(log *storage.Log, done *completions) {
 		return
 	}
 	if p.underMinInSync() {
-		return // too few replicas would have the records (KIP-966)
+		return // otherwise, records would be committed with too few copies (KIP-966)
 	}
 	s := p.settings.Load()
 	end := log.Durable()
@@ -221,9 +221,9 @@ func (p *Partition) propose(done *completions) {
 	}
 }
 
-// underMinInSync reports whether the ISR is too small for records to be committed. It must have min.insync.replicas
-// members, or contain all replicas if the partition has fewer than that, as in Kafka (KAFKA-15583). The partition's
-// lock is held.
+// underMinInSync reports whether the ISR is too small for records to be committed. The ISR must have
+// min.insync.replicas members. If the partition has fewer replicas than that, the ISR must contain all of them, as in
+// Kafka (KAFKA-15583). The partition's lock is held.
 func (p *Partition) underMinInSync() bool {
 	return p.inSync < min(p.settings.Load().MinInsync, p.replicas)
 }

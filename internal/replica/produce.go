@@ -37,11 +37,11 @@ type Staged struct {
 	order      int   // position among the connection's staged batches
 	epoch      int32 // the leader epoch in which the log refused the batch
 	confirmed  bool  // the transaction coordinator has confirmed the batch's transaction
-	replicated bool  // a follower was the last to store the batch
+	replicated bool  // the last replica to store the batch was a follower, not the leader
 	undecided  bool  // validation could not decide yet; see record.ValidationResult.Undecided
 }
 
-// StillRefused reports whether this node has led the partition ever since the log refused the batch, so that the
+// StillRefused reports whether this node has led the partition ever since the log refused the batch. If it has, the
 // refusal is still valid.
 func (s *Staged) StillRefused() bool {
 	p := s.partition

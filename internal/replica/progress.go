@@ -50,7 +50,7 @@ type reporter struct {
 	queued bool // a message will be sent, or is in flight
 }
 
-// report tells the leader of a partition that more of the log is durable.
+// report tells the leader of a partition that more of this follower's log has become durable.
 func (m *Manager) report(p *Partition) {
 	p.mu.Lock()
 	leader := p.leader

@@ -40,8 +40,8 @@ type refusedBatch struct {
 
 const (
 	// maxRefusedBatches and maxRefusedOnConnection limit how many refused batches a partition and a connection
-	// remember, respectively. When the limit is reached, all remembered batches are forgotten. Only the batches of
-	// producers that the log does not know can then get out of order.
+	// remember, respectively. When the limit is reached, all remembered batches are forgotten. Batches can then be
+	// written out of order, but only for producers that the log has no state for.
 	maxRefusedBatches      = 10_000
 	maxRefusedOnConnection = 100
 	// refusedLifetime is how long a refused batch is remembered. It exceeds the time that producers spend retrying a
@@ -85,9 +85,9 @@ func (r *refusedBatches[K]) check(key K, batch record.Batch, leaderEpoch int32, 
 }
 
 // written is called on a follower for each batch that it copies from the leader. If this is the refused batch or a
-// later one, the producer has resent the refused batch to that leader. The refusal must be forgotten right away: by the
-// time this node leads again, the resent batch may have been deleted from the log, and nothing would show that it was
-// written.
+// later one, the producer has resent the refused batch to the current leader. The refusal must be forgotten right away:
+// by the time this node leads again, the resent batch may have been deleted from the log, and nothing would show that
+// it was written.
 func (r *refusedBatches[K]) written(key K, batch record.Batch) {
 	old, refused := r.byKey[key]
 	if epoch := batch.Producer().Epoch; refused && (epoch > old.producerEpoch || epoch == old.producerEpoch && batch.LastSequence() >= old.sequence) {

@@ -74,7 +74,7 @@ func TestRefusedBatchBlocksLaterOnesOfKnownProducer(t *testing.T) {
 	}
 	add(r, batchFrom(one, 12), 4, kafka.NotEnoughReplicas)
 	if check(r, batchFrom(one, 20), 5, true) != kafka.None {
-		t.Error("a batch that was refused in an earlier leader epoch blocks later ones, although the log knows the producer")
+		t.Error("a batch that was refused in an earlier leader epoch blocks later ones from a known producer")
 	}
 	add(r, batchFrom(one, 30), 5, kafka.NotEnoughReplicas)
 	if check(r, batchFrom(one, 40), 6, false) == kafka.None {

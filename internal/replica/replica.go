@@ -64,8 +64,8 @@ type Options struct {
 	Logger      *slog.Logger
 	// Pool is the memory for connections and their fetch sessions; nil for no limit.
 	Pool *memory.Pool
-	// Openers is how many logs are opened at the same time (num.recovery.threads.per.data.dir), but at least
-	// minOpeners.
+	// Openers is how many logs are opened at the same time (num.recovery.threads.per.data.dir). Values below minOpeners
+	// are raised to minOpeners.
 	Openers int
 	// TimedMemory is timed.delivery.memory.bytes.
 	TimedMemory int64
@@ -93,7 +93,7 @@ type Options struct {
 	// a single follower may keep records from being committed (replica.slow.evict.ms).
 	MaxLag, MaxHold time.Duration
 	Fetching        Fetching
-	// Quota is the window of the replication quotas. The zero value is Kafka's default.
+	// Quota is the time window over which replication quotas are measured. The zero value is Kafka's default.
 	Quota QuotaWindow
 }
 
@@ -117,7 +117,7 @@ type Stats struct {
 // Manager manages the replicas of this node.
 type Manager struct {
 	Stats          Stats
-	deletedTraffic Totals // of deleted topics; guarded by mu
+	deletedTraffic Totals // the total traffic of deleted topics; guarded by mu
 
 	rt          loop.Runtime
 	node        kafka.NodeID
@@ -131,8 +131,8 @@ type Manager struct {
 	creator   loop.Loop
 	deadlines deadlines
 	timed     *delay.Service
-	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds copying
-	// while it filters a large range.
+	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds the
+	// copying mutex while it filters a large range of records.
 	timedReads loop.Loop
 	copying    sync.Mutex
 
@@ -162,7 +162,8 @@ type Manager struct {
 	linking sync.Mutex
 	links   map[kafka.NodeID]*link
 
-	// reopening is held while a log is reopened, replaced or moved. It guards closed, and is acquired first.
+	// reopening is held while a log is reopened, replaced or moved. It guards closed, and must be acquired before any
+	// other lock.
 	reopening sync.Mutex
 	closed    bool
 

@@ -104,7 +104,7 @@ type request struct {
 	responses int
 }
 
-// produce creates a request with a batch of the given number of records for each partition.
+// produce creates a request with one batch for each partition. Each batch has the given number of records.
 func (s *fixture) produce(acks int16, timeoutMs int32, records int, partitions ...int32) *request {
 	r := &request{}
 	r.Done = func() { r.responses++ }

@@ -16,7 +16,7 @@ const (
 	// defaultSessions is the default value of max.incremental.fetch.session.cache.slots.
 	defaultSessions = 1000
 	// sessionEviction is how long a session must be idle before any new session may evict it. Until then, only a larger
-	// session may (Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS).
+	// session may evict it. Kafka calls this MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS.
 	sessionEviction = 2 * time.Minute
 
 	// InitialEpoch and FinalEpoch are the session epochs of full fetch requests: the former opens a session, and the
@@ -33,7 +33,7 @@ type fetchSessions struct {
 	memory *memory.Pool // nil for no limit
 
 	mu        sync.Mutex
-	slots     int   // maximum number of consumer sessions; the number of brokers limits follower sessions
+	slots     int   // maximum number of consumer sessions; follower sessions do not count (there are few brokers)
 	used      int64 // bytes used by consumer sessions
 	byID      map[int32]*fetchSession
 	consumers list.List // consumer sessions, least recently used first
@@ -60,7 +60,7 @@ type sessionKey struct {
 	number int32
 }
 
-// sessionPartition is a partition of a session, with its offsets in the last response.
+// sessionPartition is a partition of a session, with the offsets that the last response reported for it.
 type sessionPartition struct {
 	FetchPartition
 	key       sessionKey
@@ -144,7 +144,7 @@ func (s *fetchSessions) open(r *FetchRequest) kafka.ErrorCode {
 	}
 	if code == kafka.None && len(r.reading) == 0 {
 		s.remove(session.id)     // the response carries session id 0
-		r.reading = r.Partitions // as in Kafka, read these even though the request also removes them
+		r.reading = r.Partitions // as in Kafka, read these partitions even though the request also removes them
 		return kafka.None
 	}
 	r.session.session = session
@@ -287,8 +287,8 @@ func (s *fetchSession) rotate(served map[*sessionPartition]bool) {
 	s.list = append(front, back...)
 }
 
-// update remembers the partition's offsets in a response, and reports whether the response has anything new for the
-// client.
+// update remembers the offsets that a response reports for the partition, and reports whether the response has anything
+// new for the client.
 func (p *sessionPartition) update(r *wire.FetchResult) (changed bool) {
 	changed = r.Records.Size > 0 || !p.answered || r.Error != kafka.None || r.DivergingEpoch >= 0 || r.PreferredReplica >= 0 ||
 		p.watermark != r.HighWatermark || p.logStart != r.LogStart

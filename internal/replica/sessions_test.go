@@ -54,7 +54,7 @@ func TestFetchSessionServesPartitionsInTurn(t *testing.T) {
 			returned = append(returned, p.Number)
 		}
 		if changed := order[:2]; !slices.Equal(returned, changed) && round > 0 {
-			t.Fatalf("round %d: the response has partitions %v, but %v have changed", round, returned, changed)
+			t.Fatalf("round %d: the response has partitions %v, want the changed ones, %v", round, returned, changed)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func SettingsFrom(l config.Layers) Settings {
 		o.FlushMs = math.MaxInt64
 	}
 	timed := l.TopicBool(config.TimedDelivery)
-	o.Compact = o.Compact && !timed // a hidden record must not replace a visible one
+	o.Compact = o.Compact && !timed // a delayed or expired record must not replace a visible one
 	limits := limitsOf(o)
 	limits.Timed, limits.MaxDelayMs = timed, l.TopicInt("timed.delivery.max.delay.ms")
 	limits.Diverts = l.TopicString("schema.validation.on.error") == "dead-letter"

@@ -12,8 +12,8 @@ import (
 
 // When replicas are copied, after a reassignment or because a node was down, the rate can be limited to leave disk and
 // network capacity for clients (KIP-73). Leaders and followers both count the bytes that they transfer for the replicas
-// configured as throttled, even if those replicas are in sync. While the rate is exceeded, replicas that are not in
-// sync wait. In-sync replicas never wait, because that would delay producers.
+// configured as throttled, even if those replicas are in sync. While the rate limit is exceeded, replicas that are not
+// in sync wait. In-sync replicas never wait, because that would delay producers.
 
 // Throttle holds the replication throttles of a topic.
 type Throttle struct {
@@ -67,7 +67,8 @@ type QuotaWindow struct {
 }
 
 // quota measures a rate. The bytes of a response are counted when it is sent or received, not in advance. So one
-// response may exceed the rate, and the next ones wait longer, as in Kafka (SimpleRate).
+// response may exceed the rate limit, and the following responses are then delayed for longer, as in Kafka
+// (SimpleRate).
 type quota struct {
 	window QuotaWindow
 

@@ -54,7 +54,7 @@ func catchUp(t *testing.T, adjust func(*replica.Settings)) (missed int64, took t
 		answered := c.answered
 		c.produceBytes(100)
 		if !c.world.RunUntil(400*time.Millisecond, func() bool { return c.answered > answered }) {
-			t.Fatal("a producer waits for a replica that is not in sync")
+			t.Fatal("a producer had to wait for a replica that is not in sync")
 		}
 		c.world.Run(100 * time.Millisecond)
 		if c.world.Now().Sub(began) > 5*time.Minute {
@@ -108,7 +108,8 @@ func TestThrottledReplicasCatchUpAtTheirRate(t *testing.T) {
 			// The bounds are loose because the throttle does not delay the first second's worth of bytes, and a single
 			// response can exceed the rate.
 			if c.slow && (took < atRate*8/10 || took > atRate*2) || !c.slow && took > atRate/5 {
-				t.Errorf("%d bytes take %v; the rate allows %v, and without a throttle it takes %v", missed, took, atRate, unthrottled)
+				t.Errorf("%d bytes took %v; expected %v at the throttled rate, or %v without a throttle",
+					missed, took, atRate, unthrottled)
 			}
 		})
 	}

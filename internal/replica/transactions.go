@@ -131,7 +131,7 @@ func (h *heldBatches) add(s *Staged) {
 
 // endedBy reports whether a marker may end the transaction of the held batches. If not, the marker belongs to an
 // earlier transaction. With transaction version 2, a marker has the same epoch as the producer's next transaction, so
-// it does not end batches with that epoch.
+// batches with the marker's epoch belong to that next transaction.
 func (h *heldBatches) endedBy(markerEpoch int16, version int8) bool {
 	epoch := h.batches[0].Batch.Producer().Epoch
 	return markerEpoch > epoch || markerEpoch == epoch && version < 2
@@ -196,8 +196,9 @@ func (p *Partition) failHeld(code kafka.ErrorCode, done *completions) {
 	clear(p.held)
 }
 
-// MarkerTimeout is how long a marker may take to commit. It is shorter than the timeout of the coordinator's request.
-// Otherwise one slow partition would delay the response, and the coordinator would resend all markers.
+// MarkerTimeout is how long a marker may take to commit. It is shorter than the timeout of the coordinator's
+// WriteTxnMarkers request. Otherwise one slow partition would delay the response, and the coordinator would resend all
+// markers.
 const MarkerTimeout = 3 * time.Second
 
 // AppendMarker ends a producer's transaction in this partition. It calls done when the marker is committed, or with an

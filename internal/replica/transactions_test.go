@@ -132,7 +132,7 @@ func TestUnconfirmedBatchesTimeOut(t *testing.T) {
 	s.expect(alone, 1, kafka.RequestTimedOut)
 	again := []*request{s.transactional(producer, 0), s.transactional(producer, 1)}
 	s.send(again...)
-	(*asked)[1](kafka.None) // an answer to the request that has timed out
+	(*asked)[1](kafka.None) // answers the earlier request, which has timed out
 	s.expect(again[0], 0)
 	(*asked)[2](kafka.None)
 	s.world.Run(time.Second)

@@ -18,7 +18,7 @@ type avroType struct {
 	types    []*avroType // the branches of a union, or the elements of an array or map
 	symbols  []string    // of an enum
 	fallback *value      // the default of an enum
-	size     string      // of a fixed
+	size     string      // of a fixed type
 	other    *value      // an object with all properties, including those that Avro does not define
 }
 
@@ -29,7 +29,7 @@ type avroField struct {
 	other   *value
 }
 
-// avroName is the name of a record, enum or fixed.
+// avroName is the name of a record, enum or fixed type.
 type avroName struct{ space, short string }
 
 func (n avroName) String() string { return n.within("") }

@@ -87,8 +87,8 @@ func newComparison[N any](c *collector) comparison[N] {
 	return comparison[N]{collector: c, verdicts: map[[2]*N]*Problem{}}
 }
 
-// once calls compare() for a pair of nodes, unless the result is already cached. The callback returns whether the
-// nodes are compatible, and reports a problem if they are not.
+// once calls the compare callback for a pair of nodes, unless the result is already cached. The callback must return
+// whether the nodes are compatible, and report a problem if they are not.
 func (c *comparison[N]) once(older, newer *N, at *path, compare func() bool) bool {
 	pair := [2]*N{older, newer}
 	if c.steps++; c.depth > maxRecursion {

@@ -59,7 +59,7 @@ func (s *avroSchema) encode(text []byte) ([]byte, error) {
 		}
 		return nil, mismatch(nil, "bytes", v)
 	}
-	w := avroWriter{unions: defaults{steps: -10 * len(text)}} // longer data may take more steps
+	w := avroWriter{unions: defaults{steps: -10 * len(text)}} // longer input gets a larger step budget
 	err = w.write(s.root, v, nil, 0)
 	return w.out, err
 }

@@ -127,7 +127,8 @@ func TestValidationIsLimited(t *testing.T) {
 	}
 }
 
-// TestEncodingIsLimited uses small data and small schemas whose combination takes a lot of work or memory.
+// TestEncodingIsLimited checks that Encode gives up when small data and a small schema together would take a lot of
+// work or memory.
 func TestEncodingIsLimited(t *testing.T) {
 	repeat := func(text string, n int) string {
 		return "[" + strings.TrimSuffix(strings.Repeat(text+",", n), ",") + "]"
@@ -149,7 +150,7 @@ func TestEncodingIsLimited(t *testing.T) {
 	}
 }
 
-// TestErrorsAreShort uses a large schema and large data.
+// TestErrorsAreShort checks that error messages stay short even if the schema and the data are large.
 func TestErrorsAreShort(t *testing.T) {
 	s, err := Parse(Source{Format: JSON, Text: `{"anyOf":[{"anyOf":[{"enum":["` + strings.Repeat("é", 10_000) + `"]}]}]}`})
 	if err != nil {

@@ -87,7 +87,7 @@ func parseJSONSchema(source Source) (string, rules, error) {
 func (s *jsonSchema) normal() string { return string(s.document.appendTo(nil, true)) }
 
 // shorten collapses reference chains, so that every reference points directly to a node that is not a reference. A
-// cycle of references accepts any data.
+// cycle of references is treated as a schema that accepts any data.
 func (s *jsonSchema) shorten() {
 	final := map[*jsonNode]*jsonNode{}
 	for _, n := range s.refs {

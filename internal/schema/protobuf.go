@@ -102,8 +102,9 @@ func checkPrintable(file *descriptorpb.FileDescriptorProto) error {
 	return checkMessage(&descriptorpb.DescriptorProto{NestedType: file.MessageType, Extension: file.Extension}, 0, &budget)
 }
 
-// maxPrinted limits the work of protobufPrinter, in bytes of descriptors. A message counts once for each level at which
-// it is indented, and a map entry once for each field that uses it.
+// maxPrinted limits the work that protobufPrinter does, measured in bytes of descriptors. The size of a message is
+// counted once for each level of nesting, because the printer indents it that often. The size of a map entry is counted
+// once for each field that uses it.
 const maxPrinted = 8 * MaxBytes
 
 func checkMessage(m *descriptorpb.DescriptorProto, depth int, budget *int) error {
@@ -216,8 +217,8 @@ var known struct {
 }
 
 // wellKnown returns the files that schemas can import without a reference, in addition to those that ship with
-// Protobuf. Each file is parsed only once, because the linker would treat the types in two copies as distinct types
-// with the same name.
+// Protobuf. Each file is parsed only once. If there were two copies of a file, the linker would treat their types as
+// distinct types with the same name.
 func wellKnown() map[string]linker.File {
 	known.once.Do(func() {
 		known.files = map[string]linker.File{}

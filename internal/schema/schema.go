@@ -33,7 +33,7 @@ const (
 // ErrTooLarge is returned when a schema exceeds a limit.
 var ErrTooLarge = errors.New("schema is too large")
 
-// Schema is a valid schema. Only its Protobuf method modifies it; otherwise, it is immutable.
+// Schema is a valid schema. It is immutable, except that its Protobuf method modifies it.
 type Schema struct {
 	format    Format
 	name      string

@@ -138,7 +138,7 @@ func (c *validation) equal(v, other *value) bool {
 	return true
 }
 
-// valid reports whether data matches a schema. It returns an error if that takes too long.
+// valid reports whether data matches a schema. It returns an error if the check takes too long.
 func (c *validation) valid(p place, data *value) (bool, error) {
 	err := c.check(p, data, nil)
 	if errors.Is(err, errValidation) {

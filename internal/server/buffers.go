@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// largeBuffers recycles the buffers of large requests. A new buffer for each request would have to be zeroed, which
-// accounts for up to 10% of the time spent on large produce requests, and would make the garbage collector run often.
+// largeBuffers recycles the buffers of large requests. Allocating a new buffer for each request would make the garbage
+// collector run often. Each new buffer would also have to be zeroed, which accounts for up to 10% of the time spent on
+// a large produce request.
 var largeBuffers freeBuffers
 
 const (

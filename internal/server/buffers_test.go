@@ -34,7 +34,7 @@ func TestFreeBuffers(t *testing.T) {
 		}
 		f.put(make([]byte, maxFreeBytes+1))
 		if n := free(); n != 1<<20+300<<10 {
-			t.Errorf("after a buffer that is too large: %d bytes", n)
+			t.Errorf("%d bytes are free after putting an oversized buffer, which should have been discarded", n)
 		}
 		for range 3 * maxFreeBytes >> 20 {
 			f.put(make([]byte, 1<<20))

@@ -22,8 +22,8 @@ const (
 	// when these requests and the unsent responses use more than maxPending bytes.
 	maxOutstanding = 1024
 	maxPending     = 8 << 20
-	// yieldBytes is how much input a connection handles before it yields to other goroutines. If requests are
-	// expensive, it yields after yieldTime.
+	// yieldBytes is how much input a connection handles before it yields to other goroutines. If its requests are
+	// expensive to handle, the connection yields sooner, after yieldTime.
 	yieldBytes = 1 << 20
 	yieldTime  = 100 * time.Microsecond
 	// unknownSize is the assumed size of a request whose size prefix has not arrived.
@@ -110,7 +110,7 @@ func (c *conn) serve() {
 	c.close()
 	c.dropBuffer()
 	if c.attempt != nil {
-		c.attempt.End() // in case the connection was closed during the pause
+		c.attempt.End() // in case the connection was closed during the c.pause call above
 	}
 	if c.session != nil {
 		c.session.Closed()
@@ -200,8 +200,8 @@ func (c *conn) dispatch() (more bool, err error) {
 			return false, err
 		}
 		if time.Since(began) > yieldTime {
-			// Without this, other clients' requests could be delayed until all of this client's requests have been
-			// dispatched.
+			// Without this yield, other clients' requests could be delayed until all of this client's requests have
+			// been dispatched.
 			runtime.Gosched()
 			began = time.Now()
 		}
@@ -216,8 +216,9 @@ const (
 	notReadyRetry   = 10 * time.Millisecond
 )
 
-// One in timedRequests requests is timed, so that the others do not have to read the clock. The number is prime,
-// because clients repeat short sequences of requests.
+// One in timedRequests requests is timed, so that the others do not have to read the clock. The number is prime because
+// clients repeat short sequences of requests: with a multiple of the sequence's length, the same kind of request would
+// be timed every time.
 const timedRequests = 17
 
 // request passes one request to the session.
@@ -387,8 +388,8 @@ func (c *conn) read() error {
 			return err
 		}
 	case c.buffer == nil:
-		// With TLS, only Read can wait for input, and it needs a buffer. Read into the tiny c.first, so that an idle
-		// connection does not hold a large buffer.
+		// On a TLS connection, the only way to wait for input is to call Read, which needs a buffer. Read into the tiny
+		// c.first, so that an idle connection does not hold a large buffer.
 		if c.readN, c.readErr = c.nc.Read(c.first[:]); c.readN > 0 {
 			c.takeBuffer()
 			copy(c.buffer, c.first[:c.readN])

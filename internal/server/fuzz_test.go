@@ -26,8 +26,8 @@ const fuzzMaxBytes = 5000
 // size.
 var endFrame = bytes.Repeat([]byte{0xff}, fuzzMaxBytes+8)
 
-// FuzzFrames sends arbitrary bytes in pieces of any size. The responses must be the frames that a simple parser finds
-// in the whole stream.
+// FuzzFrames sends arbitrary bytes in pieces of any size. The server echoes each request, so the responses must equal
+// the frames that a simple parser finds in the whole stream.
 func FuzzFrames(f *testing.F) {
 	f.Add(frame([]byte("one")), uint16(0))
 	f.Add(append(frame([]byte("one")), frame(nil)...), uint16(1))

@@ -10,14 +10,14 @@ import (
 
 // Authenticator is a net.Conn with TLS, on which the client authenticates before its first request.
 type Authenticator interface {
-	// Authenticate returns the client's user name, or "" for an anonymous client. If the certificate identifies
-	// something other than a user, such as a node, then kind is the type of that principal, user is its name, and the
-	// client need not log in. The server sets a deadline on the connection before the call.
+	// Authenticate returns the client's user name, or "" for an anonymous client. If the client's certificate
+	// identifies something other than a user, such as a node, then kind is the type of that principal, user is its
+	// name, and the client need not log in. The server sets a deadline on the connection before the call.
 	Authenticate() (kind, user string, err error)
 }
 
-// Attempt is a connection whose client has not yet completed the TLS handshake and logged in. All ports of a node share
-// the limits for attempts.
+// Attempt is a connection whose client has not yet completed the TLS handshake and logged in. The limit on concurrent
+// attempts applies to all ports of a node together.
 type Attempt struct {
 	server *Server
 	peer   Peer

@@ -75,7 +75,7 @@ func TestRequestsWithTLS(t *testing.T) {
 			}
 		}
 	}
-	// A client may pause within a request for longer than restTimeout.
+	// A client may pause in the middle of a request for longer than restTimeout.
 	request := frame(bytes.Repeat([]byte("n"), 50_000))
 	for _, part := range [][]byte{request[:10], request[10:30_000], request[30_000:]} {
 		if _, err := c.Write(part); err != nil {

@@ -84,7 +84,7 @@ type Parts struct {
 	r       *http.Request
 	control *http.ResponseController
 	idle    time.Duration
-	size    int64     // bytes read of the current part; may include the start of the next part
+	size    int64     // bytes read so far from the current part; may include the start of the next part
 	large   bool      // whether the part holds a slot in Bodies.large
 	end     time.Time // the deadline for sending a large part
 }

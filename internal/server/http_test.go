@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/server"
 )
 
-// startHTTP serves requests, and returns the address.
+// startHTTP starts an HTTP server with handler h and returns its address.
 func startHTTP(t *testing.T, h http.HandlerFunc) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -45,7 +45,7 @@ func TestIdleHTTPConnectionsAreClosed(t *testing.T) {
 	}
 }
 
-func TestHTTPRefusesOtherSites(t *testing.T) {
+func TestHTTPRefusesCrossOriginWrites(t *testing.T) {
 	address := startHTTP(t, func(http.ResponseWriter, *http.Request) {})
 	for _, c := range []struct {
 		method, origin string
@@ -142,7 +142,7 @@ func TestLargePartsHaveOneDeadline(t *testing.T) {
 	read()
 	read()
 	if large := read(); time.Until(large) > time.Minute || read() != large {
-		t.Error("the deadline of a large part has moved")
+		t.Error("the deadline changed while reading a large part")
 	}
 	parts.Next()
 	if time.Until(read()) < time.Minute {

@@ -15,8 +15,8 @@ type LoginListener interface {
 	NewLogin(peer Peer) Login
 }
 
-// Login handles a client's requests until it has logged in. The server calls it from the connection's goroutine, so it
-// may block.
+// Login handles a client's requests until it has logged in. The server calls its methods from the connection's
+// goroutine, so they may block.
 type Login interface {
 	// Request handles a request. It returns the response, including the response's size prefix, and reports whether the
 	// client has logged in. If it returns an error that wraps ErrNotReady, the server retries for a while. After any
@@ -24,8 +24,8 @@ type Login interface {
 	Request(frame []byte) (response []byte, done bool, err error)
 	// Open starts the client's session after it has logged in.
 	Open(peer Peer) Session
-	// Revoked reports whether the client has logged in with a password or token that is no longer valid. Any goroutine
-	// may call it.
+	// Revoked reports whether the client has logged in with a password or token that is no longer valid. Revoked may be
+	// called from any goroutine.
 	Revoked() bool
 }
 

@@ -14,8 +14,8 @@ import (
 //   - Connections that hold little memory are served as usual, so most clients notice nothing.
 //   - The other connections get no more memory, except for one, the favored connection. Without this exception, they
 //     would all wait for each other to free memory.
-//   - The server closes connections that hold a lot of memory and wait on their client, unless the client sends or
-//     receives enough data. It also closes connections that hold a lot of memory while the node takes too long to
+//   - The server closes connections that hold a lot of memory and are waiting for a client that sends or receives
+//     data too slowly. It also closes connections that hold a lot of memory while the node takes too long to
 //     answer their requests. The clients can reconnect.
 //
 // Connections from other nodes are exempt until twice the limit is in use, because the cluster depends on them.
@@ -85,7 +85,7 @@ func (c *conn) mayGrow() bool {
 }
 
 // isExempt reports whether the connection belongs to another node and may exceed the limit. Any client can claim to be
-// a node, so the exemption ends when twice the limit is in use.
+// a node, so the exemption has to be bounded: it ends when the pool's usage reaches twice the limit.
 func (c *conn) isExempt() bool {
 	return c.held.exempt.Load() && c.server.memory.Free() >= -c.server.memory.Limit()
 }
@@ -102,8 +102,8 @@ func (c *conn) awaitMemory() bool {
 	return !c.closed
 }
 
-// reserve accounts for memory for a request or its response, and waits while memory is short. It reports false if that
-// takes too long. The caller must then reject the request.
+// reserve charges the connection for the memory of a request or its response, and waits while memory is short. It
+// reports false if the wait takes too long. The caller must then reject the request.
 func (c *conn) reserve(s *slot, bytes int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +131,7 @@ func (c *conn) resume() {
 	c.mu.Unlock()
 }
 
-// memoryShort makes the server call relieve. The pool calls it while it is over its limit.
+// memoryShort makes the server call relieve. The pool calls memoryShort while the pool is over its limit.
 func (s *Server) memoryShort() {
 	select {
 	case s.short <- struct{}{}:
@@ -159,7 +159,7 @@ func (s *Server) relieve() {
 	}
 }
 
-// checkConnections closes connections that hold a lot of memory for too long, and selects the favored one.
+// checkConnections closes connections that hold a lot of memory for too long, and selects the favored connection.
 func (s *Server) checkConnections(first bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

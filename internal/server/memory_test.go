@@ -66,8 +66,8 @@ func TestClientsThatReadNothingAreClosedWhenMemoryIsShort(t *testing.T) {
 	ask(t, c, bytes.Repeat([]byte("n"), 900<<10))
 }
 
-// TestIncompleteRequestsHoldLittleMemory checks that many connections that have each sent part of a small request do
-// not each use a whole buffer.
+// TestIncompleteRequestsHoldLittleMemory sends part of a small request on each of many connections, and checks that the
+// server does not hold a whole buffer for every connection.
 func TestIncompleteRequestsHoldLittleMemory(t *testing.T) {
 	const limit = 2 << 20
 	s, c := start(t, Config{Memory: memory.NewPool(limit)})

@@ -159,7 +159,8 @@ func readFull(r wire.Range, into []byte) error {
 	return err
 }
 
-// flush sends the content of the buffer. more means that more data follows, so the kernel may wait for it.
+// flush sends the content of the buffer. If more is true, further data follows, so the kernel may wait for it before
+// sending.
 func (s *sender) flush(more bool) error {
 	if s.buffer == nil {
 		return s.err

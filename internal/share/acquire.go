@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	// maxReads limits the separate ranges of the log that one response contains for a partition.
+	// maxReads limits the number of separate log ranges that one response contains for a partition.
 	maxReads = 64
-	// maxBatchesRead limits the batch headers that a fetch reads from a partition at a time.
+	// maxBatchesRead limits the number of batch headers that a fetch reads from a partition at a time.
 	maxBatchesRead = 2 * maxWindow
-	// smallWindow replaces share.partition.max.record.locks while memory is short.
+	// smallWindow replaces share.partition.max.record.locks while memory is low.
 	smallWindow = 50
-	// maxTimedBytes limits one read from a topic with timed delivery, whose batches have to be copied.
+	// maxTimedBytes limits the size of one read from a topic with timed delivery, because the batches of such a topic
+	// have to be copied into memory.
 	maxTimedBytes = 128 << 10
 )
 
@@ -38,8 +39,8 @@ func (p *partition) readLimit() int64 {
 	return p.replica.HighWatermark()
 }
 
-// windowLimits returns the offset at which first deliveries stop, and the offset up to which they may continue to
-// complete a batch.
+// windowLimits returns two offsets that limit which records may be delivered for the first time. A fetch normally stops
+// at the soft limit, but it may continue up to the hard limit in order to finish a batch.
 func (p *partition) windowLimits() (soft, hard int64) {
 	start := p.window.start()
 	if !p.g.m.hasMemory(maxForWindows) {
@@ -48,7 +49,7 @@ func (p *partition) windowLimits() (soft, hard int64) {
 	return start + min(p.g.settings().MaxLocks, maxWindow), start + maxWindow
 }
 
-// candidates returns the records that a fetch could acquire now, without regard to their keys.
+// candidates returns the records that a fetch could acquire now, before key ordering is taken into account.
 func (p *partition) candidates() []run {
 	if start := p.replica.Log().LogStart(); start > p.window.start() {
 		p.window.skip(0, start-1) // the records have been deleted
@@ -76,8 +77,9 @@ func (p *partition) readableBytes(limit int) int {
 	return found.Size
 }
 
-// acquire locks records for a member, and adds them to the result. The result contains the whole batches of these
-// records, as ranges of log files. The client ignores the records that it has not acquired.
+// acquire locks records for a member, and adds them to the result. For each acquired record, the result contains the
+// entire batch that holds the record, as a byte range of a log file. The client ignores the records in these batches
+// that it has not acquired.
 func (p *partition) acquire(holder *member, b *budget, result *Result) {
 	s := p.g.settings()
 	a := acquisition{p: p, settings: s, holder: holder, budget: b, result: result, runs: p.candidates(),
@@ -125,8 +127,8 @@ func (a *acquisition) wantsMore() bool {
 		a.budget.records > 0 && a.batches < maxBatchesRead
 }
 
-// read reads the log from the next candidate on. It acquires records until it reaches a batch that the member does not
-// need, and adds the range of the log up to there to the result.
+// read reads the log, starting at the next candidate. It acquires records until it reaches a batch from which the
+// member acquires nothing. It then adds the part of the log that contains the acquired records to the result.
 func (a *acquisition) read() (err error) {
 	var found storage.Range
 	var aborted storage.AbortedTransactions
@@ -175,7 +177,8 @@ func (a *acquisition) read() (err error) {
 	return err
 }
 
-// skipTo archives the offsets from the next candidate up to the given one.
+// skipTo archives the offsets from the next candidate up to, but not including, the given offset. Archived offsets are
+// never delivered.
 func (a *acquisition) skipTo(offset int64) {
 	if len(a.runs) > 0 && a.runs[0].first < offset {
 		a.p.window.skip(a.runs[0].first, offset-1)
@@ -213,8 +216,9 @@ func (a *acquisition) takeVisible(file vfs.File, position int64, header record.B
 	return took
 }
 
-// takeTo acquires the candidates of a batch up to offset last. took says whether any records of the batch were acquired
-// before the call, and the result says whether any have been acquired after it.
+// takeTo acquires the candidates in a batch, up to and including the offset "last". The took argument says whether
+// earlier calls have acquired any records from this batch. takeTo reports whether this call or an earlier one has
+// acquired any.
 func (a *acquisition) takeTo(last int64, took bool) bool {
 	for !a.done && len(a.runs) > 0 && a.runs[0].first <= last {
 		r := a.runs[0]
@@ -238,10 +242,10 @@ func (a *acquisition) takeTo(last int64, took bool) bool {
 	return took
 }
 
-// isolate reports whether records that have failed count times must be delivered without any others, and if so, reduces
-// *n, the number of records to deliver. If a record crashes its consumer, the records that were delivered with it fail
-// too. As in Kafka, such records are therefore delivered in halves, then in quarters, and on their last attempt one by
-// one.
+// isolate reports whether a range of records must be delivered separately from all other records, given that count
+// deliveries of the range have already failed. If so, it also reduces *n, the number of records to deliver. If a record
+// crashes its consumer, the records that were delivered with it fail too. As in Kafka, records that keep failing are
+// therefore delivered in halves, then in quarters, and on their last attempt one by one.
 func (a *acquisition) isolate(count int16, n *int64) bool {
 	limit := a.settings.DeliveryLimit
 	threshold := max(2, (limit+1)/2)

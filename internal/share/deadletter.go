@@ -14,16 +14,19 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// A record that is rejected or reaches the delivery limit becomes a dead letter in three steps (KIP-1191): it is stored
-// as archiving, its dead letter is produced, and it is stored as archived. A new leader continues with the second step,
-// so a dead letter may be written twice.
+// A record that is rejected or reaches the delivery limit becomes a dead letter in three steps (KIP-1191): the share
+// coordinator stores the record's state as "archiving", the partition produces the dead letter, and the coordinator
+// stores the state as "archived". A new leader that finds a record in the archiving state repeats the second step, so a
+// dead letter may be written twice.
 //
 // If the dead letter topic is unavailable, the partition retries for as long as it takes. Kafka gives up after five
-// attempts. Gregor gives up only on errors that need an operator, because the group would otherwise stop for good.
+// attempts. Gregor gives up only on errors that an operator has to fix, because retrying those could stall the group
+// indefinitely.
 
 const (
-	// maxLetterFailures is the number of attempts after an error that needs an operator. It is more than one, because
-	// the same error occurs if this node's metadata is slightly out of date.
+	// maxLetterFailures is how many attempts may fail with an error that an operator has to fix before the partition
+	// gives up. It is more than one, because the same errors can occur briefly if this node's metadata is slightly out
+	// of date.
 	maxLetterFailures = 10
 	letterRetryDelay  = 500 * time.Millisecond
 	letterTimeout     = 5 * time.Second
@@ -31,11 +34,12 @@ const (
 	maxLetterBytes = 256 << 10
 )
 
-// errUnavailable is a temporary error, which needs no operator.
+// errUnavailable is a temporary error, which goes away without an operator's help.
 var errUnavailable = errors.New("the dead letter topic is unavailable")
 
-// sendLetters produces the dead letters of the first archiving records. It must be called only when the share
-// coordinator has stored the state of all archiving records, apart from those that are marked dirty.
+// sendLetters produces one batch of dead letters, for the first records that are in the archiving state. It skips
+// records that are marked dirty. It must be called only when the share coordinator has stored the state of all other
+// records in the archiving state.
 func (p *partition) sendLetters() {
 	if p.sendingLetters || !p.open() {
 		return
@@ -157,7 +161,8 @@ func (p *partition) letterHeaders(offset int64, st status) []record.Header {
 	}
 }
 
-// expiryHeader returns the header that keeps a record's copy from being redriven after the record has expired.
+// expiryHeader returns a dead letter header with the record's expiry time, or nil if the record does not expire. The
+// header keeps "gregor group redrive" from sending the dead letter's copy of the record again after that time.
 func (p *partition) expiryHeader(r record.Record) []record.Header {
 	if !p.replica.Settings().Limits.Timed || r.Times().ExpiresAt == 0 {
 		return nil

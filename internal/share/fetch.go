@@ -14,14 +14,15 @@ import (
 type Request struct {
 	Connection    *Connection
 	Group, Member string
-	Epoch         int32 // of the session
+	Epoch         int32 // the share session epoch
 	Partitions    []RequestPartition
 	// Renews is set if the acknowledgements may renew locks (KIP-1222).
 	Renews bool
 	// MayRead reports whether the client may read a topic; nil for all topics. It is called from another goroutine.
 	MayRead func(topic string) bool
 
-	// Fetch is set for ShareFetch, which adds Partitions to the session. The fields below it apply only then.
+	// Fetch is set for ShareFetch, which adds Partitions to the session. The fields after Fetch apply only to
+	// ShareFetch.
 	Fetch                 bool
 	Forgotten             []PartitionID
 	MaxWait               time.Duration
@@ -46,12 +47,12 @@ type Failure struct {
 type Response struct {
 	Failure
 	LockDuration time.Duration
-	// Results contains the partitions of the request, and those of the session that have records or an error. It is
-	// sorted by topic id and partition number.
+	// Results contains every partition in the request, plus any other partition in the session that has records or an
+	// error. It is sorted by topic id and partition number.
 	Results []Result
 }
 
-// Result is the part of a response for one partition. The receiver has to release the file ranges.
+// Result is the part of a response for one partition. The receiver must release the file ranges in Records.
 type Result struct {
 	PartitionID
 	Fetch, Acknowledge Failure
@@ -95,7 +96,8 @@ func (g *group) sessionFor(r *Request) (s *session, f Failure) {
 	return s, f
 }
 
-// fetch is a request in progress. It may be a ShareAcknowledge request, which ends after the acknowledgements.
+// fetch is a request in progress. Despite the name, it may be a ShareAcknowledge request, which completes once its
+// acknowledgements are stored.
 type fetch struct {
 	*Request
 	session *session
@@ -104,7 +106,7 @@ type fetch struct {
 	places  map[PartitionID]int // indexes in results
 
 	unstored  int  // partitions whose acknowledgements are not stored yet
-	waiting   bool // for records
+	waiting   bool // the request is waiting for records
 	timedOut  bool
 	stopTimer func()
 }
@@ -124,7 +126,7 @@ func (f *fetch) start() {
 	for _, p := range f.Partitions {
 		result := f.result(p.PartitionID)
 		if f.Fetch && f.Epoch != FinalEpoch && !s.subscribe(p.PartitionID) {
-			// The client must open a new session, because this one lacks a partition.
+			// There is no memory to add the partition to this session, so the client must open a new session.
 			s.close()
 			f.done(&Response{Failure: Failure{Code: kafka.ShareSessionNotFound}})
 			return
@@ -149,7 +151,7 @@ func (f *fetch) start() {
 	f.stored()
 }
 
-// checkAcknowledgements checks the form of a partition's acknowledgements.
+// checkAcknowledgements checks that a partition's acknowledgements are well-formed.
 func checkAcknowledgements(acks []Acknowledgement, renews bool, s *Settings) Failure {
 	previous := int64(-1)
 	for _, a := range acks {
@@ -205,8 +207,9 @@ func (f *fetch) replica(id PartitionID) (*replica.Partition, Failure) {
 	return r, Failure{Code: r.CheckLeader(-1)}
 }
 
-// stored counts one more partition whose acknowledgements have a result. After the last one, the fetch starts reading.
-// It does not read earlier, because the new locks would start to time out while the response waits.
+// stored is called whenever a partition's acknowledgements have been stored or have failed. After the last partition,
+// the fetch starts reading. It does not read earlier, because the locks on the newly acquired records would already be
+// running down while the response waits for the acknowledgements.
 func (f *fetch) stored() {
 	if f.unstored--; f.unstored > 0 {
 		return
@@ -237,8 +240,8 @@ func (f *fetch) stored() {
 	}
 }
 
-// try acquires records, and answers the fetch if it has records or errors, or has waited long enough. The first
-// partition changes with each request, so that one partition cannot use up the limits of all requests.
+// try acquires records, and answers the fetch if it has records or errors, or has waited long enough. Each request
+// starts at a different partition, so that the same partition cannot use up the record and byte limits every time.
 func (f *fetch) try() {
 	if !f.waiting || !f.timedOut && !f.hasMinBytes() {
 		return
@@ -262,8 +265,8 @@ func (f *fetch) try() {
 	}
 }
 
-// hasMinBytes reports whether the fetch would get MinBytes or an error. It must be checked before records are acquired,
-// because their locks start to time out at once.
+// hasMinBytes reports whether the fetch would get MinBytes or an error. Callers must check this before they acquire
+// records, because the timeout of a record's lock starts as soon as the record is acquired.
 func (f *fetch) hasMinBytes() bool {
 	missing := int(f.MinBytes)
 	if missing <= 1 {

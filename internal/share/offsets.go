@@ -14,8 +14,9 @@ import (
 
 type describedPartition = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 
-// DescribeOffsets returns the start offsets and the lag of a group in the given partitions, which any node may lead.
-// The lag is the number of records that are not done. Both are -1 if they are unknown.
+// DescribeOffsets returns the start offsets and the lag of a group in the given partitions. This node does not have to
+// lead them. The lag is the number of records whose delivery is not complete yet. A start offset or lag that is unknown
+// is -1.
 func (m *Manager) DescribeOffsets(
 	group string, topics []kmsg.DescribeShareGroupOffsetsRequestGroupTopic,
 	done func([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic),

@@ -9,8 +9,9 @@ import (
 	"github.com/gregorhq/gregor/internal/sharestate"
 )
 
-// With share.key.ordering.enable, a record is delivered only when all earlier records with the same key are done, and
-// the share coordinator has stored that. Otherwise a new leader could deliver an earlier record after a later one.
+// With share.key.ordering.enable, a record is delivered only when all earlier records with the same key are done
+// (acknowledged or archived), and the share coordinator has stored their final state. If delivery did not wait for the
+// coordinator, a new leader could deliver an earlier record again after a later one.
 //
 // The partition therefore needs the keys of the records in its window. It reads each record once, and keeps a hash of
 // its key. If two keys have the same hash, their records are merely ordered more strictly than necessary.
@@ -19,7 +20,8 @@ import (
 type keyIndex struct {
 	first  int64    // the offset of hashes[0]
 	hashes []uint64 // 0 for an offset without a record or without a key
-	// unstored contains the keys of records that are done, but whose write has not succeeded yet.
+	// unstored contains the key hashes of records that are done, but whose state the share coordinator has not stored
+	// yet.
 	unstored []uint64
 }
 
@@ -35,8 +37,8 @@ func (k *keyIndex) of(first, last int64) []uint64 {
 	return k.hashes[from-k.first : to-k.first]
 }
 
-// beginWrite must be called with each change that is sent to the share coordinator. It forgets the offsets below the
-// start.
+// beginWrite must be called with each change that is sent to the share coordinator. It drops the offsets below the
+// change's start offset from the index.
 func (k *keyIndex) beginWrite(change sharestate.State) {
 	k.unstored = append(k.unstored, k.of(0, change.Start-1)...)
 	for _, b := range change.Batches {
@@ -45,14 +47,14 @@ func (k *keyIndex) beginWrite(change sharestate.State) {
 		}
 	}
 	if k.hashes, k.first = k.of(change.Start, k.end()), change.Start; len(k.unstored) > maxWindow {
-		k.unstored = slices.Compact(slices.Sorted(slices.Values(k.unstored))) // failed writes repeat their keys
+		k.unstored = slices.Compact(slices.Sorted(slices.Values(k.unstored))) // retried writes add duplicate keys
 	}
 }
 
-// endWrite must be called when a write has succeeded.
+// endWrite must be called when the share coordinator has stored a change.
 func (k *keyIndex) endWrite() { k.unstored = k.unstored[:0] }
 
-// inKeyOrder returns the candidates that no earlier record with the same key holds back.
+// inKeyOrder returns those candidates for delivery that do not have to wait for an earlier record with the same key.
 func (p *partition) inKeyOrder(candidates []run) ([]run, error) {
 	if err := p.indexKeys(); err != nil {
 		return nil, err
@@ -120,8 +122,8 @@ const readBytes = 128 << 10
 
 var errEnough = errors.New("enough records")
 
-// readRecords visits the records from one offset up to another, until visit returns false. A record is valid only
-// during the call.
+// readRecords calls visit for each record with an offset in the range [from, to), until visit returns false. A record
+// is valid only during the call.
 func (p *partition) readRecords(from, to int64, visit func(record.Record) bool) error {
 	log := p.replica.Log()
 	limits := record.DecompressionFor(p.replica.Settings().Limits.MaxBytes, p.g.m.Replicas.Directory().Decompression())

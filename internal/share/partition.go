@@ -10,8 +10,9 @@ import (
 	"github.com/gregorhq/gregor/internal/sharestate"
 )
 
-// partition is a share partition: one partition that this node leads, as one group consumes it. It exists while a
-// session uses it or it has unfinished work. After an error it is closed, and the next fetch loads a new one.
+// partition is a share partition: the state of one share group for one partition that this node leads. It exists as
+// long as a session uses it or it still has unfinished work. After an error it is closed, and the next fetch loads a
+// new one.
 type partition struct {
 	g       *group
 	id      PartitionID
@@ -26,11 +27,11 @@ type partition struct {
 	keys                    keyIndex
 	bytes                   int64 // charged to the memory pool
 
-	subscribers []*subscription // the next one to get records is first
+	subscribers []*subscription // in the order in which they will get records
 	holders     []*member       // the members that may hold records
 
-	// At most one write to the share coordinator is in progress. The changes that arrive in the meantime form the next
-	// one.
+	// At most one write to the share coordinator is in progress. The changes that arrive in the meantime go into the
+	// next write.
 	writing          bool
 	written, pending []func(Failure) // callbacks of the write in progress, and of the next one
 	// The next write waits until it has the expected number of callbacks, but not beyond lingerEnd. See lingers.
@@ -100,8 +101,8 @@ func (p *partition) load() {
 		case kafka.None:
 			p.loaded, p.stateEpoch = true, r.StateEpoch
 			p.window = newWindow(start, r.Batches, p.g.settings(), p.g.m.Runtime.Now())
-			// A new start offset must be stored before the first delivery. Otherwise the next leader would choose a
-			// later one.
+			// A new start offset must be stored before the first delivery. Otherwise the next leader might choose a
+			// later start offset.
 			if p.window.dirty = p.window.dirty || r.Start < 0; !p.window.dirty {
 				p.written, p.pending = p.pending, nil
 				p.completeWrite(Failure{})
@@ -267,12 +268,13 @@ func (p *partition) write() {
 	})
 }
 
-// maxLinger is the longest time for which a write waits for more acknowledgements.
+// maxLinger is the maximum time that a write waits for more acknowledgements.
 const maxLinger = 900 * time.Microsecond
 
 // lingers reports whether the next write should wait. A member that waits for each confirmation sends its next
-// acknowledgement just after a write has ended. If the next write began at once, that member would have to wait for
-// two. So a write waits for as many requests as were in flight during the last one, but no longer than that one took.
+// acknowledgement just after a write has ended. If the next write began at once, the acknowledgement would miss it, and
+// the member would have to wait for two writes. A write therefore waits until it has collected as many requests as were
+// in flight during the previous write, but no longer than the previous write took.
 func (p *partition) lingers() bool {
 	if len(p.pending) >= p.expected || len(p.subscribers) < 2 {
 		return false

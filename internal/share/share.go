@@ -10,8 +10,8 @@
 //     log.
 //   - Every request is answered exactly once.
 //
-// Package api calls a Manager. The members of a group are managed by package group, and its durable state by package
-// sharestate. See DESIGN.md.
+// Package api calls a Manager. Package group manages a group's members, and package sharestate manages the group's
+// durable state. See DESIGN.md.
 package share
 
 import (
@@ -43,7 +43,7 @@ type Options struct {
 	Image    func() *metadata.Image
 	// Settings returns the settings of a group.
 	Settings func(image *metadata.Image, group string) Settings
-	// Layers returns the configs that apply to a topic, or to this broker for "".
+	// Layers returns the configs that apply to a topic. If topic is "", it returns this broker's configs.
 	Layers      func(image *metadata.Image, topic string) config.Layers
 	MaxSessions int          // group.share.max.share.sessions
 	Memory      *memory.Pool // for sessions and share partitions; nil for no limit
@@ -57,7 +57,7 @@ type Cluster interface {
 	CreateDeadLetterTopic(name string)
 }
 
-// Settings are the configs of a group that affect deliveries. SettingsFrom names the keys.
+// Settings are the configs of a group that affect deliveries. See SettingsFrom for the config key of each field.
 type Settings struct {
 	LockDuration              time.Duration
 	DeliveryLimit             int16
@@ -69,7 +69,7 @@ type Settings struct {
 	KeyOrdering               bool
 	DeadLetters               string // the topic; empty for none
 	CopyRecords               bool
-	MaxBytes                  int // of a response
+	MaxBytes                  int // the maximum size of a response
 }
 
 // SettingsFrom returns the settings for a group's configs.
@@ -92,7 +92,7 @@ func SettingsFrom(g config.Group) Settings {
 }
 
 // delay returns how long a record waits after the given number of deliveries. The delay doubles with each delivery, up
-// to MaxDelay. A RedeliveryDelay above MaxDelay stays constant.
+// to MaxDelay. If RedeliveryDelay is greater than MaxDelay, the delay is always RedeliveryDelay.
 func (s *Settings) delay(deliveries int16) time.Duration {
 	d := s.RedeliveryDelay
 	for ; deliveries > 1 && d < s.MaxDelay; deliveries-- {
@@ -133,8 +133,8 @@ func (m *Manager) Sessions() int64 { return m.sessions.Load() }
 // NewManager returns a manager without sessions.
 func NewManager(o Options) *Manager { return &Manager{Options: o, groups: map[string]*group{}} }
 
-// group holds the sessions and share partitions of one share group on this node. Except for queued, all of them are
-// used only on the group's loop.
+// group holds the sessions and share partitions of one share group on this node. Except for queued, its fields are used
+// only on the group's event loop.
 type group struct {
 	m      *Manager
 	id     string
@@ -144,7 +144,7 @@ type group struct {
 	sessions   map[string]*session // by member id
 	partitions map[PartitionID]*partition
 
-	image  *metadata.Image // from which cached was computed
+	image  *metadata.Image // the metadata image from which the cached settings were computed
 	cached Settings
 }
 
@@ -196,8 +196,9 @@ const (
 	offsetBytes       = 64 // for each offset in a window, because each can become a span of its own
 )
 
-// The pool usage, in percent, up to which sessions accept unknown partitions, up to which partitions use their full
-// window, and up to which new sessions and partitions are accepted.
+// These are limits on the memory pool's usage, in percent. Above maxForUnknown, sessions cannot add partitions that
+// this node does not know. Above maxForWindows, partitions use a small window instead of their full one. Above
+// maxForSessions, the node refuses new sessions and partitions.
 const (
 	maxForUnknown  = 50
 	maxForWindows  = 75

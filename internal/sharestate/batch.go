@@ -9,7 +9,7 @@ const (
 	Available    Delivery = 0 // a member can acquire the record
 	Acquired     Delivery = 1 // a member holds its lock; this state is never stored
 	Acknowledged Delivery = 2 // a member has accepted it
-	Archiving    Delivery = 3 // it waits for its dead letter to be written (KIP-1191)
+	Archiving    Delivery = 3 // it is waiting to be written to the dead-letter topic (KIP-1191)
 	Archived     Delivery = 4 // it will not be delivered again
 )
 
@@ -28,8 +28,8 @@ func (b Batch) newer(other Batch) bool {
 	return b.Count > other.Count || b.Count == other.Count && b.State > other.State
 }
 
-// merge returns the batches at or above start, after a change. Where batches overlap, the newer one wins. Both known
-// and the result are sorted and have no overlaps.
+// merge applies the batches in change to those in known, and drops all offsets below start. Where batches overlap, the
+// newer one wins. The batches in known must be sorted and must not overlap. The same holds for the result.
 func merge(known, change []Batch, start int64) []Batch {
 	if !ordered(change) {
 		half := len(change) / 2
@@ -54,7 +54,8 @@ func merge(known, change []Batch, start int64) []Batch {
 	}
 }
 
-// firstPiece returns the first range of offsets in the merge of two batches: it ends where the winner may change.
+// firstPiece returns the first range of offsets that results from merging two batches. The range ends just before the
+// next offset at which a different batch may be the newer one.
 func firstPiece(a, b Batch) Batch {
 	if b.First < a.First || b.First == a.First && b.newer(a) {
 		a, b = b, a
@@ -62,7 +63,7 @@ func firstPiece(a, b Batch) Batch {
 	if a.First < b.First {
 		a.Last = min(a.Last, b.First-1)
 	} else {
-		a.Last = min(a.Last, b.Last) // the batch after b may win
+		a.Last = min(a.Last, b.Last) // the batch that follows b may be newer than a
 	}
 	return a
 }

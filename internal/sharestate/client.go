@@ -15,7 +15,7 @@ type Cluster interface {
 	Topics
 	// Leader returns the leader of a partition, or kafka.NoNode.
 	Leader(kafka.TopicPartition) kafka.NodeID
-	// Send sends a request to a node, and calls answered once, later.
+	// Send sends a request to a node, and calls answered exactly once, asynchronously.
 	Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
 	// CreateStateTopic starts creating __share_group_state.
 	CreateStateTopic()
@@ -36,8 +36,8 @@ func NewClient(rt loop.Runtime, node kafka.NodeID, local *Service, cluster Clust
 }
 
 const (
-	// retryTimeout is how long a Client retries. Together with the last attempt, it stays below the 30 seconds for
-	// which clients wait for a response.
+	// retryTimeout is how long a Client retries. Even with the duration of the last attempt added, the total stays
+	// below the 30 seconds that Kafka clients wait for a response.
 	retryTimeout = 15 * time.Second
 	minBackoff   = 5 * time.Millisecond
 	maxBackoff   = 250 * time.Millisecond
@@ -46,7 +46,8 @@ const (
 )
 
 // Do applies an operation to a share partition, and calls done once, from any goroutine, possibly before Do returns. If
-// the coordinator stays unavailable, the error is COORDINATOR_NOT_AVAILABLE, and the operation may have been applied.
+// the coordinator stays unavailable, the error is COORDINATOR_NOT_AVAILABLE, but the operation may still have been
+// applied.
 func (c *Client) Do(op Operation, p kafka.SharePartition, arg State, done func(Result)) {
 	c.retry(op, call{p, arg}, c.rt.Now().Add(retryTimeout), minBackoff, done)
 }
@@ -88,7 +89,7 @@ func (c *Client) retry(op Operation, what call, deadline time.Time, backoff time
 		switch {
 		case r.Code == kafka.NotCoordinator, r.Code == kafka.CoordinatorNotAvailable,
 			r.Code == kafka.CoordinatorLoadInProgress:
-		// the coordinator's metadata lags
+		// If this node knows the partition, the coordinator's metadata is out of date, so retry.
 		case r.Code == kafka.UnknownTopicOrPartition && exists(c.cluster, what.partition):
 		default:
 			done(r)

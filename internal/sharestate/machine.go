@@ -16,7 +16,7 @@ type Machine struct {
 	used    int64 // memory charged to Config.Memory
 
 	end    int64                // the offset after the last record that was replayed
-	last   kafka.SharePartition // of that record
+	last   kafka.SharePartition // the share partition of that record
 	pruned int64                // the offset that was last passed to Config.Prune
 }
 
@@ -33,8 +33,8 @@ const (
 	// stateBytes and batchBytes estimate the memory for a state and for each of its batches.
 	stateBytes = 250
 	batchBytes = 24
-	// maxBatches limits the batches of a state, so that its snapshot fits into a record. It is twice the largest number
-	// of records that a partition leader has in flight.
+	// maxBatches limits the number of batches in a state, so that its snapshot fits into a record. It is twice the
+	// largest number of records that a partition leader has in flight.
 	maxBatches = 20_000
 	// New states are accepted until the memory pool is this full, in percent. Up to minBatches batches per state are
 	// accepted even if the pool is full, so that existing groups keep working.
@@ -85,7 +85,7 @@ func (s State) with(change State) State {
 	if change.Start > s.Start {
 		s.Start, s.Complete = change.Start, change.Complete
 	} else if change.Start == s.Start {
-		s.Complete = max(s.Complete, change.Complete) // the change may be a delayed one
+		s.Complete = max(s.Complete, change.Complete) // the change may have been delayed and be out of date
 	}
 	s.LeaderEpoch = max(s.LeaderEpoch, change.LeaderEpoch)
 	s.Batches = merge(s.Batches, change.Batches, max(s.Start, 0))
@@ -98,7 +98,7 @@ func (m *Machine) Lead() { m.schedulePrune() }
 // Close releases the machine's memory.
 func (m *Machine) Close() { m.use(-m.used) }
 
-// apply decides an operation.
+// apply performs an operation on a share partition. It appends any resulting records to d.
 func (m *Machine) apply(d *decision, op Operation, p kafka.SharePartition, arg State) Result {
 	s := m.states[p]
 	switch {

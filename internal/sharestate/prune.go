@@ -6,11 +6,13 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// The log cannot be compacted, because an update contains only a change. Instead, the coordinator deletes the records
-// before the oldest snapshot that is still in use. A share partition that is rarely written would keep that snapshot
-// old, so the coordinator first writes new snapshots for such partitions.
+// The log cannot be compacted, because an update record contains only what has changed, not the full state. Instead,
+// the coordinator deletes the records before the oldest snapshot that is still in use. If a share partition is rarely
+// written, its latest snapshot is old and would prevent the deletion of all later records. The coordinator therefore
+// first writes new snapshots for such partitions.
 
-// sweepBytes limits the estimated size of the records of one decision.
+// sweepBytes limits the estimated size of the records that sweep writes in one decision (one step of the state
+// machine).
 const sweepBytes = 400_000
 
 func (m *Machine) schedulePrune() {

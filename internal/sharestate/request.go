@@ -10,7 +10,7 @@ import (
 // The coordinator's five APIs have the same shape: each applies one operation to a list of share partitions. This file
 // converts their requests to operations, and the results to responses.
 
-// request is a decoded request. respond builds the response from one result for each call, in order.
+// request is a decoded request. respond builds the response, using next to get the result of each call in order.
 type request struct {
 	op      Operation
 	calls   []call

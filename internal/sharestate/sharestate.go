@@ -1,5 +1,6 @@
 // Package sharestate is Kafka's share coordinator (KIP-932). It stores how far each share group has consumed each
-// partition: the start offset, below which all records are done, and the delivery state of the records above it.
+// partition: the start offset, below which all records are done (acknowledged or archived), and the delivery state of
+// the records above it.
 //
 // The state is stored in __share_group_state, in Kafka's own format. An operation succeeds only after its records are
 // committed. Writes are idempotent and may arrive in any order, because the state only moves forward. Two epochs fence
@@ -62,7 +63,7 @@ type Operation int8
 const (
 	// Initialize replaces the state with one that has the given StateEpoch and Start.
 	Initialize Operation = iota
-	// Read returns the state, and fences the leaders before the given LeaderEpoch.
+	// Read returns the state, and fences leaders whose epoch is lower than the given LeaderEpoch.
 	Read
 	// Write merges a change into the state.
 	Write

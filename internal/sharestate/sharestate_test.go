@@ -48,7 +48,7 @@ func TestMergeMatchesSimpleMerge(t *testing.T) {
 	}
 }
 
-// TestRecordsHaveKafkasFormat uses records that Kafka 4.4.0 has written.
+// TestRecordsHaveKafkasFormat uses records written by Kafka 4.4.0.
 func TestRecordsHaveKafkasFormat(t *testing.T) {
 	for _, c := range [][2]string{
 		{"0000 000f736731373937343837393133393338 9614e16863474220b35849d689daccb2 00000000",
@@ -75,7 +75,7 @@ func TestRecordsHaveKafkasFormat(t *testing.T) {
 	}
 }
 
-// oneTopic has a topic with two partitions, until it is deleted.
+// oneTopic is fake metadata with a single topic of two partitions. Setting deleted removes the topic.
 type oneTopic struct{ deleted bool }
 
 func (o *oneTopic) NameOf(kafka.TopicID) (string, bool) { return "t", !o.deleted }

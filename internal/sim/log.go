@@ -18,7 +18,7 @@ type Log struct {
 	committed int64
 	listener  func(int64)
 
-	// Held keeps records from being committed until Commit is called.
+	// Held, if true, keeps records from being committed until Commit is called.
 	Held bool
 	// Refuse, if not nil, makes the next append fail with this error.
 	Refuse error

@@ -51,8 +51,8 @@ func (w *World) Sleep(time.Duration) {}
 // Steps returns how many events have run.
 func (w *World) Steps() uint64 { return w.steps }
 
-// Trace returns a hash of the times and loops of all events so far. Two runs with different events almost certainly
-// have different traces.
+// Trace returns a hash of all events so far: when each one ran, and on which loop. Two runs with different events
+// almost certainly have different traces.
 func (w *World) Trace() uint64 { return w.trace }
 
 // Note mixes a value observed by the test into the trace.

@@ -44,7 +44,7 @@ type CoordinatorOptions[R any, M Coordinated[R]] struct {
 	// CommitTimeout is how long a decision waits for its records to be committed before it fails.
 	CommitTimeout time.Duration
 	Logger        *slog.Logger
-	// New returns an empty machine. The host is valid from Lead to Close.
+	// New returns an empty machine. The machine may use the host from the call to Lead until the call to Close.
 	New func(host Host[R]) M
 }
 
@@ -70,15 +70,16 @@ type Decision[R any] struct {
 	answers []func(error)
 }
 
-// Append adds records to the current batch. They are replayed after the decision has returned.
+// Append adds records to the current batch. They are applied to the machine (replayed) only after the function that
+// makes the decision has returned.
 func (d *Decision[R]) Append(records ...R) { d.records = append(d.records, records...) }
 
 // Len returns the number of records in the current batch.
 func (d *Decision[R]) Len() int { return len(d.records) }
 
 // EndBatch completes the current batch. Later records go into a new batch. Large decisions need this, because a log
-// limits the batch size. No other decision runs in between, but after a crash or an error, the log may contain only the
-// first few of the decision's batches.
+// limits the batch size. No other decision runs between the batches, but after a crash or an error, the log may contain
+// only the first few of the decision's batches.
 func (d *Decision[R]) EndBatch() {
 	if len(d.records) > 0 {
 		d.batches, d.records = append(d.batches, d.records), nil
@@ -94,8 +95,8 @@ func NewCoordinator[R any, M Coordinated[R]](o CoordinatorOptions[R, M]) *Coordi
 	return &Coordinator[R, M]{o: o, partitions: map[int32]*CoordinatorPartition[R, M]{}}
 }
 
-// PartitionFor returns the partition that a key belongs to. As in Kafka, it is derived from the key's Java hash code,
-// because some tools compute the partition themselves.
+// PartitionFor returns the partition that a key belongs to. The partition is derived from the key's Java hash code.
+// This must match Kafka, because some tools compute the partition themselves.
 func (c *Coordinator[R, M]) PartitionFor(key string) int32 {
 	hash := int32(0)
 	for _, unit := range utf16.Encode([]rune(key)) {
@@ -220,8 +221,8 @@ func (p *CoordinatorPartition[R, M]) DecideLoaded(decide func(M, *Decision[R])) 
 	}
 }
 
-// shardDecision converts a decision into the arguments of decideBatches. If the decision runs, the answers that it
-// registers are called. Otherwise, failed is called.
+// shardDecision converts a decision into the arguments of decideBatches. If the decision runs, the callbacks that it
+// registers with Decision.Answer are called. Otherwise, failed is called.
 func shardDecision[R any, M Machine[R]](decide func(M, *Decision[R]), failed func(kafka.ErrorCode)) (func(M) [][]R, func(error)) {
 	var d *Decision[R]
 	return func(m M) [][]R {

@@ -16,8 +16,8 @@ import (
 const (
 	// loadStep is the number of bytes that are replayed in one turn of the loop while loading.
 	loadStep = 1 << 20
-	// maxUncommitted is the number of appended but uncommitted bytes above which further decisions wait. It limits
-	// the growth of a log that cannot commit.
+	// maxUncommitted limits the bytes that have been appended but not yet committed. Once it is reached, further
+	// decisions wait, so that a log that cannot commit does not keep growing.
 	maxUncommitted = 8 << 20
 )
 
@@ -59,7 +59,7 @@ const (
 	stopped
 )
 
-// deferredDecision is a decision that has not been made yet.
+// deferredDecision is a decision that has not run yet.
 type deferredDecision[R any, M Machine[R]] struct {
 	decide   func(m M) [][]R
 	answered func(error)
@@ -75,8 +75,8 @@ type parkedAnswer struct {
 }
 
 // Lead starts a new machine on a log in a leader epoch. It returns immediately, and the shard loads the log in steps.
-// When the shard has ended, it calls the ended callback on its loop, with nil after Resign and with an error otherwise.
-// After an error, the owner may start another shard with a new machine.
+// When the shard has ended, it calls the ended callback on its loop. The argument is nil if Resign ended the shard,
+// and an error otherwise. After an error, the owner may start another shard with a new machine.
 func Lead[R any, M Machine[R]](
 	rt loop.Runtime, name string, epoch int32, log Log, codec Codec[R], m M, ended func(error),
 ) *Shard[R, M] {
@@ -227,7 +227,7 @@ func (s *Shard[R, M]) submit(decide func(m M) [][]R, answered func(error), timer
 	}
 }
 
-// execute makes a decision, appends and replays its records, and parks the answer.
+// execute runs a decision, appends and replays its records, and parks the answer.
 func (s *Shard[R, M]) execute(decide func(m M) [][]R, answered func(error), since time.Time) {
 	size := int64(0)
 	for _, records := range decide(s.machine) {

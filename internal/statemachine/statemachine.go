@@ -13,7 +13,8 @@
 // Replay receives each record of the log once, in order. Decisions, replays and timers of one shard never run
 // concurrently. Each decision gets exactly one response, which is an error if the shard has ended.
 //
-// A Coordinator runs one shard for each partition of an internal topic that this node leads.
+// A Coordinator belongs to one internal topic. It runs a shard for each of that topic's partitions that this node
+// leads.
 package statemachine
 
 // Machine is state that can be rebuilt by replaying records. Replay cannot fail, whatever the record contains. offset
@@ -24,8 +25,8 @@ type Machine[R any] interface {
 
 // Log is the log of a shard: a partition (package replica) or the metadata log (package raft).
 type Log interface {
-	// Append appends a batch atomically in a leader epoch, and returns the offset after it. The error is
-	// kafka.NotLeaderOrFollower if the epoch has ended.
+	// Append atomically appends a batch in the given leader epoch, and returns the offset that follows the batch. The
+	// error is kafka.NotLeaderOrFollower if the epoch has ended.
 	Append(epoch int32, batch []byte) (next int64, err error)
 	// Read calls visit for each batch from an offset to the end of the log. The bytes are only valid during the call.
 	Read(from int64, visit func(offset int64, batch []byte) error) error

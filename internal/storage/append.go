@@ -37,9 +37,9 @@ func (a *Append) reject(code kafka.ErrorCode) {
 }
 
 // AppendAsLeader assigns offsets to batches and writes them in order. Each Append receives its own result. The returned
-// error concerns the whole log: KafkaStorageError, or NotLeaderOrFollower if the epoch is stale. All batches that were
-// not written, and have no error of their own, then get the same error. The records are not durable until the flusher
-// has synced them; see Directory.Flush. The caller must hold the partition's mutex.
+// error concerns the whole log: KafkaStorageError, or NotLeaderOrFollower if the epoch is stale. If there is such an
+// error, it also becomes the result of every unwritten batch that has no error of its own. The records are not durable
+// until the flusher has synced them; see Directory.Flush. The caller must hold the partition's mutex.
 func (l *Log) AppendAsLeader(epoch int32, nowMs int64, appends []*Append) error {
 	err := l.usable()
 	if err == nil && epoch < l.LatestEpoch() {

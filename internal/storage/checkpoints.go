@@ -53,7 +53,7 @@ type checkpoints struct {
 	closed  bool       // no more checkpoints are written: another process may own the directory
 
 	mu       sync.Mutex        // guards the fields below
-	unopened checkpointOffsets // of logs that this process has not opened, as the previous process wrote them
+	unopened checkpointOffsets // offsets from the previous process, for logs that this process has not opened
 	// listed contains the partitions that the files on disk list. A new log with the name of a deleted one must not
 	// inherit its offsets, so the files are rewritten before such a log is created.
 	listed map[kafka.TopicPartition]bool
@@ -217,8 +217,8 @@ func (d *Directory) checkpoint() error {
 	for i, l := range logs {
 		written.recoveryPoints[l.tp] = synced[i]
 		written.logStarts[l.tp] = l.logStart.Load()
-		// A follower can learn a high watermark that its own disk has not reached. If the checkpoint contained it, the
-		// log would seem to have lost data after a crash.
+		// A follower can learn a high watermark that its own disk has not reached. If the checkpoint contained that
+		// offset, the log would seem to have lost data after a crash.
 		written.highWatermarks[l.tp] = min(l.highWatermark.Load(), synced[i])
 		if to := l.cleanedTo.Load(); to > 0 {
 			written.cleanerOffsets[l.tp] = to

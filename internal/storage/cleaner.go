@@ -17,9 +17,10 @@ import (
 
 // Compaction
 //
-// Compaction keeps only the last record of each key. Offsets never change, so it leaves gaps. The simple approach is to
-// build a map from every key in the log to its last offset, and then copy the log without the older records. But that
-// map would grow with the log. Also, a crash during the copy must not lose anything.
+// Compaction keeps only the last record of each key. The remaining records keep their offsets, so a compacted log has
+// gaps in its offsets. The simple approach is to build a map from every key in the log to its last offset, and then
+// copy the log without the older records. But that map would grow with the log. Also, a crash during the copy must not
+// lose anything.
 //
 // The map therefore has a fixed size, and holds the keys of the part that compaction has not processed yet (the "dirty"
 // part). That is enough, because each key is already unique in the part that has been compacted. If the map fills up,
@@ -34,8 +35,8 @@ import (
 //
 // Compaction also removes the records of aborted transactions. To do so, it must know the outcome of each transaction,
 // so it never goes beyond the last stable offset. A rewritten segment contains no aborted records, and therefore needs
-// no index of aborted transactions. A marker is kept as long as any batch of its transaction remains, and then for
-// another delete.retention.ms, because consumers that have read such a batch still need the marker.
+// no index of aborted transactions. A commit or abort marker is kept as long as any batch of its transaction remains,
+// and then for another delete.retention.ms, because consumers that have read such a batch still need the marker.
 //
 // Compaction works on sealed segments below an offset that the caller knows to be committed. It runs concurrently with
 // the writer and readers.
@@ -43,8 +44,8 @@ import (
 // keyMapBytes is the maximum size of the map. That is enough for 1.25 million keys.
 const keyMapBytes = 32 << 20
 
-// Compaction pauses after each piece of compactionPiece bytes. On average, it uses 1/compactionShare of all cores, but
-// never more than one core.
+// Compaction pauses after each piece of compactionPiece bytes. With these pauses, it uses on average 1/compactionShare
+// of the machine's total CPU capacity, but never more than one core.
 const (
 	compactionPiece    = 64 << 10
 	compactionShare    = 6
@@ -166,7 +167,7 @@ type compaction struct {
 	keys    *offsetMap
 	last    map[int64]int64 // by producer ID: the last offset of the producer's last batch with records
 	// Transaction state, by producer ID: the offset of the last marker, the aborted transactions in marker order, and
-	// whether the output contains a batch from the current transaction.
+	// whether the output contains a batch from the producer's current transaction.
 	lastMarker map[int64]int64
 	aborted    map[int64][]endedTransaction
 	kept       map[int64]bool
@@ -268,7 +269,8 @@ func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error
 	w := newScanner(file, 0, s.size.Load())
 	defer w.close()
 	now := c.log.dir.runtime.Now
-	// The pauses are proportional to the work. GOMAXPROCS alone is not the number of cores, because a node sets it higher.
+	// Each pause is proportional to the time that the preceding piece took. GOMAXPROCS alone does not give the number
+	// of cores, because a node sets GOMAXPROCS higher than that number.
 	pauses := max(float64(compactionShare)/float64(min(runtime.NumCPU(), runtime.GOMAXPROCS(0)))-1, 0)
 	began, bytes := now(), 0
 	return w.each(func(_ int64, b record.Batch) error {
@@ -280,7 +282,8 @@ func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error
 	})
 }
 
-// group returns the next segments whose batches and offsets fit into one segment.
+// group returns the next run of segments that can be merged into one: their total size and their offset range both fit
+// into a single segment.
 func (c *compaction) group() []*segment {
 	var bytes int64
 	for i, s := range c.list {
@@ -329,7 +332,7 @@ func (c *compaction) rewrite(group []*segment) error {
 	if err != nil {
 		file.Release()
 		if l.usable() == nil {
-			_ = fs.Remove(name) // otherwise the next start removes it
+			_ = fs.Remove(name) // if the log is unusable, the next start removes the file
 		}
 		return err
 	}
@@ -400,9 +403,9 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 	return c.write(file, builder.Build())
 }
 
-// writeEmptied writes the header of a batch that has no records left, if it is its producer's last batch. Without that
-// header, the producer's sequence numbers would be lost (KIP-98). If the producer has expired, the header is not
-// needed.
+// writeEmptied handles a batch that has no records left. If the batch is its producer's last batch, writeEmptied writes
+// the batch header alone. Without that header, the producer's sequence numbers would be lost (KIP-98). If the producer
+// has expired, the header is not needed.
 func (c *compaction) writeEmptied(file vfs.File, b record.Batch) error {
 	id := b.Producer().ID
 	if id < 0 || c.last[id] != b.LastOffset() || c.nowMs-b.MaxTimestamp() >= c.options.ProducerExpirationMs {
@@ -411,7 +414,7 @@ func (c *compaction) writeEmptied(file vfs.File, b record.Batch) error {
 	return c.write(file, headerOnly(b))
 }
 
-// headerOnly returns a batch with the same header, but without records and compression.
+// headerOnly returns a batch with the same header, but with no records and with the compression bits cleared.
 func headerOnly(b record.Batch) record.Batch {
 	e := make(record.Batch, record.HeaderSize)
 	copy(e, b)

@@ -147,7 +147,7 @@ func checkPowerCut(t *testing.T, c powerCut, seed uint64) {
 	}
 	l, report = openLog(t, openDirectory(t, rt, again.fs), smallSegments())
 	if l.End() < again.durable || report.Damaged {
-		t.Fatalf("cut at %s and soon after the restart: end %d, but %d was durable: %+v", c.at, l.End(), again.durable, report)
+		t.Fatalf("cut at %s, and again soon after the restart: end %d, but %d was durable: %+v", c.at, l.End(), again.durable, report)
 	}
 }
 
@@ -284,7 +284,7 @@ func TestRecoveryRestartsAfterStop(t *testing.T) {
 		}
 		d = openDirectory(t, newManualRuntime(3), fs)
 		if d.CleanStart() != recovered {
-			t.Fatalf("%d reads: the next start is clean: %v", n, d.CleanStart())
+			t.Fatalf("stopped after %d reads: CleanStart is %v at the next start, want the opposite", n, d.CleanStart())
 		}
 		again, report := openLog(t, d, o)
 		if got := readAll(t, again, 500); !slices.Equal(got, want) || report.Damaged || report.TruncatedBytes > 0 {

@@ -12,13 +12,14 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// With several log directories, the simple approach is to look for a log in each of them, and to create it if none has
-// it. But a directory can be missing, because its disk is not mounted, or empty, because its disk was replaced. The
-// node would then create an empty log for a replica that the cluster believes to be complete.
+// With several log directories, the simple approach is to look for a log in each directory, and to create the log if it
+// is not found. But a directory can be missing, because its disk is not mounted, or empty, because its disk was
+// replaced. The node would then create an empty log for a replica that the cluster believes to be complete.
 //
-// So the first directory has a placement file for each log that is in another one (placements.go). The node cannot run
-// without its first directory, and the controller notices if that one is replaced. A log is not used before its
-// placement is durable, and only the placement says which copy counts after an interrupted move.
+// Instead, the node records where its logs are. For each log that is outside the first directory, the first directory
+// holds a placement file (placements.go). The node cannot run without its first directory, and the controller notices
+// if that directory is replaced. A log is not used before its placement is durable. After an interrupted move, the
+// placement alone determines which copy of the log is the valid one.
 
 var (
 	// ErrDirectoryOffline means that a log is in a directory that has failed or is missing.
@@ -42,8 +43,8 @@ type Unopened struct {
 	Err  error
 }
 
-// OpenDirectories opens log directories. If one other than the first is missing or broken, it stays offline until the
-// process restarts.
+// OpenDirectories opens log directories. If any directory other than the first is missing or broken, that directory
+// stays offline until the process restarts.
 func OpenDirectories(rt loop.Runtime, fs vfs.FS, paths []string, config DirectoryConfig) (*Directories, error) {
 	first, err := OpenDirectory(rt, fs, paths[0], config)
 	if err != nil {
@@ -108,7 +109,8 @@ func (s *Directories) Online() []*Directory {
 	return slices.DeleteFunc(slices.Clone(s.all), func(d *Directory) bool { return d.Failed() != nil })
 }
 
-// Find returns the directory with a path. The error is kafka.LogDirNotFound or kafka.KafkaStorageError.
+// Find returns the directory with the given path. It returns kafka.LogDirNotFound if the path is not a log directory,
+// and kafka.KafkaStorageError if the directory is offline.
 func (s *Directories) Find(dir string) (*Directory, error) {
 	dir = path.Clean(dir)
 	i := slices.IndexFunc(s.all, func(d *Directory) bool { return d.path == dir })
@@ -133,7 +135,7 @@ func (s *Directories) byID(id kafka.TopicID) *Directory {
 }
 
 // OpenLog opens a log in the directory that holds it, or creates it in the directory with the fewest logs. If the log
-// has existed but cannot be reached, the error is ErrDirectoryOffline or ErrLogLost.
+// was created earlier but cannot be reached now, the error is ErrDirectoryOffline or ErrLogLost.
 func (s *Directories) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, o Options) (*Log, RecoveryReport, error) {
 	d, err := s.locate(tp, id)
 	switch {
@@ -165,7 +167,7 @@ func (s *Directories) locate(tp kafka.TopicPartition, id kafka.TopicID) (*Direct
 			return nil, err
 		case has && d == s.First():
 			return d, nil
-		case has: // the process ended while it created the log, or the first directory was replaced
+		case has: // the process exited while it was creating the log, or the first directory was replaced
 			return d, s.adopt(d, tp, name)
 		}
 	}
@@ -181,7 +183,8 @@ func (s *Directories) adopt(d *Directory, tp kafka.TopicPartition, name logName)
 	return s.placements.set(name, d)
 }
 
-// follow returns the directory that a placement names, if it still has the log.
+// follow returns the directory that a placement names, or an error if that directory is offline or no longer has the
+// log.
 func (s *Directories) follow(at placement, tp kafka.TopicPartition, name logName) (*Directory, error) {
 	d := s.byID(at.directory)
 	if d == nil && s.isUnopened(at.path) {
@@ -193,7 +196,8 @@ func (s *Directories) follow(at placement, tp kafka.TopicPartition, name logName
 			return nil, fmt.Errorf("%w: %s", ErrDirectoryOffline, d.path)
 		}
 		if has && at.path != d.path {
-			// The directory has been mounted elsewhere. The next process needs the new path to notice if it is missing.
+			// The directory has been mounted elsewhere. Save the new path: after a restart, the node needs it to notice
+			// if the directory is missing.
 			_ = s.placements.set(name, d) // after an error, the placement still names d
 		}
 		if has || err != nil {
@@ -204,7 +208,8 @@ func (s *Directories) follow(at placement, tp kafka.TopicPartition, name logName
 		"or stop the node and remove %s to continue without the records", ErrLogLost, at.path, s.placements.file(name))
 }
 
-// has reports whether the directory has a log that is not open, or should have it according to the checkpoints.
+// has reports whether a partition's log exists in the directory, or should exist there according to the checkpoints. It
+// is meant for logs that are not open.
 func (d *Directory) has(tp kafka.TopicPartition) (bool, error) {
 	if d.Failed() != nil {
 		return false, kafka.KafkaStorageError
@@ -233,15 +238,15 @@ func (s *Directories) createLog(tp kafka.TopicPartition, id kafka.TopicID, o Opt
 		return nil, report, err
 	}
 	if err := s.placements.set(l.name(), best); err != nil {
-		if s.First().Failed() == nil { // otherwise, the next process may find the placement
-			_ = best.DeleteLog(l) // if it stays, the next process adopts it
+		if s.First().Failed() == nil { // otherwise, the placement may be on disk, so keep the log
+			_ = best.DeleteLog(l) // if this fails, the node adopts the log after a restart
 		}
 		return nil, report, err
 	}
 	return l, report, nil
 }
 
-// logCount returns about how many logs the directory has, including those that are not open yet.
+// logCount returns roughly how many logs the directory has, including those that are not open yet.
 func (d *Directory) logCount() int {
 	open := d.openLogs()
 	d.checkpoints.mu.Lock()
@@ -249,8 +254,8 @@ func (d *Directory) logCount() int {
 	return open + len(d.checkpoints.unopened.recoveryPoints)
 }
 
-// DeleteLog deletes a log and its placement. If the log's directory has failed, the files stay there, and the next
-// process finds them as a stray log.
+// DeleteLog deletes a log and its placement. If the log's directory has failed, the files stay there, and the node
+// treats them as a stray log after a restart.
 func (s *Directories) DeleteLog(l *Log) error {
 	if err := l.dir.DeleteLog(l); err != nil && l.dir.Failed() == nil {
 		return err
@@ -263,7 +268,7 @@ func (s *Directories) Forget(id kafka.TopicID, partition int32) error {
 	return s.placements.set(logName{id, partition}, s.First())
 }
 
-// ForgetOthers removes the placements of all logs that are not wanted.
+// ForgetOthers removes the placements of all logs for which wanted returns false.
 func (s *Directories) ForgetOthers(wanted func(id kafka.TopicID, partition int32) bool) error {
 	for _, name := range s.placements.names() {
 		if !wanted(name.topic, name.partition) {
@@ -275,7 +280,8 @@ func (s *Directories) ForgetOthers(wanted func(id kafka.TopicID, partition int32
 	return nil
 }
 
-// Probe takes directories offline if they have been removed or unmounted. Writes to their open files would not fail.
+// Probe takes directories offline if they have been removed or unmounted. This check is needed because writes to files
+// that are already open keep succeeding in such a directory.
 func (s *Directories) Probe() {
 	for _, d := range s.Online() {
 		if _, err := d.fs.Size(path.Join(d.path, metaFile)); err != nil && !d.stopping.Load() {
@@ -291,7 +297,8 @@ func (s *Directories) StopRecovery() {
 	}
 }
 
-// Close closes all directories. It ignores errors from those that the node was already running without.
+// Close closes all directories. It ignores errors from directories that had already failed, except for the first
+// directory.
 func (s *Directories) Close() (err error) {
 	for _, d := range slices.Backward(s.all) {
 		failed := d.Failed() != nil && d != s.First()

@@ -67,13 +67,13 @@ type Directory struct {
 	deletions   deletions    // files and directories that will be removed
 	health      health       // whether the disk is full or has failed
 	flusher     flusher      // group commit
-	journal     *journal     // makes small appends to many logs durable with one sync
+	journal     *journal     // uses a single sync to make small appends to many logs durable
 	indexes     *indexCache  // indexes of sealed segments
 	producers   *memory.Pool // the memory for the producers of all logs; see Log.limitProducers
 
 	futures []Future // does not change after open
 
-	stopping atomic.Bool // no more logs are opened
+	stopping atomic.Bool // once set, no more logs are opened
 
 	mu   sync.Mutex // guards the field below
 	logs map[kafka.TopicPartition]*Log
@@ -338,8 +338,8 @@ func (d *Directory) discard(tp kafka.TopicPartition, delayMs int64) error {
 // maxNameBytes is the longest name that file systems allow.
 const maxNameBytes = 255
 
-// uniqueName returns a path such as orders-0.<random>-delete. If the topic's name is too long for that, it is truncated
-// and ends with a character that topic names do not have.
+// uniqueName returns a path such as orders-0.<random>-delete. If the topic's name is too long for that, uniqueName
+// truncates it and appends "~", which cannot appear in a valid topic name.
 func (d *Directory) uniqueName(tp kafka.TopicPartition, suffix string) (name string, shortened bool) {
 	id := newUUID(d.runtime.Rand())
 	rest := fmt.Sprintf("-%d.%x%s", tp.Partition, id[:], suffix)
@@ -355,7 +355,7 @@ func (d *Directory) uniqueName(tp kafka.TopicPartition, suffix string) (name str
 func (d *Directory) StopRecovery() { d.stopping.Store(true) }
 
 // Close flushes and closes all logs. If that succeeds, and no log still needs recovery, it writes Kafka's clean
-// shutdown file, which lets the next start skip recovery. No log may be in use.
+// shutdown file, which lets the next start skip recovery. The caller must make sure that no log is still in use.
 func (d *Directory) Close() error {
 	defer d.identity.lock.Close()
 	err := d.Failed()

@@ -12,7 +12,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// epochStart is the first offset of a leader epoch (KIP-101). A log has a list of them, ascending in both fields.
+// epochStart is the first offset of a leader epoch (KIP-101). A log has a list of these entries, in which both the
+// epochs and the offsets increase.
 //
 // The list is stored in leader-epoch-checkpoint. After a crash the file may lack the latest epochs. It always has the
 // epochs that start below the recovery point. Recovery finds the later epochs by reading the batches, each of which
@@ -64,10 +65,10 @@ func (l *Log) EpochAt(offset int64) int32 {
 	return list[i-1].epoch
 }
 
-// EndOffsetForEpoch returns the largest known epoch that is at most the requested epoch, and its end offset (KIP-101,
-// KIP-279). It returns -1, -1 if the log has no epochs or the requested epoch is newer than all of them. If the
-// requested epoch is older than all of them, it returns the requested epoch and the start offset of the first known
-// epoch.
+// EndOffsetForEpoch returns the largest known epoch that is less than or equal to the requested epoch, along with the
+// end offset of the returned epoch (KIP-101, KIP-279). It returns -1, -1 if the log has no epochs or the requested
+// epoch is newer than all of them. If the requested epoch is older than all of them, it returns the requested epoch and
+// the start offset of the first known epoch.
 func (l *Log) EndOffsetForEpoch(epoch int32) (found int32, end int64) {
 	list := l.epochList()
 	if epoch < 0 || len(list) == 0 || epoch > list[len(list)-1].epoch {

@@ -83,7 +83,7 @@ func TestAppendsResumeAfterFullDisk(t *testing.T) {
 	}
 	disk.Clear()
 	if a := appendOne(t, l, 0, idempotentBatch(7, 0, 2, 2)); a.Duplicate || a.BaseOffset != 2 {
-		t.Fatalf("%+v: the batch that was not written has used up its sequence numbers", a)
+		t.Fatalf("%+v: the failed append used up the batch's sequence numbers", a)
 	}
 	d.Flush(l)
 	rt.run()
@@ -144,8 +144,8 @@ func TestAppendsResumeAfterFullDiskDuringRoll(t *testing.T) {
 	}
 }
 
-// reopen opens the log from a copy of the disk, as after a kill. If change is not nil, reopen first calls it with the
-// named file.
+// reopen opens the log from a copy of the disk, as if the process had been killed. If change is not nil, reopen first
+// calls it with the named file.
 func reopen(t *testing.T, fs *vfs.Memory, name string, change func(f vfs.File)) (*Log, RecoveryReport) {
 	t.Helper()
 	fs = fs.Clone()
@@ -161,8 +161,8 @@ func reopen(t *testing.T, fs *vfs.Memory, name string, change func(f vfs.File)) 
 
 const firstLog = "/data/orders-0/00000000000000000000.log"
 
-// killedLog returns the disk of a process that was killed after it had synced a log with eight batches, and the size of
-// the log.
+// killedLog simulates a process that syncs a log with eight batches and is then killed. It returns the disk and the
+// size of the log.
 func killedLog(t *testing.T, checkpoint bool) (*vfs.Memory, int64) {
 	t.Helper()
 	rt, fs, d, l := newLog(t, smallSegments())

@@ -14,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// manualRuntime is a runtime whose loops run in the test's goroutine, when the test calls run, so the seed fully
-// determines the outcome.
+// manualRuntime is a runtime whose loops run in the test's goroutine, and only when the test calls run. There is no
+// concurrency, so the seed fully determines the outcome.
 type manualRuntime struct {
 	mu    sync.Mutex
 	queue []func()

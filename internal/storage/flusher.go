@@ -20,8 +20,8 @@ import (
 // takes all logs that were appended to, syncs their files together, and then publishes how far each log is durable.
 //
 // If a log has little new data, the flusher writes this data to the directory's journal instead, which needs only one
-// sync for all logs. syncCosts uses measured sync times to find the amount of new data up to which the journal is
-// cheaper.
+// sync for all logs. syncCosts uses measured sync times to decide how much new data a log can have before syncing its
+// own files becomes cheaper than using the journal.
 //
 // There is no flush interval to tune. Appends that arrive during a round are covered by the next round, so a slow disk
 // gets large groups and a fast one small groups.
@@ -79,8 +79,8 @@ type flusher struct {
 type flushGroup struct {
 	small []flushJob // their records go to the journal
 	large []flushJob // their files are synced
-	files []vfs.File // of the large jobs; the group holds a reference to each
-	bytes int64      // that the jobs make durable in the active segments
+	files []vfs.File // the large jobs' files; the group holds a reference to each
+	bytes int64      // how many bytes of the active segments the jobs make durable
 }
 
 // flushJob is the part of a group that concerns one log.
@@ -91,7 +91,7 @@ type flushJob struct {
 	active      int64  // base offset of the active segment; the job covers all segments before it
 	size        int64  // how many bytes of the active segment the job covers
 	filesMade   uint64 // how many files had been created in the log's directory
-	syncEntries bool   // the directory has entries that are not synced
+	syncEntries bool   // the log's directory has entries that are not synced
 
 	// For the journal: file is the active segment's file. length is the number of bytes to copy from it to the
 	// journal, from the end of the durable data up to size.
@@ -111,8 +111,8 @@ func (d *Directory) Flush(l *Log) { d.flusher.schedule(l, 1) }
 // decide how long a round lingers.
 func (d *Directory) FlushAppends(l *Log, appends int) { d.flusher.schedule(l, appends) }
 
-// Flushes returns how long the rounds of syncs took, and how many bytes they made durable. Bytes in a segment that was
-// rolled before their round are not counted.
+// Flushes returns how long the rounds of syncs took, and how many bytes they made durable. The count omits bytes whose
+// segment was rolled before a round synced them.
 func (d *Directory) Flushes() (loop.Latencies, int64) {
 	return d.flusher.times.Load(), d.flusher.bytes.Load()
 }
@@ -294,7 +294,8 @@ func (g *flushGroup) addAborted(s *segment) {
 	}
 }
 
-// enlarge makes all small jobs large, because the journal has no space for them.
+// enlarge turns all small jobs into large ones, so that their own files are synced. It is called if the journal has no
+// space for them.
 func (g *flushGroup) enlarge() {
 	for _, job := range g.small {
 		g.files = append(g.files, job.file)

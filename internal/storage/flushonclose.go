@@ -30,7 +30,7 @@ func (l *Log) version() logVersion {
 	return logVersion{true, l.end.Load(), l.generation.Load(), l.filesMade}
 }
 
-// isFlushed reports whether the log's files are unchanged since a clean shutdown or since the log was created.
+// isFlushed reports whether the log's files are unchanged since the last clean shutdown or since the log was created.
 func (l *Log) isFlushed() bool { return l.flushedAt.known && l.flushedAt == l.version() }
 
 // flushOnClose writes everything that must be on disk after a clean shutdown. It syncs the data, but not the indexes

@@ -91,9 +91,9 @@ func (h *health) fail(err error) {
 	}
 }
 
-// fileUnreadable records that a file could not be read. Normally, only the affected log goes offline, which is up to
-// the caller. If several files are unreadable within a minute, the disk is failing, and fileUnreadable takes the
-// directory offline.
+// fileUnreadable records that a file could not be read. Normally, only the affected log goes offline, and the caller
+// is responsible for that. If several files are unreadable within a minute, the disk is failing, and fileUnreadable
+// takes the directory offline.
 func (h *health) fileUnreadable(name string, err error) {
 	now := h.runtime.Now().UnixMilli()
 	h.mu.Lock()

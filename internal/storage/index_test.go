@@ -158,8 +158,8 @@ func TestIndexLookupMatchesScan(t *testing.T) {
 	}
 }
 
-// TestIndexCacheStaysWithinLimit also checks that the cache keeps the indexes that are in use, and forgets the segments
-// of a deleted log.
+// TestIndexCacheStaysWithinLimit checks the cache's memory limit. It also checks that the cache keeps the indexes that
+// are in use, and forgets the segments of a deleted log.
 func TestIndexCacheStaysWithinLimit(t *testing.T) {
 	rt, pool := newManualRuntime(1), memory.NewPool(6000)
 	d, err := OpenDirectory(rt, vfs.NewMemory(), "/data", DirectoryConfig{NodeID: 1, Indexes: pool})

@@ -11,8 +11,9 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// InspectLog calls visit with each batch in a .log file and its position. It does not verify CRCs, but returns an error
-// as soon as it finds data that cannot be a batch. The batch is valid only until visit returns.
+// InspectLog calls visit for each batch in a .log file, passing the batch and its position in the file. It does not
+// verify CRCs, but returns an error as soon as it finds data that cannot be a batch. The batch is valid only until
+// visit returns.
 func InspectLog(fs vfs.FS, name string, visit func(position int64, b record.Batch) error) error {
 	file, err := fs.Open(name)
 	if err != nil {
@@ -59,7 +60,8 @@ func InspectIndex(fs vfs.FS, name string, visit func(offset, position int64) err
 	return nil
 }
 
-// InspectTimeIndex calls visit for each entry of a .timeindex file, with a timestamp and the last offset of its batch.
+// InspectTimeIndex calls visit for each entry of a .timeindex file, passing a timestamp and the last offset of the
+// batch that contains the timestamp.
 func InspectTimeIndex(fs vfs.FS, name string, visit func(ms, offset int64) error) error {
 	base, err := baseOfName(name)
 	if err != nil {

@@ -35,9 +35,9 @@ const (
 	// growInterval is the minimum time that it should take to fill a file. If a file fills up faster, the journal
 	// grows.
 	growInterval = 2 * time.Second
-	// A new file is zero-filled in chunks of fillPiece bytes. The pause after each chunk is fillPause times as long as
-	// the write took. If the journal runs out of space in the meantime, the next chunk is urgentFillPiece bytes and is
-	// not followed by a pause.
+	// A new file is zero-filled in chunks of fillPiece bytes. After writing each chunk, the journal pauses for the
+	// duration of that write multiplied by fillPause. If the journal runs out of space in the meantime, the next chunk
+	// is urgentFillPiece bytes and is not followed by a pause.
 	fillPiece       = 256 << 10
 	fillPause       = 3
 	urgentFillPiece = 4 << 20

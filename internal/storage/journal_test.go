@@ -137,7 +137,7 @@ func TestOlderVersionInvalidatesJournal(t *testing.T) {
 	}
 }
 
-// TestAppendsBecomeDurableWithoutJournal fills the disk before the journal has files.
+// TestAppendsBecomeDurableWithoutJournal fills the disk before the journal has created any files.
 func TestAppendsBecomeDurableWithoutJournal(t *testing.T) {
 	rt, disk := newManualRuntime(1), vfs.NewFaulty(vfs.NewMemory())
 	d := openJournaled(t, rt, disk)

@@ -22,7 +22,7 @@ type journaledLogs struct {
 	fs       *vfs.Memory
 	d        *Directory
 	options  Options
-	logs     []*Log // nil before a log is open
+	logs     []*Log // an element is nil until its log has been opened
 	expected []expectedLog
 	appends  int
 	cuts     []*journaledLogs // the state after each simulated power cut
@@ -243,7 +243,7 @@ func (j *journaledLogs) stop(random *rand.Rand) *journaledLogs {
 	}
 	next := j.crash(random, "end of the process")
 	if n == 1 {
-		next.fs = j.fs.Clone() // a kill loses no data, because the page cache survives it
+		next.fs = j.fs.Clone() // killing the process loses no data, because the page cache survives
 	}
 	return next
 }

@@ -58,7 +58,7 @@ type journalEntry struct {
 	base     int64 // base offset of the segment
 	position int64 // position in the segment file, or forgottenEntry
 	length   int
-	end      int64 // the log end offset after these bytes, or the last frame to forget
+	end      int64 // the log end offset after these bytes; for a forgottenEntry, the last frame to ignore
 }
 
 // appendEntries appends a placeholder for the frame header, which sealFrame fills in later, followed by the entries.

@@ -180,7 +180,8 @@ func (j *journal) release() {
 	}
 	file := j.full[0]
 	j.mu.Unlock()
-	// The flusher may still need this file synced, but j.sync skips spare files, so sync it before it becomes a spare.
+	// Sync the file before it becomes a spare. The flusher may still be relying on a sync of this file, and j.sync
+	// skips spare files.
 	if err := j.sync(); err != nil {
 		return
 	}
@@ -225,9 +226,9 @@ func (j *journal) close(clean bool) error {
 	return err
 }
 
-// remove removes the journal files. If the node crashes partway through, recovery must not find any required frame
-// missing, so remove first writes an empty frame that marks all earlier frames as obsolete. The file containing that
-// frame is removed last.
+// remove removes the journal files. A crash partway through must not leave a journal that lacks frames that recovery
+// requires. To prevent that, remove first writes an empty frame that marks all earlier frames as obsolete. The file
+// containing that frame is removed last.
 func (j *journal) remove() error {
 	var last string
 	err := j.appendNow(func() error {

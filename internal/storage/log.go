@@ -43,7 +43,7 @@ type Log struct {
 
 	cleaning    sync.Mutex  // held during a compaction
 	epochsFile  sync.Mutex  // held while leader-epoch-checkpoint is written
-	epochsDirty atomic.Bool // leader-epoch-checkpoint is missing some epochs
+	epochsDirty atomic.Bool // some epochs have not been written to leader-epoch-checkpoint yet
 
 	mu          sync.Mutex // held while the segment list is replaced; guards the fields below
 	closed      bool
@@ -157,7 +157,7 @@ func (l *Log) Durable() int64 { return l.durable.Load() }
 // Size returns the size of all segments in bytes.
 func (l *Log) Size() int64 { return l.size.Load() }
 
-// OnDurable sets a function that the flusher calls whenever the durable offset changes, with the new offset. No lock is
+// OnDurable sets a function that the flusher calls with the new durable offset whenever that offset changes. No lock is
 // held during the call. The function is not called for the current durable offset, so callers should call OnDurable
 // first and then read Durable.
 func (l *Log) OnDurable(f func(end int64)) {

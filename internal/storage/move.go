@@ -13,18 +13,20 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// A move copies a log's files into a future directory (KIP-113) in another log directory, while the log is in use.
+// A move copies a log's files to another log directory while the log is in use. Until the move is finished, the copy is
+// in a temporary subdirectory, called the future directory (KIP-113).
 //
 // The existing bytes of a segment never change: appends only add bytes, and a truncation or a compaction replaces the
 // segment object with a new one. So the move remembers how much it has copied of each segment object, and copies a file
-// again from its start if the object has been replaced. When little is left, the caller stops the writer, and Finish
-// copies the rest, opens the copy and changes the placement. That change is the commit point: it alone decides which
-// log is used after a crash. Before it, the source has everything and the copy is a stray. After it, the copy has
-// everything on disk and the source is a stray.
+// again from its start if the object has been replaced. When little is left to copy, the caller stops the writer, and
+// Finish copies the rest, opens the copy and changes the placement (the stored record of which log directory holds the
+// log). That change is the commit point: it alone decides which log is used after a crash. Before the change, the
+// source has all records, and the copy is a stray: a leftover log that is not used. After the change, the copy has all
+// records on disk, and the source is the stray.
 
 const (
 	futureSuffix = "-future"
-	// MoveBytes is the most that Finish copies while the writer waits.
+	// MoveBytes is the maximum number of bytes that Finish copies while the writer waits.
 	MoveBytes = 4 << 20
 	copyPiece = 256 << 10
 )
@@ -72,14 +74,14 @@ func (s *Directories) StartMove(l *Log, to *Directory) (*Move, error) {
 func (m *Move) Source() *Log       { return m.source }
 func (m *Move) Target() *Directory { return m.to }
 
-// Progress returns the size of the copy, and an offset up to which it has the log's records.
+// Progress returns the size of the copy, and an offset below which all of the log's records have been copied.
 func (m *Move) Progress() (size, end int64) { return m.size.Load(), m.end.Load() }
 
 // InActiveSegment reports whether the copy has reached the source's last segment.
 func (m *Move) InActiveSegment() bool { return m.end.Load() >= m.source.active().base }
 
-// Copy copies and syncs about limit bytes, and returns their number. If that is less than limit, the copy has caught
-// up. After an error, the caller must cancel the move.
+// Copy copies and syncs about limit bytes, and returns how many bytes it copied. If that is less than limit, the copy
+// has caught up. After an error, the caller must cancel the move.
 func (m *Move) Copy(limit int64) (copied int64, err error) {
 	if m.source.Offline() || m.to.Failed() != nil {
 		return 0, kafka.KafkaStorageError
@@ -128,8 +130,8 @@ func (m *Move) dropOutdated(list []*segment) error {
 // future returns the name of the copy of a file.
 func (m *Move) future(name string) string { return path.Join(m.path, path.Base(name)) }
 
-// copySegment copies up to limit bytes of a segment. If that completes a sealed segment, it also copies the other
-// files, which are much smaller.
+// copySegment copies up to limit bytes of a segment. If that completes a sealed segment, it also copies the segment's
+// other files, which are much smaller.
 func (m *Move) copySegment(c *segmentCopy, sealed bool, limit int64) (n int64, err error) {
 	s, size := c.of, c.of.size.Load()
 	if n = min(size-c.size, limit); n > 0 || !c.created {
@@ -148,7 +150,7 @@ func (m *Move) copySegment(c *segmentCopy, sealed bool, limit int64) (n int64, e
 		return n, nil
 	}
 	c.complete = true
-	return n + 1, m.copyIndexes(s) // 1, so that many empty segments count as work
+	return n + 1, m.copyIndexes(s) // add 1 so that even empty segments count toward the limit
 }
 
 // copyIndexes copies a segment's indexes, and the producer snapshot at its start.
@@ -161,7 +163,8 @@ func (m *Move) copyIndexes(s *segment) error {
 	return nil
 }
 
-// copyFile copies a whole file, if it exists. The index of aborted transactions must exist if it has entries.
+// copyFile copies a whole file, if it exists. A missing file is an error only if it is the index of aborted
+// transactions and the segment has entries in that index.
 func (m *Move) copyFile(s *segment, name string) error {
 	file, err := m.to.fs.Open(name)
 	aborted := strings.HasSuffix(name, abortedSuffix)
@@ -179,7 +182,8 @@ func (m *Move) copyFile(s *segment, name string) error {
 	return m.copyBytes(s, file, name, 0, size)
 }
 
-// copyBytes appends a range of a file to its copy, and syncs the copy. If the range starts at 0, it replaces the copy.
+// copyBytes appends a range of a file to its copy, and syncs the copy. If the range starts at 0, copyBytes first
+// empties the copy.
 func (m *Move) copyBytes(s *segment, from vfs.File, name string, at, n int64) error {
 	to, err := m.to.fs.Open(m.future(name))
 	if errors.Is(err, vfs.ErrNotExist) && at == 0 {
@@ -211,8 +215,8 @@ func (m *Move) copyBytes(s *segment, from vfs.File, name string, at, n int64) er
 
 // Finish completes the move and returns the new log, whose records are all durable. The caller must hold the
 // partition's mutex, must not write to the source afterwards, and must delete the source from its Directory. If the
-// copy is too far behind, or the source is being compacted, Finish returns nil. After an error, the caller must cancel
-// the move.
+// copy is too far behind, or the source is being compacted, Finish returns a nil log and no error. After an error, the
+// caller must cancel the move.
 func (m *Move) Finish() (*Log, error) {
 	old := m.source
 	if !old.cleaning.TryLock() {
@@ -238,7 +242,7 @@ func (m *Move) Finish() (*Log, error) {
 		old.fail(m.set.First().Failed())
 		return nil, err
 	case err != nil:
-		_ = m.to.DeleteLog(l) // if it stays, it is a stray
+		_ = m.to.DeleteLog(l) // if this fails, the copy is left behind as a stray
 		return nil, err
 	}
 	// Some state is only in memory: the transactions that ended above the high watermark, and a leader epoch that has
@@ -270,7 +274,7 @@ func (m *Move) copyState() error {
 	})
 }
 
-// open gives the future directory the log's name, and opens the log.
+// open renames the future directory to the log's regular directory name, and opens the log in it.
 func (m *Move) open() (*Log, error) {
 	old, d := m.source, m.to
 	if err := d.RemoveStray(old.tp); err != nil {

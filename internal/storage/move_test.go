@@ -188,7 +188,7 @@ func TestNewLogStaysIfItsPlacementMayBeOnDisk(t *testing.T) {
 	check(t, err)
 	faulty.Add(vfs.Rule{Op: "syncdir", Name: placementDirectory, Err: errors.New("input/output error")})
 	if _, _, err := set.OpenLog(orders, ordersA, smallSegments()); err == nil {
-		t.Fatal("the log can be used although its placement is not durable")
+		t.Fatal("OpenLog succeeded although the log's placement is not durable")
 	}
 	_, _, err = openSet(t, rt, fs.Clone(), "/a", "/b").OpenLog(orders, ordersA, smallSegments())
 	check(t, err)

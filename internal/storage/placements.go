@@ -18,7 +18,7 @@ import (
 
 const placementDirectory = "placement"
 
-// logName identifies a log even among topics that had the same name.
+// logName identifies a log by topic id, so it is unique even if a topic is deleted and recreated with the same name.
 type logName struct {
 	topic     kafka.TopicID
 	partition int32
@@ -32,8 +32,8 @@ type placement struct {
 	path      string
 }
 
-// placements owns the placement files. A log without a placement is in the first directory, so a node with one
-// directory has no such files. docs/format/log.md describes them.
+// placements owns the placement files, which record the directory that holds each log. A log without a placement is in
+// the first directory, so a node with one directory has no such files. docs/format/log.md describes their format.
 type placements struct {
 	first *Directory
 

@@ -139,7 +139,7 @@ func TestProducerMemoryIsLimited(t *testing.T) {
 		}
 	}
 	if !appendOne(t, flooded, 0, idempotentBatch(4999, 0, 0, 1)).Duplicate {
-		t.Error("the flooded log does not recognize its latest batch")
+		t.Error("the flooded log does not recognize a duplicate of its latest batch")
 	}
 	if !appendOne(t, other, 0, idempotentBatch(0, 0, 0, 1)).Duplicate {
 		t.Error("the other log has forgotten its producers")

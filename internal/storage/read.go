@@ -299,7 +299,7 @@ func (s *segment) loadIndex(file vfs.File, size int64) (*index, error) {
 	if err != nil {
 		return nil, err
 	}
-	// If the index ends long before the log does, its file was not completely written.
+	// If the index ends long before the log does, the index file was not completely written.
 	if reach := size - lastIndexedPosition(x); reach > indexFlushBytes {
 		if x, err = scanIndex(file, s.base, size); err != nil {
 			return nil, err
@@ -317,8 +317,8 @@ func lastIndexedPosition(x *index) int64 {
 	return int64(x.at(x.len() - 1).position)
 }
 
-// rebuildIndex builds and returns a new index to replace the stale one. It does not replace the index of the active
-// segment, which the writer maintains in memory.
+// rebuildIndex builds and returns a new index, which replaces the segment's stale one. For the active segment, it only
+// returns the new index, because the writer maintains that segment's index in memory.
 func (s *segment) rebuildIndex(file vfs.File, size int64) (*index, error) {
 	x, err := scanIndex(file, s.base, size)
 	if err != nil {

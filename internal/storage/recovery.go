@@ -25,10 +25,10 @@ import (
 // batches above it, that is, whatever was appended since the checkpoint. Before doing so, it restores the records that
 // were durable in the journal but not yet in the log's own files.
 //
-// The recovery point and the journal also determine what an invalid batch means. If neither covers the batch, it was
-// never reported as durable, and recovery truncates the log there. Otherwise, durable data is lost, and truncating the
-// log would only hide the loss. The log goes offline instead. Its files are left untouched until an operator repairs
-// them or the node replaces them with a fresh copy from a replica.
+// The recovery point and the journal also determine what an invalid batch means. If neither of them covers the batch,
+// the batch was never reported as durable, and recovery truncates the log there. Otherwise, durable data is lost, and
+// truncating the log would only hide the loss. The log goes offline instead. Its files are left untouched until an
+// operator repairs them or the node replaces them with a fresh copy from a replica.
 //
 // Everything else is derived from the batches. Indexes, producer snapshots and the leader epoch file only speed things
 // up; recovery checks each of them and rebuilds what is damaged or stale.
@@ -50,7 +50,8 @@ type RecoveryReport struct {
 }
 
 // OpenLog opens the log of a partition. It creates the log if it does not exist, and recovers it after an unclean
-// shutdown. Different logs may be opened concurrently. If durable data is lost, the log is returned offline.
+// shutdown. Different logs may be opened concurrently. If durable data is lost, OpenLog still returns the log, but the
+// log is offline.
 func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options Options) (*Log, RecoveryReport, error) {
 	if d.Failed() != nil {
 		return nil, RecoveryReport{}, kafka.KafkaStorageError
@@ -84,7 +85,7 @@ func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 		return nil, r.report, err
 	}
 	if r.report.Damaged && (last.hasRecoveryPoint || r.promised > r.durable) {
-		l.synced.Store(r.promised) // so the next checkpoint records it and the next start detects the damage again
+		l.synced.Store(r.promised) // the next checkpoint records this, so the next start detects the damage again
 		l.durable.Store(r.promised)
 	}
 	l.highWatermark.Store(max(last.highWatermark, l.logStart.Load()))
@@ -209,7 +210,8 @@ func (r *recovery) tryCreate() error {
 func (r *recovery) rewriteCheckpointsIfListed() error {
 	d := r.log.dir
 	if !d.checkpoints.lists(r.log.tp) || r.durable > 0 || r.start > 0 {
-		return nil // either not listed, or the log had data but its directory is gone, which startEmpty reports
+		// Either the log is not listed, or it had data but its directory is gone. startEmpty reports the latter.
+		return nil
 	}
 	d.checkpoints.writing.Lock()
 	defer d.checkpoints.writing.Unlock()
@@ -373,7 +375,7 @@ func (r *recovery) load(list []*segment) error {
 	return r.finish(list, end)
 }
 
-// sealPrevious seals a segment that was loaded like an active one, but has a successor.
+// sealPrevious seals a segment that was loaded as if it were the active one, but is followed by another segment.
 func (r *recovery) sealPrevious(s *segment) error {
 	s.tail.Store(nil)
 	r.log.unsynced = append(r.log.unsynced, s)

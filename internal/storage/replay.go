@@ -15,7 +15,7 @@ import (
 )
 
 // earlierDelay is the interval between calls to releaseEarlier, and also the delay from startup to the first call. By
-// then, most logs have been opened and synced anyway.
+// the first call, most logs have been opened and synced anyway.
 const earlierDelay = 10 * time.Second
 
 // earlierJournal holds the frames that the previous process left in the journal. These frames are needed until the

@@ -29,7 +29,7 @@ var errRetired = errors.New("segment is retired")
 
 // segment is one .log file of a log, with its index. The last segment of a log is active: it receives appends. The
 // others are sealed. Compaction never modifies a sealed segment, but replaces it with a new segment that has new files.
-// A truncation also creates a new segment value, which continues to use the truncated file.
+// A truncation also creates a new segment struct, which continues to use the truncated file.
 type segment struct {
 	fs    vfs.FS
 	cache *indexCache

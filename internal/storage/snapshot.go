@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// A producer snapshot, <offset>.snapshot, holds the producer state as of that offset. Without it, recovery
+// A producer snapshot, <offset>.snapshot, holds the producer state as of that offset. Without a snapshot, recovery
 // would read the whole log to rebuild the state. The format is Kafka's, with big-endian integers:
 //
 //	version  int16   1

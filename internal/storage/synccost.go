@@ -14,16 +14,16 @@ const (
 	// perByte from groups that total at least manyBytes.
 	fewBytes  = 16 << 10
 	manyBytes = 256 << 10
-	// The extra write to the journal may take at most 1/costShare of the time of a sync. The share is small because
-	// that write also consumes memory bandwidth and disk cache, which the timings do not reflect.
+	// The extra write to the journal may take at most 1/costShare of the time of a sync. This fraction is kept small
+	// because the extra write also consumes memory bandwidth and disk cache, which the timings do not reflect.
 	costShare = 8
 	// journalLimit returns a size within these bounds.
 	minJournalLimit = 4 << 10
 	maxJournalLimit = 32 << 10
 )
 
-// journalLimit returns a size in bytes. The flusher writes a log's new records to the journal only if they do not
-// exceed this size.
+// journalLimit returns a size in bytes. The flusher writes a log's new records to the journal only if their total size
+// does not exceed this limit.
 func (c *syncCosts) journalLimit() int {
 	if c.perByte == 0 || c.perFile == 0 {
 		return maxJournalLimit
@@ -31,14 +31,14 @@ func (c *syncCosts) journalLimit() int {
 	return int(min(max(c.perFile/c.perByte/costShare, minJournalLimit), maxJournalLimit))
 }
 
-// journaled records how long it took to write and sync a group in the journal.
+// journaled records how long it took to write a group of appends to the journal and to sync the journal.
 func (c *syncCosts) journaled(jobs []flushJob, took time.Duration) {
 	if bytes := totalLength(jobs); bytes >= manyBytes {
 		average(&c.perByte, float64(took)/float64(bytes))
 	}
 }
 
-// synced records how long it took to sync the files of a group.
+// synced records how long it took to sync the log files that a group of appends was written to.
 func (c *syncCosts) synced(jobs []flushJob, took time.Duration) {
 	if bytes := totalLength(jobs); bytes/len(jobs) <= fewBytes {
 		average(&c.perFile, float64(took)/float64(len(jobs)))

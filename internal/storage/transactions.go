@@ -21,8 +21,8 @@ import (
 // all other records. Consumers with isolation.level=read_committed must not see them until the marker is below the
 // high watermark. If the transaction was aborted, these consumers must never see them. Two things make that possible:
 //
-//   - Such consumers read only below the first unstable offset. This is the lowest offset of all transactions that are
-//     open, or whose marker is not below the high watermark.
+//   - Such consumers read only below the first unstable offset. This is the lowest offset of any transaction that is
+//     still open, or whose marker is not yet below the high watermark.
 //   - Along with the records, they receive a list of the aborted transactions that the records may belong to, and
 //     skip the records of those transactions.
 //
@@ -184,7 +184,7 @@ func (l *Log) writeAborted(s *segment, ended []endedTransaction) error {
 }
 
 // undoAborted truncates the segment's aborted transaction index to an earlier size after the corresponding markers
-// could not be written. If the entries stayed in the file, the next start would read them.
+// could not be written. If the entries stayed in the file, the node would read them after a restart.
 func (l *Log) undoAborted(s *segment, size int64) {
 	if s.abortedSize.Load() == size {
 		return

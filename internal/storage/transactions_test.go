@@ -80,7 +80,7 @@ func TestMarkersAndTransactionalBatchesAreChecked(t *testing.T) {
 	}
 }
 
-// transactionModel records every batch in a log, and derives from them what a read_committed consumer must see.
+// transactionModel records every batch in a log, and works out what a read_committed consumer must see.
 type transactionModel struct{ batches []modelBatch }
 
 type modelBatch struct {
@@ -275,7 +275,7 @@ func TestCompactionRemovesTransactions(t *testing.T) {
 		want string
 	}{
 		{expired - 1, "1 2 3 4 5 6"}, // batch 2 is empty: its producer may still need the sequence number
-		{expired, "1 3 4 5 6 7"},     // nothing needs marker 4 anymore, so its delete.retention.ms starts
+		{expired, "1 3 4 5 6 7"},     // nothing needs marker 4 anymore, so its delete.retention.ms period starts
 		{expired + 1000, "1 3 5 6 7 8"},
 	} {
 		mustAppend(t, l, 0, batch(1, kv{fmt.Sprint(i), ""})) // something to compact

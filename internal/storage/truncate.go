@@ -12,8 +12,8 @@ import (
 
 // Truncate removes everything at and after the given offset: the batches that contain that offset or a higher one, and
 // the leader epochs that start there or later. If the offset is below the log start offset, the log becomes empty and
-// starts at the given offset. The change is durable when Truncate returns. It returns the new log end offset, which may
-// be lower than requested. The caller must hold the partition's mutex.
+// starts at the given offset. The change is durable when Truncate returns. Truncate returns the new log end offset,
+// which may be lower than requested. The caller must hold the partition's mutex.
 func (l *Log) Truncate(to int64) (end int64, err error) {
 	if err := l.usable(); err != nil {
 		return l.end.Load(), err
@@ -233,7 +233,7 @@ func (l *Log) TruncateFullyAndStartAt(at int64) error {
 }
 
 // removeDropped immediately removes the segments that retention has dropped, instead of waiting for RemoveDeleted.
-// Otherwise, they could be the only segments left after a power cut during a full truncation.
+// Otherwise, a power cut during a full truncation could leave the log with nothing but those dropped segments.
 func (l *Log) removeDropped() (err error) {
 	names := l.dir.deletions.cancel(l.path + "/")
 	if len(names) == 0 {

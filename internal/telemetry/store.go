@@ -14,7 +14,7 @@ const (
 	maxBytes = 8 << 20
 	// overhead is the estimated memory for a report or a sample, in addition to its strings.
 	overhead = 100
-	// A client's metrics are kept for keptIntervals push intervals, but at least for minKept.
+	// A client's metrics are kept for keptIntervals push intervals, but for at least minKept.
 	keptIntervals, minKept = 3, time.Minute
 )
 

@@ -1,8 +1,9 @@
 // Package telemetry collects the metrics that clients push to a node (KIP-714).
 //
-// Operators create subscriptions, which say which metrics which clients should push, and how often. Subscribe combines
-// the subscriptions that match a client. A Store decodes the pushed metrics and keeps their latest values, within a
-// fixed memory limit. Package api handles the requests, and package daemon exports the values to Prometheus.
+// Operators create subscriptions, each of which selects a set of clients and specifies the metrics that they should
+// push, and how often. Subscribe combines the subscriptions that match a client. A Store decodes the pushed metrics and
+// keeps their latest values, within a fixed memory limit. Package api handles the requests, and package daemon exports
+// the values to Prometheus.
 package telemetry
 
 import (

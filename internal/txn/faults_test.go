@@ -54,7 +54,7 @@ type workload struct {
 	rand     *rand.Rand
 	stopping bool
 	owners   map[kafka.Producer]*producer // the producer that received each id and epoch
-	ended    []endedTransaction           // those whose EndTxn response reached the client
+	ended    []endedTransaction           // transactions whose EndTxn response reached the client
 	outcomes map[kafka.Producer]bool      // by the producer id and epoch in the markers: true for commit
 }
 

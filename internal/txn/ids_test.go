@@ -28,7 +28,7 @@ func TestProducerIDsAreUnique(t *testing.T) {
 	if len(requests) != 1 {
 		t.Fatalf("got %d concurrent block requests, want 1", len(requests))
 	}
-	requests[0](100, 3, nil) // too few, so another block is requested for the other two
+	requests[0](100, 3, nil) // three ids for five calls, so another block is requested for the other two calls
 	if len(seen) != 3 || len(requests) != 2 {
 		t.Fatalf("%d ids after %d requests", len(seen), len(requests))
 	}

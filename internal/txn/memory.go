@@ -13,8 +13,8 @@ const (
 	maxTransactionBytes = 1 << 20
 )
 
-// The pool usage, in percent, at which the coordinator stops accepting new transactional ids, and at which it stops
-// adding partitions to transactions.
+// These are limits on the pool's usage, in percent. At maxForIDs, the coordinator stops accepting new transactional
+// ids. At maxForPartitions, it also stops adding partitions to transactions.
 const (
 	maxForIDs        = 85
 	maxForPartitions = 100

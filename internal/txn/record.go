@@ -76,7 +76,7 @@ func encodeValue(t *transaction) []byte {
 	return v.AppendTo(nil)
 }
 
-// byTopic visits the partitions of each topic. The list must be sorted.
+// byTopic calls visit once for each topic, with that topic's partition numbers. The list must be sorted.
 func byTopic(sorted []kafka.TopicPartition, visit func(topic string, partitions []int32)) {
 	for len(sorted) > 0 {
 		topic, partitions := sorted[0].Topic, []int32(nil)

@@ -15,7 +15,7 @@ type addition struct {
 	producer   kafka.Producer
 	partitions []kafka.TopicPartition
 	verifyOnly bool
-	version    int16 // of the transaction protocol
+	version    int16 // the version of the transaction protocol
 }
 
 // all returns the same error for all partitions.

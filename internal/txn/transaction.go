@@ -11,7 +11,7 @@ import (
 // immutable: the methods below return the next state, or nil if there is nothing to write to the log.
 //
 // While a transaction is prepared (its outcome is decided, but its markers are still being written), requests that
-// would change the state fail with CONCURRENT_TRANSACTIONS, and clients retry. With the exception of end, the methods
+// would change the state fail with CONCURRENT_TRANSACTIONS, and clients retry. Except for transaction.end, the methods
 // that handle these requests check for a prepared transaction before they compare the client's producer with the
 // current one. The order matters because the client may already be using its next producer id, which becomes the
 // current id only when the transaction is complete. Such a client must not be fenced.
@@ -122,7 +122,7 @@ func (t *transaction) add(producer kafka.Producer, partitions []kafka.TopicParti
 	all := slices.Concat(t.partitions, partitions)
 	slices.SortFunc(all, kafka.TopicPartition.Compare)
 	all = slices.Compact(all)
-	next := t.to(ongoing, now) // written even if no partition is new; repeat explains why
+	next := t.to(ongoing, now) // written even if no partition is new; see the comment on transaction.repeat
 	next.partitions, next.version = all, version
 	if t.state != ongoing {
 		next.started = now
@@ -169,9 +169,9 @@ func (t *transaction) end(producer kafka.Producer, commit bool, now int64) (*tra
 }
 
 // repeat returns the same state, for a request that looks like a retry. The coordinator writes this state again before
-// it responds. The write fails if another node has become the coordinator without this node noticing. Without the
-// write, this node could mistake the outcome of an earlier transaction for that of the current one. Version 2 does not
-// need this, because each transaction has its own epoch.
+// it responds. The write acts as a check: it fails if another node has become the coordinator without this node
+// noticing. Without the write, this node could mistake the outcome of an earlier transaction for that of the current
+// one. Version 2 does not need this, because each transaction has its own epoch.
 func (t *transaction) repeat(now int64) *transaction {
 	next := *t
 	next.updated = now
@@ -181,8 +181,8 @@ func (t *transaction) repeat(now int64) *transaction {
 // endAndBump decides the outcome of the transaction, and gives the producer a new epoch (version 2). If the epoch is
 // exhausted, the producer gets newID as its new id instead, once the transaction is complete.
 //
-// A client can abort before the coordinator knows of any partition, while partition leaders are still trying to add
-// theirs. The new epoch makes those requests fail.
+// A client can abort a transaction that has no partitions yet, while requests from partition leaders to add their
+// partitions are still in flight. The new epoch makes those requests fail.
 func (t *transaction) endAndBump(producer kafka.Producer, commit bool, newID int64, now int64) (*transaction, kafka.ErrorCode) {
 	replaced := producer == kafka.Producer{ID: t.previousID, Epoch: maxEpoch} && t.producer.Epoch == 0
 	repeated := replaced || producer == kafka.Producer{ID: t.producer.ID, Epoch: t.producer.Epoch - 1}

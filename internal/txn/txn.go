@@ -8,9 +8,10 @@
 //
 // Package api calls a Service, which has one method per API. Package node tells the Service which partitions of
 // __transaction_state this node leads. The leaders of data partitions use a Verifier to add their partitions to
-// transactions. The coordinator does not check permissions. Callers must not change a request until it is answered.
+// transactions. The coordinator does not check permissions. Callers must not modify a request until it is answered.
 //
-// ProducerIDs allocates producer ids. Package api uses it for idempotent producers, too. DESIGN.md has an overview.
+// The ProducerIDs type allocates producer ids. Package api uses it for idempotent producers, too. DESIGN.md has an
+// overview.
 package txn
 
 import (

@@ -12,8 +12,8 @@ import (
 )
 
 // Verifier is the client that partition leaders use to call the transaction coordinator. Before a leader appends the
-// first records of a transaction, it makes sure that its partition belongs to this transaction (KIP-890). Otherwise the
-// partition might not get a marker when the transaction ends, and consumers would wait forever.
+// first records of a transaction, it makes sure that the partition has been added to this transaction (KIP-890).
+// Otherwise the partition might not get a marker when the transaction ends, and consumers would wait forever.
 //
 // A Verifier sends one request at a time to each coordinator. Calls to Verify that arrive while a request is in flight
 // are batched into the next request.
@@ -119,8 +119,8 @@ func (v *Verifier) next(node kafka.NodeID, q *verifierQueue) {
 const maxVerified = 1000
 
 // take removes the calls for the next request from the queue, and returns them sorted by transactional id and
-// partition. A request can contain a transactional id only once, with one producer and one value of add. A call that
-// differs in either from an earlier call with the same id therefore waits for another request.
+// partition. A request can contain a transactional id only once, with one producer and one value of add. If a call has
+// the same id as an earlier call, but a different producer or value of add, it therefore waits for a later request.
 func (q *verifierQueue) take() (sent []*verification) {
 	transactions := map[string]verifiedTransaction{}
 	q.waiting = slices.DeleteFunc(q.waiting, func(one *verification) bool {

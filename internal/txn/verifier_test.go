@@ -43,7 +43,7 @@ func TestVerifierAddsPartitions(t *testing.T) {
 	}
 	expect(t, "verify", verify(c, v, "a", first, false, 2)(), "NONE")
 	expect(t, "verify another partition", verify(c, v, "a", first, false, 3)(), "TRANSACTION_ABORTABLE")
-	expect(t, "state after that", c.describe("a"), "Ongoing 1000/0 [t-1 t-2]")
+	expect(t, "state after verifying", c.describe("a"), "Ongoing 1000/0 [t-1 t-2]")
 	expect(t, "a topic that the coordinator has not seen yet", verify(c, v, "a", first, true, 4)(), "NOT_ENOUGH_REPLICAS")
 }
 

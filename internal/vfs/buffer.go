@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// Buffer is a read-only File whose content is in memory. A response uses it for records that differ from those in the
-// log.
+// Buffer is a read-only File whose content is in memory. A fetch response uses a Buffer when it cannot send records
+// straight from a log file, for example because delayed records have been filtered out.
 type Buffer struct{ data []byte }
 
 // NewBuffer returns a Buffer that owns data.

@@ -13,8 +13,8 @@ type Rule struct {
 	// Op is the operation: one of the values of Change.Op, or "open", "read", "list", "size", "preallocate" or "lock".
 	// An empty string matches all operations.
 	Op string
-	// Name is a pattern for path.Match. It is matched against the last element of the file's path, or, if it contains a
-	// slash, against the whole path. An empty string matches all files.
+	// Name is a pattern for path.Match. It is matched against the last element of the file's path, or, if the pattern
+	// contains a slash, against the whole path. An empty string matches all files.
 	Name string
 	// Skip is the number of matching calls that succeed before the rule applies.
 	Skip int

@@ -36,7 +36,7 @@ const (
 // OnManyFiles registers a callback that closes idle files until enough() returns true. The file system invokes it, from
 // one goroutine at a time, while the process is short of file descriptors. Files that are in use cannot be closed, so
 // callers must limit how many files they use at once. OnManyFiles returns that limit. Only the operating system's file
-// system has such a limit. OnManyFiles must not be called concurrently.
+// system has such a limit; for any other FS, the result is math.MaxInt. OnManyFiles must not be called concurrently.
 func OnManyFiles(fs FS, closeIdle func(enough func() bool)) (inUse int) {
 	o, ok := fs.(*osFS)
 	if !ok {

@@ -23,7 +23,8 @@ func AppendRequest(buffer []byte, correlation int32, clientID string, request km
 	return append(buffer, frame...)
 }
 
-// ReadResponse decodes a response frame, without its size prefix, into response, which may then alias the frame.
+// ReadResponse decodes a response frame, without its size prefix, into response. The decoded fields may alias the
+// frame.
 func ReadResponse(frame []byte, correlation int32, response kmsg.Response) error {
 	r := reader{b: frame}
 	if got := r.int32(); r.failed || got != correlation {

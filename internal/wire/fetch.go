@@ -21,7 +21,7 @@ func (r Range) Release() {
 	}
 }
 
-// Splice is a file range that is inserted into a response while it is sent.
+// Splice is a file range that the server inserts into a response as it sends the response.
 type Splice struct {
 	At int // the buffer index at which the range is inserted
 	Range
@@ -82,7 +82,7 @@ func (w *FetchResponse) Begin(b []byte, correlation int32, throttleMs int32, cod
 	return appendArrayLength(b, w.flexible(), topics)
 }
 
-// BeginTopic appends a topic's name, or its id from version 13 on, and its partition count.
+// BeginTopic appends a topic's name and partition count. From version 13 on, the topic's id replaces its name.
 func (w *FetchResponse) BeginTopic(b []byte, name string, id kafka.TopicID, partitions int) []byte {
 	if w.Version >= 13 {
 		b = append(b, id[:]...)

@@ -14,7 +14,7 @@ type JoinClusterRequest struct {
 	Cluster string // id of the cluster to join, or "" for any
 	Node    int32  // the requested node id, or -1 for any free one
 	RaftID  uint64 // id in the metadata quorum, chosen by the node; it does not change between attempts
-	Relayed bool   // another node forwarded the request to the active controller
+	Relayed bool   // set if another node has forwarded the request to the active controller
 	// Directory is the id of the node's log directory, if the node still has that directory but has lost its metadata.
 	// Otherwise, it is zero.
 	Directory [16]byte

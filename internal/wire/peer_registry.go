@@ -12,7 +12,7 @@ import (
 type RegistryRequest struct {
 	peerMessage
 	Method string // the HTTP method
-	Path   string // including the query; begins with /connect/, /rest/ or /console/, except for the schema registry
+	Path   string // with the query; begins with /connect/, /rest/ or /console/ unless it is for the schema registry
 	Body   []byte
 	Header []string // alternating names and values
 }

@@ -42,7 +42,7 @@ func (r *release) archive(t target) error {
 	return r.write(r.baseName(t)+".tar.gz", compress(r.tar(r.baseName(t)+"/", files), gzip.DefaultCompression))
 }
 
-// noticesFile contains the licences of the libraries in a binary. Most of these licences must be distributed with it.
+// noticesFile contains the licences of the libraries in a binary. Most of them must be distributed with the binary.
 const noticesFile = "third-party.txt"
 
 // notices returns the contents of noticesFile.
@@ -81,7 +81,7 @@ func notices(binary []byte) ([]byte, error) {
 	return all, nil
 }
 
-// sbom lists the modules in a binary, in the format of CycloneDX.
+// sbom lists the modules in a binary, in CycloneDX format.
 func (r *release) sbom(binary []byte) ([]byte, error) {
 	info, err := buildinfo.Read(bytes.NewReader(binary))
 	if err != nil {
@@ -131,7 +131,7 @@ func (r *release) compose() error {
 	return err
 }
 
-// formula writes the Homebrew formula. The archives must have been written.
+// formula writes the Homebrew formula. The caller must write the archives first.
 func (r *release) formula(targets []target) error {
 	formula, err := template.ParseFiles("packaging/gregor.rb.tmpl")
 	if err != nil {

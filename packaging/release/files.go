@@ -34,7 +34,7 @@ func readTree(dir string) (files []file, err error) {
 	return files, err
 }
 
-// readFiles returns the named files, without their directories.
+// readFiles reads the named files. Each result has only the base name of its file, without the directory.
 func readFiles(names ...string) (files []file, err error) {
 	for _, name := range names {
 		data, err := os.ReadFile(name)
@@ -71,7 +71,7 @@ func compress(data []byte, level int) []byte {
 	return b.Bytes()
 }
 
-// must is for operations in memory, which fail only if this program is wrong.
+// must panics if err is not nil. It is for in-memory operations, which fail only if this program has a bug.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)

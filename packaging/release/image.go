@@ -40,7 +40,7 @@ func (r *release) imageConfig() object {
 
 // layer returns the image's file system.
 func (r *release) layer(t target) []byte {
-	var roots []byte // webhooks, identity providers and connectors need them
+	var roots []byte // CA certificates, for TLS to webhooks, identity providers and connectors' servers
 	for root := range bundle.Roots() {
 		if root.Constraint == nil { // a PEM file cannot express a constraint
 			roots = append(roots, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
@@ -59,7 +59,7 @@ func (r *release) layer(t target) []byte {
 }
 
 // image writes an OCI image layout as a tar file, with an image for each target. The file also has the manifest.json
-// that older versions of "docker load" need. Those load the first target as gregor:latest.
+// that older versions of "docker load" need. Those versions load the first target as gregor:latest.
 func (r *release) image(targets []target) error {
 	if len(targets) == 0 {
 		return nil

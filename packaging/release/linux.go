@@ -73,7 +73,7 @@ func (r *release) describe(t target, format string) *nfpm.Info {
 	add := func(source, destination, kind string) {
 		mode := int64(0o644)
 		if strings.HasPrefix(destination, "/etc/") {
-			mode = 0o600 // it may contain an invitation or a password, and only systemd reads it
+			mode = 0o600 // the file may contain an invitation or a password, and only systemd reads it
 		}
 		info.Contents = append(info.Contents, r.content(source, destination, kind, mode))
 	}
@@ -93,7 +93,7 @@ func (r *release) describe(t target, format string) *nfpm.Info {
 		add("packaging/gregor.service", "/usr/lib/systemd/system/gregor.service", "")
 		add(linuxDir+"default", "/etc/default/gregor", files.TypeConfigNoReplace)
 		add("LICENSE", "/usr/share/licenses/gregor/LICENSE", files.TypeRPMLicense)
-	case "apk": // Alpine has no systemd, and its versions separate suffixes with "_"
+	case "apk": // Alpine has no systemd, and uses "_" before a suffix in a version number
 		if version, prerelease, ok := strings.Cut(r.version, "-"); ok {
 			info.Version, info.VersionSchema = version+"_"+strings.ReplaceAll(prerelease, ".", "_"), "none"
 		}

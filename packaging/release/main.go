@@ -143,7 +143,7 @@ func (r *release) generate() error {
 	return nil
 }
 
-// write writes one of the results.
+// write writes a file to the output directory, and records its checksum.
 func (r *release) write(name string, data []byte) error {
 	r.sums[name] = fmt.Sprintf("%x", sha256.Sum256(data))
 	fmt.Printf("%8d kB  %s\n", (len(data)+999)/1000, filepath.Join(output, name))

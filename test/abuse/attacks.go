@@ -26,7 +26,7 @@ type attack struct {
 	fault   func(ctx context.Context, n *node) error
 	files   int  // the node's open file limit; 0 for the default
 	diskMB  int  // size of a dedicated disk for the node's data; 0 to use the host's disk
-	jumps   bool // the node's clock can jump
+	jumps   bool // the attack may make the node's clock jump
 	secure  bool // the node uses TLS, and clients authenticate
 	twoDirs bool // the node has a second log directory
 }
@@ -41,7 +41,8 @@ func (a *attack) start(ctx context.Context, n *node) error {
 var attacks = []attack{
 	{name: "metadata-repeated", about: "Metadata requests that name one topic 200,000 times", clients: repeatedMetadata},
 	{name: "configs-repeated", about: "DescribeConfigs requests that name one topic 100,000 times", clients: repeatedConfigs},
-	{name: "fetch-repeated", about: "Fetch requests that name one partition 300,000 times, and wait", clients: repeatedFetch},
+	{name: "fetch-repeated", about: "long-polling Fetch requests that name one partition 300,000 times",
+		clients: repeatedFetch},
 	{name: "unknown-partitions", about: "ListOffsets requests for a million partitions", clients: unknownPartitions},
 	{name: "large-bomb", about: "a batch of less than 100 KB that decompresses to 768 MB", clients: largeBomb},
 	{name: "many-bombs", about: "60 connections with small batches that decompress to 28 MB", clients: manyBombs},
@@ -62,7 +63,8 @@ var attacks = []attack{
 	{name: "share-offsets", about: "requests for offsets that repeat each partition", clients: shareOffsets},
 	{name: "share-state", about: "share coordinator requests that repeat a large state", clients: shareState},
 	{name: "many-letters", about: "batches of tiny records that fail schema validation", clients: manyLetters},
-	{name: "letter-bombs", about: "an invalid record beside 28 MB, or 10 million headers", clients: letterBombs},
+	{name: "letter-bombs", about: "an invalid record in a batch with 28 MB of data or 10 million headers",
+		clients: letterBombs},
 	{name: "moving-replicas", about: "500 replicas that move back and forth between two log directories",
 		clients: movingReplicas, twoDirs: true},
 	{name: "log-dirs", about: "DescribeLogDirs requests for 120,000 topics", clients: describedLogs, twoDirs: true},
@@ -70,7 +72,8 @@ var attacks = []attack{
 	{name: "streams-descriptions", about: "topology descriptions with 140,000 nodes", clients: streamsDescriptions},
 	{name: "streams-topologies", about: "new streams groups with 50,000 tasks or 1,000 internal topics each", clients: streamsTopologies},
 	{name: "streams-members", about: "as many members as possible in a streams group with 50,000 tasks", clients: streamsMembers},
-	{name: "telemetry", about: "pushes of 1 MiB of client metrics under ever new instance ids", clients: pushTelemetry},
+	{name: "telemetry", about: "pushes of 1 MiB of client metrics with a new instance id each time",
+		clients: pushTelemetry},
 	{name: "consumer-patterns", about: "new groups that subscribe with expensive regular expressions", clients: consumerPatterns},
 	{name: "transactional-ids", about: "as many long transactional ids as possible, and requests that list them", clients: transactionalIDs},
 	{name: "open-transactions", about: "transactions with 500 partitions that never end, and requests that describe them", clients: openTransactions},
@@ -117,7 +120,7 @@ func repeat(t *target, ctx context.Context, connections int, request kmsg.Reques
 	})
 }
 
-// mostNumbers is about the number of partitions that fit into the largest request that the node accepts.
+// mostNumbers is the approximate number of partitions that fit into the largest request that the node accepts.
 const mostNumbers = 250_000
 
 // cycle sends the requests in turn on each connection. It fails if the node has answered none of them.
@@ -236,7 +239,7 @@ func corruptBatches(ctx context.Context, t *target) error {
 				seed = seed*1664525 + 1013904223
 				batch[int(seed>>8)%len(batch)] ^= byte(1 << (seed % 8))
 			}
-			// With a correct checksum, the broker has to look at the records.
+			// Fix the checksum, so that the broker has to parse the corrupt records.
 			record.Batch(batch).UpdateCRC()
 			if _, err := call(c, produce("corrupt", batch)); err != nil {
 				return err

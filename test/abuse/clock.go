@@ -85,7 +85,8 @@ func buildJumpingClock(dir string) (string, error) {
 	return binary, nil
 }
 
-// jumpClock makes the node's clock an hour fast, correct, an hour slow, and correct again, for two seconds each.
+// jumpClock sets the node's clock an hour ahead, restores it, sets it an hour behind, and restores it again. It waits
+// two seconds after each jump.
 func jumpClock(_ context.Context, n *node) error {
 	for _, jump := range []syscall.Signal{syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGUSR2, syscall.SIGUSR1} {
 		n.signal(jump)

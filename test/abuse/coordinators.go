@@ -145,8 +145,8 @@ func manyMarkers(ctx context.Context, t *target) error {
 	})
 }
 
-// unverifiedBatches sends batches for partitions that are not part of the transaction. The leader has to hold each one
-// until the coordinator has answered.
+// unverifiedBatches sends batches for partitions that are not part of the transaction. The leader has to hold each
+// batch until the coordinator has answered.
 func unverifiedBatches(ctx context.Context, t *target) error {
 	if err := prepareTransactions(ctx, t); err != nil {
 		return err
@@ -236,8 +236,8 @@ func consumerMembers(ctx context.Context, t *target) error {
 	})
 }
 
-// consumerPatterns creates groups that each subscribe with a different regular expression. Matching one of them against
-// a long topic name takes many steps.
+// consumerPatterns creates groups that each subscribe with a different regular expression. Matching such an expression
+// against a long topic name takes many steps.
 func consumerPatterns(ctx context.Context, t *target) error {
 	for i := range 200 {
 		if err := t.createTopic(ctx, fmt.Sprintf("%s-%d", strings.Repeat("a", 200), i), 1); err != nil {

@@ -41,7 +41,8 @@ func movingReplicas(ctx context.Context, t *target) error {
 	})
 }
 
-// describedLogs asks for the sizes of all logs, of many unknown topics, and of many unknown partitions.
+// describedLogs sends three kinds of DescribeLogDirs requests: for all logs, for many unknown topics, and for many
+// unknown partitions.
 func describedLogs(ctx context.Context, t *target) error {
 	if err := t.createTopic(ctx, wideTopic, 2000); err != nil {
 		return err

@@ -9,12 +9,12 @@ import (
 	"github.com/gregorhq/gregor/internal/record"
 )
 
-// This file contains the attacks on topics that turn the records without a valid schema into dead letters. A null value
-// is always valid, and the value "x" never is.
+// The attacks in this file target a topic with schema validation, which turns invalid records into dead letters. A null
+// value is always valid, and the value "x" never is.
 
 const validatedTopic = "validated"
 
-// attackLetters produces the batches that fill creates, all of them compressed.
+// attackLetters builds one compressed batch with each fill function, and produces these batches repeatedly.
 func attackLetters(ctx context.Context, t *target, connections int, fill ...func(add addRecord)) error {
 	err := t.createTopic(ctx, validatedTopic+".dlq", 1, "errors.deadletterqueue.group.enable", "true")
 	if err == nil {
@@ -37,8 +37,8 @@ func attackLetters(ctx context.Context, t *target, connections int, fill ...func
 
 type addRecord = func(key, value []byte, headers ...record.Header)
 
-// manyLetters sends tiny invalid records. The smaller batch has almost as many as one request may turn into dead
-// letters.
+// manyLetters sends tiny invalid records. The smaller of its two batches stays just below the limit on how many dead
+// letters one request may create.
 func manyLetters(ctx context.Context, t *target) error {
 	tiny := func(n int) func(addRecord) {
 		return func(add addRecord) {
@@ -50,8 +50,9 @@ func manyLetters(ctx context.Context, t *target) error {
 	return attackLetters(ctx, t, 100, tiny(30_000), tiny(300_000))
 }
 
-// letterBombs sends one invalid record with a huge valid one, which the node has to compress again. With more
-// connections, the requests would spend the whole attack waiting to be decompressed for the first time.
+// letterBombs sends batches that contain one invalid record and a huge valid record. After the node has removed the
+// invalid record, it has to compress the valid one again. The attack uses only a few connections. With more, the
+// requests would spend the whole attack waiting for their initial decompression, and would never reach that step.
 func letterBombs(ctx context.Context, t *target) error {
 	return attackLetters(ctx, t, 6, func(add addRecord) {
 		add(nil, []byte("x"))

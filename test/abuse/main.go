@@ -105,7 +105,7 @@ func (r *result) outcome() string {
 }
 
 // maxAttempts is how many times an attack may run if the disk stalls. Retries cannot hide an attack that itself slows
-// down the disk, because it fails every attempt.
+// down the disk, because the node then fails on every attempt.
 const maxAttempts = 3
 
 // recovery is how long the client's latency may take to return to normal after an attack.

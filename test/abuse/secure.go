@@ -42,7 +42,7 @@ func asAdmin(settings string) ([]kgo.Opt, error) {
 const attacker, password = "mallory", "secret"
 
 // createAttacker creates the attacker's user, and a thousand prefixed topic ACLs that apply to all users. The prefixes
-// cover every possible topic name length, because each distinct length makes authorization checks slower.
+// have every length that a topic name can have, because each distinct length makes authorization checks slower.
 func (t *target) createAttacker(ctx context.Context) error {
 	options, err := asAdmin(t.settings)
 	if err != nil {
@@ -163,7 +163,7 @@ func manyLogins(ctx context.Context, t *target) error {
 	}))
 }
 
-// largeTokens sends the largest tokens that a node will read, then announces an even larger one.
+// largeTokens sends the largest SASL tokens that a node will read, and then the size prefix of an even larger request.
 func largeTokens(ctx context.Context, t *target) error {
 	return t.each(ctx, 500, withTLS(func(c net.Conn) error {
 		for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-512"} {

@@ -40,7 +40,7 @@ func prepareShares(ctx context.Context, t *target) (id [16]byte, err error) {
 	return id, fmt.Errorf("%w: the node has not created the share group", errNoEffect)
 }
 
-// alterShareOffsets returns a request with n entries, which repeat the partitions of wideTopic.
+// alterShareOffsets returns a request with n entries, which cycle through the partitions of wideTopic.
 func alterShareOffsets(n int32) *kmsg.AlterShareGroupOffsetsRequest {
 	offsets := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: wideTopic}
 	for i := range n {
@@ -51,7 +51,7 @@ func alterShareOffsets(n int32) *kmsg.AlterShareGroupOffsetsRequest {
 		Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{offsets}}
 }
 
-// shareMembers adds members to one group and to new groups, and describes the first.
+// shareMembers keeps adding members to sharedGroup and to new groups, and describes sharedGroup.
 func shareMembers(ctx context.Context, t *target) error {
 	if _, err := prepareShares(ctx, t); err != nil {
 		return err
@@ -99,7 +99,7 @@ func shareOffsets(ctx context.Context, t *target) error {
 			Topics: slices.Repeat([]kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: wideTopic}}, 150_000)})
 }
 
-// shareAcknowledgements opens sessions, and acknowledges records that they have not acquired.
+// shareAcknowledgements opens share sessions, and acknowledges records that those sessions have not acquired.
 func shareAcknowledgements(ctx context.Context, t *target) error {
 	id, err := prepareShares(ctx, t)
 	if err != nil {
@@ -132,8 +132,8 @@ func shareAcknowledgements(ctx context.Context, t *target) error {
 	})
 }
 
-// shareState calls the share coordinator as a broker would. It stores the largest state for a partition, and then names
-// this partition many times in each of the coordinator's APIs.
+// shareState calls the share coordinator as a broker would. It stores the largest possible state for one partition, and
+// then names this partition many times in each of the coordinator's APIs.
 func shareState(ctx context.Context, t *target) error {
 	id, err := prepareShares(ctx, t)
 	if err != nil {

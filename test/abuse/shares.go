@@ -29,7 +29,7 @@ func shareGroups(ctx context.Context, t *target) error {
 		if _, err := call(c, sharedBatches()); err != nil {
 			return err
 		}
-		for range 30 { // a connection cannot have many more sessions
+		for range 30 { // close to the limit on share sessions per connection
 			if err := fragmentShareGroup(c, rand.Text(), result); err != nil {
 				return err
 			}
@@ -52,7 +52,7 @@ func sharedBatches() *kmsg.ProduceRequest {
 	return &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: 10_000, Topics: []kmsg.ProduceRequestTopic{topic}}
 }
 
-// fragmentShareGroup creates a group, acquires as many records as possible, and accepts every second one.
+// fragmentShareGroup creates a group, acquires as many records as possible, and accepts every other record.
 func fragmentShareGroup(c net.Conn, group string, result func(int16)) error {
 	offsets := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: wideTopic}
 	var wanted kmsg.ShareFetchRequestTopic

@@ -21,7 +21,7 @@ func joinStreamsGroup(group string, subtopologies []subtopology) *kmsg.StreamsGr
 		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: subtopologies}}
 }
 
-// attackStreamsGroups sends the joins that next returns, and describes their groups.
+// attackStreamsGroups sends the join requests that the next callback returns, and describes the groups that they join.
 func attackStreamsGroups(ctx context.Context, t *target, next func(i int) *kmsg.StreamsGroupHeartbeatRequest) error {
 	if err := t.createTopic(ctx, wideTopic, widePartitions); err != nil {
 		return err
@@ -46,7 +46,7 @@ func attackStreamsGroups(ctx context.Context, t *target, next func(i int) *kmsg.
 	})
 }
 
-// mostTasks returns a small topology with the largest number of tasks.
+// mostTasks returns a topology that is small to encode but has as many tasks as the coordinator allows.
 func mostTasks() []subtopology {
 	all := make([]subtopology, 50_000/widePartitions)
 	for i := range all {
@@ -55,8 +55,8 @@ func mostTasks() []subtopology {
 	return all
 }
 
-// longestChain returns a topology with the largest number of subtopologies, each of which feeds the previous one. The
-// controller refuses its internal topics, because they have too many replicas.
+// longestChain returns a topology with as many subtopologies as the coordinator allows, each of which feeds the
+// previous one. The controller refuses to create the topology's internal topics, because they have too many replicas.
 func longestChain() []subtopology {
 	all := make([]subtopology, 1000)
 	name := func(i int) string { return fmt.Sprint(strings.Repeat("r", 200), i) }

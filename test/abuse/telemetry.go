@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// pushTelemetry pushes the largest allowed metrics (KIP-714) with a new instance id each time. It tries to escape the
-// rate limit with new subscription requests, with terminating pushes, and with new connections.
+// pushTelemetry pushes metrics payloads (KIP-714) of the largest allowed size, with a new client instance id each time.
+// It tries to evade the rate limit with new subscription requests, with terminating pushes, and with new connections.
 func pushTelemetry(ctx context.Context, t *target) error {
 	c, err := t.dial(ctx)
 	if err != nil {
@@ -57,7 +57,8 @@ func manyMetrics() []byte {
 	return field(1, field(2, metrics))
 }
 
-// listedResources creates subscriptions to client metrics, and asks for their names a million times in each request.
+// listedResources creates client metrics subscriptions, and then lists them with requests that repeat the resource type
+// a million times.
 func listedResources(ctx context.Context, t *target) error {
 	subscribe := new(kmsg.IncrementalAlterConfigsRequest)
 	for i := range 500 {

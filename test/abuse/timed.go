@@ -23,7 +23,7 @@ func delayedRecords(ctx context.Context, t *target) error {
 		return err
 	}
 	return insist(ctx, t, 4, func(c net.Conn, result func(int16)) error {
-		for range 100 { // 12 million records in all, whose positions do not fit into the node's memory
+		for range 100 { // 12 million records in all: too many for the node to keep their positions in memory
 			response, err := call(c, timedBatch(rand.Int32N(timedPartitions), kafka.DeliverAt))
 			if err != nil {
 				return err
@@ -35,7 +35,8 @@ func delayedRecords(ctx context.Context, t *target) error {
 	})
 }
 
-// timedBatch returns a request with a batch of almost 1 MiB. Its records have a header with a time in the next 200 s.
+// timedBatch returns a request with a batch of almost 1 MiB. Each record has the named header, whose value is a random
+// time within the next 200 s.
 func timedBatch(partition int32, header string) *kmsg.ProduceRequest {
 	b, now := record.NewBuilder(record.DefaultBatchOptions()), time.Now().UnixMilli()
 	for range 30_000 {

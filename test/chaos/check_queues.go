@@ -27,10 +27,10 @@ type delivery struct {
 	Key    string        `json:"key"`
 	Count  int32         `json:"count"`
 	Answer kgo.AckStatus `json:"answer"`
-	// The worker started polling at Asked, and had the job at At. It answered after that.
+	// The worker started polling at Asked, received the job at At, and answered some time after At.
 	Asked     time.Duration `json:"asked"`
 	At        time.Duration `json:"at"`
-	Confirmed time.Duration `json:"confirmed,omitempty"` // when the cluster had confirmed the answer; 0 if it did not
+	Confirmed time.Duration `json:"confirmed,omitempty"` // when the cluster confirmed the answer; 0 if never
 }
 
 // unfinishedJobs describes the jobs that no worker has accepted and that have no dead letter.
@@ -81,7 +81,7 @@ func (c *checker) checkQueues() {
 }
 
 // checkKeyOrder checks that orderedGroup gets a job only after it is done with the previous job that has the same key.
-// A job that became a dead letter is left out, because the history does not say when that happened.
+// The check is skipped if the previous job became a dead letter, because the history does not say when that happened.
 func (c *checker) checkKeyOrder(lettered map[groupJob]bool) {
 	accepted, first := map[job]time.Duration{}, map[job]*delivery{}
 	for _, d := range c.Deliveries {

@@ -54,7 +54,7 @@ func validHistory() *history {
 		h.Letters = append(h.Letters, groupJob{group, job{0, 2}})
 	}
 
-	// The first reminder is delayed. The second expires while only one reader has it, and the third is never stored.
+	// The first reminder is delayed. The second expires after reaching only one reader, and the third is never stored.
 	h.Reminders = []*reminder{{DeliverAt: 2000, Acked: true}, {ExpiresAt: 1500, Acked: true}, {}}
 	for _, reader := range []string{timedConsumer, timedReread, timedGroup} {
 		h.Arrivals = append(h.Arrivals, arrival{Reader: reader, Job: job{0, 3}, Opened: 1000, At: 2000})
@@ -94,7 +94,7 @@ func TestCheckFindsPlantedViolations(t *testing.T) {
 		{"a reminder is early", "early", func(h *history) { h.Arrivals[0].At-- }},
 		{"a reminder has expired", "expired", func(h *history) { h.Arrivals[3].Opened++ }},
 		{"a reminder reaches no reader", "lost-reminder", func(h *history) { h.Reminders[2].Acked = true }},
-		{"a reminder misses one reader", "lost-reminder", func(h *history) { h.Arrivals = h.Arrivals[1:] }},
+		{"one reader misses a reminder", "lost-reminder", func(h *history) { h.Arrivals = h.Arrivals[1:] }},
 		{"a reminder is lost before it expires", "lost-reminder", func(h *history) { h.Reminders[1].ExpiresAt = 1e14 }},
 		{"an unacknowledged reminder vanishes", "lost-reminder", func(h *history) { h.Arrivals[3].ID = 2 }},
 		{"a reminder is released twice", "duplicate", func(h *history) { h.Arrivals[1].Job.Offset++ }},

@@ -20,13 +20,14 @@ type arrival struct {
 	Reader string `json:"reader"`
 	ID     int    `json:"id"` // an index into history.Reminders
 	Job    job    `json:"job"`
-	// The node sent the record after the reader's client was created at Opened, and before the reader had it at At.
+	// Opened is when the reader's client was created, and At is when the reader received the record. The node must
+	// have sent the record between these two times.
 	Opened int64 `json:"opened"`
 	At     int64 `json:"at"`
 }
 
 // missingReminders describes the reminders that a reader has not received, although they were acknowledged or another
-// reader has received them. It leaves out the reminders that may have expired first.
+// reader has received them. It leaves out reminders that may have expired before they could be delivered.
 func (h *history) missingReminders() (missing []string) {
 	type key struct {
 		reader string
@@ -36,7 +37,7 @@ func (h *history) missingReminders() (missing []string) {
 	for _, a := range h.Arrivals {
 		received[key{a.Reader, a.ID}], stored[a.ID], ids[a.Job] = true, true, a.ID
 	}
-	for _, l := range h.Letters { // the group has given up, because its workers were stopped too often
+	for _, l := range h.Letters { // dead letters count as received: workers were stopped too often to finish them
 		if id, ok := ids[l.job]; ok && l.Group == timedGroup {
 			received[key{timedGroup, id}] = true
 		}
@@ -56,7 +57,8 @@ func (h *history) missingReminders() (missing []string) {
 	return missing
 }
 
-// checkTimed checks that each reminder reaches all readers at one offset, not early and not after it has expired.
+// checkTimed checks that each reminder reaches all readers at the same offset, and arrives neither before it is due nor
+// after it has expired.
 func (c *checker) checkTimed() {
 	for _, text := range c.missingReminders() {
 		c.report("lost-reminder", "%s", text)

@@ -15,7 +15,7 @@ type transaction struct {
 	Outcome outcome `json:"outcome"`
 }
 
-// addCommitted adds a record to a log. The caller holds the history's lock.
+// addCommitted adds a committed record to the entries of its partition in log. The caller holds the history's lock.
 func (h *history) addCommitted(log map[int32][]entry, r *kgo.Record) {
 	v, err := parseValue(r.Value)
 	if err != nil {

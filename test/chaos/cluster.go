@@ -116,7 +116,7 @@ func (n *node) running() bool {
 	}
 }
 
-// start starts a node. join is false only when the first node starts for the first time, because that creates the
+// start starts a node. join is false only when the first node starts for the first time, because that start creates the
 // cluster.
 func (c *cluster) start(n *node, join bool) error {
 	args := []string{

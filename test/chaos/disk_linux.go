@@ -145,9 +145,9 @@ func unmount(dir string) error {
 	return nil
 }
 
-// ext4Disks are ext4 file systems on fault-injecting devices. Each one is on a loop device whose backing file lives in
-// a FUSE file system served by this process. Every read, write and flush by ext4 therefore ends up calling a method on
-// the device type.
+// ext4Disks are ext4 file systems on fault-injecting devices. Each file system is on a loop device whose backing file
+// lives in a FUSE file system served by this process. Every read, write and flush by ext4 therefore ends up calling a
+// method on the device type.
 type ext4Disks struct {
 	tmpfsDisks // for the methods that need no device
 	all        []*ext4Disk

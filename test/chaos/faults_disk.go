@@ -74,7 +74,7 @@ func (i *injector) cutPower(ctx context.Context, nodes []*node, longest time.Dur
 }
 
 // failDisk makes a disk return errors. The node should exit, because it cannot know which of its writes are on disk.
-// It then restarts with whatever the disk had flushed before the errors began.
+// The node is then restarted with whatever the disk had flushed before the errors began.
 func (i *injector) failDisk(ctx context.Context, n *node) error {
 	all := []deviceFaults{
 		{failFlushes: true},

@@ -162,7 +162,7 @@ func report(out io.Writer, w *workload, faults []fault, violations []violation, 
 	}
 }
 
-// reportReminders prints how many delayed and expiring records the test has checked.
+// reportReminders prints how many reminders (delayed or expiring records) the test has checked.
 func reportReminders(out io.Writer, h *history) {
 	arrived := map[int]bool{}
 	for _, a := range h.Arrivals {

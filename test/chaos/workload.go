@@ -215,7 +215,7 @@ func (w *workload) recordReads(c *consumer, fetches kgo.Fetches, assigned map[in
 	return last
 }
 
-// runMembers runs group members one after another until ctx is done. Each one leaves the group after 20 to 60 s.
+// runMembers runs group members one after another until ctx is done. Each member leaves the group after 20 to 60 s.
 func (w *workload) runMembers(ctx context.Context, n int, random *rand.Rand) {
 	w.consuming.Add(1)
 	go func() {

@@ -26,7 +26,7 @@ $1"; }
 # same FILE FILE compares two files.
 same() { cmp "$1" "$2" || die "$1 and $2 differ"; }
 
-# quick A B prints A with QUICK=1, and B otherwise.
+# quick A B prints A if QUICK=1 is set, and B otherwise.
 quick() { [ -n "$QUICK" ] && echo "$1" || echo "$2"; }
 
 # text FILE BYTES creates a file of at least that size, from Go's source code. It has no empty lines, because most tools

@@ -46,7 +46,8 @@ java_jars() { # POM DIR
 venv() {
 	local name=$1
 	shift
-	python3 -c 'import ensurepip, venv' 2>/dev/null || apt_need ensurepip python3-venv # a module, so never found as a command
+	# ensurepip is a module, not a command, so apt_need never finds it and always installs the package.
+	python3 -c 'import ensurepip, venv' 2>/dev/null || apt_need ensurepip python3-venv
 	once "python/$name" venv_make "$@"
 }
 venv_make() { # REQUIREMENT… DIR

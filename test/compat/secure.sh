@@ -30,8 +30,9 @@ secure() {
 	has "$(certificate "$@" private 2>&1 || true)" "$topic"
 }
 
-# oauth LOGIN TOKEN COMMAND… does the same with tokens from an OAuth provider. The first two arguments are regular
+# oauth LOGIN TOKEN COMMAND… is like secure, but uses tokens from an OAuth provider. The first two arguments are regular
 # expressions for the errors that the client reports when the broker rejects its token and when it cannot get a token.
+# COMMAND also gets these variables:
 #   KAFKA_SASL_OAUTHBEARER_TOKEN_ENDPOINT_URL, KAFKA_SASL_OAUTHBEARER_CLIENT_ID, KAFKA_SASL_OAUTHBEARER_CLIENT_SECRET
 oauth() {
 	local login=$1 token=$2
@@ -64,7 +65,7 @@ certificate() {
 		KAFKA_SSL_CERTIFICATE_LOCATION=$WORK/alice.pem KAFKA_SSL_KEY_LOCATION=$WORK/alice.pem "$@"
 }
 
-# librdkafka_settings prints the variables as settings for librdkafka.
+# librdkafka_settings prints the KAFKA_ variables as settings for librdkafka.
 librdkafka_settings() {
 	env | awk -F= '/^KAFKA_(BOOTSTRAP|SECURITY|SSL|SASL)_/ {
 		key = tolower(substr($1, 7))
@@ -73,9 +74,10 @@ librdkafka_settings() {
 	}'
 }
 
-# secure_start starts a broker to use in place of the case's own. Clients that connect to $BOOTSTRAP need no login and
-# have full access. User alice may use the by-* topics and the "readers" group, but not the "private" topic. If ISSUER
-# is set, the broker accepts tokens from that OAuth provider, and clients must reauthenticate every three seconds.
+# secure_start starts a broker to use in place of the test case's own broker. Clients that connect to $BOOTSTRAP need no
+# login and have full access. User alice may use the by-* topics and the "readers" group, but not the "private" topic.
+# If ISSUER is set, the broker accepts tokens from that OAuth provider, and clients must reauthenticate every three
+# seconds.
 secure_start() {
 	local name key="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 	for name in ca other; do openssl req -x509 $key -days 2 -subj "/CN=$name" -keyout $name.key -out $name.pem; done

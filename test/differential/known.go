@@ -116,14 +116,14 @@ var known = []struct {
 	{regexp.MustCompile(`^(ShareGroupDescribe|DeleteShareGroupOffsets) (Groups: present Empty -> present $|` +
 		`(Groups\.)?ErrorCode: 0 -> 69|Topics: present -> missing|Groups\.((Assignment|Group)Epoch: 1 -> 0|` +
 		`Assignor: "simple" -> ""|GroupState: "Empty" -> ""|AuthorizedOperations: 3400 -> -))`),
-		"Only in Kafka can AlterShareGroupOffsets without a valid partition leave an empty group behind.", nil},
+		"Unlike in Kafka, AlterShareGroupOffsets with no valid partition never leaves an empty group behind.", nil},
 	{regexp.MustCompile(`^(Incremental)?AlterConfigs Resources.ErrorCode: 0 -> 40$`),
 		"Gregor refuses a dead letter topic whose name is invalid. Kafka stores the name.",
 		func(r kmsg.Request) bool { return strings.Contains(show(r), "errors.deadletterqueue.topic.name") }},
 	{regexp.MustCompile(`^ShareFetch Topics.Partitions.CurrentLeader.Leader(ID|Epoch): 0 -> -1$`),
-		"If a response names no new leader, Gregor returns -1 as its id and epoch. Kafka returns 0.", nil},
+		"If a response names no new leader, Gregor returns -1 as the leader's id and epoch. Kafka returns 0.", nil},
 	{regexp.MustCompile(`^StreamsGroupHeartbeat ErrorCode: \d+ -> 42$`),
-		"Gregor refuses repeated task offsets before it looks for the group and the member. Kafka does that afterward.",
+		"Gregor checks for duplicate task offsets before it looks up the group and member. Kafka checks afterward.",
 		func(r kmsg.Request) bool {
 			req := r.(*kmsg.StreamsGroupHeartbeatRequest)
 			return max(len(req.TaskOffsets), len(req.TaskEndOffsets)) > 1

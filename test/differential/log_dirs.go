@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// playLogDirs plays one sequence, which moves replicas between two log directories (KIP-113). It returns the requests
-// up to the first difference, or "".
+// playLogDirs sends both systems one sequence of requests that move replicas between two log directories (KIP-113). It
+// returns a trace of the requests up to the first difference, or "" if there is no difference.
 func (r *runner) playLogDirs(rng *rand.Rand) (trace string) {
 	name := fmt.Sprint("l-", *seed)
 	if err := r.createTopics(map[string]int32{name: 2}); err != nil {
@@ -72,7 +72,7 @@ func (c *dirClient) describe(topics []kmsg.DescribeLogDirsRequestTopic) *kmsg.De
 		func(r *kmsg.DescribeLogDirsResponse) int16 { return r.ErrorCode })
 }
 
-// list describes the logs of the sequence's topic.
+// list sends a DescribeLogDirs request and formats the result. It leaves out the logs of topics other than c.topic.
 func (c *dirClient) list(topics []kmsg.DescribeLogDirsRequestTopic) string {
 	var parts []string
 	for _, d := range c.describe(topics).Dirs {

@@ -26,7 +26,7 @@ var (
 	texts      = flag.Bool("texts", false, "compare the text of error messages")
 	duration   = flag.Duration("duration", 30*time.Minute, "how long to run all suites together")
 	seed       = flag.Uint64("seed", 0, "first `seed` (0: from the clock)")
-	only       = flag.String("apis", "", "run only the suite requests, with these APIs: `name,…`")
+	only       = flag.String("apis", "", "run only the \"requests\" suite, with these APIs: `name,…`")
 	gregor     = flag.String("gregor", "bin/gregor", "run this `binary`")
 	jars       = flag.String("jars", "", "directory containing Kafka's jars")
 	all        = flag.Bool("all", false, "report the differences in known.go too")
@@ -98,7 +98,7 @@ func run() (found int, err error) {
 	return found, nil
 }
 
-// testRequests sends sequences of requests for any API, whose fields have random values.
+// testRequests sends sequences of requests with random field values. The requests can be for any API.
 func (r *runner) testRequests() (found int, err error) {
 	if err := r.findAPIs(); err != nil {
 		return 0, err
@@ -262,7 +262,7 @@ func (r *runner) play(sequence []operation, settle time.Duration, visit func(res
 	defer r.cleanUp(states)
 	var stuck [2]bool
 	var earlier, changes []string
-	var joined time.Time // the last response to a JoinGroup request
+	var joined time.Time // when the last JoinGroup response arrived
 	for i, o := range sequence {
 		if usesGroup(o.request) {
 			time.Sleep(awayFromTimeouts(time.Since(joined)))

@@ -14,8 +14,8 @@ import (
 )
 
 // playShareGroup plays one sequence of requests for a share group (KIP-932) with two members, which read one partition.
-// It returns the requests up to the first difference, or "". It does not compare group epochs, because Gregor assigns
-// the partitions of a new member earlier than Kafka does.
+// If Gregor and Kafka respond differently, it returns a trace of the requests up to that point; otherwise it returns
+// "". It does not compare group epochs, because Gregor assigns partitions to a new member earlier than Kafka does.
 func (r *runner) playShareGroup(rng *rand.Rand) (trace string) {
 	name := fmt.Sprint("s-", *seed)
 	if err := r.createTopics(map[string]int32{name: 1}); err != nil {
@@ -93,7 +93,7 @@ type shareClients struct {
 	group   string
 	topic   [16]byte
 	members [2]shareMember
-	// stored says that an acknowledgement has succeeded. Until then, Kafka reports no lag.
+	// stored is set once an acknowledgement has succeeded. Until then, Kafka reports no lag.
 	stored bool
 }
 
@@ -230,7 +230,8 @@ func (c *shareClients) alterOffsets() string {
 		" ", c.otherGroupAPIs(c.group))
 }
 
-// manageOffsets creates a group without members by setting its offset, and deletes the offset twice and then the group.
+// manageOffsets creates a group without members by setting an offset for it. It then deletes the offset twice, and
+// finally deletes the group.
 func (c *shareClients) manageOffsets(start int64) (text string) {
 	group, names := c.group+"-idle", newState("", 0)
 	describe := &kmsg.DescribeShareGroupOffsetsRequest{
@@ -266,7 +267,8 @@ func (c *shareClients) describe() string {
 	for _, t := range retry(c.system, offsets,
 		func(*kmsg.DescribeShareGroupOffsetsResponse) int16 { return 0 }).Groups[0].Topics {
 		for _, p := range t.Partitions {
-			// Kafka stores a new start offset only with the next acknowledgement, so this does not compare it.
+			// Kafka stores a new start offset only with the next acknowledgement, so the test does not compare start
+			// offsets.
 			if text += fmt.Sprint(", ", kafka.ErrorCode(p.ErrorCode)); c.stored {
 				text += fmt.Sprint(" lag ", p.Lag)
 			}

@@ -49,8 +49,9 @@ type stateModel struct {
 	start                   int64
 }
 
-// choose returns a random request. Some requests have outdated epochs. None initializes a state again with its current
-// epoch, or writes with a future one: decision 70 explains why Gregor treats these differently.
+// choose returns a random request. Some requests have outdated epochs. No request initializes a state again with its
+// current epoch, or writes with a future epoch, because Gregor and Kafka handle those cases differently (see decision
+// 70).
 func (m *stateModel) choose(rng *rand.Rand) (name string, request func(*stateClient) string) {
 	partition, stale := int32(max(0, rng.IntN(20)-18)), int32(max(0, rng.IntN(6)-4))
 	switch n := rng.IntN(20); {

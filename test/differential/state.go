@@ -151,7 +151,8 @@ func (s *state) learn(slot int, request kmsg.Request, response kmsg.Response) {
 		q := request.(*kmsg.FetchRequest)
 		k := int(symbol - q.SessionID)
 		switch {
-		case r.ErrorCode != 0 || len(q.Topics) == 0 || len(q.Topics[0].Partitions) == 0: // Gregor opens no session without partitions
+		case r.ErrorCode != 0 || len(q.Topics) == 0 || len(q.Topics[0].Partitions) == 0:
+			// Gregor opens a session only for a request with partitions.
 		case k >= 0 && k < 10 && q.SessionEpoch != 0 && q.SessionEpoch != -1:
 			s.sessions[k] = session{s.sessions[k].id, s.sessions[k].epoch + 1}
 		case r.SessionID != 0:

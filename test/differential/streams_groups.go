@@ -28,7 +28,8 @@ func (r *runner) testStreamsGroups() (found int, err error) {
 	return r.playSequences(r.playStreamsGroup), nil
 }
 
-// playStreamsGroup plays one sequence. It returns the requests up to the first difference, or "".
+// playStreamsGroup plays one sequence. It returns a trace of the requests up to the first difference between the
+// systems, or "" if there is no difference.
 func (r *runner) playStreamsGroup(rng *rand.Rand) (trace string) {
 	group := fmt.Sprint("g-", *seed)
 	t, static, standbys := randomTopology(rng, group), rng.IntN(8), rng.IntN(3)
@@ -60,7 +61,8 @@ func (r *runner) playStreamsGroup(rng *rand.Rand) (trace string) {
 	return ""
 }
 
-// randomTopology returns a topology with up to two subtopologies. Some topologies do not fit their topics.
+// randomTopology returns a topology with up to two subtopologies. Some of these topologies are invalid for the existing
+// topics, for example because a source topic is missing.
 func randomTopology(rng *rand.Rand, group string) *topology {
 	sources := [][]string{{"a"}, {"a"}, {"a"}, {"a", "b"}, {"a", "c"}, {"c", "a"}, {"a", "none"}}[rng.IntN(7)]
 	first := subtopology{SubtopologyID: "0", SourceTopics: sources}
@@ -98,7 +100,7 @@ func chooseStreamsRequest(rng *rand.Rand) (name string, request streamsRequest) 
 		return "rejoin", func(c *streamsClients, m *streamsMember) string { m.epoch = 0; return c.beat(m, nil) }
 	case 1:
 		return fmt.Sprintf("join with topology epoch%+d", change), func(c *streamsClients, m *streamsMember) string {
-			if strings.HasSuffix(c.describe(), "Empty") { // only Gregor accepts a new topology then
+			if strings.HasSuffix(c.describe(), "Empty") { // only Gregor lets an empty group change its topology
 				return "skipped;"
 			}
 			m.epoch = 0
@@ -243,7 +245,8 @@ func (c *streamsClients) describe() string {
 	code := func(resp *kmsg.StreamsGroupDescribeResponse) int16 { return resp.Groups[0].ErrorCode }
 	g := retry(c.system, req, code).Groups[0]
 	text := fmt.Sprintf("group %d/%d description %d", g.AssignmentEpoch, g.Epoch, g.TopologyDescriptionStatus)
-	// Kafka shows the partition counts as of the last heartbeat, and none after the heartbeat that created the group.
+	// Kafka shows the partition counts as of the last heartbeat. If that heartbeat created the group, it shows no
+	// counts.
 	if g.Topology != nil && len(g.Members) > 0 && g.Epoch > 2 && g.State != "NotReady" {
 		for _, s := range g.Topology.Subtopologies {
 			for _, t := range slices.Concat(s.StateChangelogTopics, s.RepartitionSourceTopics) {
@@ -271,8 +274,8 @@ func (c *streamsClients) commit(m *streamsMember, epoch int32) string {
 		kafka.ErrorCode(fetchCode(retry(c.system, fetch, fetchCode))))
 }
 
-// otherGroupAPIs returns the error codes of the APIs that apply to all types of groups, or to other types. The last
-// request deletes the group if it is empty.
+// otherGroupAPIs returns the error codes of group APIs that either apply to every type of group or are meant for a
+// different type than this group's. The last request deletes the group if it is empty.
 func (s *system) otherGroupAPIs(group string) string {
 	groups := []string{group}
 	var codes []string
@@ -300,7 +303,7 @@ func (s *system) otherGroupAPIs(group string) string {
 	return strings.Join(codes, " ")
 }
 
-// setGroupConfig sets a config of a group, and waits until it applies.
+// setGroupConfig sets a config of a group, and waits until the change takes effect.
 func (s *system) setGroupConfig(group, key, value string) {
 	_, _ = s.call(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,

@@ -49,7 +49,7 @@ func freePorts() (int, error) {
 	return 0, errors.New("no free ports")
 }
 
-// settings make the responses of both systems independent of time.
+// settings make the responses of both systems independent of timing.
 var settings = []string{"offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
 	"group.initial.rebalance.delay.ms=0", "group.streams.initial.rebalance.delay.ms=0",
 	"group.consumer.assignment.interval.ms=0", "group.share.assignment.interval.ms=0",

@@ -40,7 +40,8 @@ func (r *runner) testTransactions() (found int, err error) {
 // kafkaTransactions is the coordinator type for transactional ids.
 const kafkaTransactions = 1
 
-// playTransactions plays one sequence. It returns the requests up to the first difference, or "".
+// playTransactions sends one sequence of requests to both systems. It returns a trace of the requests up to the first
+// difference, or "" if there is no difference.
 func (r *runner) playTransactions(rng *rand.Rand) (trace string) {
 	id := fmt.Sprint("id-", *seed)
 	gregor, apache := &txnClient{system: r.gregor, id: id}, &txnClient{system: r.kafka, id: id}
@@ -70,7 +71,7 @@ type txnClient struct {
 
 // choose returns a random request, and its name.
 func (c *txnClient) choose(rng *rand.Rand) (name string, request func(*txnClient) string) {
-	back, change := 0, int16(0) // which producer to use, 0 for the newest, and what to add to its epoch
+	back, change := 0, int16(0) // which producer to use (0 is the newest), and what to add to its epoch
 	if !c.ongoing || rng.IntN(3) > 0 {
 		back = max(0, rng.IntN(5)-2)
 		change = int16(max(0, rng.IntN(6)-4))
@@ -111,8 +112,8 @@ func (c *txnClient) producer(back int, change int16) kafka.Producer {
 	return p
 }
 
-// received formats a producer id and epoch from a response. The two systems assign different ids, so received numbers
-// the ids in order of first appearance, and prints that number instead of the id.
+// received formats a producer id and epoch from a response. The two systems assign different ids, so each id is
+// replaced by its position in the order of first appearance.
 func (c *txnClient) received(id int64, epoch int16) string {
 	for i, known := range c.ids {
 		if known == id {

@@ -30,8 +30,8 @@ new_host() {
 	echo '{"args": null, "env": []}' >"$work/spec$1.json"
 }
 
-# container NUMBER [ARGUMENT…] replaces the shell with gregor in a container. specNUMBER.json has further variables,
-# and the default arguments.
+# container NUMBER [ARGUMENT…] replaces the shell with a gregor process that runs in a container. The file
+# specNUMBER.json supplies additional environment variables and the default arguments.
 container() {
 	local number=$1 env command user
 	shift
@@ -66,7 +66,7 @@ check_image() {
 	round_trip "$work/image/rootfs/usr/bin/gregor" -b 10.0.0.10:9092
 	stop 0
 
-	# The variables of a compose file for Apache Kafka's image.
+	# The image must accept the environment variables from a compose file written for Apache Kafka's image.
 	new_host 1 kafka
 	set_env 1 KAFKA_NODE_ID=1 KAFKA_PROCESS_ROLES=broker,controller KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER \
 		KAFKA_LISTENERS=CONTROLLER://:9093,PLAINTEXT://:29092 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092 \
@@ -86,7 +86,7 @@ check_image() {
 	has gregor_ready curl -sk --noproxy '*' -u 'admin:correct "horse"' https://10.0.0.12:9464/metrics
 }
 
-# survives_restarts checks a running cluster of three containers.
+# survives_restarts checks that a running cluster of three containers survives a full restart and the loss of a volume.
 survives_restarts() {
 	local i
 	for i in 0 1 2; do eventually ready $i; done
@@ -104,7 +104,7 @@ survives_restarts() {
 	has hello inside 0 consume words --from-beginning --exit-at-end -b "$1"
 }
 
-# compose_up FILE starts the services of a compose file, the last one first.
+# compose_up FILE NUMBER starts the services of a compose file in reverse order. It numbers their hosts from NUMBER.
 compose_up() {
 	local i=0 name
 	docker-compose -f "$packages/$1" config --format json >"$work/compose.json"
@@ -118,7 +118,7 @@ compose_up() {
 	while [ $((i -= 1)) -ge 0 ]; do start $((i + $2)); done
 }
 
-# publish_ports forwards the published ports of the last compose file to its containers, as Docker would.
+# publish_ports forwards the ports that the most recent compose file publishes to its containers, as Docker would.
 publish_ports() {
 	jq -r --argjson first "$1" '.services | [to_entries | sort_by(.key)[].value] | to_entries[] | (.key + $first) as $i |
 		.value.ports[] | "\(.published) 10.0.0.1\($i) \(.target)"' "$work/compose.json" >"$work/ports"
@@ -169,7 +169,7 @@ apply() { kube apply --dry-run=server --validate=strict --warnings-as-errors -o 
 
 domain=gregor-nodes.shop.svc.cluster.local
 
-# start_pods starts the pods of the StatefulSet in objects.json, the last one first.
+# start_pods starts the pods of the StatefulSet in objects.json, in reverse order.
 start_pods() {
 	local i
 	for i in 0 1 2; do
@@ -188,7 +188,7 @@ start_pods() {
 	for i in 2 1 0; do start $i; done
 }
 
-# run_jobs runs each container of the Jobs in objects.json on host 3, until it succeeds.
+# run_jobs runs each container of the Jobs in objects.json on host 3, and retries the container until it succeeds.
 run_jobs() {
 	local containers spec
 	new_host 3 job
@@ -207,7 +207,7 @@ check_chart() {
 		echo "the chart accepts a misspelt value" >&2
 		return 1
 	fi
-	# The API server does not know the kinds of the Prometheus operator.
+	# The API server does not know the Prometheus operator's custom resources, so only check the rendered text.
 	has "alert: GregorNodeDown" render --set metrics.rules=true
 	has kubernetes_pod_name render --set metrics.podMonitor=true -f test/packages/values.yaml
 	start_kubernetes

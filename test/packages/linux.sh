@@ -109,7 +109,7 @@ check_unit() {
 check_rpm() {
 	new_root
 	has /usr/share/man/man1/gregor.1.gz rpm -qlp "$packages"/gregor-*-linux-"$arch".rpm
-	# The root has the programs that the package requires, but its rpm database does not list them.
+	# $root has the programs that the package requires, but its rpm database does not list them, hence --nodeps.
 	has "systemctl enable --now gregor" rpm --root "$root" --nodeps -i "$packages"/gregor-*-linux-"$arch".rpm
 	test ! -L "$root/etc/systemd/system/multi-user.target.wants/gregor.service"
 	rpm --root "$root" --nodeps --verify gregor

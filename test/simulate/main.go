@@ -30,8 +30,8 @@ func main() {
 	nodes := flag.Int("nodes", 0, "run clusters of `number` nodes; 0 picks a random number")
 	directories := flag.Bool("directories", false,
 		"give each node several log directories, and move replicas between them")
-	timed := flag.Bool("timed", false, "add delayed and expiring records to the clients")
-	shares := flag.Bool("shares", false, "add a share group to the clients")
+	timed := flag.Bool("timed", false, "make the clients also use delayed and expiring records")
+	shares := flag.Bool("shares", false, "also run the members of a share group")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
 	flag.Parse()
 	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small

@@ -50,7 +50,7 @@ func TestNodeStoppedWhileJoiningCanJoinLater(t *testing.T) {
 	s := newSimulation(1, Options{})
 	s.addHosts(2)
 	s.configure(config.Static{})
-	s.hosts[1].start() // no running node can accept it
+	s.hosts[1].start() // it cannot join yet, because no other node is running
 	s.runFor(time.Second)
 	first := s.hosts[1].process
 	s.hosts[1].restart()

@@ -14,8 +14,8 @@ import (
 const convergenceTimeout = 30 * time.Second
 
 // waitUntil runs events until done returns true, and fails the run if that takes longer than convergenceTimeout. The
-// since argument names the event that the cluster is recovering from. It appears in the failure message, along with the
-// result of calling unfinished.
+// since argument names the event that the cluster is recovering from. That name appears in the failure message, along
+// with the result of calling unfinished.
 func (s *simulation) waitUntil(done func() bool, since string, unfinished func() string) {
 	if s.runUntil(convergenceTimeout, done) {
 		return

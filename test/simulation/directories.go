@@ -9,11 +9,11 @@ import (
 	"github.com/gregorhq/gregor/internal/replica"
 )
 
-// moreDirs are the other entries of log.dirs in a run with several log directories.
+// moreDirs lists the entries of log.dirs after the first one, in a run with several log directories.
 var moreDirs = []string{dataDir + "/b", dataDir + "/c"}
 
 // directoryOperator moves replicas between the log directories of their nodes, and restarts the nodes that have a
-// failed directory. The other clients check that this loses no records.
+// failed directory. The other simulated clients check that these moves and restarts lose no records.
 type directoryOperator struct{ *client }
 
 // addDirectories gives all nodes several log directories. It must be called before they start.
@@ -77,7 +77,7 @@ func (o directoryOperator) move() {
 	})
 }
 
-// repair restarts the nodes with a failed directory, every few seconds.
+// repair runs every few seconds, and restarts each node that has a failed directory.
 func (o directoryOperator) repair() {
 	s := o.sim
 	for _, h := range s.hosts {

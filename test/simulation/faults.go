@@ -5,14 +5,13 @@ import (
 	"time"
 )
 
-// injector causes faults at random times. Each run uses a random selection of fault kinds, so some runs have only one
-// kind.
+// injector causes faults at random times. Each run uses a random subset of the fault kinds, which may be just one kind.
 type injector struct {
 	sim         *simulation
 	kinds       []func(*injector)
 	interval    time.Duration
 	left        int // number of faults that may still occur
-	slowReaders int // one in this many connections reads slowly; 0 for none
+	slowReaders int // each connection reads slowly with probability 1/slowReaders; 0 for never
 	stopped     bool
 }
 
@@ -112,8 +111,8 @@ func (i *injector) powerCutAll() {
 	}
 }
 
-// killDuringSync kills a process while it waits for a slow disk. Later it cuts the power while the next process is
-// running. This second process may have relied on data that the first process wrote but did not sync.
+// killDuringSync kills a process while it waits for a slow disk. Later, after the node has restarted, it cuts the
+// power. The restarted process may have relied on data that the first process wrote but did not sync.
 func (i *injector) killDuringSync() {
 	s, h := i.sim, i.randomHost()
 	h.slowdown = 200

@@ -11,7 +11,7 @@ import (
 )
 
 // addHostLater adds a host to the cluster in some runs, while clients are running and faults are being injected. The
-// controller has to move replicas to it.
+// controller has to move replicas to the new host.
 func (s *simulation) addHostLater() {
 	if !s.multiNode() || s.options.Mutant != nil || s.rand.IntN(3) > 0 {
 		return

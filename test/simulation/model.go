@@ -20,7 +20,7 @@ type model struct {
 	deletedTopics  map[kafka.TopicID]string
 	hasCoordinator bool
 	partitions     map[kafka.TopicPartition]*partition
-	producerIDs    map[int64]string // which producer was assigned each id
+	producerIDs    map[int64]string // the name of the producer that each id was assigned to
 	writers        map[string]*writer
 	groups         map[string]*groupModel
 	transactions   []*transaction
@@ -53,11 +53,11 @@ type writer struct {
 type partition struct {
 	kafka.TopicPartition
 	policy policy
-	// committed contains the value at each offset that was acknowledged with acks=all, or read. These values must
-	// never change.
+	// committed contains the value at each offset that was either acknowledged with acks=all or read by a consumer.
+	// These values must never change.
 	committed map[int64]string
 	offsets   map[string]int64 // offset of each value in committed that an idempotent producer wrote
-	// written contains the values that were acknowledged with acks=1. A power cut may lose them.
+	// written contains the values that were acknowledged with acks=1. They may be lost in a power cut.
 	written   map[int64]string
 	logStart  int64 // the highest log start offset that a client has seen
 	deletedTo int64 // the highest offset that DeleteRecords has acknowledged
@@ -154,7 +154,7 @@ func (m *model) acknowledge(p *partition, acksAll bool, baseOffset int64, values
 	}
 }
 
-// powerLost forgets the records that a power cut may lose.
+// powerLost removes from the model the records that may be lost in a power cut.
 func (m *model) powerLost() {
 	for _, p := range m.partitions { // any order
 		p.written = nil
@@ -276,8 +276,8 @@ func (m *model) checkOrder(p *partition, records map[int64]string) {
 }
 
 // checkTopics compares the topics that a node returned with the model. It returns a description of one difference, or
-// "". The existing slice lists the permanent topics that existed when the request was sent; topics created later may be
-// missing from the response.
+// "". The argument existing lists the permanent topics that existed when the request was sent; topics created later may
+// be missing from the response.
 func (m *model) checkTopics(existing []string, got map[kafka.TopicID]bool) string {
 	for id, name := range m.deletedTopics { // any order
 		if got[id] {

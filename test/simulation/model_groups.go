@@ -71,5 +71,5 @@ func (m *model) readOffset(group string, partition int32, acked, offset int64) {
 	m.sim.expect(offset >= acked && offset <= o.sent,
 		"group %s: the committed offset of partition %d is %d, but must be in [%d, %d]",
 		group, partition, offset, acked, o.sent)
-	o.acked = max(o.acked, offset) // a client that has read the offset relies on it
+	o.acked = max(o.acked, offset) // once a client has read this offset, later reads must not return a lower one
 }

@@ -15,7 +15,7 @@ type sharedOffset struct {
 // sharedRecord is what the members of the share group know about one record.
 type sharedRecord struct {
 	deliveries []*delivery
-	accepting  bool      // a member has sent an acceptance, which may have failed
+	accepting  bool      // a member has tried to accept the record, successfully or not
 	doneAt     time.Time // when an acceptance or rejection was confirmed; zero if none was
 	released   *delivery // the latest delivery whose release was confirmed
 }
@@ -30,7 +30,7 @@ type term struct {
 type sentFetch struct {
 	at    time.Time
 	conn  *conn
-	terms map[int32]term // of the partitions that the receiver leads
+	terms map[int32]term // the terms of the partitions that the receiving node leads
 }
 
 // delivery is one delivery of a record.
@@ -39,7 +39,7 @@ type delivery struct {
 	sentFetch
 	term        term // zero if the node may have been deposed
 	count       int16
-	kind        int8      // of the acknowledgement; 0 until it is sent
+	kind        int8      // the type of the acknowledgement; 0 until it is sent
 	ackedAt     time.Time // when the acknowledgement was sent
 	confirmedAt time.Time
 }
@@ -61,7 +61,8 @@ func (q *queue) sending(to *conn) sentFetch {
 }
 
 // deliver checks a delivery against everything that the members knew when the fetch was sent. A deposed leader does not
-// know what its successor has done, so most checks apply only to a node that has led the partition all the time.
+// know what its successor has done, so most checks apply only if the node has led the partition continuously since the
+// fetch was sent.
 func (q *queue) deliver(sent sentFetch, at sharedOffset, count int16, value string) *delivery {
 	s, d := q.sim, &delivery{sharedOffset: at, sentFetch: sent, count: count}
 	p := s.model.partition(kafka.TopicPartition{Topic: sharedTopic, Partition: at.partition})
@@ -113,7 +114,7 @@ type sharedKey struct {
 	key       string
 }
 
-// keyProgress is the latest record with a key that has been delivered, and when that was first seen.
+// keyProgress holds the highest offset that has been delivered for one key, and the time of its first delivery.
 type keyProgress struct {
 	offset int64
 	since  time.Time

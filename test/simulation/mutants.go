@@ -18,7 +18,7 @@ import (
 )
 
 // Mutant is a deliberately planted bug, used to test that the simulation finds it. It changes the disks, the
-// configuration or the requests that nodes receive, so production code does not need to support it.
+// configuration or the requests that nodes receive, so production code needs no hooks for it.
 type Mutant struct {
 	Name string
 	Doc  string
@@ -152,7 +152,7 @@ type DiskBug struct {
 func isJournal(name string) bool { return strings.HasSuffix(name, ".journal") }
 
 // syncResult returns the result of a sync. With IgnoreSyncErrors, it hides the errors of a broken disk, but not the
-// error that a dead process gets.
+// error that is returned after the simulated process has been killed.
 func (b *DiskBug) syncResult(err error) error {
 	if b.IgnoreSyncErrors && errors.Is(err, errIO) {
 		return nil

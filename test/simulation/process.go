@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-// process runs a node. It is the node's loop.Runtime and its network to other nodes.
+// process runs a node. It serves as the node's loop.Runtime and as its peer.Network.
 //
 // A node does not notice that its simulated process has ended. The node's functions may still be on the stack at that
 // moment, and they keep running, so the disk and the loops of a dead process must ignore all calls.
@@ -170,8 +170,8 @@ func (p *process) Loop(name string) loop.Loop {
 	return l
 }
 
-// processLoop is one of a process's event loops. Each function starts a little after the previous one, as if the
-// previous one had taken time.
+// processLoop is one of a process's event loops. It leaves a short random delay between functions, to simulate the time
+// that they take to run.
 type processLoop struct {
 	process   *process
 	name      string

@@ -11,7 +11,7 @@ import (
 )
 
 // producer writes records, each of which has a unique value. An idempotent producer resends a batch until it is
-// acknowledged. Any other producer sends each batch once.
+// acknowledged. A non-idempotent producer sends each batch once.
 type producer struct {
 	*client
 	writer     *writer
@@ -120,8 +120,8 @@ func (p *producer) produce() {
 }
 
 // canCreate reports whether the producer may create another batch. A log remembers each producer's last five batches
-// and rejects a resent batch that is older than those. So at most four batches may follow an unacknowledged batch, even
-// if those four are acknowledged.
+// and rejects a resent batch that is older than those. So the producer may create at most four batches after its oldest
+// unacknowledged batch, even if those four are acknowledged.
 func (q *batchQueue) canCreate() bool {
 	return len(q.unacked) == 0 || q.created-q.unacked[0].number < 5
 }

@@ -20,7 +20,7 @@ const (
 )
 
 // queue configures the share group and holds its model (model_shares.go). After the last fault, it waits until the
-// group has no lag, and checks that each record was accepted or has a dead letter.
+// group has no lag, and checks that each record was either accepted or written to the dead letter topic.
 type queue struct {
 	*client
 	lock, delay time.Duration
@@ -131,7 +131,7 @@ func (q *queue) awaitEnd() {
 			for offset := range p.StartOffset {
 				at := sharedOffset{p.Partition, offset}
 				s.expect(letters[at] || q.record(at).accepting,
-					"shared record %v is lost: it was not accepted and has no dead letter", at)
+					"shared record %v is lost: it was neither accepted nor written to the dead letter topic", at)
 			}
 		}
 		s.count("dead letters", len(letters))

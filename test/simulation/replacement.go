@@ -12,8 +12,9 @@ import (
 // replace does what an operator does after a disk has failed: it starts a node with its old id and an empty disk.
 //
 // The cluster has to keep all acknowledged records, even though the replicas on the old disk are lost. That is only
-// possible if the other disks have all of these records. So replace begins when all replicas are in sync, replaces one
-// host at a time, and waits until the other nodes no longer need the host. Other faults still occur in the meantime.
+// possible if the other disks have all of these records. So replace stops a host only when all replicas are in sync,
+// handles one host at a time, and replaces the disk only once the other nodes no longer need that host. Other faults
+// still occur in the meantime.
 func (i *injector) replace() {
 	s, h := i.sim, i.randomHost()
 	if s.replacing != nil || s.healing || !s.serving() || s.outOfSync() != "" || !s.allVotersRegistered() {

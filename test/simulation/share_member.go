@@ -29,7 +29,7 @@ func newShareMember(s *simulation, name string, q *queue) *shareMember {
 	return &shareMember{client: newClient(s, name), queue: q, sessions: map[*host]*shareSession{}}
 }
 
-// idle returns true, because the queue itself waits until all records are done.
+// idle always returns true: it is the queue, not its members, that keeps the run going until all records are done.
 func (m *shareMember) idle() bool { return true }
 
 func (m *shareMember) start() {

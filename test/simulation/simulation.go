@@ -30,10 +30,10 @@ type Options struct {
 	Nodes int
 	// Faults limits the number of faults. A negative value sets no limit.
 	Faults int
-	// Shares adds a share group to the clients. It is an option, so that a seed without it keeps producing the same
-	// run.
+	// Shares adds a share group to the clients. The share group is opt-in rather than chosen at random, so that
+	// existing seeds keep producing the same runs when Shares is not set.
 	Shares bool
-	// Timed adds a client of a topic with timed delivery, and is an option for the same reason.
+	// Timed adds a client that uses a topic with timed delivery. It is opt-in for the same reason as Shares.
 	Timed bool
 	// Directories gives each node three log directories, and moves replicas between them.
 	Directories bool
@@ -68,7 +68,7 @@ type simulation struct {
 	processes     int // started so far, on all hosts
 	snapshotBytes int64
 	moreDirs      []string        // see node.Options
-	maxJump       time.Duration   // of a clock
+	maxJump       time.Duration   // the largest jump that a clock may make
 	maxAhead      time.Duration   // the most that any clock has been ahead
 	latest        *metadata.Image // the newest committed metadata that any node has applied
 
@@ -112,7 +112,8 @@ func Run(seed uint64, o Options) Result {
 	return s.run(s.randomScenario)
 }
 
-// run runs a scenario and returns its result. A panic in the code under test fails the run like a failed check.
+// run runs a scenario and returns its result. A panic in the code under test fails the run, just as a failed check
+// does.
 func (s *simulation) run(scenario func()) (r Result) {
 	defer func() {
 		if p := recover(); p != nil {

@@ -72,8 +72,8 @@ func TestSameSeedProducesSameRun(t *testing.T) {
 	}
 }
 
-// TestPlantedBugsAreFound covers only the bugs that a single node can have, unless GREGOR_TEST_ROUNDS is set. "make
-// simulate-mutants" looks for all planted bugs, which takes a minute.
+// TestPlantedBugsAreFound covers only the planted bugs that can occur in a single-node cluster, unless
+// GREGOR_TEST_ROUNDS is set. "make simulate-mutants" looks for all planted bugs, and takes about a minute.
 func TestPlantedBugsAreFound(t *testing.T) {
 	for i := range Mutants {
 		m := &Mutants[i]

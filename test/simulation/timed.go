@@ -20,7 +20,7 @@ const timedTopic = "timed"
 type timedClient struct {
 	*client
 	reader    *client
-	retention bool  // the topic keeps as little as possible
+	retention bool  // the topic has retention.bytes=0
 	version   int16 // of Fetch
 	id        kafka.Producer
 	records   []*timedRecord // a record's value is its index
@@ -32,12 +32,12 @@ type timedRecord struct {
 	record.Times
 	delivered bool
 	resent    bool
-	deleted   bool // it was already due when retention deleted records that the reader had not read
+	deleted   bool // retention may have deleted it: it was already due when retention overtook the reader
 }
 
 // addTimed adds a topic with timed delivery to a run. It must be called before the nodes start.
 func (s *simulation) addTimed() {
-	s.maxJump = 2 * time.Second // a leader whose clock is minutes behind would release its records after the run
+	s.maxJump = 2 * time.Second // a leader whose clock is minutes behind would not deliver before the run ends
 	for _, h := range s.hosts {
 		h.config["timed.delivery.memory.bytes"] = fmt.Sprint(s.rand.IntN(4000))
 	}
@@ -85,10 +85,10 @@ func (c *timedClient) initProducer() {
 func (c *timedClient) now() int64    { return c.sim.world.Now().UnixMilli() }
 func (c *timedClient) leader() *host { return c.sim.leader(kafka.TopicPartition{Topic: timedTopic}) }
 
-// latest returns the time on the clock that has been furthest ahead.
+// latest returns the current time plus the largest amount by which any clock has been ahead during the run.
 func (c *timedClient) latest() int64 { return c.sim.world.Now().Add(c.sim.maxAhead).UnixMilli() }
 
-// produce sends a new batch, until the last fault has ended.
+// produce keeps sending new batches, one at a time, until the last fault has ended.
 func (c *timedClient) produce() {
 	if c.produced = c.sim.healing; c.produced {
 		return
@@ -157,7 +157,8 @@ func (c *timedClient) fetch() {
 	})
 }
 
-// skipDeleted moves the reader to the start of the log. Retention may have deleted only records that were due.
+// skipDeleted moves the reader to the start of the log. Retention is allowed to delete only records that are already
+// due.
 func (c *timedClient) skipDeleted() {
 	want := kmsg.NewListOffsetsRequestTopicPartition()
 	want.Timestamp = earliest

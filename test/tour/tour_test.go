@@ -130,7 +130,7 @@ func TestSnapshotShowsProgress(t *testing.T) {
 	u.expect(status, " rows of about 1000000 (")
 }
 
-// TestConnectorInGo builds the example, and kills the node while the connector is running.
+// TestConnectorInGo builds the example Go plugin, and kills the node while the connector is running.
 func TestConnectorInGo(t *testing.T) {
 	const example = "../../examples/goplugin"
 	plugins := t.TempDir()

@@ -81,7 +81,7 @@ func ReadChanges(t testing.TB, broker, topic string, done func(Change) bool) {
 	}
 }
 
-// Written is a record without the fields that vary between runs.
+// Written is a record that a connector wrote, without the fields that vary between runs.
 type Written struct {
 	Key, Value any
 	Headers    map[string]string

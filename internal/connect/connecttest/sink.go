@@ -13,7 +13,7 @@ import (
 // Redis is a Redis server.
 type Redis struct{ server }
 
-// StartRedis starts a server without a password. The server keeps its data when it is killed.
+// StartRedis starts a server that requires no password. The server's data survives a call to Kill.
 func StartRedis(t testing.TB) *Redis {
 	t.Helper()
 	if _, err := exec.LookPath("redis-server"); err != nil {

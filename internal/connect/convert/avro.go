@@ -62,7 +62,7 @@ func newAvro(config map[string]string) (format, error) {
 }
 
 // Avro returns the Avro schema for values with the schema s, and a function that appends a value in Avro's binary format. The
-// value may have a different schema as long as its field types are compatible. The options are the same as in
+// value's own schema may differ from s if the field types are compatible. The options are the same as in
 // Confluent's converter.
 func Avro(config map[string]string, s *connect.Schema) (text string, encode func([]byte, *connect.Schema, any) ([]byte, error), err error) {
 	a, err := newAvro(config)
@@ -84,7 +84,7 @@ func Avro(config map[string]string, s *connect.Schema) (text string, encode func
 }
 
 // ReadAvro returns the Connect schema for the Avro schema in text, and a function that decodes Avro's binary format.
-// The function returns the first value in data, and the rest of data.
+// That function returns the first value in data and the bytes that follow it.
 func ReadAvro(config map[string]string, text string) (*connect.Schema, func(data []byte) (value any, rest []byte, err error), error) {
 	a, err := newAvro(config)
 	if err != nil {

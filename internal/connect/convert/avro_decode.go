@@ -79,7 +79,7 @@ func (r *avroReader) blocks(item func() error) error {
 	}
 }
 
-// read reads a value. The schema is the one that schemaOf returns for the type.
+// read reads a value. s must be the schema that schemaOf returns for t.
 func (c *avroCoder) read(r *avroReader, t *schema.AvroType, s *connect.Schema) (value any, err error) {
 	switch t.Kind() {
 	case "null":

@@ -98,7 +98,8 @@ func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, valu
 	return nil, fmt.Errorf("a value of type %T does not match the Avro type %s", value, cmp.Or(t.Name(), t.Kind()))
 }
 
-// appendFixed appends bytes, or a decimal number. It sign-extends a number that is shorter than the fixed size.
+// appendFixed appends bytes or a decimal number as an Avro "fixed" value. It sign-extends a number that is shorter than
+// the fixed size.
 func appendFixed(b []byte, t *schema.AvroType, s *connect.Schema, v []byte) ([]byte, error) {
 	size := t.Size()
 	if s != nil && s.Name == connect.DecimalName && len(v) < size {

@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/recorded"
 )
 
-// TestConvertersMatchJava compares all results with Kafka Connect's.
+// TestConvertersMatchJava compares the converters' results with results recorded from Kafka Connect.
 func TestConvertersMatchJava(t *testing.T) {
 	lines := recorded.Read(t, "../recorded/testdata/converters.jsonl.gz")
 	compared := 0

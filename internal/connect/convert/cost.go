@@ -10,8 +10,8 @@ import "errors"
 type cost int
 
 const (
-	// maxCost is the limit for each of three costs: that of one schema, that of all schemas that a converter caches,
-	// and that of one value. The limit for a value grows with the size of its encoded data; see costOf.
+	// maxCost is the limit that applies separately to a single schema, to all the schemas in a converter's cache taken
+	// together, and to a single value. The limit for a value grows with the size of its encoded data; see costOf.
 	maxCost = 32 << 20
 	// bytesPerByte is how much memory a value may use per byte of encoded data.
 	bytesPerByte = 100

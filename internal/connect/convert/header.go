@@ -45,8 +45,8 @@ const (
 	timestampLayout = "2006-01-02T15:04:05.000Z"
 )
 
-// FormatText returns a string unchanged, a date or time in ISO 8601 format, bytes as base64, and other values as
-// JSON.
+// FormatText converts a value to text. It leaves strings unchanged, and formats dates and times as ISO 8601, bytes as
+// base64, and other values as JSON.
 func FormatText(schema *connect.Schema, value any) string {
 	switch v := value.(type) {
 	case string:

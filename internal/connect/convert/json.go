@@ -32,7 +32,7 @@ var (
 // not match its schema, or if there is text after the value.
 type jsonConverter struct {
 	schemas       bool            // each record contains its schema
-	content       *connect.Schema // if not nil, the schema of all records, which then do not contain one
+	content       *connect.Schema // if not nil, the schema of all records; records then omit their schema
 	numeric       bool            // decimal numbers are JSON numbers instead of base64
 	defaultOfNull bool            // null is replaced with the schema's default
 	described     bool            // a JSON Schema describes the values; see jsonSchemas
@@ -266,7 +266,7 @@ func (c *jsonConverter) appendArray(b []byte, items *connect.Schema, values []an
 }
 
 // appendMap appends an object, or an array of pairs if the keys are not strings. It sorts the entries, so that equal
-// maps are encoded as the same bytes. Otherwise, two records that have the same map as their key could go to different
+// maps are encoded as the same bytes. Otherwise, two records whose keys are equal maps could go to different
 // partitions.
 func (c *jsonConverter) appendMap(b []byte, schema *connect.Schema, value any) ([]byte, error) {
 	var entries [][]byte
@@ -401,7 +401,7 @@ func (c *jsonConverter) schemaOf(text []byte) (*connect.Schema, error) {
 	return schema, nil
 }
 
-// valueOf converts a result of parseJSON to the type of a schema, which can be nil.
+// valueOf converts a result of parseJSON to the type that schema describes. schema may be nil.
 func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) {
 	if schema == nil {
 		return plainValue(value), nil

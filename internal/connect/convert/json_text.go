@@ -2,8 +2,8 @@ package convert
 
 // Connectors spend most of their time reading and writing JSON. Package encoding/json passes each byte through a state
 // machine several times, and takes about 30 µs for a 1 KB record, so this file implements a faster parser. That parser
-// only accepts or rejects its input. When it rejects, parseJSON falls back to encoding/json, which also produces the
-// error messages.
+// does not explain why it rejects an input. In that case, parseJSON falls back to encoding/json, which also produces
+// the error messages.
 
 import (
 	"bytes"
@@ -80,7 +80,7 @@ func parseWithLibrary(data []byte) (value any, err error) {
 	return value, nil
 }
 
-// parseQuickly is like parseWithLibrary, but only reports whether it succeeded. It fails if data is invalid or is
+// parseQuickly is like parseWithLibrary, but returns false instead of an error. It fails if data is invalid or is
 // nested more than maxNesting levels deep.
 func parseQuickly(data []byte) (value any, ok bool) {
 	p := jsonParser{data}

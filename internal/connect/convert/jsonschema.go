@@ -20,12 +20,12 @@ const (
 	jsonEnum  = "io.confluent.connect.json.Enum"
 )
 
-// jsonSchemas implements format. Values have the same form as in JsonConverter, with two exceptions. For a union, the data
-// contains only the value of the field that is set. A map whose keys are not strings is an array of objects with the fields "key"
-// and "value".
+// jsonSchemas implements the format interface. Values have the same form as in JsonConverter, with two exceptions. For
+// a union, the data contains only the value of the field that is set. A map whose keys are not strings is an array of
+// objects with the fields "key" and "value".
 type jsonSchemas struct {
 	values   *jsonConverter
-	optional bool // properties that are not required are optional
+	optional bool // treat properties that the "required" keyword does not list as optional fields
 }
 
 func newJSONSchemas(config map[string]string) (format, error) {

@@ -7,7 +7,8 @@ import (
 
 // merge reduces n and the parts of its allOf to one JSON Schema, which describes only the structure of the values. If n
 // or any part has properties, the result is a new schema that combines all of these properties. Otherwise, the result
-// is a single part or n itself (see typedPart), because the other parts only restrict the values.
+// is a single part or n itself (see typedPart), because the other parts only constrain which values are valid and do
+// not affect their structure.
 func (c *jsonSchemaCoder) merge(n *jsonSchemaNode, depth int) (*jsonSchemaNode, error) {
 	objects, err := c.objectsIn(n, depth)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// Plain converts values for systems without schemas. Its methods must not be used concurrently.
+// Plain converts values for external systems that do not use schemas. Its methods must not be used concurrently.
 type Plain struct{ json *jsonConverter }
 
 // NewPlain returns a Plain that writes decimal numbers as JSON numbers.

@@ -98,7 +98,8 @@ func (p protobuf) valid(name string) string {
 	return scrubbed(name)
 }
 
-// messageName returns the name of the message for a struct. A field and its type must have different names.
+// messageName returns the name of the message for a struct. If that name would equal the field's name, it gets a
+// suffix, because a field and its type must have different names.
 func (w *protobufWriter) messageName(s *connect.Schema, field string) string {
 	_, name := splitName(s.Name)
 	if name == "" {

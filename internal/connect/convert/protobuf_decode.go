@@ -29,9 +29,9 @@ func (c *protobufCoder) decode(data []byte) (any, error) {
 	return r.message(message, c.connect)
 }
 
-// messageOf returns the type of a value, and the rest of the data. The data begins with the path to the message type:
-// the length of the path, the index of the outermost message in the file, and the index of each nested message in its
-// parent. A single 0 stands for the first message in the file.
+// messageOf returns the message type of the encoded value, and the data that follows the type's path. The data begins
+// with that path, which consists of the length of the path, the index of the outermost message in the file, and the
+// index of each nested message in its parent. A single 0 stands for the first message in the file.
 func (c *protobufCoder) messageOf(data []byte) (m protoreflect.MessageDescriptor, rest []byte, err error) {
 	next := func() int64 {
 		n, size := binary.Varint(data)
@@ -98,7 +98,7 @@ func (r *protobufReader) message(message protoreflect.Message, s *connect.Schema
 	return result, nil
 }
 
-// union returns a struct that holds whichever union field is set, or nil if none is.
+// union returns a struct that holds whichever field of the oneof is set, or nil if none is.
 func (r *protobufReader) union(message protoreflect.Message, union protoreflect.OneofDescriptor, s *connect.Schema) (any, error) {
 	set := message.WhichOneof(union)
 	if set == nil {
@@ -176,7 +176,7 @@ func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.V
 		if symbol := f.Enum().Values().ByNumber(value); symbol != nil {
 			return string(symbol.Name()), nil
 		}
-		return strconv.Itoa(int(value)), nil // the enum has more values in a newer schema
+		return strconv.Itoa(int(value)), nil // the value was added to the enum in a newer schema
 	case protoreflect.Message:
 		if _, isLogical := messageTypes[s.Name]; isLogical && s.Type != connect.TypeStruct {
 			return fromLogicalMessage(value, s)

@@ -35,8 +35,8 @@ type protobufCoder struct {
 	main    protoreflect.MessageDescriptor // the message for the values that the converter writes
 	connect *connect.Schema                // the schema of the last value read; initially that of main
 	schemas map[protoreflect.FullName]*connect.Schema
-	spent   cost  // the cost of the schema that is being created
-	kept    *cost // the cost of all schemas that the converter caches
+	spent   cost  // the estimated memory use of the schema that is being created
+	kept    *cost // the estimated memory use of all schemas that the converter caches
 }
 
 func (c *protobufCoder) record() string          { return string(c.main.FullName()) }
@@ -105,7 +105,7 @@ func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 	return nil
 }
 
-// unionField returns the name of the struct field that represents a union.
+// unionField returns the name of the struct field that represents a oneof.
 func unionField(union protoreflect.OneofDescriptor) string {
 	return string(union.Name()) + "_" + strconv.Itoa(union.Index())
 }

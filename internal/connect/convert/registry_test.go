@@ -84,7 +84,7 @@ func asJSON(t *testing.T, s *connect.Schema, value any) string {
 	return string(text)
 }
 
-// TestRegistryConvertersKeepValues writes and reads all values that were recorded for JsonConverter.
+// TestRegistryConvertersKeepValues round-trips all values in the recorded JsonConverter test data.
 func TestRegistryConvertersKeepValues(t *testing.T) {
 	url := startRegistry(t)
 	for _, class := range []string{"AvroConverter", "JsonSchemaConverter"} {

@@ -2,7 +2,7 @@
 //
 // It understands the configuration of Confluent's Datagen connector. The records have the same fields as that
 // connector's, but different values. Apart from timestamps, a record depends only on the seed, the task and the
-// record's number. So a connector continues after a restart as if it had not stopped.
+// record's number. After a restart, a connector therefore continues as if it had not stopped.
 package datagen
 
 import (

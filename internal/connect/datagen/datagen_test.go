@@ -62,7 +62,8 @@ func TestSourceResumesAfterRestart(t *testing.T) {
 	}
 }
 
-// TestOnlyTheTopicIsRequired covers the examples in the documentation and in "gregor connector create --help".
+// TestOnlyTheTopicIsRequired checks that all other options have defaults. The examples in the documentation and in
+// "gregor connector create --help" rely on that.
 func TestOnlyTheTopicIsRequired(t *testing.T) {
 	for _, option := range datagen.Plugin("1").Options {
 		if option.Name != "kafka.topic" && option.Default == "" {

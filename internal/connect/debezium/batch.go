@@ -21,7 +21,7 @@ func NewBatch(config connect.Config) *Batch {
 	return &Batch{most: max(config.Int("max.batch.size"), 1)}
 }
 
-// Add adds records. The bytes argument is the size of the database's data from which the records were made.
+// Add adds records. The bytes argument is the size of the row data from which the records were built.
 func (b *Batch) Add(bytes int, records ...connect.SourceRecord) {
 	b.Records = append(b.Records, records...)
 	b.bytes += bytes
@@ -53,7 +53,7 @@ type Copy struct {
 	rows, estimate int64 // in the current table
 }
 
-// StartTable starts a table with about the given number of rows. That number is 0 or negative if it is unknown. left is
+// StartTable starts a new table. estimate is its approximate number of rows, or 0 or less if that is unknown. left is
 // the number of tables that come after it.
 func (c *Copy) StartTable(name string, estimate int64, left int) {
 	c.table, c.tables, c.left, c.rows, c.estimate = name, c.tables+1, left, 0, estimate
@@ -84,7 +84,7 @@ func (c *Copy) Mark() string {
 	return mark
 }
 
-// Next holds back r and returns the previous record, if any. Every record that Next returns is provisional.
+// Next holds back r and returns the previous record, if any. Next sets Provisional on every record.
 func (c *Copy) Next(r connect.SourceRecord) (previous []connect.SourceRecord) {
 	if c.held != nil {
 		previous = []connect.SourceRecord{*c.held}

@@ -146,7 +146,7 @@ func (c *Changes) record(t *Table, op string, key any, before, after, origin *co
 	}
 	r := connect.SourceRecord{Source: c.Source}
 	r.Topic, r.ValueSchema, r.Value, r.Headers = t.Topic, t.envelope, value, c.headers
-	if key != nil { // converters reject a missing key that has a schema
+	if key != nil { // converters reject a record that has a key schema but no key
 		r.KeySchema, r.Key = t.key, key
 	}
 	return r

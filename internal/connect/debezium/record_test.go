@@ -19,7 +19,7 @@ func orders(t *testing.T) (*Changes, *Table) {
 }
 
 // TestTruncationHasNoKey checks that the record for a truncated table can be converted. The record has no key, so it
-// must have no key schema either: converters reject a missing key that has a schema.
+// must have no key schema either: converters reject a record that has a key schema but no key.
 func TestTruncationHasNoKey(t *testing.T) {
 	c, table := orders(t)
 	r := c.Records(table, "t", nil, nil, nil, connect.NewStruct(c.origin))[0]

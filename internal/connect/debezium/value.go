@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
-// Named returns a schema with one of Debezium's names, such as "time.Date".
+// Named returns a schema with one of Debezium's logical type names, such as "time.Date".
 func Named(t connect.Type, name string) *connect.Schema {
 	return &connect.Schema{Type: t, Name: "io.debezium." + name, Version: 1}
 }

@@ -111,7 +111,7 @@ func TestRefusedRecordsAreDeadLetters(t *testing.T) {
 			slices.Sort(failed)
 			for i, n := range failed {
 				if n != 10*(i+1) {
-					t.Fatalf("%d is a dead letter", n)
+					t.Fatalf("record %d is an unexpected dead letter", n)
 				}
 			}
 			connecttest.Eventually(t, func() bool {
@@ -169,7 +169,8 @@ func TestRedirectsDoNotLoseRecords(t *testing.T) {
 	}
 }
 
-// TestKeyWithControlCharacters writes a key that contains control characters into a header, where they are not allowed.
+// TestKeyWithControlCharacters puts a record key that contains control characters into an HTTP header, which must not
+// contain such characters.
 func TestKeyWithControlCharacters(t *testing.T) {
 	got := ""
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = r.Header.Get("X-Key") }))

@@ -48,7 +48,7 @@ func (s *sink) write(ctx context.Context, q *queue, count int) error {
 		s.login.forget()
 		return &connect.RetryError{Err: err}
 	case status < 400 || status == http.StatusUnauthorized || status == http.StatusForbidden || status == http.StatusProxyAuthRequired:
-		return err // the records are not the cause
+		return err // the records did not cause this error, so stop the task
 	case count == 1:
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -190,7 +190,7 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	return found, nil
 }
 
-// explain returns a RetryError if the problem is transient.
+// explain wraps err in a RetryError if the problem is transient. Otherwise, it returns err unchanged.
 func (db *database) explain(err error) error {
 	if err != nil && db.classify(err) == temporary {
 		return &connect.RetryError{Err: err}

@@ -27,7 +27,7 @@ var mysqlTLSModes = map[string]string{
 	"verify_ca": "true", "verify-ca": "true", "verify_identity": "true", "verify-full": "true",
 }
 
-// legacyTLSMode returns the mode for the options that the JDBC drivers had before sslMode.
+// legacyTLSMode derives an sslMode value from the older TLS options that the JDBC drivers used before sslMode existed.
 func legacyTLSMode(options url.Values) string {
 	switch {
 	case strings.EqualFold(options.Get("verifyServerCertificate"), "true"):

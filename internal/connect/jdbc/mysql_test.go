@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A misspelled mode must not lead to a connection that does not verify the server.
+// A misspelled mode must be rejected. Otherwise, the connection might skip verifying the server's certificate.
 func TestUnknownMySQLTLSModeIsRejected(t *testing.T) {
 	for mode, valid := range map[string]bool{"": true, "verify-ca": true, "Verify_Identity": true, "verify": false} {
 		db, err := mysqlDialect{}.open(&address{host: "localhost", zone: time.UTC, options: url.Values{"sslMode": {mode}}})

@@ -55,7 +55,7 @@ func (*postgres) open(a *address) (*sql.DB, error) {
 	}
 	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // tables can change between two queries
 	return stdlib.OpenDB(*config, stdlib.OptionAfterConnect(func(_ context.Context, c *pgx.Conn) error {
-		// By default, the driver returns times without a time zone as UTC.
+		// By default, the driver interprets timestamps that have no time zone as UTC.
 		c.TypeMap().RegisterType(&pgtype.Type{Name: "timestamp", OID: pgtype.TimestampOID, Codec: &pgtype.TimestampCodec{ScanLocation: a.zone}})
 		return nil
 	})), nil

@@ -181,7 +181,7 @@ func (r *reader) stop() {
 	}
 }
 
-// next returns the next batch of rows. Its argument is the maximum number of rows. At the end of the query, it sets
+// next returns the next batch of rows. The argument limits the number of rows. At the end of the query, next sets
 // r.rows to nil.
 func (r *reader) next(most int) ([]connect.SourceRecord, error) {
 	var records []connect.SourceRecord
@@ -374,7 +374,7 @@ func schemaOf(t *sql.ColumnType, numeric string) *connect.Schema {
 		return connect.TimestampSchema()
 	case "NUMERIC", "DECIMAL":
 		digits, scale, ok := t.DecimalSize()
-		if !ok || digits > 1000 { // each number has its own scale
+		if !ok || digits > 1000 { // the column has no fixed scale
 			if strings.HasPrefix(numeric, "best_fit") {
 				return &connect.Schema{Type: connect.TypeFloat64}
 			}

@@ -261,7 +261,7 @@ func (s *sink) key(r *connect.Record, value any) ([]cell, error) {
 		_, isMap := value.(map[string]any)
 		if value != nil && !isStruct && !isMap {
 			if len(s.keys) != 1 {
-				return nil, errors.New("the record key has no fields; name its column with pk.fields")
+				return nil, errors.New("the record key is a single value; set pk.fields to the name of its column")
 			}
 			return []cell{{s.keys[0], r.KeySchema, value}}, nil
 		}

@@ -71,8 +71,8 @@ func (c *values) convert(schema *connect.Schema, value any, dataType string) (an
 	return string(text), err
 }
 
-// timestamp formats t according to timestampLayout. It goes through RFC 3339, which is nearly identical and which
-// package time formats several times faster.
+// timestamp formats t according to timestampLayout. It formats t as RFC 3339 and then adjusts the text, because the two
+// layouts are nearly identical and package time formats RFC 3339 several times faster.
 func (c *values) timestamp(t time.Time) string {
 	_, offset := t.In(c.zone).Zone()
 	local := time.Unix(t.Unix()+int64(offset), int64(t.Nanosecond()/1000*1000)).UTC()

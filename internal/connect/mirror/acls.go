@@ -48,7 +48,7 @@ func (t *task) copyACLs(ctx context.Context) ([]connect.SourceRecord, error) {
 }
 
 // remoteACL converts an ACL from the source cluster to the corresponding ACL for the target. It returns false if the
-// ACL is not copied. A permission for all operations is downgraded to read permission.
+// ACL is not copied. An ACL that allows all operations is downgraded to allow only reading.
 func (t *task) remoteACL(a auth.ACL) (auth.ACL, bool) {
 	allows := a.Permission == auth.Allow
 	if a.Pattern != auth.Literal || a.Name == "*" || !t.mirrors(a.Name) || allows && a.Operation == auth.Write {

@@ -58,7 +58,7 @@ func TestTopicNames(t *testing.T) {
 	}
 	config[policyOption] = "IdentityReplicationPolicy"
 	if n := newNaming(config); n.remote("b.orders") != "b.orders" || n.fromTarget("b.orders") || n.remote("heartbeats") != "a.heartbeats" || !n.fromTarget("b.heartbeats") {
-		t.Error("the identity policy changes names")
+		t.Error("the identity policy must keep all topic names except those of heartbeat topics")
 	}
 }
 

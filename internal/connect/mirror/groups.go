@@ -80,8 +80,8 @@ func (t *task) openSyncs(ctx context.Context) (topic string, connectTo admin.Con
 	return topic, connectTo, err
 }
 
-// translateAll returns a checkpoint for each offset that has changed. If sync.group.offsets.enabled is set, it also commits the
-// offsets on the target.
+// translateAll returns a checkpoint for each committed offset that has changed. If sync.group.offsets.enabled is set,
+// it also commits the offsets on the target.
 func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, error) {
 	listed, err := admin.New(g.source, requestTimeout).Groups(ctx)
 	if err != nil && !errors.Is(err, admin.ErrIncomplete) {

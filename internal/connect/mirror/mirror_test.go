@@ -233,7 +233,7 @@ func TestClustersMirrorEachOther(t *testing.T) {
 		}
 		for _, name := range topics.Names() {
 			if strings.Contains(name, "a.b.") || strings.Contains(name, "b.a.") {
-				t.Errorf("the topic %s came back", name)
+				t.Errorf("the topic %s was mirrored back to the cluster that it came from", name)
 			}
 		}
 	}
@@ -320,7 +320,8 @@ func TestOnlyNewRecords(t *testing.T) {
 	}
 }
 
-// TestRefusedTopic checks that the other topics are still copied when the target refuses to add a partition to one.
+// TestRefusedTopic checks that if the target cluster refuses to add a partition to one topic, the connector still
+// copies the other topics.
 func TestRefusedTopic(t *testing.T) {
 	source := gregortest.Start(t)
 	target := gregortest.Start(t, gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"), gregortest.With("allow.everyone.if.no.acl.found", "true"))

@@ -50,7 +50,7 @@ func (n naming) fromTarget(topic string) bool {
 	return slices.Contains(aliases[:len(aliases)-1], n.targetAlias)
 }
 
-// isInternal reports whether a topic is internal to its own cluster.
+// isInternal reports whether a topic is an internal topic of Kafka or MirrorMaker.
 func (n naming) isInternal(topic string) bool {
 	return strings.HasPrefix(topic, "__") || strings.HasPrefix(topic, ".") || strings.HasPrefix(topic, "mm2") && strings.HasSuffix(topic, n.separator+"internal") ||
 		strings.HasSuffix(topic, n.separator+"checkpoints"+n.separator+"internal")
@@ -60,8 +60,8 @@ func (n naming) checkpointsTopic() string {
 	return n.sourceAlias + n.separator + "checkpoints" + n.separator + "internal"
 }
 
-// syncsTopic returns the name of the offset syncs topic. The topic is on one of the clusters, and its name contains the
-// alias of the other cluster.
+// syncsTopic returns the name of the offset syncs topic. The topic is stored on either the source or the target
+// cluster, and its name contains the alias of the other cluster.
 func (n naming) syncsTopic(onSource bool) string {
 	other := n.sourceAlias
 	if onSource {

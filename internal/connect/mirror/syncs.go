@@ -149,9 +149,9 @@ func (r *syncReader) apply(records []*kgo.Record) {
 }
 
 // addSync adds the latest sync of a partition to a list. If the list is full, it drops the sync that matters least: the
-// one whose neighbors are closest together relative to its age. Older syncs are therefore further apart, and a group
-// that lags further behind rereads more records. Even so, the number of records that it rereads is only a few percent
-// of its lag.
+// one whose neighbors are closest together relative to its distance from the latest sync. Older syncs are therefore
+// further apart, and a group that lags further behind rereads more records. Even so, the number of records that it
+// rereads is only a few percent of its lag.
 func addSync(list []offsetSync, s offsetSync) []offsetSync {
 	// If an offset has gone backward, one of the topics was recreated, or some records were written twice.
 	for len(list) > 0 && (list[len(list)-1].source >= s.source || list[len(list)-1].target >= s.target) {

@@ -122,9 +122,9 @@ func (c *copier) newPartitionsOf(t admin.Topic) map[int32]kgo.Offset {
 	return offsets
 }
 
-// skipExisting changes the offsets in added to the ends of the partitions, and returns the positions to store. Only the
-// tasks of a new connector call it. A task that finds stored positions knows that the connector is not new, and reads
-// all records of new partitions.
+// skipExisting sets each starting offset in the added map to the end of its partition, and returns the positions to
+// store. Only the tasks of a new connector call it. A task that finds stored positions knows that the connector is not
+// new, and reads all records of new partitions.
 func (c *copier) skipExisting(ctx context.Context, added map[string]map[int32]kgo.Offset, ids map[string]string) (positions []connect.SourceRecord, err error) {
 	ends, err := admin.New(c.source, requestTimeout).EndOffsets(ctx, slices.Collect(maps.Keys(added))...)
 	if err != nil {
@@ -153,7 +153,7 @@ func (c *copier) prepare(ctx context.Context, target *admin.Client, t admin.Topi
 	}
 	if partitions > 0 {
 		err := target.AddPartitions(ctx, name, len(t.Partitions))
-		if errors.Is(err, kerr.InvalidPartitions) { // another task was faster
+		if errors.Is(err, kerr.InvalidPartitions) { // another task added the partitions first
 			return nil
 		}
 		return err
@@ -166,7 +166,7 @@ func (c *copier) prepare(ctx context.Context, target *admin.Client, t admin.Topi
 	}
 	_, err := target.CreateTopic(ctx, topic)
 	if errors.Is(err, kerr.InvalidConfig) {
-		topic.Configs = nil // copyConfigs then copies those that the target accepts
+		topic.Configs = nil // copyConfigs later copies the configs that the target accepts
 		_, err = target.CreateTopic(ctx, topic)
 	}
 	if errors.Is(err, kerr.TopicAlreadyExists) {

@@ -79,7 +79,8 @@ func (c collection) pipeline(config connect.Config) ([]bson.D, error) {
 	return append(append(first, bson.D{{Key: "$replaceRoot", Value: bson.D{{Key: "newRoot", Value: event}}}}), last...), nil
 }
 
-// read returns the records for the next documents, or none when all are copied. The first call returns a record that only stores the position.
+// read returns the records for the next documents, or none when all are copied. The first call returns a record that
+// only stores the position.
 func (c *copier) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	if position := c.position; position != nil {
 		c.position = nil

@@ -27,7 +27,7 @@ type encoder struct {
 
 const formatterPackage = "com.mongodb.kafka.connect.source.json.formatter."
 
-// checkFormatter accepts the name of a Java class with or without its package.
+// checkFormatter returns an error unless class names a supported formatter. The Java package may be omitted.
 func checkFormatter(class string) error {
 	if slices.Contains([]string{"DefaultJson", "ExtendedJson", "SimplifiedJson"}, shortName(class)) {
 		return nil

@@ -69,7 +69,7 @@ func TestServerCrashes(t *testing.T) {
 	}, "changes are missing")
 }
 
-// open starts a task. Options that are not in config have their defaults.
+// open starts a task. Options that are not in config get their default values.
 func open(t *testing.T, server *connecttest.MongoDB, class string, config connect.Config, positions map[string]any) (connect.Source, connect.Sink, error) {
 	t.Helper()
 	complete := connect.Config{"name": "m", "connection.uri": server.URI(), "database": "shop"}

@@ -37,13 +37,13 @@ var (
 	errNoValue = errors.New("the record has no value; to delete its document, set delete.on.null.values=true")
 )
 
-// idStrategies contains a function for each Java class that document.id.strategy can name. The function returns the id of a record's
-// document.
+// idStrategies contains a function for each Java class that document.id.strategy can name. The function returns the id
+// of a record's document.
 var idStrategies = map[string]func(*settings, *message) (any, error){
 	"BsonOidStrategy":       func(_ *settings, m *message) (any, error) { return objectID(m.record), nil },
 	"KafkaMetaDataStrategy": func(_ *settings, m *message) (any, error) { return place(m.record), nil },
 	"FullKeyStrategy": func(_ *settings, m *message) (any, error) {
-		if m.keyError != nil { // a string or a number
+		if m.keyError != nil { // the key is not a document, but a string or a number
 			return element(m.record.KeySchema, m.record.Key)
 		}
 		return m.keyDocument()
@@ -123,8 +123,8 @@ func appendFields(filter bson.D, prefix string, fields bson.D) (_ bson.D, err er
 	return filter, nil
 }
 
-// writeModels contains a function for each Java class that writemodel.strategy can name. The function returns what to write for a
-// document. Its value argument has no _id field.
+// writeModels contains a function for each Java class that writemodel.strategy can name. The function returns the write
+// operation for a document. The function's value argument has no _id field.
 var writeModels = map[string]func(id any, value bson.D) (mongo.WriteModel, error){
 	"DefaultWriteModelStrategy": replaceByID,
 	"ReplaceOneDefaultStrategy": replaceByID,

@@ -1,4 +1,5 @@
-// Package mongodb implements connectors that copy changes from a MongoDB database to topics, and topics to MongoDB.
+// Package mongodb implements connectors that copy changes from a MongoDB database to topics, and records from topics to
+// MongoDB.
 //
 // The connectors accept the configuration of MongoDB's own connectors, and write the same records.
 package mongodb
@@ -126,7 +127,8 @@ func explain(err error) error {
 	temporary := mongo.IsTimeout(err) || known && (slices.ContainsFunc(temporaryLabels, refused.HasErrorLabel) || slices.ContainsFunc(temporaryCodes, refused.HasErrorCode))
 	switch {
 	case wrongLogin || !temporary && strings.Contains(err.Error(), "auth error"):
-		// Transient errors are excluded, because an "auth error" also occurs if the server stops during the login.
+		// Transient errors do not count as a rejected login, because an "auth error" also occurs if the server stops
+		// during the login.
 		return fmt.Errorf("the server rejected the login; check the user name and password in connection.uri: %w", err)
 	case temporary || !known:
 		return &connect.RetryError{Err: err}

@@ -154,9 +154,9 @@ func (s *sink) settings(topic string) *settings {
 	return s.topics[topic]
 }
 
-// write is the write operation for one record.
+// write is the MongoDB operation for one record.
 type write struct {
-	record int // its position in the batch
+	record int // the record's position in the batch
 	model  mongo.WriteModel
 }
 
@@ -266,9 +266,9 @@ func (s *settings) document(m *message) (mongo.WriteModel, error) {
 
 // write writes to a topic's collection. Documents that the server does not accept are added to the rejected map.
 //
-// If a request times out, for example because each document needs an unindexed
-// search, later requests contain at most half as many documents. Otherwise, the worker would retry the same request
-// forever. After a success, the limit doubles.
+// If a request times out, for example because finding each document requires a collection scan, later requests contain
+// at most half as many documents. Otherwise, the worker would retry the same request forever. After a success, the
+// limit doubles.
 func (s *settings) write(ctx context.Context, writes []write, rejected connect.Rejected) error {
 	ordered, all := s.Bool("bulk.write.ordered"), len(writes)
 	for len(writes) > 0 {

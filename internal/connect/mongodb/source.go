@@ -36,7 +36,9 @@ var sourceOptions = []connect.Option{
 	{Name: "publish.full.document.only.tombstone.on.delete", Type: connect.BoolOption, Default: "false", Group: recordGroup, Doc: "Whether to write a tombstone for each deleted document. Requires publish.full.document.only=true."},
 	{Name: "change.stream.document.key.as.key", Type: connect.BoolOption, Default: "true", Group: recordGroup, Doc: "Whether to use the document key as the record key. Otherwise, the record key is the event id."},
 	{Name: "output.format.key", Default: "json", Allowed: []string{"json", "bson", "schema"}, Group: recordGroup, Doc: "The format of keys; see output.format.value."},
-	{Name: "output.format.value", Default: "json", Allowed: []string{"json", "bson", "schema"}, Group: recordGroup, Doc: "The format of values: JSON strings, BSON, or fields with a schema. The last of these needs a converter such as AvroConverter."},
+	{Name: "output.format.value", Default: "json", Allowed: []string{"json", "bson", "schema"}, Group: recordGroup,
+		Doc: "The format of values: JSON strings, BSON, or fields with a schema. " +
+			"The schema format needs a converter such as AvroConverter."},
 	{Name: "output.json.formatter", Default: formatterPackage + "DefaultJson", Group: recordGroup, Doc: "How to represent the types that JSON lacks: DefaultJson, ExtendedJson or SimplifiedJson.", Check: checkFormatter},
 	{Name: "topic.prefix", Importance: "HIGH", Group: recordGroup, Doc: "The prefix for topic names, which have the form prefix.database.collection."},
 	{Name: "topic.suffix", Group: recordGroup, Doc: "The suffix for topic names."},
@@ -117,8 +119,8 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	return s, nil
 }
 
-// partition returns the source partition. MongoDB's connector uses the same one, so either connector can pick up where
-// the other left off.
+// partition returns the source partition. MongoDB's own Kafka connector uses the same partition, so either connector
+// can pick up where the other left off.
 func partition(config connect.Config) map[string]any {
 	name := config["offset.partition.name"]
 	if name == "" {
@@ -142,7 +144,7 @@ func parsePosition(position map[string]any) (resume bson.Raw, err error) {
 	if _, missing := resume.LookupErr("_data"); err == nil && missing == nil {
 		return resume, nil
 	}
-	if position["copy"] != nil { // while MongoDB's connector copies documents, it stores a document id
+	if position["copy"] != nil { // MongoDB's own connector stores a document id, not a token, while it copies
 		return nil, nil
 	}
 	return nil, fmt.Errorf(`invalid offset %v: its "_id" field must be a string such as {"_data": "82..."}; correct or delete the connector's offsets`, position)
@@ -252,7 +254,7 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	return records, nil
 }
 
-// position returns the source offset after the stream's last event, or nil if the server has not sent one.
+// position returns the source offset after the stream's last event, or nil if the server has not sent a resume token.
 func (s *source) position() map[string]any {
 	token, err := bson.MarshalExtJSON(s.stream.ResumeToken(), false, false)
 	if err != nil {
@@ -261,7 +263,8 @@ func (s *source) position() map[string]any {
 	return map[string]any{"_id": string(token)}
 }
 
-// store returns a record that only stores the position, unless that position is already stored.
+// store returns a record that has no data and serves only to store the current position. It returns nil if that
+// position is already stored.
 func (s *source) store() []connect.SourceRecord {
 	s.storedAt = time.Now()
 	position := s.position()

@@ -12,15 +12,15 @@ const (
 	messageSize = 1 << 10
 )
 
-// inbox holds the messages that a task has received, until they are in Kafka. While the inbox is full, the task does
-// not read from its connections.
+// inbox holds the messages that a task has received, until they have been written to Kafka. While the inbox is full,
+// the task does not read from its connections.
 type inbox struct {
 	arrived chan struct{} // a signal that there are messages
 
 	mu       sync.Mutex
 	changed  sync.Cond // signals that there is more space, or that a connection was closed
 	messages []message // the messages that take has not returned yet
-	size     int       // the size of all messages that are not in Kafka yet
+	size     int       // the size of all messages that have not been written to Kafka yet
 }
 
 func newInbox() *inbox {
@@ -42,7 +42,7 @@ func (i *inbox) add(m message) {
 	}
 }
 
-// take returns the messages that have arrived. The caller calls release when they are in Kafka.
+// take returns the messages that have arrived. The caller must call release once they have been written to Kafka.
 func (i *inbox) take() []message {
 	i.mu.Lock()
 	defer i.mu.Unlock()

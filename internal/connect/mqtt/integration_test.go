@@ -64,7 +64,7 @@ func TestServerCrashes(t *testing.T) {
 	address := fmt.Sprintf("tcp://127.0.0.1:%d", server.Port)
 	connecttest.Create(t, url, "in", map[string]string{"connector.class": sourceClass, "mqtt.server.uri": address, "mqtt.topics": "sensors/#", "kafka.topic": "t"})
 	connecttest.Create(t, url, "out", map[string]string{"connector.class": sinkClass, "mqtt.server.uri": address, "topics": "t", "mqtt.topic": "state/${key}", "mqtt.retained.enabled": "true"})
-	connecttest.Eventually(t, func() bool { // the source has a subscription, and the sink a connection
+	connecttest.Eventually(t, func() bool { // the source has a subscription, and the sink has connected
 		server.Publish("sensors/a", "first")
 		return server.Retained("state/sensors/a", 1)["state/sensors/a"] == "first"
 	}, "no message arrived")
@@ -79,7 +79,7 @@ func TestServerCrashes(t *testing.T) {
 	connecttest.Eventually(t, func() bool { return server.Retained("state/#", 3)["state/sensors/c"] != "" }, "the sink sent no messages after the crash")
 }
 
-// open starts a task. Options that are not in config have their defaults.
+// open starts a task. Options that are not in config get their default values.
 func open(t *testing.T, class string, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, connect.Sink, error) {
 	t.Helper()
 	for _, p := range mqtt.Plugins("1") {
@@ -233,10 +233,10 @@ func TestSecureServer(t *testing.T) {
 		t.Errorf("the server has %v", got)
 	}
 	if err := sink.Put(t.Context(), []*connect.Record{{Topic: "t", Key: "open/a"}}); err != nil || server.Retained("open/#", 1)["open/a"] != "" {
-		t.Errorf("a record without a value does not remove the message: %v", err)
+		t.Errorf("a record without a value did not remove the retained message: %v", err)
 	}
 
-	// User errors stop the task.
+	// Configuration mistakes must stop the task: they must not cause a retry or a rejected record.
 	for name, attempt := range map[string]func() error{
 		"topic that the user may not write": func() error { return sink.Put(t.Context(), []*connect.Record{{Topic: "t", Key: "closed", Value: "1"}}) },
 		"wrong password": func() error {

@@ -92,7 +92,7 @@ type conn struct {
 	inbox    *inbox      // nil for a sink
 	loggedIn atomic.Bool // whether the server has accepted the login
 	closed   atomic.Bool
-	reading  bool        // whether Read was called before
+	reading  bool        // whether Read has been called at least once
 	outdated atomic.Bool // whether the server responded to the login with an MQTT 3 packet
 }
 
@@ -139,7 +139,7 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// refusals contains an explanation for each reason code with which the server permanently rejects a client.
+// refusals maps the reason codes that mean a permanent rejection by the server to explanations for the user.
 var refusals = map[byte]string{
 	packets.ConnackUnsupportedProtocolVersion: "the server does not support MQTT 5",
 	packets.ConnackInvalidClientID:            "the server does not accept the client id; set mqtt.client.id",

@@ -101,7 +101,7 @@ func listen(t *testing.T, answer func(packets.Packet) []io.WriterTo) string {
 }
 
 // TestManyWaitingMessages starts a task that has to change its subscriptions in two sessions. In each session, the
-// server has queued more messages than fit in the inbox, and sends them before it responds.
+// server has queued more messages than fit in the inbox, and sends them before it responds to the subscription change.
 func TestManyWaitingMessages(t *testing.T) {
 	const each = 6
 	address := listen(t, func(received packets.Packet) (answers []io.WriterTo) {

@@ -53,15 +53,15 @@ const (
 // source is a task that receives messages. It acknowledges them once they have been written to Kafka.
 //
 // The server keeps a session for each client ID, which holds the client's subscriptions and unacknowledged messages.
-// With several tasks, each message goes to one of their sessions, even if that session's client is disconnected. So
-// when the number of tasks is reduced, the remaining tasks also connect to the removed tasks' sessions and unsubscribe
-// them.
+// If there are several tasks, the server delivers each message to just one task's session, even if that session's
+// client is disconnected. So when the number of tasks is reduced, the remaining tasks also connect to the removed
+// tasks' sessions and unsubscribe them.
 type source struct {
 	topic      string
 	qos        byte
 	inbox      *inbox
 	sessions   []*session
-	subscribed chan subscriptions // the result of subscribe; nil until Poll has started it
+	subscribed chan subscriptions // the result of subscribe; nil until Poll has started subscribe
 	taken      []message          // the messages that the last call to Poll returned
 	lost       chan error         // why a connection was lost
 }

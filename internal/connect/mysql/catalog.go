@@ -147,8 +147,8 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 		}
 		all = append(all, d)
 	}
-	// If a table has no primary key, the first unique index whose columns are never NULL takes its place, as in the
-	// binary log.
+	// If a table has no primary key, the first unique index whose columns are never NULL serves as the key. The binary
+	// log follows the same rule.
 	rows, err = query(ctx, c.db, `SELECT index_name, column_name, nullable = 'YES' OR sub_part IS NOT NULL AND index_name <> 'PRIMARY' FROM information_schema.statistics
 		WHERE table_schema = ? AND table_name = ? AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`, t.database, t.name)
 	unusable := map[string]bool{}

@@ -25,8 +25,8 @@ const binaryCollation = 63
 type decoder func(text string) (string, error)
 
 func (c *catalog) readCharsets(ctx context.Context) error {
-	// In MariaDB, a collation can belong to several character sets. It has a separate ID for each, and only this table
-	// lists those IDs.
+	// In MariaDB, a collation can belong to several character sets. It has a separate ID for each, and only the table
+	// collation_character_set_applicability lists those IDs.
 	rows, err := query(ctx, c.db, `SELECT id, s.character_set_name, maxlen FROM information_schema.collation_character_set_applicability
 		JOIN information_schema.character_sets s USING (character_set_name)`)
 	if hasNumber(err, unknownColumn) {

@@ -70,8 +70,8 @@ func (s *source) openCatalog(ctx context.Context) (*catalog, error) {
 	return found, nil
 }
 
-// silence is how long a connection may go without data before it is considered broken. The server sends heartbeats more
-// often than that.
+// silence is how long a connection may go without data before it is considered broken. The connector asks the server to
+// send heartbeats more often than that.
 const silence = time.Minute
 
 // newSyncer returns a client for the binary log.

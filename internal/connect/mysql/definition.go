@@ -113,7 +113,7 @@ func loggedColumns(e *replication.TableMapEvent) (all []definition, key []string
 }
 
 // unsignedColumns reports which columns are UNSIGNED, by index. The event has one signedness bit for each numeric
-// column, and it counts YEAR as numeric.
+// column, and YEAR counts as numeric.
 func unsignedColumns(e *replication.TableMapEvent) map[int]bool {
 	unsigned, bit := map[int]bool{}, 0
 	for i, code := range e.ColumnType {

@@ -51,7 +51,7 @@ func explain(err error) error {
 	retry := false
 	switch {
 	case errors.As(err, &refused):
-		// After noSuchTable and tableChanged, the snapshot must restart, because a table changed during the snapshot.
+		// noSuchTable and tableChanged mean that a table changed during the snapshot, so the snapshot must restart.
 		retry = hasNumber(err, noSuchTable, tableChanged, tooManyConnections, serverStops, connectionKilled, lockTimeout, deadlock)
 	case errors.As(err, &ended):
 		text := strings.ToLower(ended.Message)

@@ -50,7 +50,7 @@ func follow(t *testing.T, d *connecttest.MariaDB, url string, options map[string
 func TestRecordsMatchDebezium(t *testing.T) {
 	varying := []string{"file", "pos", "gtid", "thread"}
 	want := connecttest.Recorded(t, "testdata/debezium.jsonl.gz", varying...)
-	// Debezium also writes tombstones without a key, which have no effect.
+	// Unlike this connector, Debezium writes tombstones for tables without a key. These tombstones have no effect.
 	want["m.test.nokey"] = slices.Delete(want["m.test.nokey"], 3, 4)
 	// During the snapshot, Debezium omits trailing zeros from fractional seconds.
 	copied := want["m.test.types"][0].Value.(map[string]any)["payload"].(map[string]any)["after"].(map[string]any)

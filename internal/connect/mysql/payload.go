@@ -16,8 +16,8 @@ type payload struct {
 	checksum int // the checksum size that the parser expects; events in the payload have no checksum
 }
 
-// newPayload returns the events in a TRANSACTION_PAYLOAD_EVENT. The compressed data comes after a list of fields. Each
-// field begins with its type and length, and type 0 ends the list.
+// newPayload returns a reader for the events in a TRANSACTION_PAYLOAD_EVENT. The compressed data comes after a list of
+// fields. Each field begins with its type and length, and type 0 ends the list.
 func newPayload(event []byte, checksum int) (*payload, error) {
 	data := event[replication.EventHeaderSize : len(event)-checksum]
 	for len(data) > 1 && data[0] != replication.OTW_PAYLOAD_HEADER_END_MARK {

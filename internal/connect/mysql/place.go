@@ -13,7 +13,7 @@ import (
 type place struct {
 	file   string
 	begin  int64
-	gtids  string // the GTIDs of all earlier transactions, or ""; unlike file and begin, valid on other servers too
+	gtids  string // the GTIDs of all earlier transactions, or ""; unlike file and begin, they survive a failover
 	events int64  // how many of the transaction's events have been fully written
 	rows   int64  // how many rows of the next event have been written
 	second int64  // the time of the last written change, in Unix seconds

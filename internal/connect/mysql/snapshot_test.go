@@ -33,7 +33,7 @@ func (r *recorder) QueryContext(_ context.Context, statement string, _ []sqldriv
 	return &row{"4", "4"}, nil // "4" is valid both as a name and as a binlog position
 }
 
-// row is the result of a query with one row.
+// row is a query result that has one row.
 type row []sqldriver.Value
 
 func (r *row) Columns() []string { return make([]string, 2) }

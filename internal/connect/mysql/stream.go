@@ -158,7 +158,7 @@ func (s *stream) next(ctx context.Context, wait time.Duration) ([]byte, error) {
 }
 
 func (s *stream) receive(ctx context.Context, wait time.Duration) (*replication.BinlogEvent, error) {
-	if received := s.events.DumpEvents(); len(received) > 0 { // at most one event; this is much faster than a timer
+	if received := s.events.DumpEvents(); len(received) > 0 { // at most one event; avoids a costly timer
 		return received[0], nil
 	}
 	limited, cancel := context.WithTimeout(ctx, wait)

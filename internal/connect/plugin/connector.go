@@ -98,7 +98,7 @@ func (c *connector) start(ctx context.Context, config connect.Config, positions 
 	return &run{p, c, convert.NewValues()}, nil
 }
 
-// request sends a request without data, unless the connector does not support it.
+// request sends a request that carries no data. It does nothing if the connector does not support the request.
 func (r *run) request(ctx context.Context, name string) error {
 	if !r.connector.can(name) {
 		return nil

@@ -1,6 +1,6 @@
 // Package plugin runs connectors that are standalone programs, written in any language. A worker starts a process for
-// each task, and exchanges requests and answers over its standard input and output. docs/plugins.md describes the
-// protocol.
+// each task, and exchanges requests and answers over that process's standard input and output. docs/plugins.md
+// describes the protocol.
 package plugin
 
 import (
@@ -178,7 +178,8 @@ func (p *program) connectors(ctx context.Context) (all []*connect.Plugin, err er
 	return all, nil
 }
 
-// connector returns the connector that d describes. Its functions do their work by starting the program.
+// connector returns the connector that d describes. The connector's functions start the program and delegate their work
+// to it.
 func (p *program) connector(d description) (*connect.Plugin, error) {
 	if d.Class == "" || d.Type != "source" && d.Type != "sink" {
 		return nil, fmt.Errorf("a connector needs a class and a type of source or sink (got type %q)", d.Type)

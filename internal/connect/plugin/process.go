@@ -27,8 +27,8 @@ const (
 	// maxProcesses limits the number of plugin processes per worker, so that a connector with a huge number of tasks
 	// cannot bring down the node.
 	maxProcesses = 500
-	// maxLine is the length of the longest line of standard error that is logged. lastLines is how many of the most
-	// recent lines the error includes if the process fails.
+	// maxLine is the maximum length of a logged line from the plugin's stderr. If the process fails, the resulting
+	// error includes the last lastLines lines of stderr.
 	maxLine, lastLines = 2000, 10
 )
 

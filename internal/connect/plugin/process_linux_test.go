@@ -9,7 +9,7 @@ import (
 )
 
 // TestPluginEndsWithKilledNode kills a node whose plugin hangs, and checks that the plugin's process exits too. The
-// test detects the exit through a TCP connection that the plugin has opened to it.
+// test detects the exit when the plugin's TCP connection to the test closes.
 func TestPluginEndsWithKilledNode(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

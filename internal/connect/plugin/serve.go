@@ -52,7 +52,7 @@ type server struct {
 	source     connect.Source
 	sink       connect.Sink
 	questions  chan question
-	polled     chan polled // the result of the Poll in progress; nil if there is none
+	polled     chan polled // receives the result of the Poll in progress; nil if no Poll is running
 	cancel     func()      // cancels Poll
 }
 

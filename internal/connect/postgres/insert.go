@@ -6,8 +6,8 @@ import (
 	"github.com/jackc/pglogrepl"
 )
 
-// parseInsert parses an insert message of the pgoutput protocol. It returns nil for any other message, and for one that
-// is malformed. The column values point into data.
+// parseInsert parses an insert message of the pgoutput protocol. It returns nil for any other message, and for a
+// malformed insert message. The column values point into data.
 //
 // pglogrepl.Parse does the same, but copies each value byte by byte. That took an eighth of the connector's CPU time.
 func parseInsert(data []byte) *pglogrepl.InsertMessage {

@@ -139,9 +139,9 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 	return s.startSnapshot(ctx)
 }
 
-// startSnapshot starts copying all rows. Only a new slot can export a snapshot that corresponds to an exact LSN, and
-// the permanent slot may be left over from an interrupted start. startSnapshot therefore exports the snapshot with a
-// new, temporary slot, and the connector later skips the transactions before that LSN.
+// startSnapshot starts copying all rows. Only a newly created slot can export a snapshot that corresponds to an exact
+// LSN. The permanent slot may not be new, because an interrupted start may have left it behind. startSnapshot therefore
+// exports the snapshot with a new, temporary slot, and the connector later skips the transactions before that LSN.
 func (s *source) startSnapshot(ctx context.Context) error {
 	name := fmt.Sprintf("gregor_snapshot_%d", s.replication.PID())
 	slot, err := pglogrepl.CreateReplicationSlot(ctx, s.replication, name, "pgoutput", pglogrepl.CreateReplicationSlotOptions{Temporary: true, SnapshotAction: "EXPORT_SNAPSHOT"})

@@ -11,7 +11,7 @@ import (
 
 // While the connector has a backlog, it reads the next batch in the background, so that reading overlaps with the
 // worker's writing. The database must not be told that it may delete a part of the log before the worker has written
-// the changes in it. The worker has written a batch when it calls Poll again.
+// the changes in it. The connector knows that the worker has written a batch when the worker calls Poll again.
 
 // nextBatch is a batch that is being read in the background.
 type nextBatch struct {

@@ -118,8 +118,8 @@ func (n *snapshot) open(ctx context.Context, t *table) error {
 	return nil
 }
 
-// restart returns a *connect.RetryError if a table or a column no longer exists. It was dropped or renamed after the
-// snapshot began, so a new snapshot does not have this problem.
+// restart returns a *connect.RetryError if err says that a table or column no longer exists. That table or column was
+// dropped or renamed after the snapshot began, so a new snapshot will not have this problem.
 func restart(err error) error {
 	var refused *pgconn.PgError
 	if errors.As(err, &refused) && (refused.Code == "42P01" || refused.Code == "42703") {

@@ -34,7 +34,7 @@ type progress struct {
 
 func progressOf(position map[string]any) progress {
 	number := func(name string) int64 { n, _ := position[name].(int64); return n }
-	if position["lsn_proc"] == nil { // after a snapshot, which includes all transactions before "lsn"
+	if position["lsn_proc"] == nil { // the position of a snapshot, which includes all transactions before "lsn"
 		return progress{commit: pglogrepl.LSN(max(number("lsn")-1, 0))}
 	}
 	return progress{pglogrepl.LSN(number("lsn_commit")), uint32(number("txId")), pglogrepl.LSN(number("lsn")), max(number("lsn_events_processed"), 1)}
@@ -71,7 +71,7 @@ type stream struct {
 	reported     time.Time
 
 	backlog bool       // the last batch was full
-	next    *nextBatch // if it is not nil, its goroutine owns the fields above, except for confirmation
+	next    *nextBatch // if not nil, the read-ahead goroutine owns the fields above, except confirmation
 }
 
 // reportInterval is how often the connector reports its progress to the database.
@@ -132,7 +132,8 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	return s.take(), nil
 }
 
-// take returns the batch's records. It sets a position only on the last one, because the worker ignores the rest.
+// take returns the batch's records. It sets a position only on the last one, because the worker ignores the positions
+// of the others.
 func (s *stream) take() []connect.SourceRecord {
 	s.backlog = s.source.batch.Full()
 	records := s.source.batch.Take()
@@ -219,8 +220,8 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 	if !s.source.follows(m.Namespace, m.RelationName) {
 		return nil
 	}
-	// The message includes neither defaults nor nullability. The catalog has both, but it may be newer than the
-	// message.
+	// The message includes neither defaults nor nullability. The catalog has both, but the table may have been altered
+	// since the change that the message describes.
 	present, key, err := s.source.catalog.columns(ctx, m.RelationID)
 	if err != nil {
 		return err

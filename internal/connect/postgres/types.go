@@ -31,10 +31,10 @@ type pgType struct {
 	name     string
 	kind     byte // b for a base type, d for a domain, e for an enumeration, r for a range
 	base     uint32
-	modifier int32 // of the base type
+	modifier int32 // the type modifier of the base type
 	element  uint32
 	isArray  bool
-	labels   string // of an enumeration, separated by commas
+	labels   string // the labels of an enumeration, separated by commas
 }
 
 func simple(t connect.Type, decode func(string) (any, error)) dataType {
@@ -51,7 +51,7 @@ func asText(s string) (any, error) { return s, nil }
 // typeOf returns the dataType for a base type. modifier is the column's type modifier. Values of unknown types become
 // strings.
 func typeOf(t pgType, modifier int32, decimals string) dataType {
-	precision := int(modifier) // of times; -1 means 6 digits
+	precision := int(modifier) // for time types, the number of fractional digits; -1 means 6
 	switch t.name {
 	case "bool":
 		return simple(connect.TypeBoolean, func(s string) (any, error) { return s == "t", nil })
@@ -343,7 +343,7 @@ func arrayOf(element dataType) dataType {
 
 // splitArray splits the text form of an array, such as {a,"b c",NULL}. A nil element is NULL.
 func splitArray(s string) (elements []*string, err error) {
-	if i := strings.IndexByte(s, '{'); i > 0 { // bounds such as [0:1]=
+	if i := strings.IndexByte(s, '{'); i > 0 { // skip the array bounds, such as [0:1]=
 		s = s[i:]
 	}
 	s = strings.TrimSuffix(strings.TrimPrefix(s, "{"), "}")

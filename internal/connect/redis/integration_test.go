@@ -129,5 +129,5 @@ func TestServerCrashes(t *testing.T) {
 	for n := range 1000 {
 		keys, want = append(keys, fmt.Sprint("t:", n)), append(want, fmt.Sprint(count-1000+n))
 	}
-	connecttest.Eventually(t, func() bool { return server.Query(keys...) == strings.Join(want, "\n") }, "the last values are missing")
+	connecttest.Eventually(t, func() bool { return server.Query(keys...) == strings.Join(want, "\n") }, "values are stale")
 }

@@ -86,7 +86,7 @@ func (s *sink) Close() error {
 	return err
 }
 
-// These are the codes at the beginning of Redis errors.
+// These lists contain error codes, which are the first word of a Redis error message.
 var (
 	temporary = []string{"LOADING", "OOM", "READONLY", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "BUSY", "NOREPLICAS", "MISCONF"}
 	general   = []string{"NOAUTH", "NOPERM", "MOVED"} // not caused by the record

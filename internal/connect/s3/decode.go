@@ -103,7 +103,7 @@ type avroDecoder struct {
 	schema *connect.Schema
 	decode func([]byte) (any, []byte, error)
 	block  []byte
-	left   int64 // the number of records in block
+	left   int64 // the number of unread records in block
 }
 
 func openAvro(r io.Reader) (decoder, error) {

@@ -85,7 +85,7 @@ func (b *bucket) files() map[string][]byte {
 
 // produce writes the records with numbers in [from, to) to partition 0 of the orders topic. The argument named "wider"
 // is the number of the first record that has an additional field. The timestamps start at midnight two days ago,
-// and are one minute apart. The last one must not be in the future, which brokers refuse.
+// and are one minute apart. The last timestamp must not be in the future, because brokers would refuse the record.
 func produce(t testing.TB, broker string, from, to, wider int) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -208,7 +208,7 @@ func TestFilesAreTheSameAfterCrashes(t *testing.T) {
 	}
 }
 
-// TestRestore restores a topic's files to another cluster. The worker restarts in the middle of a file.
+// TestRestore restores a topic from its files into another cluster. The worker restarts in the middle of a file.
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	const records = 2500

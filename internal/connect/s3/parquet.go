@@ -21,7 +21,7 @@ const (
 	// rowGroup is how many bytes of values a row group can hold. Until the group is full, the values stay in memory,
 	// compressed.
 	rowGroup = 16 << 20
-	// columnBatch is the number of records whose values are passed to the library at once.
+	// columnBatch is the number of records whose values are passed to the parquet-go library at once.
 	columnBatch = 64
 	// decimalWidth is the size of a decimal in bytes, which is enough for 38 digits. Most programs cannot read longer
 	// numbers.
@@ -57,9 +57,10 @@ func (*fastSnappy) Encode(dst, src []byte) ([]byte, error) { return s2.EncodeSna
 // parquetEncoder writes a Parquet file. It splits records into columns itself, because the library can only do that for
 // Go types.
 //
-// A column contains the values of one field in all records. Two levels say where a value belongs. The definition level
-// is the number of optional fields and lists above the value that are present. The repetition level is 0 for the first
-// value of a record. For other values, it identifies which of the enclosing lists the value continues.
+// A column contains the values of one field in all records. Each value carries two numbers that give its place in the
+// record. The definition level counts how many of the optional fields and lists on the path to the value are present.
+// The repetition level is 0 for the first value of a record. For other values, it identifies which of the enclosing
+// lists the value continues.
 type parquetEncoder struct {
 	*columns
 	writer *parquet.GenericWriter[any]

@@ -29,13 +29,13 @@ type parquetDecoder struct {
 	rows   parquet.Rows       // nil if no group is open
 	buffer []parquet.Row
 	filled []parquet.Row     // the records in buffer that have not been returned yet
-	values [][]parquet.Value // of the current record, by column
+	values [][]parquet.Value // the current record's values, by column
 }
 
 // parquetField describes a record field.
 type parquetField struct {
 	schema   *connect.Schema
-	column   int             // its first column
+	column   int             // the index of the field's first column
 	children []*parquetField // a struct's fields, an array's element, or a map's key and value
 	present  int             // the definition level of a value that is not null
 	repeated int             // the repetition level of the elements of an array or a map

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxBuffered is how much data a partition with several open files may keep in memory. Beyond that, the connector
-	// completes the files.
+	// maxBuffered is how much data a partition with several open files may keep in memory. At this limit, the connector
+	// closes the files and uploads them.
 	maxBuffered = 64 << 20
 	// maxFiles limits the number of open files per partition, because each has some memory overhead.
 	maxFiles = 200
@@ -35,7 +35,7 @@ type partition struct {
 	began   time.Time // the time of the first record
 	due     time.Time // the wall-clock deadline for completing the files
 	size    int       // the memory that the files use
-	full    bool      // the files are complete, but not all have been uploaded
+	full    bool      // the files accept no more records, but not all of them have been uploaded yet
 }
 
 // file is an open file.
@@ -44,9 +44,9 @@ type file struct {
 	encoder encoder // nil when the file is complete
 }
 
-// memory returns the file's approximate memory use. The result can determine when files are completed, and file
-// boundaries must be the same after a crash. So the result must depend only on the records, and not on which parts have
-// already been uploaded.
+// memory returns the file's approximate memory use. The result can determine when files are completed, and the
+// connector must split the records into the same files when it writes them again after a crash. So the result must
+// depend only on the records, and not on which parts have already been uploaded.
 func (f *file) memory() int {
 	return min(f.object.size, f.object.store.partSize) + f.encoder.buffered()
 }

@@ -7,9 +7,9 @@
 // crash, the connector resumes from the last commit. It writes files with the same names as before, and so replaces
 // those whose records were not committed.
 //
-// This only works if later files also start with the same records as they did before the crash, so between two commits,
-// file boundaries must depend on the records alone. Files that have to be completed because of a wall-clock deadline or
-// memory pressure are therefore completed only in sink.Kept, which the worker calls right before it commits.
+// This only works if each rewritten file starts with the same record as it did before the crash. Between two commits,
+// file boundaries must therefore depend on the records alone. Files that have to be completed because of a wall-clock
+// deadline or memory pressure are completed only in sink.Kept, which the worker calls right before it commits.
 package s3
 
 import (
@@ -267,8 +267,8 @@ func (s *sink) Close() error {
 	return nil
 }
 
-// due returns the wall-clock deadline for files that are opened now. Schedules count from midnight in the configured
-// time zone.
+// due returns the wall-clock deadline for files that are opened now. Scheduled rotations are aligned to midnight in the
+// configured time zone.
 func (s *sink) due(now time.Time) time.Time {
 	wait := time.Duration(math.MaxInt64)
 	if s.interval > 0 && s.layout.clock() {

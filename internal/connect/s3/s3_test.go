@@ -269,7 +269,7 @@ func TestBatchesHaveLimitedSize(t *testing.T) {
 	}
 	s := &source{config: config, done: map[string]progress{}, open: &openFile{found: found{series: &series{topic: "orders"}}, body: b, decoder: d}}
 	if records, err := s.Poll(t.Context()); len(records) != 9 || err != nil {
-		t.Errorf("got %d records, want 8 and a position: %v", len(records), err)
+		t.Errorf("got %d records, want 9 (8 data records and 1 position record): %v", len(records), err)
 	}
 }
 
@@ -342,8 +342,8 @@ func TestDecimals(t *testing.T) {
 	}
 }
 
-// TestMixedFilesLoseNothing checks which record schemas can be written to an open file, both when schema.compatibility
-// lets a file mix schemas and when it does not.
+// TestMixedFilesLoseNothing checks which schemas a record may have in order to be written to an open file, both when
+// schema.compatibility lets a file mix schemas and when it does not.
 func TestMixedFilesLoseNothing(t *testing.T) {
 	id, note := connect.Field{Name: "id", Schema: of(connect.TypeInt64)}, connect.Field{Name: "note", Schema: optional(of(connect.TypeString))}
 	narrow := connect.Field{Name: "id", Schema: of(connect.TypeInt32)}

@@ -86,8 +86,8 @@ type found struct {
 
 func (f found) name() string { return fmt.Sprintf("%s%0*d%s", f.prefix, f.digits, f.offset, f.suffix) }
 
-// progress describes how much of a series was read: all files before an offset, and some records of the file at this
-// offset.
+// progress describes how much of a series has been read: all files that start below the offset, and the given number of
+// records from the file that starts at the offset.
 type progress struct {
 	offset, records int64
 	complete        bool // the file at this offset has also been read completely
@@ -211,9 +211,9 @@ func (s *source) next(ctx context.Context, wait bool) (more bool, err error) {
 	return true, nil
 }
 
-// skip skips records that an earlier task has read. If the decoder fails, skip replaces it with one that keeps
-// returning the same error. The original decoder might continue with the next record, and the source would then
-// duplicate or skip records.
+// skip skips records that an earlier task has read. If the decoder fails, skip replaces it with a decoder that keeps
+// returning the same error. If the source kept using the original decoder, that decoder might continue with the next
+// record, and the source would then duplicate or skip records.
 func (f *openFile) skip(records int64) {
 	for f.records < records {
 		if _, _, _, err := f.decoder.next(); err != nil {
@@ -258,7 +258,7 @@ func (s *source) find(ctx context.Context) error {
 }
 
 // restores reports whether the source restores a topic. It never restores the cluster's or the worker's internal
-// topics, which have files if a sink has copied all topics.
+// topics. The store contains files for those topics if a sink was configured to copy all topics.
 func (s *source) restores(topic string) bool {
 	return (len(s.topics) == 0 || slices.Contains(s.topics, topic)) && !strings.HasPrefix(topic, "__") && !s.host.HasState(topic)
 }
@@ -281,9 +281,9 @@ func (s *source) sort() {
 	})
 }
 
-// prepare creates a topic with enough partitions for all of its files. If the topic exists with fewer partitions,
-// prepare returns an error. If there are transformations, which may change the topic, or if the user has chosen the
-// number of partitions, prepare does nothing.
+// prepare creates a topic with all the partitions that appear in the names of the topic's files. If the topic exists
+// with fewer partitions, prepare returns an error. It does nothing if the user has chosen the number of partitions, or
+// if the connector has transformations, because they may route records to another topic.
 func (s *source) prepare(ctx context.Context, topic string) error {
 	needed := s.needed[topic]
 	if s.prepared[topic] >= needed || s.config["transforms"] != "" || s.config["topic.creation.default.partitions"] != "" {

@@ -22,7 +22,7 @@ const (
 	maxName  = 1024
 )
 
-// discardTimeout limits how long a task waits for the store when it loses partitions.
+// discardTimeout limits how long a task that has lost partitions waits for the store to delete its incomplete uploads.
 const discardTimeout = 5 * time.Second
 
 // store accesses the files in a bucket.
@@ -66,7 +66,8 @@ func newStore(config connect.Config) (*store, error) {
 func (s *store) check(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	found := <-s.client.Client.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{MaxKeys: 1}) // nothing if the bucket is empty
+	// If the bucket is empty, found is the zero value.
+	found := <-s.client.Client.ListObjects(ctx, s.bucket, minio.ListObjectsOptions{MaxKeys: 1})
 	if minio.ToErrorResponse(found.Err).Code == "AccessDenied" {
 		return nil
 	}

@@ -42,7 +42,7 @@ const (
 )
 
 // send sends a request. If a node does not answer, later requests go to the next node. After a temporary error, send
-// first waits for as long as the server asks, but at most longestPause, and then returns a *connect.RetryError.
+// waits for the server's Retry-After delay, capped at longestPause, and then returns a *connect.RetryError.
 func (s *sink) send(ctx context.Context, method, path string, body []byte) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, method, s.nodes[0]+path, bytes.NewReader(body))
 	if err != nil {
@@ -138,7 +138,7 @@ func (s *sink) write(ctx context.Context) error {
 	}
 	var answer struct{ Items []map[string]result }
 	if err := json.Unmarshal(text, &answer); err != nil || len(answer.Items) != count {
-		return fmt.Errorf("the server answered a request for %d documents with %.1000s", count, text)
+		return fmt.Errorf("unexpected response to a bulk request for %d documents: %.1000s", count, text)
 	}
 	for i, item := range answer.Items {
 		for operation, r := range item {
@@ -149,7 +149,7 @@ func (s *sink) write(ctx context.Context) error {
 				// Later updates of the same document have to come after this one, so they are resent too.
 				s.actions = s.actions[i:]
 				return &connect.RetryError{Err: fmt.Errorf("a document was not written: %s: %s", r.Error.Type, r.Error.Reason)}
-			case r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden: // the document is not the cause
+			case r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden: // not the document's fault
 				return fmt.Errorf("the user cannot write to index %s: %s: %s", s.actions[i].index, r.Error.Type, r.Error.Reason)
 			case !s.skip:
 				s.rejected[s.actions[i].record] = fmt.Errorf("%s: %s", r.Error.Type, r.Error.Reason)

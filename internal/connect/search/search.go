@@ -1,7 +1,8 @@
 // Package search implements a connector that writes records to OpenSearch or Elasticsearch.
 //
-// It accepts the same configuration as Confluent's connector. A record's key becomes the document ID and its offset the
-// document version, so the server ignores old records that the connector resends after newer ones.
+// It accepts the same configuration as Confluent's connector. A record's key becomes the document ID, and the record's
+// offset becomes the document version. So if the connector resends an old record after a newer one, the server ignores
+// the old record.
 package search
 
 import (
@@ -36,10 +37,10 @@ func plugin(class, version string) *connect.Plugin {
 			{Name: "read.timeout.ms", Type: connect.IntOption, Default: "30000", Importance: "LOW", Group: server, Doc: "How long the connector waits for a response."},
 			{Name: "bulk.size.bytes", Type: connect.LongOption, Default: "5242880", Importance: "LOW", Group: server, Doc: "The maximum size of a request. A larger document is sent on its own."},
 
-			{Name: "write.method", Default: "INSERT", Allowed: []string{"INSERT", "UPSERT"}, Importance: "HIGH", Group: documents, Doc: "Whether a record replaces the whole document that has its key, or only the fields that the record contains."},
+			{Name: "write.method", Default: "INSERT", Allowed: []string{"INSERT", "UPSERT"}, Importance: "HIGH", Group: documents, Doc: "How a record changes the document with the same key. INSERT replaces the whole document; UPSERT replaces only the fields that the record contains."},
 			{Name: "key.ignore", Type: connect.BoolOption, Default: "false", Importance: "HIGH", Group: documents, Doc: "Whether each record becomes a separate document, with an ID made up of the topic, partition and offset."},
 			{Name: "schema.ignore", Type: connect.BoolOption, Default: "false", Group: documents, Doc: "Whether the server infers field types. If false, new indexes take their field types from the schema of the first record."},
-			{Name: "behavior.on.null.values", Default: "FAIL", Allowed: []string{"FAIL", "IGNORE", "DELETE", "fail", "ignore", "delete"}, Group: documents, Doc: "What to do with records that have no value. DELETE removes the document with their key."},
+			{Name: "behavior.on.null.values", Default: "FAIL", Allowed: []string{"FAIL", "IGNORE", "DELETE", "fail", "ignore", "delete"}, Group: documents, Doc: "What to do with records that have no value. DELETE removes the document that has the record's key."},
 			{Name: "behavior.on.malformed.documents", Default: "FAIL", Allowed: []string{"FAIL", "IGNORE", "WARN", "fail", "ignore", "warn"}, Group: documents, Doc: "What to do with documents that the server rejects. IGNORE and WARN skip them, and FAIL leaves the decision to errors.tolerance."},
 			{Name: "data.stream.type", Default: "NONE", Allowed: []string{"NONE", "LOGS", "METRICS", "none", "logs", "metrics"}, Importance: "LOW", Group: documents, Doc: "The type of the data stream to write to, instead of an index."},
 			{Name: "data.stream.dataset", Default: "${topic}", Importance: "LOW", Group: documents, Doc: "The dataset of the data stream. ${topic} is replaced with the topic name."},

@@ -94,8 +94,8 @@ func newCast(o *options, p part) function {
 	}
 }
 
-// castSchema returns a copy of a schema with the type t. If the schema has a logical type, the copy omits that type's
-// name and parameters.
+// castSchema returns a copy of s whose type is changed to t. If the schema has a logical type, the copy omits that
+// type's name and parameters.
 func castSchema(s *connect.Schema, t connect.Type) (*connect.Schema, error) {
 	result := *s
 	result.Type = t

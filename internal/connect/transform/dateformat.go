@@ -159,8 +159,8 @@ func (p datePart) isNumber() bool {
 	return p.letter != 0 && strings.IndexByte("aEzZX", p.letter) < 0 && (p.letter != 'M' || p.width < 3)
 }
 
-// parse stores the part at the beginning of s in d, and returns the rest of s. adjacent is true if the next part is
-// also a number, in which case this part consumes at most p.width digits.
+// parse reads this part from the beginning of s, stores its value in d, and returns the rest of s. adjacent is true if
+// the next part is also a number, in which case this part consumes at most p.width digits.
 func (p datePart) parse(s string, adjacent bool, d *parsedDate) (rest string, ok bool) {
 	if p.letter == 0 {
 		return strings.CutPrefix(s, p.text)

@@ -17,7 +17,7 @@ type newState struct {
 	deletes         string // delete.tombstone.handling.mode
 	fields, headers []eventField
 	routeBy         string
-	schemas         derived // by the schema of the event
+	schemas         derived // the schemas of the resulting rows, keyed by the schema of the event
 }
 
 // eventField is a field of a change event that is copied to the row or to a header.
@@ -57,7 +57,7 @@ func eventFields(o *options, option string) (list []eventField) {
 	return list
 }
 
-// get returns the field's value in an event, and an optional schema for it.
+// get returns the field's schema, marked as optional, and the field's value in an event.
 func (f eventField) get(event *connect.Struct) (*connect.Schema, any, error) {
 	schema, value := event.Schema, any(event)
 	for _, name := range []string{f.parent, f.name} {

@@ -54,7 +54,7 @@ func TestExtractNewRecordState(t *testing.T) {
 	}
 }
 
-// summary describes a record's value, and how the rest of it differs from the original.
+// summary describes a record's value, and how the record's headers and topic differ from the original.
 func summary(r, original *connect.Record) (text string) {
 	if row, ok := r.Value.(*connect.Struct); ok {
 		for i, f := range r.ValueSchema.Fields {

@@ -50,8 +50,8 @@ func newHasHeaderKey(o *options) predicate {
 // matchTimeout limits how long it may take to match one topic name against a regular expression.
 const matchTimeout = time.Second
 
-// wholeName compiles a regular expression that matches whole names. Java's regular expressions allow lookahead and
-// lookbehind, which package regexp does not support.
+// wholeName compiles a regular expression that matches whole names. It uses regexp2, because Java's regular expressions
+// allow lookahead and lookbehind, which package regexp does not support.
 func wholeName(o *options, option string) *regexp2.Regexp {
 	expression := o.required(option)
 	// Check the expression on its own first. An invalid one such as a)|(b would become valid inside the group below.

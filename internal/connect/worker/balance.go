@@ -9,9 +9,9 @@ import (
 // Balancing tasks
 //
 // The simple way to divide tasks among workers is to stop all tasks and assign them again. Each change would then
-// interrupt every connector. Instead, a running task stays where it is, unless its worker has too many. In that case
-// the worker first stops the task, and another worker gets it in a second round, because a task must not run on two
-// workers at the same time.
+// interrupt every connector. Instead, a running task stays where it is, unless its worker has more than its fair share
+// of tasks. In that case the worker first stops the task, and another worker gets it in a second round, because a task
+// must not run on two workers at the same time.
 //
 // A restarting worker is only gone briefly. If the other workers took over its tasks immediately, there would be two
 // interruptions instead of one, so the reassignment of a missing worker's tasks is delayed. There is no delay if a

@@ -284,9 +284,9 @@ func (o Options) checkFile(name string) error {
 	case o.Files == "":
 		return errors.New("connectors may not use files on this node; put the files in a directory and specify it in the node setting " + FilesSetting)
 	}
-	// A symbolic link could lead to any file.
+	// Check the resolved path, because a symbolic link could lead to any file.
 	path, err := realPath(name)
-	if _, missing := os.Lstat(name); errors.Is(missing, fs.ErrNotExist) { // the connector creates it
+	if _, missing := os.Lstat(name); errors.Is(missing, fs.ErrNotExist) { // the connector will create the file
 		path, err = realPath(filepath.Dir(name))
 		path = filepath.Join(path, filepath.Base(name))
 	}

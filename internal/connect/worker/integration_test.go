@@ -14,8 +14,8 @@ import (
 var record = flag.Bool("record", false, "write Kafka Connect's responses to "+script)
 
 // TestScriptMatchesKafkaConnect checks that Kafka Connect, with Gregor as its broker, returns the responses recorded in
-// testdata/rest.txt. Where Gregor deliberately differs, it compares only the status code, because those messages depend
-// on Java's class path.
+// testdata/rest.txt. Where Gregor's response deliberately differs, the test compares only the status code, because
+// Kafka Connect's messages in those cases depend on its class path.
 func TestScriptMatchesKafkaConnect(t *testing.T) {
 	java := connecttest.StartKafkaConnect(t, gregortest.Start(t).Addr(), "offset.flush.interval.ms=100")
 	recorded := (&testWorker{t: t, url: java.URL}).replay(func(request, got, want, ours string) {

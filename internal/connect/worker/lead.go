@@ -97,7 +97,8 @@ func (w *Worker) planTasks(ctx context.Context, name string, raw map[string]stri
 		tasks = make([]connect.Config, most)
 	}
 	// The records contain only the options that the connector has set for each task. A task inherits all other options
-	// from the connector's configuration, so the topic contains placeholders rather than the secrets they resolve to.
+	// from the connector's configuration, which is stored unresolved. That way, the topic contains placeholders rather
+	// than the secrets they resolve to.
 	var records []*kgo.Record
 	for i, task := range tasks {
 		properties := map[string]string{"task.class": plugin.Class}

@@ -53,8 +53,8 @@ func (w *Worker) getOffsets(r *http.Request) (answer, error) {
 // prepareChange prepares a change to a connector's offsets, and returns the connector's kind: "source" or "sink". It
 // returns an error if the connector is not stopped.
 //
-// A worker that has not read the stop command yet may still commit positions, and so undo the change. prepareChange
-// therefore fences a source's tasks, and reads what they have committed.
+// A worker that has not read the stop command yet may still commit positions, and so undo the change. For a source
+// connector, prepareChange therefore fences the tasks, and then reads the positions that they have committed.
 func (w *Worker) prepareChange(r *http.Request) (kind string, err error) {
 	tasks := 0
 	_, err = w.read(r, func(name string, c *connector) (answer, error) {

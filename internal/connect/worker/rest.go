@@ -162,7 +162,7 @@ func (w *Worker) serve(rw http.ResponseWriter, r *http.Request, handle func(*htt
 	writeJSON(rw, r, a.status, a.body)
 }
 
-// idle reports whether the worker is not running because there are no connectors.
+// idle reports whether there are no connectors and the worker is therefore not running.
 func (w *Worker) idle() bool { return w.options.Idle != nil && w.options.Idle() }
 
 func writeError(rw http.ResponseWriter, r *http.Request, err error) {
@@ -248,7 +248,7 @@ func (w *Worker) forward(rw http.ResponseWriter, r *http.Request, body []byte) {
 		writeError(rw, r, fmt.Errorf("forward the request to the group leader: %w", err))
 		return
 	}
-	if err := w.topics.Sync(ctx); err != nil { // so that the client sees its change here too
+	if err := w.topics.Sync(ctx); err != nil { // so that the client sees its change on this worker too
 		w.logger.Warn("cannot read connector state", "error", err)
 	}
 	write(rw, r, status, response)

@@ -163,8 +163,8 @@ func (w *Worker) getTaskStatus(r *http.Request) (answer, error) {
 	return ok(s.reported(&task))
 }
 
-// change writes the records that decide returns for a connector. decide receives nil if the connector does not exist,
-// and must not keep the pointer after it returns.
+// change calls decide with the named connector, and writes the records that decide returns to the config topic. decide
+// receives nil if the connector does not exist, and must not keep the pointer after it returns.
 func (w *Worker) change(r *http.Request, name string, decide func(c *connector) ([]*kgo.Record, error)) error {
 	return w.configs.write(r.Context(), func() ([]*kgo.Record, error) {
 		w.state.mu.Lock()

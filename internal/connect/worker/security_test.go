@@ -29,9 +29,9 @@ func TestSecretsAreNotInResponses(t *testing.T) {
 	}
 }
 
-// TestErrorsDoNotRevealSecrets sends configurations that a placeholder makes invalid. In Kafka Connect, the validation
-// endpoint returned resolved placeholder values (CVE-2026-116593), and clients included file contents in error messages
-// (CVE-2025-27817).
+// TestErrorsDoNotRevealSecrets sends configurations that become invalid when their placeholders are resolved. In Kafka
+// Connect, the validation endpoint returned resolved placeholder values (CVE-2026-116593), and clients included file
+// contents in error messages (CVE-2025-27817).
 func TestErrorsDoNotRevealSecrets(t *testing.T) {
 	providers, err := worker.Providers(map[string]string{"config.providers": "file", "config.providers.file.class": "FileConfigProvider"})
 	if err != nil {

@@ -164,7 +164,7 @@ func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
 	return err
 }
 
-// finish updates the offsets to commit after the sink has accepted a batch, or has failed to.
+// finish updates the offsets that the task will commit, depending on whether the sink has accepted a batch.
 func (s *sinkRun) finish(records []*kgo.Record, accepted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

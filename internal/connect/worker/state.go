@@ -184,8 +184,8 @@ func (s *state) connector(name string) *connector {
 	return c
 }
 
-// commit puts the first n task configurations into effect, if c.written contains all of them. If the
-// tasks have changed, they get the given generation.
+// commit puts the first n task configurations into effect, if c.written contains all of them. If the task
+// configurations or the connector's config have changed, commit sets c.generation to the given generation.
 func (c *connector) commit(n, generation int) {
 	tasks := make([]map[string]string, n)
 	for i := range tasks {
@@ -264,7 +264,7 @@ func parseNumbers(text []byte, into any) error {
 	return nil
 }
 
-// canonical returns a string that is identical for equal objects. json.Marshal sorts the fields.
+// canonical returns a string that is identical for equal objects, because json.Marshal sorts the keys of a map.
 func canonical(object map[string]any) string {
 	b, _ := json.Marshal(object)
 	return string(b)

@@ -101,10 +101,11 @@ func (t *task) running() {
 	t.worker.report(t.id.statusKey(), running, nil)
 }
 
-// progressInterval is the minimum time between two reports of progress, each of which is a record in the status topic.
+// progressInterval is the minimum time between two progress reports. Each report is a record in the status topic.
 const progressInterval = time.Second
 
-// reportProgress adds a source's progress to the task's status. The end of the job is reported without delay.
+// reportProgress adds a source's progress to the task's status. When the source has finished and its progress text
+// becomes empty, that is reported without waiting for progressInterval.
 func (t *task) reportProgress(source connect.Source) {
 	reporter, ok := source.(connect.Reporter)
 	if !ok {
@@ -214,12 +215,12 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 		} else if err != nil {
 			return &kafkaError{err}
 		}
-		// Another task's open transaction would hide any later positions in the same partition.
+		// An open transaction of another task would hide source positions written after it in the offsets topic.
 		if err := w.topics.AwaitTransactions(ctx, w.options.OffsetTopic); err != nil {
 			return &kafkaError{err}
 		}
 	}
-	if err := w.topics.Sync(ctx); err != nil { // reads the positions that the previous task has written
+	if err := w.topics.Sync(ctx); err != nil { // reads the positions that the task's previous instance wrote
 		return &kafkaError{err}
 	}
 	if !t.current() {
@@ -269,7 +270,7 @@ func (t *task) current() bool {
 
 var errNoTopic = errors.New("the connector returned a record without a topic")
 
-// write writes a batch and its positions. With transactions, both become visible together.
+// write writes a batch of records and their source positions. With transactions, both become visible together.
 func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Config, polled []connect.SourceRecord) error {
 	var records []*kgo.Record
 	converted := make([]*kgo.Record, len(polled)) // nil for records that are not written

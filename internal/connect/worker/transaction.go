@@ -5,9 +5,9 @@ package worker
 // would see the rows from the committed batches twice. So the task keeps a single transaction open for as long as the
 // records are provisional.
 //
-// This has two limits. Brokers abort a transaction when it times out. And a rejected record forces an abort, after
-// which the task no longer has the earlier batches to resend. In both cases, the task falls back to one transaction per
-// batch.
+// This approach fails in two cases. First, brokers abort a transaction when it times out. Second, a rejected record
+// forces an abort, after which the task no longer has the earlier batches to resend. In both cases, the task falls back
+// to one transaction per batch.
 
 import (
 	"context"
@@ -32,8 +32,8 @@ const (
 type transaction struct {
 	longest time.Duration // how long a transaction may stay open for more batches; 0 for one per batch
 	began   time.Time     // zero if no transaction is open
-	// held contains the positions from earlier batches in the open transaction, by source. It is nil if there are no
-	// earlier batches.
+	// held contains the positions from earlier batches in the open transaction, keyed by source partition. It is nil if
+	// there are no earlier batches.
 	held map[string]connect.SourceRecord
 }
 
@@ -51,7 +51,8 @@ var errRejectedInSnapshot = errors.New("a snapshot record was rejected; restarti
 // transaction open.
 //
 // It returns the records that brokers rejected permanently, for example because they are too large. If there are any,
-// commit aborts the transaction. Without transactions, the other records remain written, but no positions are stored.
+// commit aborts the transaction. If transactions are disabled, the other records stay in their topics, but no positions
+// are stored.
 func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Record, latest map[string]connect.SourceRecord, provisional bool) (rejected map[*kgo.Record]error, err error) {
 	txn, transactional := &t.transaction, t.worker.options.ExactlyOnce
 	if transactional && txn.began.IsZero() {
@@ -63,7 +64,8 @@ func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Re
 	rejected, err = produce(ctx, client, records)
 	if txn.held != nil {
 		if len(rejected) > 0 {
-			// If the record would fail the task anyway, fail before a new snapshot commits the rows that precede it.
+			// If the rejected record would fail the task anyway, fail now. Otherwise, the restarted snapshot would
+			// first commit the rows that precede the record.
 			if !t.pipeline.tolerant {
 				if _, err := t.withoutRejected(ctx, client, records, rejected); err != nil {
 					return nil, err
@@ -72,7 +74,8 @@ func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Re
 			txn.longest = 0
 			return nil, &kafkaError{errRejectedInSnapshot}
 		}
-		// An error this late may mean that the broker has aborted the transaction. That could happen on every attempt.
+		// If the transaction has been open this long, an error may mean that the broker has aborted it after a timeout.
+		// That could happen on every attempt, so such an error also triggers the fallback.
 		if (provisional || err != nil) && time.Since(txn.began) >= txn.longest {
 			txn.longest = 0
 			t.logger.Info("snapshot is too slow for one transaction, so a crash would duplicate its records; raise producer.override.transaction.timeout.ms to prevent this")
@@ -123,8 +126,8 @@ func (t *task) writePositions(ctx context.Context, client *kgo.Client, latest ma
 	return nil
 }
 
-// abort aborts a stopping task's open transaction, so that consumers do not have to wait for it to time out. If that
-// fails, the next instance of the task aborts it.
+// abort aborts a stopping task's open transaction, so that consumers do not have to wait for it to time out. If the
+// abort fails, the next instance of the task aborts the transaction.
 func (t *task) abort(client *kgo.Client) {
 	txn := &t.transaction
 	if txn.began.IsZero() {

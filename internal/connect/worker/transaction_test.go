@@ -156,7 +156,7 @@ func TestPositionBehindOpenTransactionIsRead(t *testing.T) {
 	before := epoch()
 	w.until("POST", "/connectors/in/tasks/0/restart", "", "204")
 	eventually(t, func() bool { return epoch() != before }, func() string { return "the task did not restart" })
-	time.Sleep(500 * time.Millisecond) // a task that did not wait would duplicate a line here
+	time.Sleep(500 * time.Millisecond) // if the task did not wait for the open transaction, it would repeat a line now
 	if err := other.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,7 @@ type Options struct {
 	Start func()
 	// Registry is the schema registry for converters that do not name one.
 	Registry convert.Registry
-	// Files is the directory whose files connectors may use: "" for none, and "/" for all files.
+	// Files is the directory in which connectors may access files. "" allows no files, and "/" allows all files.
 	Files string
 	// PluginPath lists directories that contain additional connectors as standalone programs. New adds them to Plugins.
 	PluginPath []string
@@ -278,8 +278,8 @@ func (w *Worker) joined(ctx context.Context, r round, held []taskID) <-chan stru
 	return stopped
 }
 
-// goLive records that the state has caught up with the topics. Restart commands that were read before this call are old
-// and were ignored; later ones are carried out.
+// goLive records that the state has caught up with the topics. The worker ignores restart commands that it read before
+// this call, because they are old. It carries out those that it reads afterwards.
 func (s *state) goLive() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -295,8 +295,8 @@ func (w *Worker) lost(err error) {
 	w.wake()
 }
 
-// reconcileUntil keeps the tasks in line with the state until the context is canceled, and then waits for all tasks to
-// stop.
+// reconcileUntil starts and stops tasks to match the state until the context is canceled, and then waits for all tasks
+// to stop.
 func (w *Worker) reconcileUntil(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {

@@ -273,8 +273,8 @@ func TestBadRecords(t *testing.T) {
 	}
 }
 
-// TestRecordsWaitForSchemaRegistry copies a file through a topic with Avro. A sink that skips bad records must not skip
-// those that it cannot read because the registry is unavailable.
+// TestRecordsWaitForSchemaRegistry copies a file through a topic with Avro-encoded records. A sink that skips bad
+// records must not skip those that it cannot read because the registry is unavailable.
 func TestRecordsWaitForSchemaRegistry(t *testing.T) {
 	broker := gregortest.Start(t)
 	schemas := registry.New(registry.Options{Client: admin.Clients(broker.Addr(), nil), Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
@@ -318,7 +318,7 @@ func TestRecordsWaitForSchemaRegistry(t *testing.T) {
 	waitForFile(t, late, lines(0, 20))
 }
 
-// bufferedSink keeps records until Flush writes them to a file. The first Flush fails, and loses them.
+// bufferedSink keeps records until Flush writes them to a file. The first Flush fails, and loses the buffered records.
 type bufferedSink struct {
 	name   string
 	failed *atomic.Bool
@@ -373,7 +373,7 @@ type keepingSink struct {
 	dir   string
 	store *keepingStore
 	kept  map[connect.Partition][]*connect.Record
-	stuck bool // Put only returns errors
+	stuck bool // every call to Put fails
 }
 
 // keepingStore contains what all tasks of a keepingSink share.

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig, type Plugin } from 'vite'
 
-/** stamp records a hash of the sources in the build. A Go test compares it, so that it needs no Node.js. */
+/** stamp adds a hash of the sources to the build, so that a Go test can detect a stale build without Node.js. */
 const stamp: Plugin = {
   name: 'stamp',
   generateBundle() {
@@ -38,7 +38,8 @@ export default defineConfig({
     target: ['chrome123', 'firefox125', 'safari17.5'],
     license: { fileName: 'licenses-of-libraries.txt' },
     rolldownOptions: {
-      // The names have no hashes, so a change to one page changes one committed file. The server adds a hash.
+      // The file names contain no hashes, so a change to one page changes only one committed file. The server adds a
+      // hash to the URLs.
       output: {
         entryFileNames: 'app.js',
         chunkFileNames: '[name].js',

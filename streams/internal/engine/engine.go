@@ -17,7 +17,8 @@ import (
 // NoTimestamp marks a [Message] without a timestamp. The producer sets the timestamp when it sends the record.
 const NoTimestamp = math.MinInt64
 
-// A Message is a record as Kafka stores it: bytes, nil for null, and a timestamp in milliseconds.
+// A Message is a record as Kafka stores it. The key and the value are bytes, with nil for null, and the timestamp is in
+// milliseconds.
 type Message struct {
 	Topic     string
 	Partition int32 // in output, -1 means that the key determines the partition

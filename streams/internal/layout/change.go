@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The last byte of a change indicates which values it contains.
+// The last byte of an encoded change indicates whether the change contains the old value, the new value or both.
 const (
 	oldOnly = 0
 	newOnly = 1

@@ -3,7 +3,7 @@ package layout
 import "fmt"
 
 // UnmatchedKey is the key of a record without a match. The two sides of a left or outer stream-stream join share one
-// store for such records.
+// store for such records. In the layouts in this file, the number after each field is its size in bytes.
 //
 //	time, 8 | side, 1 (left is 1, right is 0) | key ...
 func UnmatchedKey(time int64, left bool, key []byte) []byte {
@@ -27,7 +27,7 @@ func ParseUnmatchedKey(b []byte) (time int64, left bool, key []byte, err error) 
 // AppendUnmatched returns a copy of row with value appended. The row holds the values stored under an [UnmatchedKey],
 // or is nil if there are none yet.
 //
-//	format, 1 (always 1) | count, 4 | (length, 4 | side, 1 | value ...) each
+//	format, 1 (always 1) | count, 4 | (length, 4 | side, 1 | value ...) for each value
 func AppendUnmatched(row []byte, left bool, value []byte) []byte {
 	if row == nil {
 		row = []byte{1, 0, 0, 0, 0}

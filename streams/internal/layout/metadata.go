@@ -16,7 +16,7 @@ type OffsetMetadata struct {
 
 // Encode encodes the metadata in Java's format, in base64. The number after each field is its size in bytes:
 //
-//	version, 1 | partition time, 8 | count, 4 | (length, 4 | store ... | time, 8) each
+//	version, 1 | partition time, 8 | count, 4 | (length, 4 | store ... | time, 8) for each store
 //
 // The version is always 2. If there are no stores, the count is omitted.
 func (p OffsetMetadata) Encode() string {

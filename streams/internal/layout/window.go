@@ -1,8 +1,8 @@
 // Package layout encodes and decodes what Kafka Streams stores in its internal topics: window and session keys, table
 // updates, foreign-key join messages, buffered records and offset metadata.
 //
-// The encodings match those of Apache Kafka's Java library, so that an application can move from Java to Go and back
-// with its state. Callers pass keys and values that are already encoded.
+// The encodings match those of Apache Kafka's Java library, so that an application can move from Java to Go and back,
+// and keep its state. Callers pass keys and values that are already encoded.
 //
 // The comments show each format as a list of fields. The number after a field is its size in bytes, and "..." stands
 // for any size.

@@ -17,15 +17,15 @@ type Database interface {
 	Window(name string, e Expiry, timeIndex bool) Window
 	Session(name string, e Expiry, timeIndex bool) Session
 
-	// Number returns a pointer to a number that is committed with the rows of a store, such as the highest timestamp
-	// that the store has seen. If the number does not exist yet, it starts at the given initial value.
+	// Number returns a pointer to a number that Commit saves together with the rows of a store, such as the highest
+	// timestamp that the store has seen. If the number does not exist yet, it starts at the given initial value.
 	Number(store, name string, initial int64) *int64
 	// SetFormat declares how the rows of a store are encoded. It returns ErrFormat if the existing rows have a
 	// different encoding.
 	SetFormat(store string, format int64) error
 
-	// Offset returns the offset of the first changelog record that the rows do not reflect. ok is false if the whole
-	// changelog has to be read.
+	// Offset returns the offset of the first changelog record that has not been applied to the rows. ok is false if the
+	// whole changelog has to be read.
 	Offset(changelog string) (offset int64, ok bool)
 	// BeginRestore declares that all rows written until the next Commit come from changelogs. They are written in
 	// batches instead of being collected in memory.

@@ -21,7 +21,7 @@ type KeyValue interface {
 	// Put sets the value of a key. A nil value deletes the key.
 	Put(key, value []byte)
 	// Range returns the rows with from <= key <= to, in ascending or descending order. A nil bound means no bound.
-	// Changes made during the iteration are not visible to it.
+	// The iterator does not see changes that are made during the iteration.
 	Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte]
 	// Len returns the number of rows.
 	Len() int

@@ -111,7 +111,7 @@ func TestRangeIsSnapshot(t *testing.T) {
 			t.Errorf("saw %s, want %s", seen, want)
 		}
 		if s.Len() != 5 || s.Get([]byte("c")) != nil {
-			t.Error("the store did not change")
+			t.Error("the writes made during the iteration are missing from the store")
 		}
 	}
 }

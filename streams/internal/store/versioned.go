@@ -21,7 +21,7 @@ type Versioned interface {
 	// Get returns the latest version of a key. It returns false if the key does not exist or was deleted.
 	Get(key []byte) (Version, bool)
 	// GetAsOf returns the version that was valid at the given time. If that time is before the start of the history,
-	// GetAsOf finds the version only if it is still the key's latest.
+	// GetAsOf returns the version only if it is still the key's latest version.
 	GetAsOf(key []byte, time int64) (Version, bool)
 }
 

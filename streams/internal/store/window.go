@@ -11,12 +11,12 @@ import (
 // minSegment is the minimum length of a segment in milliseconds, as in Java's RocksDB stores.
 const minSegment = 60_000
 
-// Expiry determines how long a store keeps rows. A row expires when the store has seen a time that is at least
-// Retention milliseconds later than the row's.
+// Expiry determines how long a store keeps rows. A row expires once the store has seen a timestamp that is at least
+// Retention milliseconds later than the row's time.
 //
 // If Exactly is set, no method returns an expired row, as in Java's in-memory stores. Otherwise, the store deletes rows
 // in segments of at least a minute, as in Java's RocksDB stores: until the whole segment has expired, [Session].FindAll
-// still returns an expired row. The other methods do not.
+// still returns an expired row. The other methods never return expired rows.
 type Expiry struct {
 	Retention int64
 	Exactly   bool

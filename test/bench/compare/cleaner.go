@@ -76,8 +76,8 @@ func (b builder) cleaner() workload {
 			}
 			cpu, began = cputime.Seconds(r.pid()), time.Now()
 			var during []float64
-			// The broker compacts in several passes. It is done once the topic has shrunk to less than half its
-			// original size, and the size stays the same for three more runs of the load generator.
+			// The broker compacts in several passes. Compaction counts as finished once the topic has shrunk to less
+			// than half its original size, and the size stays the same for three more runs of the load generator.
 			var elapsed, used float64
 			for last, same := int64(0), 0; same < 3; {
 				f, err := latency()

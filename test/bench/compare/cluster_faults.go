@@ -27,7 +27,7 @@ const metadataWait = 2 * 5 * time.Second
 func (b builder) failover() clusterWorkload {
 	rounds := b.scaled(6)
 	return clusterWorkload{name: "cluster-kill-leader", columns: []string{"median_ms", "max_ms", "rounds", "errors", "acknowledged", "lost", "duplicates"},
-		what: fmt.Sprintf("Kills a node that leads two of %d partitions with SIGKILL, %d times, rotating through "+
+		what: fmt.Sprintf("Sends SIGKILL to a node that leads two of %d partitions, %d times, rotating through "+
 			"the nodes. A franz-go producer with default settings sends a record to each partition every %v. The "+
 			"result is the longest time without an acknowledgement in any partition. errors counts the records for "+
 			"which the producer got an error. lost counts the acknowledged records that are missing at the end.",

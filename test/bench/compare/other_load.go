@@ -13,7 +13,7 @@ const otherCores = "other_cores"
 
 // measureOtherLoad starts a measurement. The returned function returns how many cores other programs have used since
 // then. Call it only after all child processes have exited: until then, their CPU time would be attributed to other
-// programs. Kernel threads and the host of a virtual machine do count as other programs.
+// programs. Kernel threads and time stolen by a virtual machine's host count as other programs.
 func measureOtherLoad() func() float64 {
 	began, busy, own := time.Now(), busySeconds(), ownSeconds()
 	return func() float64 {

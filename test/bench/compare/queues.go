@@ -15,8 +15,8 @@ import (
 	"github.com/gregorhq/gregor/test/bench/cputime"
 )
 
-// shareGroup measures the workers of a share group that read one partition. If flush is set, a worker waits until the
-// broker has stored each acknowledgement.
+// shareGroup measures the throughput of a share group whose workers read one partition. If flush is set, a worker waits
+// until the broker has stored each acknowledgement.
 func (b builder) shareGroup(name string, records float64, flush bool) workload {
 	const workers, size = 10, 1024
 	n, how := b.scaled(records), "and the client sends the acknowledgements with its next request"
@@ -57,8 +57,8 @@ func fillQueue(r *broker, n, size int) error {
 	return client.ProduceSync(context.Background(), records...).FirstErr()
 }
 
-// work lets a new group accept n records. The workers start together once each has a record, because Kafka's members
-// wait for a heartbeat before they get their partitions.
+// work has a new share group consume and accept n records. The measurement starts only when every worker has received a
+// record, because with Apache Kafka a member does not get its partitions until a later heartbeat.
 func work(r *broker, group string, workers, n int, flush bool) (figures, error) {
 	if err := startAtEarliest(r, group); err != nil {
 		return nil, err

@@ -76,7 +76,7 @@ func createCertificate(c config) error {
 // aclRounds is how many times the ACL workloads alternate between the two nodes.
 const aclRounds = 41
 
-// acls measures a node that checks ACLs for each request, relative to one without an authorizer. Both nodes run at the same
+// acls compares a node that checks ACLs for each request with a node that has no authorizer. Both nodes run at the same
 // time, and the load alternates between them, so that changes in machine speed affect both equally.
 func (b builder) acls(mode string) workload {
 	args := []string{"-mode", mode, "-topic", "raw", "-batch", "1024", "-conns", "2", "-inflight", "20", "-fetch", "16384", "-seconds", strconv.FormatFloat(b.scale/4, 'f', 2, 64)}
@@ -133,7 +133,7 @@ func (b builder) acls(mode string) workload {
 		}}
 }
 
-// otherACLs is the number of ACLs for other topics.
+// otherACLs is the number of ACLs for topics that the workload does not use.
 const otherACLs = 1000
 
 // createACLs allows unauthenticated clients to use a topic, and creates otherACLs additional ACLs for other topics.

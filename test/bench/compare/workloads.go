@@ -152,8 +152,9 @@ func (b builder) fill(r *broker, n, size int) error {
 		return err
 	}
 	r.prewarm(float64(n*size) * 1.2)
-	// By default, librdkafka switches partitions by time, so their sizes differ by a factor of two. The number of fetches
-	// depends on the largest one, which would make consumers faster or slower by chance.
+	// Turn off sticky partitioning. By default, librdkafka switches partitions at fixed intervals, so partition sizes
+	// can differ by a factor of two. The number of fetches depends on the largest partition, so the consumers' results
+	// would vary by chance.
 	_, _, err := r.load(1, b.tool("rdload"), "produce", r.addr(), "suite", strconv.Itoa(n), strconv.Itoa(size),
 		"linger.ms=100", "sticky.partitioning.linger.ms=0")
 	return err

@@ -105,7 +105,7 @@ func (b *bench) measureSource(s side, topic string, first, last int, start func(
 	seen := from
 	b.until("the connector wrote nothing", func() bool { seen = b.endOffset(topic); return seen > from })
 	began, cpu := time.Now(), cputime.Seconds(s.PID())
-	// Transaction markers also take up offsets, so the last row may come later.
+	// Transaction markers also take up offsets, so the last row may be at a higher offset than from+count-1.
 	b.until("rows are missing", func() bool { return b.endOffset(topic) >= from+count })
 	b.readIDs(topic, from+count-1, func(id int) bool { return id == last })
 	measured := float64(count - (seen - from))

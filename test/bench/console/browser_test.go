@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// view is one step of a walk through the console.
+// view is a page of the console that the browser visits, with the time it took to appear.
 type view struct {
 	Name   string
 	Millis []float64 // one for each round
@@ -25,7 +25,8 @@ type view struct {
 
 func (v view) median() float64 { return slices.Sorted(slices.Values(v.Millis))[len(v.Millis)/2] }
 
-// walk lets Chromium go through the console. The first view is the first page, for which the browser loaded the bytes.
+// walk makes Chromium visit the console's views, and returns their timings. views[0] is the initial page load, and
+// bytes is how much the browser downloaded for that page.
 func (b *bench) walk() (views []view, bytes float64) {
 	browser := exec.CommandContext(b.Context(), "node", "tests/measure.mjs", strings.TrimSuffix(b.node.URL, "/connect"))
 	browser.Dir, browser.Stderr = "../../../internal/console/web", os.Stderr

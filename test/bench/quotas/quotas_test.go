@@ -1,6 +1,6 @@
 //go:build integration
 
-// Package quotas measures how closely the built binary enforces client quotas, and how well they protect other
+// Package quotas measures how closely the gregor binary enforces client quotas, and how well quotas protect other
 // clients. "make bench-quotas" runs it.
 package quotas
 
@@ -40,10 +40,10 @@ type greedy struct {
 	limit              float64
 	connections        int
 	reconnects         bool // opens a new connection for each request
-	// burst is how much the client can save up, if that is more than a second's worth. It is left out of the measured
-	// rate.
+	// burst is how much unused quota the client can accumulate. It is set only if that exceeds one second's quota, and
+	// it is subtracted from the measured usage.
 	burst float64
-	// use sends one request, and returns how much of the quota that has used.
+	// use sends one request, and returns how much of the quota the request used.
 	use func(c *client) (float64, error)
 }
 
@@ -87,7 +87,7 @@ func TestQuotas(t *testing.T) {
 		}
 	}
 
-	// The two situations alternate, because the disk's latency changes over time.
+	// Measure alternately with and without the greedy clients, because the disk's latency changes over time.
 	var alone, beside []float64
 	for range 6 {
 		alone = append(alone, quietLatencies(t, address, *duration/12)...)
@@ -204,8 +204,8 @@ var costlyRequest = sync.OnceValue(func() kmsg.Request {
 		Topic: "gzipped", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}}}}
 })
 
-// recompress measures the processing time without the node's own accounting. The log append time in the response says
-// when the node began to handle the request.
+// recompress sends costlyRequest and measures its processing time, without relying on the node's own accounting. The
+// log append time in the response says when the node began to handle the request.
 func recompress(c *client) (percentSeconds float64, err error) {
 	response, _, err := c.call(costlyRequest())
 	if err != nil {

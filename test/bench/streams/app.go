@@ -23,7 +23,7 @@ var (
 	counts = streams.NewTopic("out", serde.String, serde.Int64)
 )
 
-// exactlyOnce is the count-disk workload with transactions.
+// exactlyOnce names the workload that is the same as "count-disk", but uses transactions.
 const exactlyOnce = "exactly-once"
 
 // build returns the topology of a workload. The topology calls the seen function for each input record, except in the

@@ -48,7 +48,7 @@ func main() {
 	}
 }
 
-// measurement is the cost of a workload on one side, Go or Java.
+// measurement is the cost of running a workload in one implementation, Go or Java.
 type measurement struct {
 	cpu, wall time.Duration
 	rss       int64 // KiB
@@ -111,7 +111,7 @@ func row(load string, ours, theirs measurement) string {
 		n/theirs.cpu.Seconds(), n/theirs.wall.Seconds(), theirs.cpu.Seconds()/ours.cpu.Seconds())
 }
 
-// runSide runs one side of a workload in its own process.
+// runSide runs the Go or the Java version of a workload in its own process.
 func runSide(load, side, state string) (t measurement, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()

@@ -57,8 +57,8 @@ func number(n float64) string {
 	return fmt.Sprintf("%.3g", n)
 }
 
-// Write saves the report in dir, in a file whose name ends in name. The title must be that of the section in the
-// benchmarks' README that describes the method.
+// Write saves the report in dir, as DATE-TIME-name.md. The title must match the heading of the section in the
+// benchmarks' README that describes the method, because the report links to that section.
 func (r *Report) Write(dir, name, title string, scale float64) error {
 	text := fmt.Sprintf("# %s, %s\n\nGregor %s, %d cores, scale %g. The run took %.0f s, and the load average before "+
 		"it was %s.\n[The README](../README.md#%s) describes the method.\n\n"+

@@ -1,6 +1,6 @@
 //go:build integration
 
-// Package timed checks delayed and expiring records with the built binary. "make bench-timed" runs it.
+// Package timed tests delayed and expiring records against a compiled gregor binary. "make bench-timed" runs it.
 package timed
 
 import (
@@ -53,7 +53,7 @@ func start(t *testing.T) (*connecttest.Process, *kgo.Client) {
 	return node, client
 }
 
-// produce sends a record whose value holds its number and the time in its header.
+// produce sends a record with the given header set to the time at. The value holds the record's number and that time.
 func produce(t *testing.T, client *kgo.Client, number int, header string, at time.Time) {
 	value := make([]byte, *size)
 	binary.BigEndian.PutUint64(value, uint64(number))
@@ -70,7 +70,8 @@ func decode(r *kgo.Record) (number int, at time.Time) {
 	return int(binary.BigEndian.Uint64(r.Value)), time.UnixMilli(int64(binary.BigEndian.Uint64(r.Value[8:])))
 }
 
-// receive reads n delayed records, checks that none is early or repeated, and returns how late they are, in order.
+// receive reads n delayed records, checks that none is early or repeated, and returns how late each one arrived, sorted
+// in ascending order.
 func receive(t *testing.T, client *kgo.Client, n int, last time.Time) (late []time.Duration) {
 	ctx, cancel := context.WithDeadline(t.Context(), last.Add(time.Minute))
 	defer cancel()
@@ -78,7 +79,7 @@ func receive(t *testing.T, client *kgo.Client, n int, last time.Time) (late []ti
 	for seen := make([]bool, n); len(late) < n; {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("%d of %d records are lost", n-len(late), n)
+			t.Fatalf("%d of %d records were lost", n-len(late), n)
 		}
 		now := time.Now()
 		fetches.EachRecord(func(r *kgo.Record) {
@@ -167,7 +168,7 @@ func TestNothingIsDeliveredAfterItExpired(t *testing.T) {
 		for _, header := range times {
 			ms, _ := strconv.ParseInt(strings.TrimPrefix(header, kafka.ExpiresAt+"="), 10, 64)
 			if ms <= began.UnixMilli() {
-				t.Fatalf("a record with %s is delivered after %d", header, began.UnixMilli())
+				t.Fatalf("a record with %s was delivered to a read that began at %d", header, began.UnixMilli())
 			}
 		}
 		counts = append(counts, len(times))

@@ -4,7 +4,7 @@
 //
 // A source connector captures changes to the tables, and a sink connector applies them to copies. Meanwhile, random
 // transactions change the tables, nodes are killed or paused, and the database crashes. At the end, the copies must
-// match the tables. A second test kills processes during a snapshot. "make connect-kills" runs both.
+// match the tables. A second test kills processes during a snapshot. "make connect-kills" runs both tests.
 package connect
 
 import (

@@ -16,7 +16,8 @@ func TestKillsDuringSnapshot(t *testing.T) {
 	for _, victim := range []string{"worker", "database", "broker"} {
 		t.Run(victim, func(t *testing.T) {
 			database := connecttest.StartPostgres(t)
-			// By default, a scan starts where the previous one stopped.
+			// Make every table scan start at the first row. By default, PostgreSQL starts a sequential scan where the
+			// previous one stopped.
 			database.Run("ALTER DATABASE postgres SET synchronize_seqscans = off")
 			database.Run(fmt.Sprintf("CREATE TABLE t (n int PRIMARY KEY, note text);\nINSERT INTO t SELECT n, repeat('x', 500) FROM generate_series(0, %d) n", count-1))
 			broker := connecttest.StartNode(t, *gregor)

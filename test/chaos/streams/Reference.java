@@ -9,8 +9,8 @@ import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
 
 /**
- * The topology of app.go in Kafka Streams. It writes to topics with the prefix "java-", and runs until it is killed. The
- * arguments are the broker's address, a state directory and the number of groups.
+ * A Kafka Streams version of the topology in app.go. It writes to topics with the prefix "java-", and runs until it is
+ * killed. The arguments are the broker's address, a state directory and the number of groups.
  */
 public class Reference {
     public static void main(String[] args) {

@@ -94,7 +94,7 @@ streams_groups() {
 	hasnt "$(tool GroupsCommand $b --list)" '^sums'
 }
 
-# streams_group_is PATTERN succeeds if the state and the member count of the streams group match.
+# streams_group_is PATTERN succeeds if the streams group's state and member count match PATTERN.
 streams_group_is() {
 	tool StreamsGroupCommand --bootstrap-server "$BOOTSTRAP" --describe --group sums --state | grep -E " $1\b"
 }
@@ -145,7 +145,7 @@ copied() {
 }
 # enough TOPIC N writes the committed records of a topic to the file "back". It succeeds if there are at least N.
 enough() {
-	# The consumer stops if there are no records for five seconds, so it also picks up any extra records.
+	# The consumer does not stop after N records, but after five idle seconds, so it also picks up any extra records.
 	tool ConsoleConsumer --bootstrap-server "$BOOTSTRAP" --topic "$1" --partition 0 --offset earliest \
 		--isolation-level read_committed --timeout-ms 5000 >back 2>/dev/null || true
 	[ "$(wc -l <back)" -ge "$2" ]
@@ -176,8 +176,8 @@ connect_exactly_once() {
 		plugin.discovery=only_scan
 	END
 	text lines 2000000
-	# The connector stores its position in characters, but skips that many bytes when it restarts. With non-ASCII text,
-	# it would read some lines twice.
+	# The connector stores its position as a count of characters, but treats it as a count of bytes when it restarts.
+	# With non-ASCII text, it would read some lines twice.
 	LC_ALL=C sed -i '/[^ -~\t]/d' lines
 	: >input
 	create_topic lines

@@ -210,7 +210,8 @@ def group(strategy):
     produce(topic, [dict(value=str(i), partition=i % 4) for i in range(RECORDS, 2 * RECORDS)])
     until("all records are read", lambda: len(seen) == 2 * RECORDS)
     one.shut_down()
-    # The members, offsets and times show whether a record is in the log twice or was read twice.
+    # If this check fails, the members, offsets and times in its output show whether the record is in the log twice or
+    # was read twice.
     equal({value: by for value, by in seen.items() if len(by) > 1}, {}, "duplicate reads")
     c = Consumer({**CONF, "group.id": name})
     equal([p.offset for p in c.committed([TopicPartition(topic, p) for p in range(4)])], [RECORDS // 2] * 4)

@@ -40,7 +40,7 @@ def join(name, mode):
 
 
 def poll(consumer):
-    """Returns the numbers of the next records, each with its record."""
+    """Returns the next records as (number, message) pairs."""
     records = []
     for m in consumer.poll(0.3):
         assert m.error() is None, m.error()
@@ -66,7 +66,7 @@ def receive(consumer, count, handle):
 
 
 def implicit():
-    """Three members share one partition, and each record reaches one of them."""
+    """Three members share one partition, and each record is delivered to exactly one member."""
     create("implicit", 1)
     codecs, got, errors = ["none", "gzip", "snappy", "lz4", "zstd"], [], []
     for i, codec in enumerate(codecs):
@@ -92,7 +92,7 @@ def implicit():
 
 
 def explicit():
-    """Only released records come back, and only up to the delivery limit."""
+    """Only released records are redelivered, and only up to the delivery limit."""
     create("explicit", 3)
     produce("explicit", range(90))
     answers = [AcknowledgeType.ACCEPT, AcknowledgeType.REJECT, AcknowledgeType.RELEASE]

@@ -1,4 +1,5 @@
-# Gregor's own client commands. AGAINST=kafka shows that they also work with Apache Kafka.
+# Test cases for Gregor's own client commands. Run them with AGAINST=kafka to check that the commands also work with
+# Apache Kafka.
 
 case_add gregor gregor - quick install_gregor gregor_commands 120
 case_add gregor-connect gregor - quick install_gregor gregor_connect 240

@@ -76,7 +76,7 @@ class ConsumerProtocolScenario extends Scenario {
         shared("each member has half of the partitions", 4, one, two);
         readOnce(topic, 4);
 
-        // The group becomes stable with the first heartbeats after the assignment.
+        // The group becomes stable once the members have acknowledged the assignment in their next heartbeats.
         until("the group is stable", () -> describe(group).groupState() == GroupState.STABLE);
         ConsumerGroupDescription d = describe(group);
         is(d.type(), GroupType.CONSUMER, "type");

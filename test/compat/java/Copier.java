@@ -2,7 +2,7 @@
 //
 //   Copier run BOOTSTRAP PROTOCOL NAME RECORDS   produces records, copies them with three processes that are killed at
 //                                                random, and compares the copies with the records
-//   Copier copy BOOTSTRAP PROTOCOL NAME ID       one of these processes
+//   Copier copy BOOTSTRAP PROTOCOL NAME ID       runs one of these three processes
 //
 // PROTOCOL is the group protocol: classic or consumer. The names of the topics and the group contain NAME. The SEED
 // environment variable sets the random seed.

@@ -201,7 +201,7 @@ public class Scenario {
         TopicPartition tp = new TopicPartition("times", 0);
         admin.createTopics(List.of(new NewTopic("times", 1, (short) 1))).all().get();
         long base = System.currentTimeMillis() - 1_000_000;
-        // With acks=1, the default in Kafka 2.8, consumers may not see all records as soon as the producer has closed.
+        // With acks=1, the default in Kafka 2.8, some records may not be visible yet when the producer has closed.
         try (KafkaProducer<String, String> producer = producer("linger.ms", "50", "compression.type", "gzip", "acks", "all")) {
             for (int i = 0; i < RECORDS; i++) producer.send(new ProducerRecord<>("times", 0, base + 10L * i, null, "" + i));
         }

@@ -172,7 +172,7 @@ java_cluster_clients() {
 		until_true 60 serving 3
 		until_true 60 in_sync verified
 	done
-	kill -TERM $producer # it waits for the responses
+	kill -TERM $producer # the producer waits for outstanding responses before it exits
 	wait $producer || true
 	# The tool may call send once more after close.
 	is "$(grep '"name":"producer_send_error"' produced | grep -vc 'producer has been closed' || true)" 0 "producer errors"

@@ -69,8 +69,9 @@ kcat_text() {
 }
 
 # kcat_cluster kills three nodes in turn, each while it leads the partition that kcat produces to. A consumer that runs
-# during the kill, and one that starts after it, must get each line once and in order. kcat may exit once it has lost its
-# connection to every node, even if not all at the same time. Each consumer therefore runs through only one kill.
+# during the kill, and another that starts afterward, must both get each line once and in order. kcat may exit once it
+# has lost its connection to every node, even if it lost the connections at different times. The test therefore starts a
+# new consumer for each kill.
 kcat_cluster() {
 	kcat_version
 	local id partition lines reader

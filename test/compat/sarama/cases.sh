@@ -4,8 +4,8 @@ SARAMA=v1.61.1
 TOXIPROXY=v2.12.0
 
 # See test/compat/SKIPPED.md.
-# This test produces with acks=1 and immediately reads the latest offset. In Gregor, that offset includes a record only
-# when all in-sync replicas have it on disk, which is a few milliseconds later than in Kafka.
+# The test below produces with acks=1 and immediately reads the latest offset. In Gregor, that offset includes a record
+# only when all in-sync replicas have it on disk, which is a few milliseconds later than in Kafka.
 SARAMA_HASTE='^TestFuncAdminListOffsets$'
 
 case_add sarama sarama $SARAMA quick install_sarama sarama 180
@@ -32,7 +32,7 @@ install_sarama_functional() {
 sarama_functional() {
 	{ unshare -n -m true && command -v ip; } >/dev/null 2>&1 || skip "it needs permission to create network namespaces"
 	export SARAMA
-	# The case does not use the node that test/compat/run has started. It starts its own in new namespaces.
+	# The case does not use the node that test/compat/run has started. It starts its own nodes in new namespaces.
 	[ -n "${INSIDE:-}" ] || exec unshare -n -m env INSIDE=1 bash "$COMPAT/run" --one=sarama-functional
 	ip link set lo up
 	export FIRST_ID=1 RESTART=1 RACKS=1,2,3,4,5 NODES_DIR=$WORK/nodes PORTS=19091,19092,19093,19094,19095 INTERNAL=9091,9191,9291,9391,9491

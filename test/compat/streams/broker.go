@@ -117,8 +117,8 @@ func isInternalPipe(topic string) bool {
 }
 
 // waitUntilDone waits until an application has processed all of its input. The end of an internal topic is final only
-// when all tasks that write to it are done, so the check has to succeed several times in a row. If the application
-// stops early, waitUntilDone returns the error from the alive callback.
+// when all tasks that write to it are done, so the check has to succeed several times in a row. The alive callback
+// returns an error if the application has stopped early, and waitUntilDone then returns that error.
 func (b *broker) waitUntilDone(ctx context.Context, app string, spec Spec, alive func() error) error {
 	missing, times := "", 0
 	for times <= len(spec.Nodes)/2 {
@@ -245,7 +245,7 @@ func (b *broker) describe(ctx context.Context, app string, topics []string, c *c
 
 // progress describes the metadata of a committed offset (TopicPartitionMetadata): the partition time, and the names of
 // the window stores that emit results when windows close. It omits the time up to which each store has emitted results,
-// because Java does not always include the latest value of this time in the commit for every topic.
+// because Java does not always commit the latest value of that time for every topic.
 func progress(metadata string) string {
 	b, err := base64.StdEncoding.DecodeString(metadata)
 	if err != nil || len(b) < 9 || b[0] != 2 {

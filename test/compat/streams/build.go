@@ -19,7 +19,8 @@ type (
 	grouped = streams.GroupedStream[str, str]
 )
 
-// builtNode is the result of an operator. Only the field for its type is set, and none is set for the "to" operator.
+// builtNode is the result of an operator. Only the field that matches the result's type is set. The "to" operator has
+// no result, so it sets no field.
 type builtNode struct {
 	s        *stream
 	t        *table

@@ -12,7 +12,7 @@ import (
 
 // comparison is the result of comparing the output of two applications.
 type comparison struct {
-	records     int // number of equal records
+	records     int // number of records that match
 	last        int // number of keys with the same final value, where records cannot be compared one by one
 	differences []string
 }
@@ -69,13 +69,14 @@ func dependsOnCommits(topic string) bool {
 	return strings.Contains(topic, "KTABLE-SUPPRESS-STATE-STORE")
 }
 
-// isUnpredictable reports whether even a topic's final values are nondeterministic. How often the right side of a
-// foreign-key join responds depends on which side is faster.
+// isUnpredictable reports whether even a topic's final values are nondeterministic. In a foreign-key join, the number
+// of responses that the right side sends depends on which side is processed faster.
 func isUnpredictable(topic string) bool { return strings.Contains(topic, "SUBSCRIPTION-RESPONSE") }
 
-// hasSequenceNumbers reports whether a topic's keys end with the 4-byte sequence number of a joined record. Java
-// restarts the numbering after a restart, so it can overwrite a record with the same key and timestamp. Go continues
-// the numbering. The numbers are not compared.
+// hasSequenceNumbers reports whether a topic's keys end with the 4-byte sequence number of a joined record. The Java
+// library resets the sequence number when an application restarts, so it can overwrite an earlier record with the same
+// key and timestamp. The Go library continues the numbering instead. The comparison therefore ignores the sequence
+// numbers.
 func hasSequenceNumbers(topic string) bool {
 	for _, store := range []string{"-JOINTHIS-", "-JOINOTHER-", "-OUTERTHIS-", "-OUTEROTHER-"} {
 		if strings.Contains(topic, "-KSTREAM"+store) {
@@ -110,13 +111,13 @@ func (c *comparison) topic(spec Spec, topic string, got, want [][]*kgo.Record, r
 	}
 }
 
-// keyless reports whether there are records without a key, which can be in any partition.
+// keyless reports whether any record has no key. Such a record can end up in any partition.
 func keyless(partitions [][]*kgo.Record) bool {
 	return slices.ContainsFunc(slices.Concat(partitions...), func(r *kgo.Record) bool { return r.Key == nil })
 }
 
-// compareLoosely compares partitions whose order is not deterministic. They match if each key has the same final value.
-// With spec.Loose, they also match if they have the same records in any order.
+// compareLoosely compares two partitions in which the order of the records is not deterministic. They match if each key
+// has the same final value. With spec.Loose, they also match if they have the same records in any order.
 func (c *comparison) compareLoosely(spec Spec, where string, got, want []*kgo.Record, g, w []string, rename func([]byte) []byte) {
 	sorted := func(all []string) []string { return slices.Sorted(slices.Values(all)) }
 	if spec.Loose && slices.Equal(sorted(g), sorted(w)) {

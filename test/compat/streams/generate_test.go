@@ -42,8 +42,8 @@ func TestGeneratedTopologiesAreValidAndReproducible(t *testing.T) {
 	}
 }
 
-// The graph must reject only the last node of each topology. Either that node's results would depend on which task is
-// faster, or its input is of the wrong kind.
+// In each of these topologies, the graph must accept every node except the last. The last node is invalid, either
+// because its results would depend on which task is faster, or because its input is of the wrong kind.
 func TestGraphRejectsNondeterministicAndInvalidNodes(t *testing.T) {
 	for name, nodes := range map[string][]Node{
 		"two repartition topics with the same timestamps": {

@@ -6,7 +6,8 @@ import (
 )
 
 // A graph models how a topology is divided into tasks, and which topics the tasks read. The graph rejects operators
-// whose results would depend on the speed of the tasks, so that two runs have the same results record by record.
+// whose results would depend on the speed of the tasks. This ensures that two runs produce the same results, record by
+// record.
 type graph struct {
 	partitions int
 	nodes      []nodeInfo
@@ -45,7 +46,7 @@ type taskGroup struct {
 // queue is a topic that a task group reads: an input topic or a repartition topic.
 type queue struct {
 	sources uint64
-	from    int  // the group that writes it, or -1 for an input topic
+	from    int  // the task group that writes the topic, or -1 for an input topic
 	async   bool // messages of a foreign-key join, whose order does not affect the final results
 }
 

@@ -14,9 +14,9 @@ import (
 // of the previous part.
 const parts = 3
 
-// inputs generates the input for each part. The records usually have one of four keys. Some have no key, some have a
-// null value or headers, some are late, and sometimes time jumps ahead. Records in different topics never have the same
-// timestamp.
+// inputs generates the input for each part. Most records have a key, chosen from four values. Some have no key, some
+// have a null value or headers, some are late, and sometimes time jumps ahead. Records in different topics never have
+// the same timestamp.
 //
 // In a foreign-key join, only one side gets records in each of the later parts, so that the results do not depend on
 // which side is processed first.

@@ -1,9 +1,9 @@
 // Command streams compares package streams with Java's Kafka Streams on a live cluster. It generates random topologies,
 // splits the input of each into three parts, and runs each topology four times. In the first run, which is the
 // reference, Java processes all parts. In the second run, Go processes all parts. In the third run, Java processes the
-// first and last parts and Go the middle one. In the fourth run, they swap roles. Afterwards, everything on the cluster
-// that does not depend on timing must match byte for byte: results, changelogs, repartition topics, topic configs, and
-// committed offsets with their metadata.
+// first and last parts and Go the middle one. In the fourth run, Go and Java swap roles. Afterwards, everything on the
+// cluster that does not depend on timing must match byte for byte: results, changelogs, repartition topics, topic
+// configs, and committed offsets with their metadata.
 //
 // It prints its seed, and exits with status 1 if anything differs. test/compat/run starts it.
 package main

@@ -13,7 +13,7 @@ function applyTheme() {
 applyTheme()
 theme.subscribe(applyTheme)
 
-void preload(address.get()) // at the same time as the session
+void preload(address.get()) // load the page while the session is still loading
 createRoot(document.getElementById('app')!).render(
   <QueryClientProvider client={queries}>
     <App />

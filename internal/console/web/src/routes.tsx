@@ -1,4 +1,5 @@
-// All pages, with the data that each needs first. The server has a list of their first path segments (pageRoots).
+// This file lists all pages, and the data to fetch before each page is shown. The server keeps its own list of the
+// first segment of each page's path (pageRoots), which must match these routes.
 
 import type { ReactNode } from 'react'
 import { list, queries, resource, sessionPath } from './api/client'
@@ -25,10 +26,10 @@ import { Transactions } from './pages/transactions'
 interface Route {
   path: string
   page: (...values: string[]) => ReactNode
-  /** The breadcrumbs after the section's name. The default is the first value of the path. */
+  /** The breadcrumbs after the section's name. The default is the value of the path's first :parameter. */
   crumbs?: (...values: string[]) => string[]
   load?: (search: URLSearchParams, ...values: string[]) => Promise<unknown>
-  /** Fetches what costs too much to fetch whenever the pointer is over a link. */
+  /** Fetches data only when the user opens the page, because it is too expensive to prefetch on hover. */
   open?: (...values: string[]) => Promise<unknown>
 }
 

@@ -7,11 +7,11 @@ export interface Section {
   to: string
   label: string
   icon: LucideIcon
-  /** The key that opens the section after G. */
+  /** The keyboard shortcut: pressing G and then this key opens the section. */
   key: string
-  /** What /v1/find calls the things in it. */
+  /** The `kind` that /v1/find reports for the items in this section. */
   kind?: string
-  /** The feature that the cluster has to offer. */
+  /** If set, the section is shown only if the cluster has this feature. */
   feature?: string
   /** Other paths that belong to the section. */
   also?: string[]
@@ -91,7 +91,7 @@ export const sections: Section[] = [
 export const sectionOf = (path: string) =>
   sections.find((s) => s.also?.includes(path) || s.to === `/${path.split('/')[1]}`)
 
-/** pageOf returns the page that shows a topic, a group or another subject. */
+/** pageOf returns the page that shows a topic, a group or another resource. */
 export function pageOf({ kind, name }: { kind: string; name: string }) {
   const to = sections.find((s) => s.kind === kind)?.to ?? '/nodes'
   return name && kind !== 'cluster' && kind !== 'transaction' ? `${to}/${encodeURIComponent(name)}` : to

@@ -1,4 +1,4 @@
-// What surrounds every page: the side bar, the top bar, the keyboard and the login.
+// The parts that all pages share: the side bar, the top bar, the keyboard shortcuts and the login.
 
 import { ChevronRight, ChevronsUpDown, Keyboard, LogOut, Search, UserRound } from 'lucide-react'
 import { Component, Fragment, type ReactNode, useEffect, useRef, useState } from 'react'
@@ -35,7 +35,7 @@ export function App() {
 
 function Shell() {
   const { path } = useStore(address)
-  useStore(localTime) // every time on the page changes with it
+  useStore(localTime) // this setting affects every timestamp on the page
   const [open, setOpen] = useState<'finder' | 'shortcuts'>()
   const cluster = useLive<Cluster>('/v1/cluster')
   const found = findRoute(path)
@@ -79,7 +79,7 @@ function Shell() {
   )
 }
 
-/** parent returns the page of a breadcrumb. */
+/** parent returns the path that the breadcrumb at the given level links to. */
 const parent = (path: string, level: number) => (level ? path.split('/', 3).join('/') : sectionOf(path)!.to)
 
 function Crumbs({ path, crumbs }: { path: string; crumbs: string[] }) {

@@ -1,4 +1,4 @@
-// Starts real nodes from bin/gregor, and runs its commands.
+// Helpers that use bin/gregor to start real nodes and to run commands.
 
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -8,12 +8,12 @@ import { join, resolve } from 'node:path'
 
 const binary = resolve(process.env.GREGOR ?? '../../../bin/gregor')
 
-/** The tests use 20 ports from this one on. */
+/** The tests use 20 consecutive ports, starting with firstPort. */
 export const firstPort = Number(process.env.CONSOLE_TEST_PORT ?? 19400)
 
 export const address = (port: number) => `127.0.0.1:${port}`
 
-/** A command connects to the shop, unless its arguments include -b. */
+/** A command connects to the shared test cluster (see shop.ts), unless its arguments include -b. */
 const environment = (args: string[]) => (args.includes('-b') ? { ...process.env, GREGOR_CLIENT: '' } : process.env)
 
 /** gregor runs a command, and returns its output. */
@@ -37,13 +37,13 @@ export class Processes {
 
   start(args: string[]) {
     const child = spawn(binary, args, { env: environment(args), stdio: ['pipe', 'ignore', 'pipe'] })
-    child.stdin.on('error', () => {}) // a producer's input breaks when it is stopped
+    child.stdin.on('error', () => {}) // writes to a producer's stdin fail once the producer is stopped
     child.stderr.resume()
     this.children.push(child)
     return child
   }
 
-  /** node starts a node that serves Kafka on the port, and HTTP on the next one. */
+  /** node starts a node that serves Kafka on the given port, and HTTP on port + 1. */
   async node(port: number, ...options: string[]) {
     const data = join(this.directory, String(port))
     const child = this.start([

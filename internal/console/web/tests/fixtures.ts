@@ -4,7 +4,7 @@ import { password, url } from './shop'
 
 export { expect }
 
-/** A User acts on the page, and counts the steps: each key, click, and typed or pasted text is one. */
+/** A User acts on the page, and counts the steps: a key press, a click or entering text is one step. */
 class User {
   steps = 0
   constructor(private readonly page: Page) {}
@@ -52,7 +52,7 @@ export const test = base.extend<{ user: User }>({
     await page.goto('/')
     await expect(page.getByRole('heading', { level: 1 })).toBeVisible()
     await use(new User(page))
-    if (!(await page.getByRole('menu').isVisible())) await expectAccessible(page) // where the user has ended up
+    if (!(await page.getByRole('menu').isVisible())) await expectAccessible(page) // check the final page
   },
 })
 

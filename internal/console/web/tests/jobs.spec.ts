@@ -1,5 +1,6 @@
-// The twelve things that people come to the console for. Each starts on the overview, and fails if it takes more
-// steps than it does today, or if axe-core finds something on the page where it ends.
+// These tests cover the twelve main tasks that people use the console for. Each test starts on the overview page. It
+// fails if the task takes more steps than it does today, or if axe-core finds an accessibility problem on the final
+// page.
 
 import { rmdirSync } from 'node:fs'
 import { gregor } from './cluster'
@@ -30,7 +31,7 @@ test('see what a topic contains now', async ({ page, user }) => {
   await user.press('k')
   await expect(messages(page).nth(1)).toHaveAttribute('aria-selected', 'true')
   const [, partition, offset] = await messages(page).nth(1).locator('td').allTextContents()
-  await page.reload() // the address has the chosen message
+  await page.reload() // the URL identifies the selected message
   await expect(detail(page)).toContainText(`Partition ${partition}, offset ${offset}`)
   await expect(page.getByText('The newest 100 messages')).toBeVisible() // the list may arrive after the message
   await page.locator('.list').evaluate((list) => list.scrollTo(0, list.scrollHeight))
@@ -70,7 +71,7 @@ test('produce a test message', async ({ page, user }) => {
   await page.goto('/topics/payments')
   await expect(messages(page).first()).toBeVisible()
   await user.press('e')
-  await expect(page.getByText('fits payments-value v2')).toBeVisible() // the form has a copy of the newest message
+  await expect(page.getByText('fits payments-value v2')).toBeVisible() // prefilled from the newest message
   await user.type(
     `{"paymentId": 9007199254740993, "orderId": "${unique('test')}",
       "status": "PAID", "amount": 1.5, "currency": "EUR", "reason": ""}`,

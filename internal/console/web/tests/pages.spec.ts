@@ -1,4 +1,5 @@
-// Every page and dialog: it shows its content, axe-core finds nothing, and a screenshot is saved in test-results.
+// Checks that every page and dialog shows its content, and that axe-core finds no accessibility violations. Also saves
+// a screenshot of each in test-results.
 
 import { expect, expectAccessible, test } from './fixtures'
 
@@ -71,5 +72,5 @@ test('menus', async ({ page, user }) => {
   await expectAccessible(page)
   await user.press('Escape')
   await page.locator('.cluster').click()
-  await expectAccessible(page, '[role=menu]') // it covers a part of the links behind it
+  await expectAccessible(page, '[role=menu]') // check only the menu: it partly covers the links behind it
 })

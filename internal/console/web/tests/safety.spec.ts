@@ -1,4 +1,5 @@
-// Hostile content, exact numbers, logins, and changes that have to do what their dialogs say.
+// Tests hostile content, the precision of numbers, and logins, and checks that each dialog makes the change it
+// describes.
 
 import { readFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
@@ -84,7 +85,7 @@ test('a template fills the form again after a reload', async ({ page }) => {
   await expect(messages(page)).toContainText(/refund.*"amount":-5/)
 })
 
-test('a login is needed, and ends with the logout', async ({ page, context }) => {
+test('a login is required, and logging out ends the session', async ({ page, context }) => {
   await context.clearCookies()
   await page.goto('/topics/orders')
   await page.getByLabel('User').fill('mara')
@@ -275,7 +276,7 @@ test('a role can be created, given a rule, and deleted', async ({ page }) => {
   await expect(button(page, 'Delete couriers')).toBeHidden()
 })
 
-test('a denied name cannot smuggle other rights into a grant', async ({ page }) => {
+test('a resource name from a denied request cannot smuggle other rights into a grant', async ({ page }) => {
   const group = 'x alter=cluster'
   const ann = { Authorization: `Basic ${btoa(`ann:${password}`)}` }
   expect((await page.request.get(`/v1/groups/${encodeURIComponent(group)}`, { headers: ann })).status()).toBe(403)

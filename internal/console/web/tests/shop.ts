@@ -132,7 +132,10 @@ function startPrograms(shop: Processes) {
   )
 }
 
-/** breakConnector creates a connector that fails until the directory that it returns is removed. */
+/**
+ * breakConnector creates a connector that fails because a directory is in the way of its output file. It returns the
+ * path of that directory, which the caller can remove to fix the connector.
+ */
 export function breakConnector(name: string) {
   const obstacle = join(process.env.SHOP_FILES!, `${name}.txt`)
   mkdirSync(obstacle)

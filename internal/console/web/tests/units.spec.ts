@@ -3,7 +3,7 @@ import { diff } from '../src/lib/diff'
 import * as f from '../src/lib/format'
 import { compact, fields, join, pretty, tokens } from '../src/lib/json'
 
-test('JSON keeps its text when it is laid out', () => {
+test('pretty-printing JSON changes only whitespace', () => {
   const text = '{"id":9007199254740993,"a b":[1.10,-1e400,{}],"s":"\\"}{, :","card":{"last4":"4242"},"id":null}'
   expect(compact(pretty(text, 10))).toBe(text)
   expect(pretty(text)).toContain('  "card": { "last4": "4242" },\n')
@@ -17,7 +17,7 @@ test('JSON keeps its text when it is laid out', () => {
   for (let end = 0; end < text.length; end++) expect(join(tokens(text.slice(0, end)))).toBe(text.slice(0, end))
 })
 
-test('a difference contains both texts, and no more changes than needed', () => {
+test('a diff contains both texts, and no more changes than needed', () => {
   const texts = ['', 'a', 'abc', 'cab', 'abcabba', 'cbabac'].map((letters) => [...letters].join('\n'))
   for (const a of texts) {
     for (const b of texts) {
@@ -32,7 +32,7 @@ test('a difference contains both texts, and no more changes than needed', () => 
   expect(diff(texts[4], texts[5]).filter((l) => l.kind !== 'same')).toHaveLength(5)
 })
 
-test('numbers and durations are written for people', () => {
+test('numbers and durations are formatted to be human-readable', () => {
   expect(f.exact('-9223372036854775807')).toBe('−9,223,372,036,854,775,807')
   expect([0, 999, 999_999, 8_400_000, 118e9].map(f.bytes)).toEqual(['0 B', '999 B', '1 MB', '8.4 MB', '118 GB'])
   expect([40, 1800, 59_900, 638_000, 3_599_900, 7 * f.day].map(f.duration)).toEqual([
@@ -45,7 +45,7 @@ test('numbers and durations are written for people', () => {
   ])
 })
 
-test('times are read in several forms', () => {
+test('times are parsed in several formats', () => {
   const now = Date.parse('2026-12-17T07:00:00Z')
   const read = (text: string) => new Date(f.parseTime(text, now) ?? Number.NaN).toJSON()
   for (const text of ['-1h', '60 min ago', '6:00', '2026-12-17 06:00', '2026-12-17T07:00+01:00', `@${now - f.hour}`]) {

@@ -43,8 +43,8 @@ export function useSession() {
           (session.may.includes(feature === 'audit' ? 'alter' : 'describe') ||
             ['messages', 'schemas'].includes(feature)),
     /**
-     * can reports whether the user may make a change. It checks the user's operations on the cluster, unless others are
-     * given.
+     * can reports whether the user may make a change. By default, it checks the operations that the user may perform on
+     * the cluster. To check another resource, pass the operations that the user may perform on that resource.
      */
     can: (operation: string, operations = session.may) => !session.read_only && operations.includes(operation),
   }
@@ -84,7 +84,7 @@ export async function send<T = unknown>(method: string, path: string, body?: unk
   return (text ? JSON.parse(text) : null) as T
 }
 
-/** get gives up after 20 s, because polling waits for the previous request. */
+/** get sends a GET request. It times out after 20 s, because a request that hangs would block all further polling. */
 export const get = <T>(path: string, signal?: AbortSignal) =>
   send<T>('GET', path, undefined, AbortSignal.any([AbortSignal.timeout(20_000), ...(signal ? [signal] : [])]))
 
@@ -98,7 +98,7 @@ export const queries = new QueryClient({
 
 export const resource = <T>(path: string) => queryOptions({ queryKey: [path], queryFn: () => get<T>(path) })
 
-// Each refused request is an entry in the audit log, so a refusal ends the polling.
+// Each refused request adds an entry to the audit log. To avoid flooding that log, polling stops after a refusal.
 const refused = (error: unknown) => [401, 403].includes(statusOf(error) ?? 0)
 
 interface Options {
@@ -126,7 +126,7 @@ export const list = <T>(path: string, params: Params = {}) =>
     getNextPageParam: (page) => page.next,
   })
 
-/** useList reads a list that the server filters, sorts and sends in parts. */
+/** useList reads a list that the server filters, sorts and paginates. */
 export function useList<T>(path: string, params: Params = {}) {
   const query = useInfiniteQuery({
     ...list<T>(path, params),

@@ -42,8 +42,8 @@ export async function readLines<T extends { done?: unknown; error?: Failed | nul
 }
 
 /**
- * merge adds a line to the stream. A request that continues a search counts from zero, so the counts in "before" are
- * added.
+ * merge adds a line to the stream. When a request continues an earlier search, the server reports its progress from
+ * zero again, so merge adds the earlier progress, which is passed in "before".
  */
 function merge(s: Stream, line: RecordsLine, live: boolean, before?: Progress): Stream {
   const added = line.records ?? []
@@ -68,7 +68,10 @@ const fresh: Stream = { records: [], received: 0, running: true }
 /** ahead holds the records that were read for the page that is about to open. */
 let ahead: { path: string; stream: Stream; until: number } | undefined
 
-/** readAhead reads a short list, so that its page can show it in the first frame. The page reports any error. */
+/**
+ * readAhead prefetches a short list of records, so that the page that is about to open can show them in its first
+ * frame. It ignores errors, because the page then repeats the request and reports the error itself.
+ */
 export async function readAhead(path: string) {
   let stream = fresh
   try {

@@ -6,10 +6,13 @@ export interface DiffLine {
   after?: number
 }
 
-/** maxCells bounds the table of the comparison. Beyond it, the changed part counts as replaced entirely. */
+/**
+ * maxCells limits the size of the table that finds the longest common subsequence. If the table would be larger, diff
+ * reports all lines from the first change to the last as removed and added.
+ */
 const maxCells = 4_000_000
 
-// Adding a field to the end of a JSON list adds a comma to the line before. That line has not changed.
+// Adding a field to the end of a JSON list adds a comma to the line before. The diff treats that line as unchanged.
 const essence = (line: string) => line.replace(/,$/, '')
 
 /** diff compares two texts line by line, by their longest common subsequence. */

@@ -11,12 +11,12 @@ export const exact = (n: Numeric) =>
     .replace(/\B(?=(\d{3})+$)/g, ',')
     .replace('-', '−')
 
-/** round keeps one decimal below 10, and none above. */
+/** round writes a number with one decimal place if it is below 10, and as a whole number otherwise. */
 export const round = (n: number) => (Math.abs(n) < 9.95 ? String(Number(n.toFixed(1))) : exact(n))
 
 export const rate = (n: number) => (n > 0 && n < 0.05 ? '< 0.1' : round(n))
 
-/** count writes a number exactly below a million (17,680), and rounded above (184 M). */
+/** count writes a number in full if it is below a million (17,680), and rounds it otherwise (184 M). */
 export function count(value: Numeric) {
   const n = Number(value)
   return n < 1e6 ? exact(n) : n < 1e9 ? `${round(n / 1e6)} M` : `${round(n / 1e9)} B`
@@ -43,7 +43,7 @@ export const minute = 60 * second
 export const hour = 60 * minute
 export const day = 24 * hour
 
-/** duration writes milliseconds with at most two units: 40 ms, 1.8 s, 10 min 38 s, 3 days. */
+/** duration writes a duration, given in milliseconds, with at most two units: 40 ms, 1.8 s, 10 min 38 s, 3 days. */
 export function duration(ms: number) {
   if (ms === 0) return '0 s'
   if (ms < 999.5) return `${round(ms)} ms`
@@ -58,7 +58,7 @@ export function duration(ms: number) {
   return ms < day - 30 * second ? both(hour, 'h', minute, 'min') : both(day, 'day', hour, 'h')
 }
 
-/** roughly writes milliseconds with one unit. */
+/** roughly is like duration, but rounds down to a single unit. */
 export function roughly(ms: number) {
   const unit = [day, hour, minute].find((u) => ms >= u) ?? second
   return duration(Math.max(0, Math.floor(ms / unit)) * unit)
@@ -154,10 +154,10 @@ export const shell = (...words: (string | false | undefined)[]) =>
 
 export const sum = <T>(items: T[], of: (item: T) => Numeric) => items.reduce((n, item) => n + Number(of(item)), 0)
 
-/** largest is Math.max for lists of any length. It is at least 0. */
+/** largest is Math.max for lists of any length. The result is at least 0. */
 export const largest = (values: (number | null)[]) => values.reduce<number>((a, b) => Math.max(a, b ?? 0), 0)
 
-/** known formats a number that the API may not know. */
+/** known formats a value, or returns a dash if the API did not supply the value. */
 export const known = <T>(value: T | null | undefined, format: (value: T) => string) =>
   value === null || value === undefined ? '–' : format(value)
 

@@ -10,7 +10,7 @@ export function useSettled<T>(value: T, ms = 200): T {
   return settled
 }
 
-/** useWidth measures the element that gets the returned ref. */
+/** useWidth returns a ref, and the current width of the element that the ref is attached to. */
 export function useWidth<E extends Element = HTMLDivElement>() {
   const ref = useRef<E>(null)
   const [width, setWidth] = useState(0)

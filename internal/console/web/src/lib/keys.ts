@@ -27,8 +27,8 @@ addEventListener('keydown', (e) => {
 })
 
 /**
- * useKeys binds keys while the component is shown. They do not act in fields or dialogs. Fallback keys act only if no
- * other component binds them.
+ * useKeys binds keyboard shortcuts while the component is mounted. They are disabled while a form field has focus or a
+ * dialog is open. A fallback shortcut applies only if no other component binds the same key.
  */
 export function useKeys(keys: Keys, fallback = false) {
   const latest = useRef(keys)

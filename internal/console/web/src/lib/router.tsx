@@ -1,5 +1,5 @@
-// The address is the state: it holds the page, the tab, the filter, the chosen message and the open dialog. Its
-// parameters are always strings, so an offset or a search is never rounded.
+// The console keeps its state in the URL: the page, the tab, the filter, the selected message and the open dialog. URL
+// parameters are never parsed as numbers, which could round a large offset or a numeric search term.
 
 import type { ComponentProps } from 'react'
 import { store, useStore } from './store'
@@ -7,7 +7,7 @@ import { store, useStore } from './store'
 export type Params = Record<string, string | number | undefined>
 
 export interface Address {
-  /** The encoded path, without the prefix of a proxy. */
+  /** The URL-encoded path, without any prefix that a reverse proxy adds. */
   path: string
   search: URLSearchParams
 }
@@ -38,8 +38,8 @@ export const href = (to: string) => base + to.slice(1)
 let preload: (to: Address, opening?: boolean) => Promise<unknown> = async () => {}
 
 /**
- * onPreload sets the function that fetches the data of a page before the page is shown. Unless opening is set, the
- * pointer is only over a link.
+ * onPreload sets the function that fetches the data of a page before the page is shown. Its opening argument is true if
+ * the user is opening the page, and false if the pointer is only hovering over a link to it.
  */
 export function onPreload(f: typeof preload) {
   preload = f
@@ -47,14 +47,14 @@ export function onPreload(f: typeof preload) {
 
 let latest = 0
 
-/** go opens a page. The old page stays until the new one has its data, but for at most 300 ms. */
+/** go opens a page. The old page stays visible until the new page has its data, but for at most 300 ms. */
 export async function go(to: string, replace = false) {
   const mine = ++latest
   const target = parse(href(to))
   const moves = target.path !== address.get().path
   if (moves) await Promise.race([preload(target, true), new Promise((done) => setTimeout(done, 300))])
   if (mine !== latest) return
-  address.set(target) // first, because Safari refuses frequent changes of the history
+  address.set(target) // do this first: the next line throws in Safari if the history changes too often
   history[replace ? 'replaceState' : 'pushState'](null, '', href(to))
   if (moves) scrollTo(0, 0)
 }

@@ -25,7 +25,7 @@ export function store<T>(value: T): Store<T> {
 
 export const useStore = <T>(s: Store<T>): T => useSyncExternalStore(s.subscribe, s.get)
 
-/** saved returns a store that this browser remembers. If storage is blocked, the value lasts until the next reload. */
+/** saved returns a store that is kept in localStorage. If that is blocked, the value lasts until the next reload. */
 function saved<T>(name: string, initial: T): Store<T> {
   const s = store(initial)
   try {
@@ -53,5 +53,5 @@ export interface Template {
   headers: Header[]
 }
 export const templates = saved<Template[]>('templates', [])
-/** The addresses of the pages that were opened last, newest first. */
+/** The addresses of the most recently opened pages, newest first. */
 export const recent = saved<string[]>('recent', [])

@@ -1,4 +1,4 @@
-// ACLs as sentences, and the dialogs that change and explain them.
+// Shows ACLs as sentences, and contains the dialogs that change and explain ACLs.
 
 import { useState } from 'react'
 import { send, useChange, useLive, useSession } from '../api/client'
@@ -79,7 +79,8 @@ export function GrantDialog({
   const grant = {
     principal,
     ...Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, names(text)])),
-    // The denied client chose the name in this right. If it were split at spaces, it could turn into other rights.
+    // A prefilled right contains a resource name that the denied client chose, so it is untrusted. Splitting it at
+    // spaces could grant additional rights.
     ...(right && texts.rights === right && { rights: [right] }),
   } as Grant
   const field = (name: keyof typeof texts, label: string, placeholder: string) => (

@@ -58,7 +58,7 @@ export function Audit() {
 }
 
 function What({ entry: e }: { entry: AuditEntry }) {
-  const subject = `${userOf(e)} ` // it has a column of its own
+  const subject = `${userOf(e)} ` // removed from the sentence, because the user has a separate column
   const text = (
     <>
       {!e.granted && <span className="tag warn">refused</span>}{' '}

@@ -1,4 +1,5 @@
-// New connectors, and the form for a connector's settings, which is built from what its plugin declares.
+// The page for creating a connector, and the form for a connector's settings. The form is built from the options that
+// the connector's plugin declares.
 
 import { useState } from 'react'
 import { send, useChange, useLive, usePreview } from '../api/client'
@@ -154,9 +155,10 @@ export function ConnectorForm({ plugin, initial, close }: { plugin: Plugin; init
 
 type Option = Definition & { allowed: string[] }
 
-/** useOptions returns the plugin's options, and those of the connector that the plugin does not declare. */
+/** useOptions returns the options that the plugin declares, plus any other options that are set on the connector. */
 function useOptions(plugin: Plugin, initial: Config = {}): Option[] {
-  // Only a validation reports the allowed values. An empty configuration does not connect to anything.
+  // Only a validation response lists the allowed values, so validate an empty configuration. Doing so does not connect
+  // to any external system.
   const empty = usePreview<Validation>('PUT', path`/connect/connector-plugins/${plugin.class}/config/validate`, {
     'connector.class': plugin.class,
   })

@@ -180,7 +180,7 @@ function Topics({ status: { name }, config }: { status: Status; config?: Config 
 }
 
 function Offsets({ to }: { to: string }) {
-  // Offsets can be 64-bit numbers, so the response stays text.
+  // Offsets can be 64-bit numbers, which JSON.parse would round, so keep the response as text.
   const { data } = useQuery({
     queryKey: ['text', to],
     queryFn: async () => (await request('GET', to)).text(),

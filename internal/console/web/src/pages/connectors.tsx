@@ -37,7 +37,7 @@ function headline(all: Connector[]) {
 
 export const activityPath = '/v1/connectors'
 
-/** Administrators also get the settings, which say where the records come from and go to. */
+/** For administrators, the request includes each connector's settings, which name its source and destination. */
 export const connectorsPath = (may: string[]) =>
   `/connect/connectors?expand=status${may.includes('alter') ? '&expand=info' : ''}`
 
@@ -114,11 +114,11 @@ export function Flow({ connector: { status, info } }: { connector: Connector }) 
   )
 }
 
-/** Each trend is a request, so only this many rows have one. */
+/** Each trend chart takes a separate request, so only this many rows get a chart. */
 const trends = 30
 
 function Rows({ connectors, activities }: { connectors: Connector[]; activities: Activities }) {
-  // A sink reads with a consumer group, which knows its lag.
+  // A sink's lag is the lag of its consumer group.
   const groups = useLive<List<Group>>('/v1/groups?q=connect-&limit=1000').data?.items
   return (
     <Scroll>
@@ -204,7 +204,7 @@ function Row(p: { connector: Connector; activity?: ConnectorActivity; group?: Gr
   )
 }
 
-/** Trend shows what a sink's group has read, or what was written to the only topic of a source. */
+/** Trend shows what a sink's group has read or, for a source with a single topic, what was written to that topic. */
 function Trend({ connector: c, group }: { connector: Connector; group?: Group }) {
   const topic = c.status.type === 'source' && (c.info?.config['kafka.topic'] ?? c.info?.config.topic)
   const to = group ? seriesPath('read', { group: group.name }) : !!topic && seriesPath('records_in', { topic })
@@ -228,12 +228,15 @@ export function useControl(name: string) {
   }
 }
 
-/** Trouble shows why a connector has failed, beside the buttons that help. In a list, it has those of the page too. */
+/**
+ * Trouble shows why a connector has failed, next to a restart button. In the list of connectors (listed), it also shows
+ * the Edit and Pause buttons from the connector's own page.
+ */
 export function Trouble({ status, listed }: { status: Status; listed?: boolean }) {
   const control = useControl(status.name)
   const [first, ...others] = failures(status)
   const trace = (first.trace ?? 'no cause was reported').trim().split('\n')
-  // A wrapped error names what failed first, and the cause last.
+  // A wrapped error starts with the operation that failed, and ends with the root cause.
   const parts = trace[0].slice(0, 2000).split(': ')
   const last = parts.at(-1)!.length < 30 ? -2 : -1 // "connection refused" alone says too little
   const cause = parts.slice(last).join(': ')

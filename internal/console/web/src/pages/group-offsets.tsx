@@ -17,7 +17,7 @@ const kinds = [
 ] as const
 type Kind = (typeof kinds)[number][0]
 
-/** target returns where the offsets go, or undefined if the text is not valid. */
+/** target returns the position to move the offsets to, or undefined if the text is not valid. */
 function target(kind: Kind, text: string, now: number): Pick<OffsetMove, 'to' | 'by'> | undefined {
   if (kind === 'beginning' || kind === 'end') return { to: kind }
   if (kind === 'time') {
@@ -29,7 +29,7 @@ function target(kind: Kind, text: string, now: number): Pick<OffsetMove, 'to' | 
   return kind === 'offset' ? { to: digits } : { by: -Number(digits) }
 }
 
-/** useMove moves the offsets. It waits for the members to leave, until the dialog is closed. */
+/** useMove moves the offsets. While the group has members, it keeps retrying until the dialog is closed. */
 function useMove(to: string, body: OffsetMove) {
   const waiting = useRef<AbortController>(null)
   useEffect(() => () => waiting.current?.abort(), [])

@@ -49,7 +49,7 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
   const numeric = columns.filter((c) => sample.some((m) => isNumber(m.columns?.[c]))).join()
 
   return (
-    // biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard has to be able to scroll the list
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll the list
     <div className="list" ref={box} tabIndex={0} onScroll={(e) => onScrolled(e.currentTarget.scrollTop > 0)}>
       <table className="records" aria-label="Messages" aria-rowcount={stream.next ? -1 : records.length + 1}>
         <Headings sample={sample} columns={columns} numeric={numeric} dated={dated} />
@@ -125,7 +125,7 @@ const Gap = ({ height }: { height: number }) => height > 0 && <tr style={{ heigh
 
 function Brief({ content, word }: { content: Content; word: string }) {
   if (content.format === 'base64') return <span className="faint">{binarySummary(content)}</span>
-  // Each token is an element, so the text ends about where the widest column would cut it off.
+  // Each JSON token becomes a DOM element, so render only about as much text as fits into the widest column.
   const text = content.text.slice(0, Math.max(80, (innerWidth - 520) / 7))
   return isJson(content) ? <JsonLine text={text} word={word} /> : marked(text, word)
 }
@@ -135,7 +135,7 @@ interface RowProps {
   index: number
   chosen: boolean
   dated: boolean
-  /** The row does not use it, but has to be rendered again when it changes. */
+  /** The time zone. Row does not read this prop; it only forces a re-render when the zone changes. */
   zone: string
   columns: string
   numeric: string

@@ -1,4 +1,4 @@
-// The fields that say what to look for, and where.
+// The input fields of the message search: the query, and the range of the topic to search.
 
 import { Clock, Search as SearchIcon, X } from 'lucide-react'
 import { type KeyboardEvent, useEffect, useLayoutEffect, useRef, useState } from 'react'
@@ -12,7 +12,7 @@ import { closeDialog, Dialog, openDialog } from '../parts/dialog'
 import { Input, Labelled } from '../parts/form'
 import type { Search } from './messages'
 
-/** Coloured shows an expression, and underlines it from the place of an error on. */
+/** Coloured shows an expression, and underlines everything from the error position onward. */
 function Coloured({ text, errorAt }: { text: string; errorAt?: number }) {
   const characters = [...text]
   const at = errorAt ? Math.min(errorAt, characters.length) - 1 : characters.length
@@ -32,7 +32,7 @@ function Coloured({ text, errorAt }: { text: string; errorAt?: number }) {
   )
 }
 
-/** completion returns the rest of the field name that the text ends with. */
+/** completion returns the characters that would complete the partial field name at the end of the text. */
 function completion(text: string, fields: string[]) {
   const start = /\bvalue\.[\w.]*$/.exec(text)?.[0]
   return (

@@ -1,5 +1,5 @@
-// The histogram above the list: the whole topic over time. The part that was read is dark, and matches are marked above
-// it.
+// The histogram above the list of messages. It shows how the records of the whole topic are distributed over time. The
+// bars are dark for the time range that the search has read, and matches are marked above the bars.
 
 import { type PointerEvent, useState } from 'react'
 import { useLive } from '../api/client'
@@ -34,14 +34,14 @@ export function Ribbon(p: Props) {
   )
 }
 
-/** bounds returns the times between which the user wants to read. */
+/** bounds returns the start and end of the time range that the user has asked for. */
 function bounds(search: Search): [number, number] {
   const bound = (position: string, otherwise: number) =>
     (position.startsWith('@') && f.parseTime(position)) || otherwise
   return [bound(search.from, 0), bound(search.until, Number.POSITIVE_INFINITY)]
 }
 
-/** covered returns the times between which the stream has read everything. */
+/** covered returns the start and end of the time range in which the stream has read every record. */
 function covered({ search, order, stream }: Props): [number, number] {
   const [from, until] = bounds(search)
   const times = [stream.records[0]?.time, stream.progress?.reached ?? stream.records.at(-1)?.time].map((t) =>

@@ -1,4 +1,4 @@
-// The message browser: where to read, what to look for, how far the search has got, the list, and one message.
+// The message browser: the range and search controls, the search progress, the message list and the selected message.
 
 import { ArrowUp, Columns3, Download, Radio, Repeat2, RotateCw, Square } from 'lucide-react'
 import { useEffect, useMemo, useState } from 'react'
@@ -22,7 +22,7 @@ import { Ribbon } from './messages-ribbon'
 import { Produce } from './produce'
 import { Replay } from './replay'
 
-/** Search says which records of a topic are meant. The list, the download and the replay share it. */
+/** Search selects records of a topic. The message list, downloads and replays all use the same Search. */
 export type Search = Record<'q' | 'partition' | 'from' | 'until', string>
 
 export function Messages({ topic }: { topic: TopicDetail }) {
@@ -40,7 +40,7 @@ const recordsPath = (topic: string, search: Partial<Search>, order: string, colu
 
 const columnsOf = (topic: string) => topicColumns.get().find(([t]) => t === topic)?.[1] ?? ''
 
-/** readNewest reads what the page shows if its address has no parameters. */
+/** readNewest prefetches the newest records, which the page shows when its URL has no parameters. */
 export const readNewest = (topic: string) => readAhead(recordsPath(topic, {}, 'newest', columnsOf(topic)))
 
 /** useColumns returns the fields that are shown as columns. The browser remembers the last choice for each topic. */
@@ -58,7 +58,7 @@ function useColumns(topic: string) {
 
 export type Columns = ReturnType<typeof useColumns>
 
-/** usePause holds a live list still while the user reads it. */
+/** usePause freezes a live list while the user reads it. */
 function usePause(stream: Records, paused: boolean) {
   const [held, setHeld] = useState<Records>()
   if (paused !== (held !== undefined) || (held && stream.received < held.received)) setHeld(paused ? stream : undefined)
@@ -123,7 +123,7 @@ interface PanesProps {
   topic: TopicDetail
   search: Search
   stream: Records
-  /** The stream's records, or those of a live view that is paused. */
+  /** The records to show: the stream's current records, or the frozen ones if the live view is paused. */
   records: Message[]
   columns: Columns
   live: boolean
@@ -189,7 +189,7 @@ function Panes({ topic, search, stream, records, columns, live, onScrolled }: Pa
 
 const wordOf = (stream: Records, search: Search) => (stream.filter === 'text' ? search.q : '')
 
-/** useFirstRecords reads again when a topic that was empty gets records. */
+/** useFirstRecords restarts the stream when a topic that was empty gets its first records. */
 function useFirstRecords(topic: TopicDetail, stream: Records) {
   const wasEmpty = stream.done === 'end' && stream.received === 0 && !stream.progress?.read
   useEffect(() => {

@@ -204,7 +204,7 @@ function Busiest({ total }: { total: number }) {
       <Await query={useLive<List<Topic>>(overviewPaths.topics)}>
         {({ items }) =>
           items.length === 0 ? (
-            <p className="faint">There is no topic that you can see.</p>
+            <p className="faint">No topics are visible to you.</p>
           ) : (
             <Table
               label="Busiest topics"

@@ -42,7 +42,7 @@ export function QuotasPage() {
   const editable = useSession().can('alter_configs')
   return (
     <>
-      <Head title="Quotas" text="Each node slows down the clients that exceed a limit. The name * is the default.">
+      <Head title="Quotas" text="Each node slows down the clients that exceed a limit. A quota for * is the default.">
         {editable && (
           <Opener dialog="quota" className="primary">
             <Plus />
@@ -101,7 +101,7 @@ function QuotaDialog({ existing, close }: { existing?: Quotas; close: () => void
       {!existing && (
         <>
           <Choice label="Applies to" value={kind} options={kinds} set={setKind} />
-          <Labelled label="Name" help="The name * sets the default for all that have no quota of their own.">
+          <Labelled label="Name" help="Enter * to set the default for clients that have no quota of their own.">
             <Input first value={name} set={setName} />
           </Labelled>
         </>

@@ -17,7 +17,8 @@ import { Await, Empty } from '../parts/state'
 import { type Compatibility, NewVersion, reasons } from './schema-new'
 import { formatOf, levelName, levels, topicOf, useLevel, type Version } from './schemas'
 
-// The prefix also matches longer subjects, which SchemaPage drops. One request is still cheaper than one per version.
+// The prefix also matches subjects with longer names, which SchemaPage filters out. Even so, a single request is
+// cheaper than one request per version.
 export const versionsPath = (subject: string) => withParams('/registry/schemas', { subjectPrefix: subject })
 
 export function SchemaPage({ subject, changes }: { subject: string; changes?: boolean }) {
@@ -72,7 +73,7 @@ function Loaded({ versions, changes }: { versions: Version[]; changes?: boolean 
     to: withParams(path`/schemas/${subject}` + to, { version: wanted }),
     label,
   })
-  const rule = level ? `New ones ${levels[level]} (${levelName(level)}).` : ''
+  const rule = level ? `New versions ${levels[level]} (${levelName(level)}).` : ''
   const text = `${formatOf(latest)}, ${f.plural(versions.length, 'version')}. ${rule}`
   return (
     <>
@@ -127,7 +128,7 @@ function Loaded({ versions, changes }: { versions: Version[]; changes?: boolean 
   )
 }
 
-/** folded replaces long stretches of unchanged lines by their length. */
+/** folded replaces each long run of unchanged lines with the number of lines that it hides. */
 function folded(lines: DiffLine[]) {
   const near = (i: number) => lines.slice(Math.max(0, i - 7), i + 8).some((line) => line.kind !== 'same')
   const result: (DiffLine | number)[] = []
@@ -175,7 +176,7 @@ function Text({ version, before }: { version: Version; before?: Version }) {
   )
 }
 
-/** useCheck asks whether the registry would accept a schema after another version, at the subject's level. */
+/** useCheck asks the registry whether the version "next" may follow "after" at the subject's compatibility level. */
 function useCheck(next: Version, after: Version, enabled: boolean) {
   const { schema, schemaType, references } = next
   const to = path`/registry/compatibility/subjects/${after.subject}/versions/${after.version}?verbose=true`
@@ -183,7 +184,7 @@ function useCheck(next: Version, after: Version, enabled: boolean) {
   return enabled && !check.isPlaceholderData ? check.data : undefined
 }
 
-/** missingField rewords Avro's most common reason with the versions that read and write. */
+/** missingField rewords the most common Avro incompatibility message to name the reader's and writer's versions. */
 const missingField = (reason: string, ...[reader, writer]: string[]) =>
   reason.replace(
     /^The reader's field (\S+) has no default.*/,
@@ -197,7 +198,7 @@ const missingField = (reason: string, ...[reader, writer]: string[]) =>
 function Meaning({ version, before, level = 'NONE' }: { version: Version; before: Version; level?: string }) {
   const checks = [useCheck(version, before, level !== 'NONE'), useCheck(before, version, level !== 'NONE')]
   const [backward, forward] = level.startsWith('FORWARD') ? checks.toReversed() : checks
-  // At the level FULL, a check that fails does not say in which direction.
+  // At the level FULL, a check that fails does not say which direction is incompatible.
   if (!backward || !forward || (level.startsWith('FULL') && !backward.is_compatible)) return null
   const [v, old] = [`v${version.version}`, `v${before.version}`]
   const verdict = (c: Compatibility, good: string, why: string, bad: string) => (
@@ -222,13 +223,13 @@ function Meaning({ version, before, level = 'NONE' }: { version: Version; before
         {verdict(
           backward,
           'Consumers can upgrade first',
-          `With ${v} they read all that ${old} wrote.`,
+          `With ${v} they can read every record written with ${old}.`,
           'Upgrading consumers first would fail',
         )}
         {verdict(
           forward,
           'Producers can upgrade first',
-          `Consumers with ${old} read all that ${v} writes.`,
+          `Consumers with ${old} can read every record written with ${v}.`,
           `Upgrading producers first would break ${old}`,
         )}
       </div>
@@ -236,7 +237,7 @@ function Meaning({ version, before, level = 'NONE' }: { version: Version; before
   )
 }
 
-/** WrittenWith shows which versions the newest records of a topic have. */
+/** WrittenWith shows which schema versions the newest records of a topic were written with. */
 function WrittenWith({ topic, versions }: { topic: string; versions: Version[] }) {
   const { records } = useRecords(path`/v1/topics/${topic}/records?limit=200`, false)
   const ofKeys = versions[0].subject.endsWith('-key')

@@ -25,7 +25,7 @@ export interface Version {
 
 export const subjectsPath = '/registry/subjects'
 
-/** topicOf returns the topic whose keys or values a subject describes by convention, or "". */
+/** topicOf returns TOPIC for a subject that is named TOPIC-key or TOPIC-value, and "" for any other subject. */
 export const topicOf = (subject: string) => /^(.*)-(key|value)$/.exec(subject)?.[1] ?? ''
 
 export const formatNames: Record<string, string> = { AVRO: 'Avro', PROTOBUF: 'Protobuf', JSON: 'JSON Schema' }
@@ -33,12 +33,12 @@ export const formatOf = (v: Version) => formatNames[v.schemaType ?? 'AVRO']
 
 /** levels says what each compatibility level demands of a new version. */
 export const levels: Record<string, string> = {
-  BACKWARD: 'must be able to read the records of the last one',
-  BACKWARD_TRANSITIVE: 'must be able to read the records of all earlier ones',
-  FORWARD: 'must write records that the last one can read',
-  FORWARD_TRANSITIVE: 'must write records that all earlier ones can read',
-  FULL: 'must be compatible with the last one in both directions',
-  FULL_TRANSITIVE: 'must be compatible with all earlier ones in both directions',
+  BACKWARD: 'must be able to read records written with the previous version',
+  BACKWARD_TRANSITIVE: 'must be able to read records written with any earlier version',
+  FORWARD: 'must write records that the previous version can read',
+  FORWARD_TRANSITIVE: 'must write records that all earlier versions can read',
+  FULL: 'must be compatible with the previous version in both directions',
+  FULL_TRANSITIVE: 'must be compatible with all earlier versions in both directions',
   NONE: 'are not checked',
 }
 

@@ -14,7 +14,7 @@ import { toast } from '../parts/toast'
 
 interface Props {
   topics: Topic[]
-  /** Called for each topic that has been changed, so that another attempt leaves it out. */
+  /** Called for each topic that has been changed, so that a retry skips that topic. */
   finished: (name: string) => void
 }
 
@@ -37,7 +37,7 @@ export function Selection({ topics, finished }: Props) {
   )
 }
 
-/** useEach tries a request for each topic in a dry run, and then runs them. Both stop at the first error. */
+/** useEach previews one request per topic as a dry run, and can then send them for real. Both passes stop on error. */
 function useEach(p: Props, method: string, suffix: string, body: unknown, ready: boolean, report: string) {
   const [names] = useState(() => p.topics.map((t) => t.name))
   const to = (name: string) => path`/v1/topics/${name}` + suffix

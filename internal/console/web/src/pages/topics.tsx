@@ -100,7 +100,7 @@ function useFavouritesFirst(list: List<Topic> | undefined, filter: string, enabl
   return [...all.filter((t) => names.includes(t.name)), ...all.filter((t) => !names.includes(t.name))]
 }
 
-/** useSelection returns the selected rows, and the column that selects. A row that the filter hides does not count. */
+/** useSelection returns the selected rows and the checkbox column. Rows hidden by the filter are never returned. */
 function useSelection(rows: Topic[]) {
   const [names, setNames] = useState<string[]>([])
   const drop = (name: string) => setNames((all) => all.filter((n) => n !== name))

@@ -1,4 +1,4 @@
-// The first minute with an empty cluster.
+// The welcome page, which helps a new user get started with an empty cluster.
 
 import { Cable, Play, Plus } from 'lucide-react'
 import type { ReactNode } from 'react'
@@ -13,7 +13,10 @@ import { Section } from '../parts/page'
 import { ErrorNote, Note } from '../parts/state'
 import { toast, toastError } from '../parts/toast'
 
-/** Each sample is a Datagen connector, and a topic with the same name. The interval is the longest pause, in ms. */
+/**
+ * Each sample consists of a Datagen connector and a topic with the same name. The interval is the longest pause between
+ * two records, in milliseconds.
+ */
 const samples = [
   { name: 'sample-orders', quickstart: 'orders', interval: 400 },
   { name: 'sample-payments', quickstart: 'transactions', interval: 500 },
@@ -38,7 +41,7 @@ async function removeSamples() {
   const remove = (to: string) => send('DELETE', to).catch((e) => (statusOf(e) === 404 ? null : Promise.reject(e)))
   for (const { name } of samples) await send('PUT', `/connect/connectors/${name}/stop`)
   await new Promise((done) => setTimeout(done, 2000)) // a task that is still running would create its topic again
-  // Without its offsets, a connector starts from the beginning if the sample data is added again.
+  // Delete the offsets, so that the connectors start from the beginning if the sample data is added again.
   for (const { name } of samples) await remove(`/connect/connectors/${name}/offsets`)
   for (const { name } of samples) {
     await remove(`/v1/topics/${name}`)
@@ -104,7 +107,7 @@ producer.send(record, Timeout::Never).await.map_err(|(e, _)| e)?; // returns whe
   kcat: `echo world | kcat -b ${address} -P -t hello`,
 })
 
-/** The children are warnings, such as that of a laptop's disk that is filling up. */
+/** Welcome shows its children at the bottom of the page. They are warnings, for example that the disk is filling up. */
 export function Welcome({ cluster, children }: { cluster: Cluster; children: ReactNode }) {
   const session = useSession()
   const sample = useChange(addSamples)

@@ -14,7 +14,7 @@ export function Beetle() {
   )
 }
 
-/** favicon returns the address of the tab's icon, whose colour shows the cluster's state. */
+/** favicon returns the URL of the browser tab's icon, whose colour shows the cluster's state. */
 export function favicon(tone: '' | 'warn' | 'bad') {
   const colour = { '': '#2a9199', warn: '#dd8b0b', bad: '#d5402f' }[tone]
   const paths = `<path d="${legs}" stroke="${colour}" stroke-width="1.5"/><path d="${body}" fill="${colour}"/>`

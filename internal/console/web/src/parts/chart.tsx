@@ -1,4 +1,4 @@
-// Charts over time, drawn as SVG. The scale is on the right, where the newest value is.
+// Time series charts, drawn as SVG. The y-axis is on the right, next to the newest value.
 
 import { ChevronDown } from 'lucide-react'
 import { type PointerEvent, useId } from 'react'
@@ -21,7 +21,7 @@ export interface Line {
   colour: string
   opacity?: number
   fill?: boolean
-  /** Whether the line hangs below the axis. */
+  /** Whether the line is mirrored, so that it is drawn below the x-axis. */
   mirror?: boolean
   /** Whether a dot marks the newest value. */
   dot?: boolean
@@ -33,12 +33,15 @@ interface Props {
   lines: Line[]
   unit: Unit
   height?: number
-  /** Fills the space where the first series is above the second. */
+  /** Shades the area between two series, wherever the series "above" is higher than the series "below". */
   band?: { above: string; below: string; colour: string; opacity: number }
   events?: { time: string; text: string }[]
   /** The series whose highest value gets a label, if it stands out. */
   peak?: string
-  /** When a share reaches 100%, in milliseconds since 1970. The forecast has its own scale of time. */
+  /**
+   * The time at which a percentage is forecast to reach 100%, in milliseconds since 1970. The forecast is drawn to the
+   * right of the samples, on a different time scale.
+   */
   full?: number
 }
 
@@ -49,7 +52,7 @@ const formats: Record<Unit, (value: number) => string> = {
   share: f.percent,
 }
 
-/** pointed is the time under the pointer, in seconds. All charts of a page mark it. */
+/** pointed is the time under the pointer, in seconds. All charts on the page show a cursor at that time. */
 const pointed = store<number | undefined>(undefined)
 
 export const seriesPath = (names: string, params: Params, range?: string | null) =>
@@ -60,7 +63,7 @@ export function useSeries(names: string, params: Params = {}, enabled = true) {
   return useLive<Series>(enabled && path, { keep: true }).data
 }
 
-/** Range names the time that the page's charts cover, and lets the user choose another. */
+/** Range shows the time range that the page's charts cover, and lets the user choose a different one. */
 export function Range({ series }: { series?: Series }) {
   const chosen = useParam('for')
   const span = ((series?.times.at(-1) ?? 0) - (series?.times[0] ?? 0)) * f.second
@@ -90,7 +93,7 @@ export function Legend({ items }: { items: { label: string; colour?: string; val
   )
 }
 
-/** scaleUnit returns the unit in which a scale up to the given value is labelled. */
+/** scaleUnit returns the unit for the labels of a y-axis whose highest value is top. */
 function scaleUnit(unit: Unit, top: number): [size: number, name: string] {
   if (unit === 'share') return [0.01, '%']
   if (unit === 'bytes') return [f.byteUnit(top)[0], ` ${f.byteUnit(top)[1]}/s`]
@@ -109,7 +112,7 @@ function scale(unit: Unit, up: number, down: number | undefined) {
   const [size, name] = scaleUnit(unit, most)
   const step = unit === 'share' ? 0.5 : roundUp((Math.max(most, up + (down ?? 0)) / size) * 0.34) * size
   const rounded = unit === 'share' ? 1 : Math.ceil(most / step) * step
-  // A mirrored chart has little height for each half, so it ends where the data does, and not at a grid line.
+  // A mirrored chart has little height for each half, so its y-axis ends near the data, not at a grid line.
   const [low, high] = down === undefined ? [0, rounded] : [-Math.max(down * 1.05, step / 2), Math.max(up * 1.05, step)]
   const [bottom, top] = [Math.ceil(low / step), Math.floor(high / step + 1e-9)]
   const ticks = Array.from({ length: top - bottom + 1 }, (_, i) => {
@@ -123,7 +126,7 @@ function scale(unit: Unit, up: number, down: number | undefined) {
   return { low, high, ticks }
 }
 
-/** runs returns the points of each stretch without a gap. */
+/** runs splits the values at each null, and returns the points of each resulting segment of the line. */
 function runs(values: Values, point: (value: number, i: number) => [number, number]) {
   const all: [number, number][][] = [[]]
   for (const [i, value] of values.entries()) {
@@ -273,7 +276,7 @@ function Plot({ series, lines, width, height, ...p }: Props & { width: number; h
   )
 }
 
-/** End marks the newest value of a line, and continues the line to a forecast. */
+/** End marks the newest value of a line with a dot. If there is a forecast, it extends the line to that point. */
 function End({ at, to, colour }: { at?: number[]; to?: number[]; colour: string }) {
   return (
     at && (
@@ -299,7 +302,7 @@ function ForecastAxis({ from, now, full, width, y }: Record<'from' | 'now' | 'fu
   )
 }
 
-/** Peak names the highest value, if that is at least twice the median. */
+/** Peak labels the highest value, if that value is at least twice the median. */
 function Peak(
   p: { times: number[]; values: Values; unit: Unit; width: number } & Record<'x' | 'y', (n: number) => number>,
 ) {
@@ -314,7 +317,7 @@ function Peak(
   )
 }
 
-/** Marks shows events as vertical lines, and names the newest. */
+/** Marks shows events as vertical lines, and labels the newest event. */
 function Marks({
   x,
   width,

@@ -3,10 +3,10 @@
 import { type ReactNode, useLayoutEffect, useRef } from 'react'
 import { type Token, tokens } from '../lib/json'
 
-/** Text beyond this length has no colours, because each token is an element. */
+/** Text longer than this is not coloured, because each token needs its own DOM element. */
 const maxColoured = 50_000
 
-/** marked highlights the first occurrences of a word, whatever their case. */
+/** marked highlights the first 200 occurrences of a word, ignoring case. */
 export function marked(text: string, word?: string): ReactNode {
   if (!word) return text
   const parts = text.split(new RegExp(`(${word.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')})`, 'i'))
@@ -26,7 +26,10 @@ export function Json({ text, word }: { text: string; word?: string }) {
   return text.length > maxColoured ? text : <Tokens list={tokens(text)} word={word} />
 }
 
-/** JsonLine looks like Json, with half the elements: punctuation has the colour of the surrounding one. */
+/**
+ * JsonLine renders like Json, but with half as many DOM elements: punctuation gets no element of its own, and inherits
+ * its colour from the enclosing element.
+ */
 export function JsonLine({ text, word }: { text: string; word?: string }) {
   return (
     <span className="p">

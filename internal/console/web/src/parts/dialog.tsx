@@ -11,11 +11,11 @@ import { Input, Labelled } from './form'
 import { Effect, ErrorNote } from './state'
 import { toast } from './toast'
 
-/** A page shows the dialog that the parameter "do" names, so that links and the command menu can open it. */
+/** A page shows the dialog that the URL parameter "do" names, so that links and the command menu can open it. */
 export const openDialog = (name: string) => () => setParams({ do: name })
 export const closeDialog = () => setParams({ do: '' })
 
-/** Modal is the browser's own dialog, which traps the focus and returns it afterwards. */
+/** Modal is the browser's own dialog, which traps the focus while it is open and restores it afterwards. */
 export function Modal(p: { label: string; className?: string; close: () => void; children: ReactNode }) {
   const ref = useRef<HTMLDialogElement>(null)
   useLayoutEffect(() => {
@@ -52,9 +52,9 @@ interface DialogProps {
   error?: Error | null
   /** The text at the left of the footer. */
   summary?: ReactNode
-  /** A button in the place of Cancel. */
+  /** A button that replaces Cancel. */
   other?: ReactNode
-  /** The main button. A dialog without one only informs. */
+  /** The main button. A dialog without a main button only shows information. */
   action?: {
     label: string
     run: () => void
@@ -126,7 +126,7 @@ interface ConfirmProps {
   children: ReactNode
 }
 
-/** Confirm asks before a change that cannot be undone, and for which there is no dry run. */
+/** Confirm asks the user to confirm a change that cannot be undone and has no dry run. */
 export function Confirm({ label, change, done, children, ...rest }: ConfirmProps) {
   const run = useChange(change, done)
   return (
@@ -158,7 +158,7 @@ interface ChangeProps<T> {
   /** A name that the user has to type first. */
   name?: string
   close?: () => void
-  /** What to report after the change. */
+  /** The message to show after the change. */
   report?: string
   done?: (result: T) => void
   children?: ReactNode

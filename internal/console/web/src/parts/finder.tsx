@@ -71,7 +71,7 @@ function actionsOn(found: Found | undefined, s: Session): Result[] {
   })
   const messages = found.kind === 'topic' && s.has('messages')
   return [
-    messages && act(`Search messages of ${found.name}`, Search, 'do=search', '/'),
+    messages && act(`Search messages in ${found.name}`, Search, 'do=search', '/'),
     messages && !s.read_only && act(`Produce to ${found.name}`, Send, 'do=produce', 'E'),
     messages && act(`Watch ${found.name} live`, Radio, 'order=live', 'L'),
     found.kind === 'group' && !s.read_only && act(`Move offsets of ${found.name}`, Rewind, 'do=offsets'),
@@ -79,7 +79,7 @@ function actionsOn(found: Found | undefined, s: Session): Result[] {
   ].filter((result) => result !== false)
 }
 
-/** detailOf names what is wrong with a result, or else describes it. */
+/** detailOf returns the text shown next to a result: its problem if it has one, and otherwise a description. */
 function detailOf({ kind, name, detail }: Found, problems: Problem[]) {
   const problem = problems.find((p) => p.subject.kind === kind && p.subject.name === name && p.highlight)
   return problem
@@ -91,7 +91,7 @@ function results(text: string, found: Found[], problems: Problem[], session: Ses
   const opened = recent.get()
   if (!text) {
     const last = opened.slice(0, 4).map((to) => ({
-      heading: 'Opened last',
+      heading: 'Recently opened',
       icon: sectionOf(to)?.icon ?? History,
       label: decodeURIComponent(to.split('/')[2]),
       detail: sectionOf(to)?.kind,
@@ -145,7 +145,8 @@ export function Finder({ close }: { close: () => void }) {
     if (typeof to === 'string') void go(to)
     else to()
   }
-  // A fast typist presses Enter before the results of the last letter arrive.
+  // A fast typist may press Enter before the results for the full text arrive, so Enter takes effect only once they
+  // have.
   useEffect(() => {
     if (!entered || !current) return
     setEntered(false)
@@ -187,7 +188,7 @@ export function Finder({ close }: { close: () => void }) {
           (found.error?.message ?? `Nothing is called “${text}”.`)
         ) : (
           <span>
-            A record too: <span className="mono">payments/7/58204771</span>
+            You can also open a record: <span className="mono">payments/7/58204771</span>
           </span>
         )}
       </div>

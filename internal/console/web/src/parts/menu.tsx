@@ -12,7 +12,7 @@ export interface Item {
 interface Props {
   label: string
   className?: string
-  /** An item that is false is left out, and "-" is a line. */
+  /** An item that is false is left out, and "-" is a separator. */
   items: (Item | '-' | false | undefined)[]
   children?: ReactNode
 }

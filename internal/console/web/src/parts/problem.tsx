@@ -13,7 +13,7 @@ export const problemsPath = '/v1/problems?limit=100'
 
 export const toneOf = (p: Problem) => (p.severity === 'critical' ? 'bad' : p.severity === 'warning' ? 'warn' : 'off')
 
-/** Sentence links the subject's name, and emphasizes the state. */
+/** Sentence shows a text, with the name of its subject as a link and the `highlight` phrase emphasized. */
 export function Sentence(p: { text: string; subject: Problem['subject']; highlight?: string; tone?: string }) {
   const name = p.subject.kind === 'node' ? `node ${p.subject.name}` : p.subject.name
   const marks = [p.highlight, name].filter(Boolean).map((m) => m!.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'))
@@ -62,7 +62,7 @@ export function RemedyButton({ remedy, className = 'button' }: { remedy: Remedy;
   )
 }
 
-/** Why explains a problem in full: its cause, the evidence, and what helps. */
+/** Why explains a problem in full: its cause, the evidence, and the remedies. */
 export function Why({ problem, here }: { problem: Problem; here: string }) {
   const [best] = problem.remedies
   const button = problem.remedies.find((r) => r.label && (r.request || r.link !== here))

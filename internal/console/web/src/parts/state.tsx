@@ -106,7 +106,7 @@ export function Failure({ error, retry, page }: { error: Error; retry: () => voi
 
 type Loading<T> = Pick<UseQueryResult<T>, 'data' | 'error' | 'dataUpdatedAt'> & { refetch(): unknown }
 
-/** Await shows a query's data. If a later request fails, the last data stays, with its age. */
+/** Await shows a query's data. If a refresh fails, it keeps showing the old data and says when it was fetched. */
 export function Await<T>({
   query,
   page,

@@ -9,9 +9,9 @@ export interface Column<T> {
   /** The classes of the cells. With "num" or "after", the heading is aligned in the same way. */
   className?: string
   width?: number | string
-  /** The value of the parameter "sort" that a click on the heading sets first, such as -size. */
+  /** The value that the first click on the heading gives the URL parameter "sort", such as -size. */
   sort?: string
-  /** Whether only screen readers get the title. */
+  /** Whether the title is hidden from everyone except screen readers. */
   untitled?: boolean
 }
 
@@ -27,7 +27,7 @@ interface Props<T> {
   /** For a list that the server sends in parts: the total number of rows, and the function that loads more. */
   total?: number
   more?: () => void
-  /** For a table with other sections below it: the number of rows at first. More rows then need a click. */
+  /** For a table with other sections below it: how many rows to show at first. The user has to click to see more. */
   first?: number
 }
 
@@ -42,9 +42,9 @@ export function Table<T>(p: Props<T>) {
   const [limit, setLimit] = useState(p.first ?? pageSize)
   const [rows, hold] = useSteadyOrder(p.rows, p.id)
   const columns = p.columns.filter((c) => c !== false)
-  // A row that moves between two requests can be in two parts of a list.
+  // Remove duplicates: if a row changes position between two requests, the server can return it in both.
   const shown = [...new Map(rows.slice(0, limit).map((row) => [p.id(row), row])).values()]
-  // The rows below the window's edge follow after the first frame.
+  // The first frame renders only the rows that fit in the window. The rest are rendered afterwards.
   const complete = useDeferredValue(true, false)
   const drawn = complete ? shown : shown.slice(0, Math.ceil(innerHeight / rowHeight))
   const total = p.total ?? rows.length
@@ -105,7 +105,7 @@ function openRow(e: MouseEvent<HTMLElement>) {
   e.currentTarget.querySelector<HTMLElement>('.rows [data-row]')?.click()
 }
 
-/** useSteadyOrder keeps the rows in their places while the pointer is over them, unless rows come or go. */
+/** useSteadyOrder keeps the rows in their places while the pointer is over them, unless rows are added or removed. */
 function useSteadyOrder<T>(rows: T[], id: (row: T) => string | number) {
   const [places, setPlaces] = useState<Map<string | number, number>>()
   const hold = (on: boolean) => setPlaces(on ? new Map(rows.map((row, i) => [id(row), i])) : undefined)
@@ -151,7 +151,7 @@ export function More({ label, load, manual }: { label: string; load: () => void;
   )
 }
 
-/** RowButton acts on one row. Screen readers also get the row's name. */
+/** RowButton acts on one row. Its label for screen readers includes the row's name. */
 export function RowButton({ label, name, run }: { label: string; name: string; run: () => void }) {
   return (
     <button type="button" className="button plain small" aria-label={`${label.replace('…', '')} ${name}`} onClick={run}>
