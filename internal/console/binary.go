@@ -19,7 +19,8 @@ import (
 const (
 	// maxWindow limits the memory for decompressing a value. zstd needs special options to use more.
 	maxWindow = 8 << 20
-	// Other data often happens to be valid Protobuf. maxField and maxDepth reject much of it.
+	// Arbitrary binary data often happens to parse as Protobuf. Limiting the field numbers (maxField) and the nesting
+	// depth (maxDepth) rejects many of these false matches.
 	maxField, maxDepth = 2047, 16
 	// listProtobufBytes is the largest value that a list tries to read as Protobuf. The attempt has to parse the whole
 	// value, and may encode it once for each level of nesting.
@@ -82,7 +83,7 @@ func decompress(value []byte, n int) (codec string, data []byte) {
 	return codec, data
 }
 
-// commitOf describes a record of __consumer_offsets. It returns nil if the record is not a commit.
+// commitOf describes a record of __consumer_offsets. It returns nil if the record is not an offset commit.
 func commitOf(key, value []byte) []byte {
 	k, v := kmsg.NewOffsetCommitKey(), kmsg.NewOffsetCommitValue()
 	if len(key) < 2 || binary.BigEndian.Uint16(key) > 1 || k.ReadFrom(key) != nil || v.ReadFrom(value) != nil {
@@ -91,8 +92,8 @@ func commitOf(key, value []byte) []byte {
 	return fmt.Appendf(nil, "%s committed %s/%d at %d", k.Group, k.Topic, k.Partition, v.Offset)
 }
 
-// appendFields appends a Protobuf message as a JSON object with the fields' numbers as keys. A repeated field repeats
-// its key. It returns nil if data is not such a message.
+// appendFields appends a Protobuf message as a JSON object with the fields' numbers as keys. The key of a repeated
+// field appears once for each element. appendFields returns nil if data is not a Protobuf message.
 func appendFields(to, data []byte, depth int) []byte {
 	if len(data) == 0 || depth > maxDepth {
 		return nil
@@ -109,7 +110,7 @@ func appendFields(to, data []byte, depth int) []byte {
 			var v uint64
 			v, n = protowire.ConsumeVarint(data)
 			to = strconv.AppendInt(to, int64(v), 10)
-		case protowire.Fixed32Type, protowire.Fixed64Type: // only the schema says whether it is an integer
+		case protowire.Fixed32Type, protowire.Fixed64Type: // without a schema, this may be an integer or a float
 			if n = protowire.ConsumeFieldValue(number, kind, data); n > 0 {
 				to = fmt.Appendf(to, `"% x"`, data[:n])
 			}
@@ -130,7 +131,7 @@ func appendFields(to, data []byte, depth int) []byte {
 
 // appendBytesField appends a field that is a string, a message, or other bytes in Base64.
 func appendBytesField(to, field []byte, depth int) []byte {
-	if isText(field) && !bytes.HasPrefix(field, []byte("\n")) { // that byte is also the tag of a message's first field
+	if isText(field) && !bytes.HasPrefix(field, []byte("\n")) { // a leading '\n' may be the tag of field 1
 		text, _ := json.Marshal(string(field)) // cannot fail
 		return append(to, text...)
 	} else if message := appendFields(to, field, depth+1); message != nil {

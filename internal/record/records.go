@@ -66,7 +66,8 @@ func (b Batch) Records(d Decompression, visit func(Record) error) error {
 		return err
 	}
 	defer release()
-	// If compaction has set a delete horizon, it replaces the base timestamp, and timestamp deltas are relative to it.
+	// If compaction has set a delete horizon, the base timestamp field holds that horizon. The timestamp deltas are
+	// then relative to the horizon.
 	base, baseTime, appendTime := b.BaseOffset(), b.BaseTimestamp(), b.LogAppendTime()
 	var f fields
 	for range b.Count() {

@@ -121,9 +121,9 @@ var known = []struct {
 		"Gregor refuses a dead letter topic whose name is invalid. Kafka stores the name.",
 		func(r kmsg.Request) bool { return strings.Contains(show(r), "errors.deadletterqueue.topic.name") }},
 	{regexp.MustCompile(`^ShareFetch Topics.Partitions.CurrentLeader.Leader(ID|Epoch): 0 -> -1$`),
-		"If a response names no new leader, Gregor returns -1 as its id and epoch. Kafka returns 0.", nil},
+		"If a response names no new leader, Gregor returns -1 as the leader's id and epoch. Kafka returns 0.", nil},
 	{regexp.MustCompile(`^StreamsGroupHeartbeat ErrorCode: \d+ -> 42$`),
-		"Gregor refuses repeated task offsets before it looks for the group and the member. Kafka does that afterward.",
+		"Gregor checks for duplicate task offsets before it looks up the group and member. Kafka checks afterward.",
 		func(r kmsg.Request) bool {
 			req := r.(*kmsg.StreamsGroupHeartbeatRequest)
 			return max(len(req.TaskOffsets), len(req.TaskEndOffsets)) > 1

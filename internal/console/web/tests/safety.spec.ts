@@ -1,4 +1,5 @@
-// Hostile content, exact numbers, logins, and changes that have to do what their dialogs say.
+// Tests hostile content, the precision of numbers, and logins, and checks that each dialog makes the change it
+// describes.
 
 import { readFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
@@ -286,7 +287,7 @@ test('a role can be created, given a rule, and deleted', async ({ page }) => {
   await expect(button(page, 'Delete couriers')).toBeHidden()
 })
 
-test('a denied name cannot smuggle other rights into a grant', async ({ page }) => {
+test('a resource name from a denied request cannot smuggle other rights into a grant', async ({ page }) => {
   const group = 'x alter=cluster'
   const ann = { Authorization: `Basic ${btoa(`ann:${password}`)}` }
   expect((await page.request.get(`/v1/groups/${encodeURIComponent(group)}`, { headers: ann })).status()).toBe(403)

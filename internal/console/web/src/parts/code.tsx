@@ -3,10 +3,10 @@
 import { type ReactNode, useLayoutEffect, useRef } from 'react'
 import { type Token, tokens } from '../lib/json'
 
-/** Text beyond this length has no colours, because each token is an element. */
+/** Text longer than this is not coloured, because each token needs its own DOM element. */
 const maxColoured = 50_000
 
-/** marked highlights the first occurrences of a word, whatever their case. */
+/** marked highlights the first 200 occurrences of a word, ignoring case. */
 export function marked(text: string, word?: string): ReactNode {
   if (!word) return text
   const parts = text.split(new RegExp(`(${word.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')})`, 'i'))
