@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Cluster is what a cluster reports about itself.
@@ -136,7 +137,7 @@ func (c *Client) brokers(ctx context.Context) (Cluster, error) {
 			b.State = Fenced
 		}
 	}
-	slices.SortFunc(d.Brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.Sort(d.Brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	return d, nil
 }
 
@@ -185,7 +186,7 @@ func (c *Client) features(ctx context.Context) []Feature {
 		}
 		features = append(features, f)
 	}
-	slices.SortFunc(features, func(a, b Feature) int { return cmp.Compare(a.Feature, b.Feature) })
+	sorting.Sort(features, func(a, b Feature) int { return cmp.Compare(a.Feature, b.Feature) })
 	return features
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Resource is something that has configs: a topic, a broker, all brokers, a group or a client metrics subscription.
@@ -125,7 +126,7 @@ func (c *Client) Configs(ctx context.Context, of Resource) ([]Config, error) {
 	for _, e := range answer.Configs {
 		entries = append(entries, configOf(of.kind, e))
 	}
-	slices.SortFunc(entries, func(a, b Config) int { return cmp.Compare(a.Key, b.Key) })
+	sorting.Sort(entries, func(a, b Config) int { return cmp.Compare(a.Key, b.Key) })
 	return entries, nil
 }
 

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // ListedGroup is the group summary that Groups returns.
@@ -181,7 +183,7 @@ func groupOf(g kadm.DescribedGroupLag) Group {
 		d.Offsets = append(d.Offsets, groupOffsetOf(l))
 		d.Lag += max(l.Lag, 0)
 	}
-	slices.SortFunc(d.Members, func(a, b Member) int { return cmp.Compare(a.Member, b.Member) })
+	sorting.Sort(d.Members, func(a, b Member) int { return cmp.Compare(a.Member, b.Member) })
 	return d
 }
 

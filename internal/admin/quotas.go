@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/quota"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Quota is one client quota. Each name is nil if it is not part of the entity, and "" if it is the default.
@@ -137,7 +137,7 @@ func (c *Client) Quotas(ctx context.Context) ([]Quota, error) {
 			quotas = append(quotas, q)
 		}
 	}
-	slices.SortFunc(quotas, func(a, b Quota) int {
+	sorting.Sort(quotas, func(a, b Quota) int {
 		return cmp.Or(compareNames(a.User, b.User), compareNames(a.ClientID, b.ClientID), compareNames(a.IP, b.IP), cmp.Compare(a.Key, b.Key))
 	})
 	return quotas, nil

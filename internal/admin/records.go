@@ -11,11 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // sortByPartition sorts a list by topic and partition.
 func sortByPartition[T any](list []T, key func(T) TopicPartition) {
-	slices.SortFunc(list, func(a, b T) int {
+	sorting.Sort(list, func(a, b T) int {
 		x, y := key(a), key(b)
 		return cmp.Or(cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
 	})

@@ -18,7 +18,7 @@ const module = "github.com/gregorhq/gregor/"
 // layers lists the packages of each layer, lowest first. A package imports only packages of lower layers. This list and
 // the ones below also contain packages that are planned but do not exist yet.
 var layers = [][]string{
-	{"kafka", "must", "loop", "vfs", "memory", "pattern", "packaging"},
+	{"kafka", "must", "loop", "vfs", "memory", "pattern", "sorting", "packaging"},
 	{"wire", "record", "config", "auth", "quota", "assign", "placement", "schema", "telemetry"},
 	{"storage", "metadata", "statemachine", "server", "peer"},
 	{"liveness", "delay", "sim", "diagnose"},

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Topic is a topic and its partition count.
@@ -124,7 +125,7 @@ func newPlan(members []Member, compare func(a, b *Member) int) *plan {
 	} else {
 		p.addTopics()
 	}
-	slices.SortFunc(p.topics, func(a, b plannedTopic) int { return bytes.Compare(a.id[:], b.id[:]) })
+	sorting.Sort(p.topics, func(a, b plannedTopic) int { return bytes.Compare(a.id[:], b.id[:]) })
 	return p
 }
 

@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // interview prompts the user for answers.
@@ -112,7 +114,7 @@ func (s *connectorSession) askForClass(i *interview) (string, error) {
 		return "", err
 	}
 	short := func(p plugin) string { return p.Class[strings.LastIndexByte(p.Class, '.')+1:] }
-	slices.SortFunc(plugins, func(a, b plugin) int { return cmp.Or(cmp.Compare(b.Type, a.Type), cmp.Compare(a.Class, b.Class)) })
+	sorting.Sort(plugins, func(a, b plugin) int { return cmp.Or(cmp.Compare(b.Type, a.Type), cmp.Compare(a.Class, b.Class)) })
 	t := newTable("NUMBER", "TYPE", "CONNECTOR")
 	for n, p := range plugins {
 		t.add(n+1, p.Type, short(p))

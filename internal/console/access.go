@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 const userPrefix, rolePrefix = "User:", auth.RoleType + ":"
@@ -147,7 +148,7 @@ func (c *call) rules() (*admin.Client, *rules, error) {
 // where returns the ACLs that f selects, sorted.
 func (r *rules) where(f func(*auth.ACL) bool) []Rule {
 	all := convert(keep(r.acls, f), ruleOf)
-	diagnose.Sort(all, func(a, b Rule) int { return cmp.Compare(a.name(), b.name()) })
+	sorting.Stable(all, func(a, b Rule) int { return cmp.Compare(a.name(), b.name()) })
 	return all
 }
 

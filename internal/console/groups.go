@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 const (
@@ -76,7 +77,7 @@ func (c *call) group() (GroupDetail, error) {
 		return GroupDetail{}, err
 	}
 	positions := slices.Clone(g.Positions)
-	diagnose.Sort(positions, func(a, b diagnose.Position) int {
+	sorting.Stable(positions, func(a, b diagnose.Position) int {
 		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Lag, a.Lag))
 	})
 	d := GroupDetail{Group: groupOf(g, c.behind(v)[g.Name]), Coordinator: g.Coordinator, Assignor: g.Assignor,
@@ -202,7 +203,7 @@ func (c *call) moved(plan []admin.OffsetReset, members int) MovedOffsets {
 	for _, p := range plan {
 		m.ReadAgain, m.Skipped = m.ReadAgain+max(-p.Change, 0), m.Skipped+max(p.Change, 0)
 	}
-	diagnose.Sort(m.Partitions, func(a, b MovedOffset) int {
+	sorting.Stable(m.Partitions, func(a, b MovedOffset) int {
 		return cmp.Compare(max(b.Change, -b.Change), max(a.Change, -a.Change))
 	})
 	var effects []string

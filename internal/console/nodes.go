@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 func (c *call) nodes() (Nodes, error) {
@@ -83,7 +84,7 @@ func leadersOf(v *monitor.View) []TopicLeaders {
 	all := convert(v.Topics, func(t *diagnose.Topic) TopicLeaders {
 		return TopicLeaders{Topic: t.Name, Size: summarize(t).Size, Partitions: len(t.Partitions)}
 	})
-	diagnose.Sort(all, func(a, b TopicLeaders) int { return cmp.Compare(b.Size, a.Size) })
+	sorting.Stable(all, func(a, b TopicLeaders) int { return cmp.Compare(b.Size, a.Size) })
 	all = all[:min(len(all), 20)]
 	for i := range all {
 		partitions := v.Topic(all[i].Topic).Partitions
@@ -206,7 +207,7 @@ func (c *call) clients() (Clients, error) {
 		func(s *ClientSoftware) ClientSoftware {
 			return ClientSoftware{s.Software, distinct(s.Versions), distinct(s.Programs), s.Connections}
 		})
-	diagnose.Sort(all.Items, func(a, b ClientSoftware) int {
+	sorting.Stable(all.Items, func(a, b ClientSoftware) int {
 		return cmp.Or(cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Software, b.Software))
 	})
 	return all, nil

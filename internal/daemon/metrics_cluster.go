@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // partitionCounts is what a node's metadata says about partitions.
@@ -107,7 +108,7 @@ func (c *collector) groupProgress(e *emitter, v *monitor.View) {
 	for i := range v.Groups {
 		groups[i], progress[&v.Groups[i]] = &v.Groups[i], v.Groups[i].Progress()
 	}
-	diagnose.Sort(groups, func(a, b *diagnose.Group) int {
+	sorting.Stable(groups, func(a, b *diagnose.Group) int {
 		p, q := progress[a], progress[b]
 		return cmp.Or(cmp.Compare(q.Waiting, p.Waiting), cmp.Compare(q.Lag, p.Lag))
 	})

@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/replica"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // otherLabel stands for the topics or groups beyond metrics.series.max. It is not a valid topic name.
@@ -46,7 +46,7 @@ func (o *overflow) report(e *emitter, label string, limit int, all []labelled) {
 			}
 		}
 	}
-	diagnose.Sort(all, func(a, b labelled) int {
+	sorting.Stable(all, func(a, b labelled) int {
 		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.name, b.name))
 	})
 	current, rest := map[string]map[series]int64{}, map[series]int64{}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 const (
@@ -53,8 +54,8 @@ func (s *Snapshot) Problems() []Problem {
 	for i := range s.Groups {
 		add(s.Lag(&s.Groups[i]))
 	}
-	Sort(all[groups:], func(a, b Problem) int { return a.Since.Compare(b.Since) })
-	Sort(all, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) }) // critical first
+	sorting.Stable(all[groups:], func(a, b Problem) int { return a.Since.Compare(b.Since) })
+	sorting.Stable(all, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) }) // critical first
 	return all
 }
 

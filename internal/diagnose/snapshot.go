@@ -244,9 +244,3 @@ func find[T any, K cmp.Ordered](sorted []T, want K, key func(*T) K) *T {
 	}
 	return &sorted[i]
 }
-
-// Sort is like slices.SortStableFunc, for lists that are short or rarely sorted. It exists because
-// slices.SortStableFunc adds 25 kB to the binary for each type that it sorts.
-func Sort[T any](list []T, compare func(a, b T) int) {
-	sort.SliceStable(list, func(i, j int) bool { return compare(list[i], list[j]) < 0 })
-}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/assign"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
@@ -140,7 +141,7 @@ func (s *Service) SharedTopics(
 				}
 			}
 		}
-		slices.SortFunc(topics, func(a, b kmsg.DescribeShareGroupOffsetsRequestGroupTopic) int {
+		sorting.Sort(topics, func(a, b kmsg.DescribeShareGroupOffsetsRequestGroupTopic) int {
 			return strings.Compare(a.Topic, b.Topic)
 		})
 		whenCommitted(d, func() { done(topics, kafka.None) }, fail)

@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // collection is a snapshot that is being taken. It asks each broker directly about all the partitions that the broker
@@ -49,9 +50,9 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 	all.Go(func() { c.Connectors = orPrevious(ctx, t.options.Connectors, t.previous.Connectors) })
 	all.Go(func() { c.Subjects = orPrevious(ctx, t.options.Subjects, t.previous.Subjects) })
 	all.Wait()
-	slices.SortFunc(c.Groups, func(a, b diagnose.Group) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Sort(c.Groups, func(a, b diagnose.Group) int { return cmp.Compare(a.Name, b.Name) })
 	c.Groups = slices.CompactFunc(c.Groups, func(a, b diagnose.Group) bool { return a.Name == b.Name })
-	diagnose.Sort(c.Transactions, func(a, b diagnose.Transaction) int {
+	sorting.Stable(c.Transactions, func(a, b diagnose.Transaction) int {
 		return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.ID, b.ID))
 	})
 	return c.View, nil
@@ -101,7 +102,7 @@ func (c *collection) layout(ctx context.Context) error {
 			})
 		}
 	}
-	slices.SortFunc(c.Topics, func(a, b diagnose.Topic) int { return cmp.Compare(a.Name, b.Name) })
+	sorting.Sort(c.Topics, func(a, b diagnose.Topic) int { return cmp.Compare(a.Name, b.Name) })
 	c.addMissingNodes()
 	if short && c.Controller >= 0 {
 		moves, _ := c.brokers.Reassignments(ctx)
@@ -153,7 +154,7 @@ func (c *collection) addMissingNodes() {
 func (c *collection) topicOf(t kmsg.MetadataResponseTopic) diagnose.Topic {
 	topic := diagnose.Topic{Name: *t.Topic, ID: kafka.TopicID(t.TopicID).String(),
 		Internal: t.IsInternal || ownTopic(*t.Topic)}
-	diagnose.Sort(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
+	sorting.Stable(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
 		return cmp.Compare(a.Partition, b.Partition)
 	})
 	down := func(id int32) bool { return !c.Node(id).Up() }

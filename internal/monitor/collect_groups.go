@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // groupsPerRequest keeps the responses about groups small.
@@ -275,7 +276,7 @@ func (c *collection) commits(ctx context.Context, node int32, parts map[string]*
 
 // assemble returns the group with its positions. It does not fill in their lag.
 func (g *groupParts) assemble(s *diagnose.Snapshot) diagnose.Group {
-	diagnose.Sort(g.Members, func(a, b diagnose.Member) int {
+	sorting.Stable(g.Members, func(a, b diagnose.Member) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	members, uses := map[string]*diagnose.Member{}, map[string]int{}

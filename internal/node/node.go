@@ -16,7 +16,6 @@ import (
 	"maps"
 	"math"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -43,6 +42,7 @@ import (
 	"github.com/gregorhq/gregor/internal/server"
 	"github.com/gregorhq/gregor/internal/share"
 	"github.com/gregorhq/gregor/internal/sharestate"
+	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/storage"
 	"github.com/gregorhq/gregor/internal/telemetry"
 	"github.com/gregorhq/gregor/internal/txn"
@@ -463,7 +463,7 @@ func (n *Node) describeQuorum() api.QuorumState {
 		state.Observers = append(state.Observers, replicaOf(o.Node, o.End, o.At))
 	}
 	for _, list := range [][]api.QuorumReplica{state.Voters, state.Observers} {
-		slices.SortFunc(list, func(a, b api.QuorumReplica) int { return cmp.Compare(a.Node, b.Node) })
+		sorting.Sort(list, func(a, b api.QuorumReplica) int { return cmp.Compare(a.Node, b.Node) })
 	}
 	return state
 }

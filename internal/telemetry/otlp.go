@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Clients push an OpenTelemetry MetricsData message. This file reads the few fields that are needed directly from the
@@ -107,7 +109,7 @@ func decode(data []byte, plan *Plan) ([]Sample, error) {
 	compare := func(a, b Sample) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Attributes, b.Attributes))
 	}
-	slices.SortStableFunc(d.samples, compare)
+	sorting.Stable(d.samples, compare)
 	return slices.Clone(slices.CompactFunc(d.samples, func(a, b Sample) bool { return compare(a, b) == 0 })), nil
 }
 

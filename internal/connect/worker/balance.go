@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Balancing tasks
@@ -131,7 +133,7 @@ func (b *balancer) revokeExcess(total int, kept map[string][]taskID, shares map[
 		if len(list) <= quota {
 			continue
 		}
-		slices.SortFunc(list, taskID.compare)
+		sorting.Sort(list, taskID.compare)
 		for _, t := range list[quota:] {
 			delete(owners, t)
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Options configure a worker.
@@ -233,7 +234,7 @@ func (s *state) tasks() []taskID {
 			all = append(all, taskID{name, i})
 		}
 	}
-	slices.SortFunc(all, taskID.compare)
+	sorting.Sort(all, taskID.compare)
 	return all
 }
 
