@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A task waits for records that the broker has but that have not been fetched yet, even if the input that they belong
-// to has been empty for a long time.
+// If the broker has records for an input that the task has not fetched yet, the task waits for them, even if that input
+// has been empty for a long time.
 func TestTaskWaitsForRecordsOnIdleInput(t *testing.T) {
 	idle := newQueue()
 	task := &runningTask{lagCheckedAt: time.Now().Add(time.Hour), // so only the test sets the end offsets

@@ -114,7 +114,7 @@ func TestHeadersMatchJava(t *testing.T) {
 	}
 }
 
-// The result for a record that was unmatched before a restart is emitted as soon as stream time passes its window.
+// If a record had no join match before a restart, its result is emitted as soon as stream time passes its window.
 func TestUnmatchedRecordsAreEmittedAfterRestart(t *testing.T) {
 	build := func(b *streams.Builder) {
 		w := streams.Within(ms(10))
@@ -140,8 +140,8 @@ func TestUnmatchedRecordsAreEmittedAfterRestart(t *testing.T) {
 }
 
 // The changelog of a window store keeps rows one day longer than the aggregation needs. This is also the case if the
-// aggregation emits its results on close, although the store itself then keeps rows for longer. A join's changelogs are
-// not compacted, because each changelog key is written only once.
+// aggregation emits its results when a window closes, although the store itself then keeps rows for longer. A join's
+// changelogs are not compacted, because each changelog key is written only once.
 func TestWindowChangelogConfigsMatchJava(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"in": 1, "other": 1, "out": 1})

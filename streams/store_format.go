@@ -9,7 +9,7 @@ func (f rowFormat) row(time int64, value []byte, headers []Header) []byte {
 	return f.timeless(layout.WithTimestamp(time, value), headers)
 }
 
-// timeless encodes a row without adding a timestamp, as for a store whose keys contain the timestamp.
+// timeless encodes a row without adding a timestamp, for example for a store whose keys contain the timestamp.
 func (f rowFormat) timeless(row []byte, headers []Header) []byte {
 	if !f.headers || row == nil {
 		return row

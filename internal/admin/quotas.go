@@ -15,7 +15,8 @@ import (
 	"github.com/gregorhq/gregor/internal/quota"
 )
 
-// Quota is one client quota. Each name is nil if it is not part of the entity, and "" if it is the default.
+// Quota is one client quota. User, ClientID and IP identify the entity that the quota applies to. Each of them is nil
+// if it is not part of the entity, and "" if it stands for the default entity.
 type Quota struct {
 	User     *string `json:"user"`
 	ClientID *string `json:"client_id"`
@@ -29,7 +30,7 @@ func (q *Quota) names() map[string]**string {
 	return map[string]**string{quota.User: &q.User, quota.ClientID: &q.ClientID, quota.IP: &q.IP}
 }
 
-// QuotaNames contains the names that people use for the kinds of quotas.
+// QuotaNames contains the user-facing name of each kind of quota.
 var QuotaNames = [quota.Kinds]string{quota.Produce: "produce", quota.Fetch: "consume", quota.RequestTime: "cpu",
 	quota.Mutations: "partitions", quota.Connections: "connections"}
 
@@ -72,7 +73,7 @@ func (q *Quota) Entity() (parts []string) {
 	return parts
 }
 
-// SetLimit sets the key, and parses the value from a text such as 10MB. For "none", the value is 0.
+// SetLimit sets q.Key according to kind, and parses q.Value from text such as 10MB. For "none", the value is 0.
 func (q *Quota) SetLimit(kind quota.Kind, text string) error {
 	if (kind == quota.Connections) != (q.IP != nil) {
 		return errors.New("only ip=ADDRESS can have a quota for connections, and it can have no other quota")

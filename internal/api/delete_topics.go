@@ -40,7 +40,7 @@ func (r *request) admitDeletions(m *mutations, req *kmsg.DeleteTopicsRequest) (r
 	image := r.session.api.Image()
 	cost := func(t *metadata.Topic) (string, int) {
 		if t == nil || !r.sees(auth.Delete, auth.Cluster, auth.ClusterName) && !r.sees(auth.Delete, auth.Topic, t.Name) {
-			return "", 0 // a charge would reveal that the topic exists
+			return "", 0 // charging the quota would reveal whether the topic exists
 		}
 		return t.Name, len(t.Partitions)
 	}

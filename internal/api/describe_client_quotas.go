@@ -66,7 +66,7 @@ func quotaEntry(entity quota.Entity, c *metadata.Configs) (entry kmsg.DescribeCl
 		entry.Entity = append(entry.Entity, kmsg.DescribeClientQuotasResponseEntryEntity{Type: part.Type, Name: part.Name})
 	}
 	for key, text := range c.All {
-		value, _ := strconv.ParseFloat(text, 64) // the controller has formatted it
+		value, _ := strconv.ParseFloat(text, 64) // cannot fail: the controller wrote this text
 		entry.Values = append(entry.Values, kmsg.DescribeClientQuotasResponseEntryValue{Key: key, Value: value})
 	}
 	return entry

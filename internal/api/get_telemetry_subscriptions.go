@@ -15,14 +15,14 @@ import (
 // telemetryState is what a connection remembers about its client's telemetry (KIP-714).
 type telemetryState struct {
 	software, softwareVersion string    // from ApiVersions
-	nextPush                  time.Time // earlier pushes are refused
-	terminated                [16]byte  // the instance that has sent its last push
+	nextPush                  time.Time // pushes before this time are refused
+	terminated                [16]byte  // the id of the client instance that has sent its final push
 }
 
 // subscriptions caches the parsed client metrics subscriptions.
 type subscriptions struct {
 	mu      sync.Mutex
-	configs []*metadata.Configs // images share these until a subscription changes
+	configs []*metadata.Configs // the cache key: these pointers stay the same until a subscription changes
 	parsed  []*telemetry.Subscription
 }
 
@@ -55,7 +55,8 @@ func (r *request) telemetryPlan(instance [16]byte) (*telemetry.Client, telemetry
 }
 
 // handleGetTelemetrySubscriptions tells a client which metrics to push, and assigns it an instance id if it has none.
-// The response lists no compression types, so the size of a push also bounds the cost of decoding it.
+// The response lists no compression types, so clients push uncompressed data, and the size limit for a push also bounds
+// the cost of decoding it.
 func handleGetTelemetrySubscriptions(a *API, r *request) {
 	instance := r.body.(*kmsg.GetTelemetrySubscriptionsRequest).ClientInstanceID
 	for instance == [16]byte{} {

@@ -46,8 +46,9 @@ func (a *API) frameLimit() int {
 	return int(min(max(2*a.Memory.Limit()/maxDecodedRatio, minMaxFrame), maxFrame))
 }
 
-// bounded reports whether the limits on large requests also apply to other nodes. That is so for the APIs of the share
-// coordinator: nodes send less than minMaxFrame, and on an open listener any client can call them.
+// bounded reports whether the limits on large requests also apply to requests from other nodes. They do for the APIs of
+// the share coordinator: nodes never send such requests larger than minMaxFrame, and on a listener without
+// authentication any client can call these APIs.
 func (r *row) bounded() bool { return r.nodesFrom == allVersions }
 
 // CheckSize returns an error if a client's request exceeds frameLimit. It needs only the start of the frame, so the

@@ -80,7 +80,7 @@ func (p *peer) quotas(strict bool, filter ...kmsg.DescribeClientQuotasRequestCom
 	return strings.Join(all, " ")
 }
 
-// silent checks that the node does not respond for a moment.
+// silent waits briefly, and checks that the node sends no response during that time.
 func (p *peer) silent() {
 	p.t.Helper()
 	_ = p.conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
@@ -190,7 +190,7 @@ func TestMutationQuota(t *testing.T) {
 		}
 		create := func(p *peer, version int16, topics ...kmsg.CreateTopicsRequestTopic) string {
 			resp := p.call(&kmsg.CreateTopicsRequest{Version: version, TimeoutMillis: 10_000, Topics: topics}).(*kmsg.CreateTopicsResponse)
-			text := fmt.Sprint(math.Round(float64(resp.ThrottleMillis) / 100_000)) // the debt in partitions
+			text := fmt.Sprint(math.Round(float64(resp.ThrottleMillis) / 100_000)) // partitions over the quota
 			for _, t := range resp.Topics {
 				text += fmt.Sprint(" ", t.ErrorCode)
 			}
@@ -198,7 +198,7 @@ func TestMutationQuota(t *testing.T) {
 		}
 		p, old := connect(t, b), connect(t, b)
 		for _, c := range [][2]string{
-			{create(p, 7, topic("invalid", 500, 9)), "0 38"}, // refunded
+			{create(p, 7, topic("invalid", 500, 9)), "0 38"}, // a failed creation does not use up quota
 			{create(p, 7, topic("a", 2, 1), topic("b", 1, 1)), "2 0 89"},
 			{create(old, 5, topic("c", 1, 1)), "3 0"},
 		} {

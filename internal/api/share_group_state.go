@@ -9,7 +9,7 @@ import (
 // ReadShareGroupStateSummary (KIP-932). Group coordinators and partition leaders call them.
 func handleShareGroupState(a *API, r *request) {
 	if a.Image().Feature(ShareVersion) == 0 {
-		// The sender may have learned about the feature first, and retries on this error.
+		// The sender may have learned that the feature is enabled before this node did. It retries on this error.
 		r.reply(sharestate.Refusal(r.body, kafka.CoordinatorNotAvailable))
 		return
 	}

@@ -19,8 +19,9 @@ import (
 // and the response says how long the client must wait. The connection is then muted for that long: the server holds
 // back its next request (see session.Delay). So a client gains nothing by ignoring the throttle time.
 //
-// A client could avoid the wait by opening a new connection for each request. Therefore the first request for which a
-// connection needs a quota also waits, until the clients that share this quota have paid their current debt.
+// A client could avoid the wait by opening a new connection for each request. To prevent that, the node also delays a
+// connection's first request that is subject to a quota. If the clients that share the quota have exceeded it, that
+// request waits until the throttle time for their excess usage (their "debt") has passed.
 
 const (
 	// recheckInterval is how often a muted connection checks whether the quotas have changed.
@@ -33,7 +34,7 @@ const (
 // ThrottleStats counts how often, and for how long, quotas of one kind have delayed clients.
 type ThrottleStats struct{ Count, Nanoseconds atomic.Int64 }
 
-// throttle is the quota state of a connection. Only the connection's goroutine uses it, except for until.
+// throttle is the quota state of a connection. Except for the field until, only the connection's goroutine uses it.
 type throttle struct {
 	quotas   quota.Quotas
 	resolved bool              // quotas is up to date for the session's principal, clientID and version
@@ -68,13 +69,13 @@ func (s *session) Delay(frame []byte) time.Duration {
 	h, err := wire.ParseHeader(frame)
 	row := s.api.rows[h.Key]
 	if err != nil || row == nil {
-		return 0 // Request rejects it
+		return 0 // session.Request rejects the frame
 	}
 	if !t.resolved || t.version != image.QuotaVersion() || !bytes.Equal(t.clientID, h.ClientID) {
 		t.resolved, t.version, t.clientID = true, image.QuotaVersion(), append(t.clientID[:0], h.ClientID...)
 		if quotas := s.quotasOf(image, h.ClientID); quotas != t.quotas {
 			t.quotas, t.checked = quotas, [quota.Kinds]bool{}
-			t.until.Store(0) // any debt is found again below
+			t.until.Store(0) // the loop below mutes the connection again if the new quotas have any debt
 		}
 	}
 	if t.quotas == (quota.Quotas{}) {
@@ -129,7 +130,8 @@ func (s *session) addTime(began time.Time) {
 }
 
 // chargeTime charges the processing time of the connection's earlier requests, and returns the throttle time for the
-// current one. The time for a request is known only after its response may have been sent.
+// current one. A request cannot be charged for its own processing time, because its response may have been sent by the
+// time that is known.
 func (s *session) chargeTime() int32 {
 	percentSeconds := 100 * s.throttle.spent.Seconds()
 	s.throttle.spent = 0
@@ -153,9 +155,9 @@ func (a *API) AdmitConnection(peer server.Peer) (delay time.Duration, ok bool) {
 	return delay, true
 }
 
-// mutations applies the controller_mutation_rate quota to one request (KIP-599). It charges for each topic before the
-// controller decides, so that concurrent requests cannot all use the same allowance. If the change fails, the client
-// gets a refund.
+// mutations applies the controller_mutation_rate quota to one request (KIP-599). It charges the quota for each topic
+// before the controller handles the request, so that concurrent requests cannot all use the same allowance. If the
+// change fails, the client gets a refund.
 type mutations struct {
 	r       *request
 	quota   quota.Quota
@@ -201,7 +203,8 @@ func admitted[T any](m *mutations, all []T, cost func(*T) (topic string, partiti
 // succeeded records that the controller has made the change to a topic.
 func (m *mutations) succeeded(topic string) { delete(m.charged, topic) }
 
-// finish refunds the topics that did not succeed, and returns the throttle time for the response.
+// finish refunds the charges for the topics whose change did not succeed, and returns the throttle time for the
+// response.
 func (m *mutations) finish() int32 {
 	a, refund := m.r.session.api, 0
 	for _, partitions := range m.charged { // any order
@@ -229,7 +232,8 @@ func (r *request) muteFor(resp kmsg.Response) {
 	}
 }
 
-// raiseThrottle sets a response's throttle time, unless the response has a longer one or no such field.
+// raiseThrottle sets a response's throttle time, unless the response already has a longer throttle time or has no such
+// field.
 func raiseThrottle(resp kmsg.Response, millis int32) {
 	if throttled, ok := resp.(interface {
 		kmsg.ThrottleResponse

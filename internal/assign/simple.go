@@ -66,7 +66,7 @@ func share(members []Member, indexes []int, partitions []Partition, result [][]P
 			}
 		}
 	}
-	open := 0 // the partitions before this one have all their members
+	open := 0 // index of the first partition that can take another member
 	for n, i := range indexes {
 		for open < len(partitions) && taken[open] == sharing {
 			open++

@@ -29,7 +29,7 @@ func TestStickyPrefersMembersWithState(t *testing.T) {
 	}
 }
 
-// TestStickyInvariants lets members come and go.
+// TestStickyInvariants checks that the assignment stays valid and balanced while members join and leave.
 func TestStickyInvariants(t *testing.T) {
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 0))

@@ -28,10 +28,10 @@ const (
 // form "TIMES LAST", where TIMES is the number of refusals and LAST is the time of the latest, in Unix milliseconds.
 const RefusalsResource = 101
 
-// WithoutLogin is the name of the RefusalsResource that lists clients that connected without logging in and without TLS
-// while an authorizer was configured. In its keys, NAME is the address and the client id, separated by a space. When
-// the list is full, the broker drops its oldest entry. An extra entry with no address then shows when the broker last
-// saw the client that was dropped most recently.
+// WithoutLogin is the name of a special RefusalsResource. It lists the clients that connected without logging in and
+// without TLS while an authorizer was configured. In its keys, NAME is the address and the client id, separated by a
+// space. When the list is full, the broker drops its oldest entry. An extra entry with no address then shows when the
+// broker last saw the client that was dropped most recently.
 const WithoutLogin = "Client:without-login"
 
 // ClusterName is the name of the only resource of type Cluster.

@@ -271,7 +271,7 @@ func TestRolesAddPermissions(t *testing.T) {
 	check(ReaderRole, true, map[string]bool{"read t": false})
 	check(MonitorRole, false, map[string]bool{"read t": false, "describe t": true})
 	if !a.AuthorizeAny(Client{Principal: Principal{"User", "w"}}, Write, Group) {
-		t.Error("the built-in roles count as ACLs that cover a resource")
+		t.Error("denied despite AllowIfNoACL: the built-in roles must not count as ACLs that cover a resource")
 	}
 }
 

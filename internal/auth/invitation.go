@@ -24,8 +24,8 @@ const InvitationType = "Invitation"
 // Invitation lets one new node join a secure cluster.
 //
 // The secret is derived from the key of the cluster's certificate authority, so nodes recognize invitations without
-// storing them. The new node does not send the secret, but derives the private key of a client certificate from it. The
-// invitation is used up once a broker registers with the invitation's raft id.
+// storing them. The new node never sends the secret. Instead, it uses the secret to derive the private key of its
+// client certificate. The invitation is used up once a broker registers with the invitation's raft id.
 type Invitation struct {
 	RaftID    uint64
 	Expires   time.Time // in whole seconds

@@ -196,7 +196,7 @@ func (o *object) Find(key ref.Val) (ref.Val, bool) {
 	return o.e.fromJSON(value, o, string(name)), true
 }
 
-// whole converts all members, for the operations that need them.
+// whole converts the entire object to a CEL map, for operations that need all of its members.
 func (o *object) whole() traits.Mapper {
 	members := map[ref.Val]ref.Val{}
 	if o.e.spend(len(o.text)) {

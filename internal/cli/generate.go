@@ -48,7 +48,8 @@ func manName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(
 // writeManual writes the man pages of a command and its subcommands.
 func writeManual(c *cobra.Command, dir string) error {
 	for _, m := range c.Commands() {
-		if m.IsAvailableCommand() && c.Name() != "completion" { // cobra writes the help for each shell, in Markdown
+		// Skip the per-shell subcommands of "completion", because cobra generates their help text in Markdown.
+		if m.IsAvailableCommand() && c.Name() != "completion" {
 			if err := writeManual(m, dir); err != nil {
 				return err
 			}
@@ -90,7 +91,7 @@ func manFlag(f *pflag.Flag) string {
 	if f.Hidden || f.Name == "help" {
 		return ""
 	}
-	// pflag knows the name of the value, and whether the default is worth showing.
+	// Let pflag format the flag: it knows the placeholder for the flag's value, and whether to show the default.
 	one, unwrapped := pflag.NewFlagSet("", pflag.ContinueOnError), *f
 	unwrapped.Usage = strings.ReplaceAll(f.Usage, "\n", " ")
 	one.AddFlag(&unwrapped)

@@ -13,7 +13,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// deadline is the value of --delay or --expires: a time, or a duration from when each record is sent.
+// deadline is the value of --delay or --expires: either an absolute time, or a duration that starts when each record is
+// sent.
 type deadline struct {
 	text  string // empty if the flag is not set
 	at    time.Time

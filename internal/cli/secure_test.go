@@ -308,7 +308,7 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 		}
 		restart(i + 1)
 	}
-	for listed := false; !listed; { // until the client has used a node that has restarted
+	for listed := false; !listed; { // until the load client has connected to a restarted node
 		state := secure(0)
 		if state.State != "ready" || slices.ContainsFunc(state.Clients, func(c admin.AnonymousClient) bool {
 			return c.Address != "127.0.0.1" || c.ClientID == wire.NodeClientID

@@ -15,7 +15,7 @@ func TestDelayedAndExpiredRecordsAreHidden(t *testing.T) {
 	fails := func(text string, args ...string) {
 		t.Helper()
 		if r := run("", args...); r.status == 0 || !strings.Contains(r.text(), text) {
-			t.Fatalf("%v: %q is missing in:\n%s", args, text, r.text())
+			t.Fatalf("%v: %q is missing from:\n%s", args, text, r.text())
 		}
 	}
 	must(t, "", "topic", "create", "jobs", "--partitions", "1")
@@ -53,7 +53,7 @@ func TestDelayedAndExpiredRecordsAreHidden(t *testing.T) {
 	}
 	if out := strings.Join(strings.Fields(must(t, "", "topic", "describe", "jobs")), " "); !strings.Contains(out,
 		"DELAYED NEXT DUE") || !strings.HasSuffix(out, " 2 "+due) {
-		t.Fatalf("the pending records are missing in: %s", out)
+		t.Fatalf("the pending records are missing from: %s", out)
 	}
 	must(t, "", "produce", "jobs", "last", "--delay", "1h")
 	if out := must(t, "", "consume", "jobs", "--from-beginning", "--until", "end"); out != "before\nnow\nsoon\n" {

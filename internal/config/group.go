@@ -91,7 +91,7 @@ func checkGroupText(name, value string) error {
 type OffsetReset struct {
 	Earliest   bool
 	ByDuration bool
-	Age        time.Duration // of the first record, with ByDuration
+	Age        time.Duration // with ByDuration, the group starts at the first record that is at most this old
 }
 
 // ParseOffsetReset parses a value of share.auto.offset.reset.

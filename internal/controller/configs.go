@@ -248,7 +248,7 @@ func (m *machine) newValue(r metadata.Resource, set *metadata.Configs, e configE
 	}
 	if err := m.options.Configs.Check(r.Type, r.Name, e.key, value); err != nil {
 		code := kafka.InvalidConfig
-		// In Kafka, the broker checks its own configs, and returns this code.
+		// In Kafka, the broker rather than the controller validates broker configs, and it returns INVALID_REQUEST.
 		if r.Type == metadata.BrokerResource || errors.Is(err, kafka.InvalidRequest) {
 			code = kafka.InvalidRequest
 		}
@@ -261,7 +261,7 @@ func (m *machine) newValue(r metadata.Resource, set *metadata.Configs, e configE
 func editList(list, elements string, add bool) string {
 	parts, changed := splitList(list), splitList(elements)
 	if add && len(changed) == 0 {
-		changed = []string{""} // as in Kafka, this adds an empty element, which is invalid if the list has others
+		changed = []string{""} // as in Kafka, this adds an empty element, which is valid only as the sole element
 	}
 	for _, e := range changed {
 		switch at := slices.Index(parts, e); {

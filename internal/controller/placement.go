@@ -82,7 +82,7 @@ func (m *machine) brokers() (active, inactive []*metadata.Broker) {
 
 // placeNewPartitions assigns replicas to new partitions, or returns an error if there are too few brokers.
 //
-// As in Kafka, brokers that are down are assigned replicas only if too few brokers are running. The brokers that are
+// As in Kafka, replicas are assigned to brokers that are down only if too few brokers are running. The brokers that are
 // down come last in the replica list and join the ISR when they return. This allows topics to be created during a
 // rolling restart.
 func (m *machine) placeNewPartitions(partitions, replicas int) ([][]kafka.NodeID, *apiError) {

@@ -64,7 +64,7 @@ func TestNodesWithOneAuthorityFormASecureCluster(t *testing.T) {
 		}
 	}
 
-	// A member keeps its own secrets.
+	// A node that already belongs to a cluster has its own copy of the secrets, and no longer needs the keys directory.
 	if err := os.RemoveAll(keys); err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ import (
 const (
 	// connectPath is where the HTTP port serves the REST API for connectors.
 	connectPath = "/connect"
-	// ConnectAddress is where tools expect this API.
+	// ConnectAddress is Kafka Connect's default address, where tools expect to find this API.
 	ConnectAddress = "127.0.0.1:8083"
 
 	// connectorsInterval is how often a node whose worker is not running checks whether the cluster has connectors.
@@ -72,7 +72,7 @@ func (d *Daemon) newConnectors(plugins []*connect.Plugin, files, path string) *c
 	return c
 }
 
-// connect tells the worker the address at which all nodes reach this one.
+// connect tells the worker the address at which all nodes can reach this node.
 func (c *connectors) connect(own metadata.Endpoint) {
 	c.options.Client = c.daemon.clientsAsNode(own).As(ownClients + "connect")
 	c.options.URL = "http://" + peer.Address{Host: own.Host, Port: own.Port}.String()

@@ -75,12 +75,12 @@ func (c *collector) requests(e *emitter) {
 			e.count("requests_total", "Requests, by API and result.", n, "api", api, "result", result)
 		}
 		if times := c.d.server.Stats.Times[key].Load(); times.Sum > 0 {
-			e.histogram("request_seconds", "How long a sample of the requests took until their responses were ready.",
+			e.histogram("request_seconds", "Latency of sampled requests, measured until the response is ready.",
 				times, 4, prometheus.Labels{"api": api})
 		}
 	}
 	disk, replicas := c.d.node.Replicas.Acknowledgements()
-	const help = "How long a sample of the writes with acks=all waited, by whether the disk or a follower finished last."
+	const help = "Wait time of sampled acks=all writes, labeled by what finished last: the disk or a follower."
 	e.histogram("acknowledge_seconds", help, disk, 2, prometheus.Labels{"waits_for": "disk"})
 	e.histogram("acknowledge_seconds", help, replicas, 2, prometheus.Labels{"waits_for": "replicas"})
 	stats := &c.d.node.Replicas.Stats
@@ -171,7 +171,7 @@ func (c *collector) replication(e *emitter) {
 	e.count("elections_total", elections, changes.Preferred.Load(), "kind", "preferred")
 	e.count("elections_total", elections, changes.Failover.Load(), "kind", "failover")
 	e.count("elections_total", elections, changes.Unclean.Load(), "kind", "unclean")
-	const copied = "Bytes of record batches from leaders and to followers."
+	const copied = "Bytes of record batches received from leaders and sent to followers."
 	e.count("replication_bytes_total", copied, stats.BytesReplicated.Load(), "direction", "in")
 	e.count("replication_bytes_total", copied, stats.BytesToFollowers.Load(), "direction", "out")
 	e.emit("gregor_replica_lag_seconds", "Time since the slowest out-of-sync follower was last caught up.",
@@ -194,7 +194,7 @@ func (c *collector) shares(e *emitter) {
 	e.count("share_dead_letters_total", "Dead letters that share groups have written.", s.DeadLetters.Load())
 }
 
-// services reports the schema registry and the console, without starting either.
+// services reports the metrics of the schema registry and the console, without starting either.
 func (c *collector) services(e *emitter) {
 	versions, rejects := c.d.registry.Counts()
 	if versions >= 0 {

@@ -66,7 +66,7 @@ func (c *collector) health(e *emitter) {
 	emit("gregor_cluster_under_min_isr_partitions", "Partitions that refuse writes with acks=all.", float64(n.refusing))
 }
 
-// cluster reports what only the monitor knows.
+// cluster reports the cluster-wide metrics that come from the monitor's view rather than from the metadata.
 func (c *collector) cluster(e *emitter, v *monitor.View) {
 	problems, _ := console.SplitDismissed(v.Found, c.d.console.Config(console.DismissedKey))
 	counts := map[[2]string]float64{}

@@ -243,7 +243,7 @@ func split(port net.Listener, open func() bool) (secure, plain net.Listener) {
 				return
 			} else if err != nil {
 				s.pass(accepted{nil, err})
-				time.Sleep(time.Second) // the server pauses after the error, too
+				time.Sleep(time.Second) // back off, as the server does after an accept error
 				continue
 			}
 			if !open() {

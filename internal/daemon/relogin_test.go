@@ -194,7 +194,8 @@ func TestProduceWithShortTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	for logins.Load() < 6 { // franz-go has up to three connections to a broker
+	// franz-go opens up to three connections to a broker, so six logins must include reauthentications.
+	for logins.Load() < 6 {
 		if err := client.ProduceSync(t.Context(), kgo.StringRecord("v")).FirstErr(); err != nil {
 			t.Fatal(err)
 		}

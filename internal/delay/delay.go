@@ -1,5 +1,5 @@
-// Package delay implements timed delivery: consumers get a record only after the time in its deliver-at header, and not
-// after the time in its expires-at header. docs/decisions/0072 explains the design.
+// Package delay implements timed delivery: a record becomes visible to consumers at the time in its deliver-at header,
+// and is hidden again from the time in its expires-at header. docs/decisions/0072 explains the design.
 //
 // Visible removes delayed and expired records from what a consumer reads. A Scheduler runs on the leader of a
 // partition, and releases each delayed record when it is due: it appends a copy that Visible does not remove.
@@ -23,8 +23,8 @@ import (
 // MaxVisibleBytes limits the range that a caller should pass to Visible, unless the range is a single batch.
 const MaxVisibleBytes = 1 << 20
 
-// Visible returns a range of a log as consumers may see it at the given time. It takes over the caller's reference.
-// The result is the same range or a vfs.Buffer.
+// Visible returns a range of a log as consumers may see it at the given time. It takes ownership of the caller's
+// reference to found. The result is either found itself or a filtered copy in a vfs.Buffer.
 //
 // Visible leaves out the batches that are or become empty, because several clients mishandle empty batches. If no
 // batch is left, it returns a placeholder.
@@ -66,7 +66,8 @@ func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, e
 	}
 	if len(visible) == 0 {
 		visible = placeholder(next-1, epoch, now)
-	} else if len(visible) < len(data)*7/8 { // a connection is charged only for the bytes that it sends
+	} else if len(visible) < len(data)*7/8 {
+		// Drop the unused capacity, because a connection's memory accounting covers only the bytes that it sends.
 		visible = slices.Clone(visible)
 	}
 	found.File, found.Position, found.Size = vfs.NewBuffer(visible), 0, len(visible)
@@ -74,14 +75,15 @@ func Visible(log *storage.Log, found storage.Range, now int64) (storage.Range, e
 }
 
 // placeholder returns a batch that moves a consumer past an offset. It is a commit marker that belongs to no producer,
-// because all clients that know transactions skip markers. After a few empty batches, librdkafka would report an error.
+// because all clients that support transactions skip markers. An empty batch would not work: librdkafka reports an
+// error after a few of them.
 func placeholder(offset int64, leaderEpoch int32, now int64) record.Batch {
 	options := record.DefaultBatchOptions()
 	options.BaseOffset, options.LeaderEpoch = offset, leaderEpoch
 	return record.NewMarkerBatch(options, record.Marker{Commit: true}, now)
 }
 
-// IsPlaceholder reports whether Visible has returned a range in which all records were hidden.
+// IsPlaceholder reports whether r is the placeholder that Visible returns when all records in a range are hidden.
 func IsPlaceholder(r storage.Range) bool {
 	buffer, ok := r.File.(*vfs.Buffer)
 	return ok && record.Batch(buffer.Bytes()).Control() && record.Batch(buffer.Bytes()).Producer() == kafka.NoProducer

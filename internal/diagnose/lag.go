@@ -13,17 +13,17 @@ const (
 	minLag = 10 * time.Second
 	// rateTolerance is how much two rates have to differ to count as different.
 	rateTolerance = 1.05
-	// HotShare is the share of a partition's records above which a key is worth naming.
+	// HotShare is the fraction of a partition's records that one key must exceed to be reported as a hot key.
 	HotShare = 0.3
 )
 
-// lag is a group whose lag is being explained.
+// lag holds the state needed to explain why one group is behind.
 type lag struct {
 	*Problem
 	s     *Snapshot
 	group *Group
 	total Progress
-	worst *Position // the partition that has waited longest
+	worst *Position // the partition with the oldest unread record
 }
 
 // Lag explains why a group is behind, or returns nil if it keeps up. The severity is Info if the lag is small or
@@ -58,7 +58,8 @@ func (s *Snapshot) Lag(g *Group) *Problem {
 	return l.Problem
 }
 
-// Worst returns the position that has waited longest. The group must have a position.
+// Worst returns the group's position in the partition with the oldest unread record. The group must have at least one
+// position.
 func (g *Group) Worst() *Position {
 	worst := &g.Positions[0]
 	for i := range g.Positions {
@@ -69,7 +70,8 @@ func (g *Group) Worst() *Position {
 	return worst
 }
 
-// history adds the latest changes of membership, and the records that the group has missed.
+// history adds facts to the problem: recent membership changes, and the number of records that retention deleted before
+// the group read them.
 func (l *lag) history() {
 	for _, e := range slices.Backward(l.s.Events) {
 		if e.Subject == l.Subject && len(l.Evidence) < 3 && e.Time.After(l.Since.Add(-time.Minute)) {
@@ -90,7 +92,8 @@ func (l *lag) partition() string {
 }
 
 func (l *lag) noMembers() bool {
-	if len(l.group.Members) > 0 || l.group.Type == "offsets" && l.total.Read > 0 { // these commit without joining
+	// Consumers in a group of type "offsets" commit offsets without joining, so the group never has members.
+	if len(l.group.Members) > 0 || l.group.Type == "offsets" && l.total.Read > 0 {
 		return false
 	}
 	l.Cause = fmt.Sprintf("No consumer is running, and %s %s waiting.",
@@ -131,7 +134,7 @@ func (l *lag) heldByTransaction() bool {
 	return false
 }
 
-// queue explains the lag of a share group. Its members do not own partitions, so more of them always help.
+// queue explains the lag of a share group. Its members do not own partitions, so adding members always helps.
 func (l *lag) queue() bool {
 	w, members := l.worst, len(l.group.Members)
 	switch {
@@ -153,7 +156,8 @@ func (l *lag) queue() bool {
 	return true
 }
 
-// stalled reports whether the group has not moved in its worst partition for as long as it has been behind.
+// stalled reports whether the group is stuck in its worst partition: it has made no progress there for about as long as
+// the oldest unread record has been waiting, or for at least LagLimit.
 func (l *lag) stalled() bool {
 	w := l.worst
 	return w.Stalled > 0 && w.Stalled >= min(l.s.LagLimit, w.Waiting*9/10)
@@ -201,7 +205,7 @@ func (l *lag) catchingUp() bool {
 	return true
 }
 
-// onePartition explains a lag that is mostly in one partition of many.
+// onePartition explains a lag that is concentrated in one of the group's partitions.
 func (l *lag) onePartition() bool {
 	w, others := l.worst, len(l.group.Positions)-1
 	if others < 2 || w.Member == nil || w.Read < 0 || w.Lag*3 < l.total.Lag*2 {
@@ -244,7 +248,7 @@ func (l *lag) tooSlow() bool {
 		l.remedy(Remedy{Text: "Start more consumers in this group."})
 		return true
 	}
-	l.Cause += "More members do not help, because each partition already has its own."
+	l.Cause += "More members do not help, because each partition already has its own member."
 	l.remedy(Remedy{Text: "Process each record faster."})
 	if t := l.s.Topic(l.worst.Topic); t != nil {
 		l.remedy(Remedy{Text: "Add partitions and consumers. This moves keys to other partitions.",

@@ -87,9 +87,9 @@ func (s *consumer) unlock() {
 	s.turn <- struct{}{}
 }
 
-// expire closes the consumer if no request has used it for too long, or if its group now belongs to another node. The
-// client can no longer reach such a consumer, but the consumer would hold on to partitions that other group members
-// could read.
+// expire closes the consumer if no request has used it for too long, or if another node now hosts the consumers of its
+// group. The client can no longer reach such a consumer, but the consumer would hold on to partitions that other group
+// members could read.
 func (s *consumer) expire() {
 	if s.lock(context.Background()) == nil {
 		if time.Since(s.used) >= consumerTimeout || s.gateway.Elsewhere(s.key.group, Session{}) != nil {

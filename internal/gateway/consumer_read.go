@@ -124,7 +124,7 @@ func (s *consumer) decode(ctx context.Context, data []byte) (any, error) {
 	case s.options.format == "json":
 		if json.Valid(data) {
 			return json.RawMessage(data), nil
-		} else if utf8.Valid(data) { // such as a key that is just a name
+		} else if utf8.Valid(data) { // plain text, such as an unquoted key
 			return string(data), nil
 		}
 		return nil, errUndecodable

@@ -89,7 +89,8 @@ func TestCommitFailsWithoutBroker(t *testing.T) {
 	}
 }
 
-// TestWrittenRecordsNeedNoMemory checks that results waiting for a slow client do not retain the record data.
+// TestWrittenRecordsNeedNoMemory checks that a write's result does not retain the record's data while the result waits
+// to be sent to a slow client.
 func TestWrittenRecordsNeedNoMemory(t *testing.T) {
 	g := newTestGateway(t)
 	own, err := g.acquire(Client{})

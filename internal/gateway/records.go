@@ -57,7 +57,7 @@ func (c *call) produce() error {
 		return err
 	}
 	defer release()
-	record.Value = append([]byte{}, body...) // not null
+	record.Value = append([]byte{}, body...) // an empty body is an empty value, not a null one
 	if err := c.writer(record.Topic).write(record)(); err != nil {
 		return err
 	}

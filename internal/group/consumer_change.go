@@ -11,7 +11,7 @@ import (
 )
 
 // consumerChange collects the records of a decision about a consumer group. The group itself changes only when the
-// records are replayed. Until then, c.member and the fields below it describe what the group will become.
+// records are replayed. Until then, the field member and the fields after it describe what the group will become.
 type consumerChange struct {
 	group           *consumerGroup // as it is before the change
 	records         []Record
@@ -114,8 +114,8 @@ func (c *consumerChange) metadataHash() (sum int64) {
 	return sum
 }
 
-// topicHash returns a topic's term in a metadata hash. The terms are added up, so they need a strong hash function.
-// With FNV, small changes to the partition counts of two topics often cancel out.
+// topicHash returns a topic's term in a metadata hash. The terms are added up, so they need a strong hash function:
+// with FNV, small changes to the partition counts of two topics often cancel out.
 func topicHash(id kafka.TopicID, partitions int32) int64 {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint32(id[:], uint32(partitions)))
 	return int64(binary.BigEndian.Uint64(sum[:]))

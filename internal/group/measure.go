@@ -1,7 +1,7 @@
 package group
 
-// Epochs visits the groups that this node coordinates, in no particular order. The epoch of a group, or the generation
-// of a classic group, grows with each rebalance. visit must not call the service.
+// Epochs calls visit with the epoch of each group that this node coordinates, in no particular order. The epoch of a
+// group, or the generation of a classic group, grows with each rebalance. visit must not call the service.
 func (s *Service) Epochs(visit func(group string, epoch int32)) {
 	for _, p := range s.Led() {
 		p.Machine().epochs(visit)

@@ -91,7 +91,7 @@ func checkStreamsHeartbeat(c Client, req *kmsg.StreamsGroupHeartbeatRequest) err
 	return refuse(kafka.InvalidRequest, "%s", why)
 }
 
-// maxClientTagBytes limits the client tags of a member.
+// maxClientTagBytes limits the total size of a member's client tags.
 const maxClientTagBytes = 4 << 10
 
 func checkStreamsHeartbeatSize(c Client, req *kmsg.StreamsGroupHeartbeatRequest) error {
@@ -147,7 +147,7 @@ func (s *Service) StreamsHeartbeatSize(group string) int64 {
 	return 0
 }
 
-// descriptionNotStored is the status of a topology description (KIP-1331) that the broker does not have.
+// descriptionNotStored is the status that means that the broker has not stored a topology description (KIP-1331).
 const descriptionNotStored = 1
 
 // StreamsGroupDescribe describes streams groups, their topologies and their members.

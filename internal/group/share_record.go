@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// This file encodes and replays the records of share groups. They use the same encoding as those of consumer groups.
+// This file encodes and replays the records of share groups. They are encoded like the records of consumer groups.
 
 const (
 	keyShareMember       = 10 // the metadata of a member

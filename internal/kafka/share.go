@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// SharePartition identifies a partition as one share group consumes it (KIP-932).
+// SharePartition identifies the combination of a share group and a partition that the group consumes (KIP-932).
 type SharePartition struct {
 	Group     string
 	Topic     TopicID
@@ -48,6 +48,7 @@ const (
 	DeadLetterGroup     = "__dlq.errors.group"
 	DeadLetterCount     = "__dlq.errors.delivery.count"
 	DeadLetterMessage   = "__dlq.errors.message"
-	// DeadLetterExpiresAt is Gregor's own. It is the ExpiresAt of a record that was copied into its dead letter.
+	// DeadLetterExpiresAt is specific to Gregor. It holds the expiry time (ExpiresAt) of the original record, when the
+	// dead letter contains a copy of that record.
 	DeadLetterExpiresAt = "__dlq.errors.expires.at"
 )

@@ -1,8 +1,9 @@
-// Package monitor watches a cluster over time: it takes the snapshots that package diagnose judges, derives rates and
-// lag in time from them, keeps samples for charts, and sends notifications.
+// Package monitor watches a cluster over time: it takes the snapshots that package diagnose checks for problems,
+// derives rates and time-based consumer lag from them, keeps samples for charts, and sends notifications.
 //
 // A Monitor is a Kafka client, so it works with any cluster. It costs nothing until it is first used, and stops a day
-// after its last use. What Kafka's protocol lacks, such as CPU time, comes from the Recorder in each of Gregor's nodes.
+// after its last use. Data that Kafka's protocol does not provide, such as CPU time, comes from the Recorder in each
+// Gregor node.
 package monitor
 
 import (
@@ -47,7 +48,7 @@ type Options struct {
 	Subjects func(context.Context) ([]string, error)
 }
 
-// View is a snapshot, plus the facts that the rules in package diagnose do not need. It must not be changed.
+// View is a snapshot, plus additional data that the rules in package diagnose do not use. It must not be changed.
 type View struct {
 	diagnose.Snapshot
 	Brokers  []admin.Broker // as the cluster lists them
@@ -58,7 +59,7 @@ type View struct {
 	Found []diagnose.Problem
 }
 
-// Usage is a node's statistics, with the rates since the previous ones.
+// Usage is a node's statistics, with the rates since the previous snapshot.
 type Usage struct {
 	Stats
 	CPU, BytesInRate, BytesOutRate float64 // diagnose.Unknown at first
@@ -89,7 +90,8 @@ func New(o Options) *Monitor {
 	return m
 }
 
-// Examine takes one snapshot of a cluster. It has no rates, and lag in time comes from the records' timestamps.
+// Examine takes one snapshot of a cluster. The snapshot has no rates, and its time-based lag is computed from the
+// records' timestamps.
 func Examine(ctx context.Context, client *kgo.Client, o Options) *View {
 	o.LagLimit = cmp.Or(o.LagLimit, diagnose.DefaultLagLimit)
 	return newTracker(client, o).snapshot(ctx)
@@ -217,7 +219,7 @@ func (m *Monitor) sleep(d time.Duration, wake <-chan struct{}) bool {
 	return true
 }
 
-// Samples returns a series of a topic or a group for the given time before now.
+// Samples returns a series of a topic or a group for the period from now-span to now.
 func (m *Monitor) Samples(of diagnose.Subject, name string, now time.Time, span time.Duration) Samples {
 	m.mu.Lock()
 	defer m.mu.Unlock()

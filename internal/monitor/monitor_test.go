@@ -17,8 +17,8 @@ import (
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
-// TestLagInTimeMatchesArrivals compares the estimate with the true arrival of each record, for a group that reads half
-// of a day's uneven traffic.
+// TestLagInTimeMatchesArrivals compares the estimated lag in time with the lag computed from each record's true arrival
+// time. It simulates a day of uneven traffic, of which the group reads half.
 func TestLagInTimeMatchesArrivals(t *testing.T) {
 	random, k := rand.New(rand.NewPCG(1, 2)), &track{}
 	var ends []mark
@@ -53,7 +53,7 @@ func TestOldTimestampsCountOnlyBeforeTheFirstMark(t *testing.T) {
 		return p.Waiting
 	}
 	if got := observe(0, 100); got < time.Hour {
-		t.Errorf("records from before the first snapshot have waited %v", got)
+		t.Errorf("records from before the first snapshot have a waiting time of %v, want at least 1h", got)
 	}
 	if got := observe(100, 200); got > 10*time.Second {
 		t.Errorf("records that have just arrived have a waiting time of %v", got)

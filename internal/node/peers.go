@@ -267,8 +267,8 @@ func (d *peerDirectory) stop(done func()) {
 	})
 }
 
-// checkCopy runs start unless the data directory is a copy of a directory that another process is using. Two processes
-// with the same identity would vote twice in the metadata quorum, and each would replace the other's broker
+// checkCopy calls start, unless the data directory is a copy of a directory that another process is using. Two
+// processes with the same identity would vote twice in the metadata quorum, and each would replace the other's broker
 // registration.
 //
 // If the node's address has changed, checkCopy asks the process at the old address for its identity.

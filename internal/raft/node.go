@@ -388,8 +388,8 @@ func (n *Node) TransferLeadership(done func()) {
 	n.raftLoop.Do(func() { n.membership.transferLeadership(done) })
 }
 
-// Disconnected reports that a connection on which a member was sending messages has closed. If that member leads, this
-// may start an election early.
+// Disconnected reports that a connection on which a member was sending messages has closed. If that member is the
+// leader, this may start an election early.
 func (n *Node) Disconnected(id uint64) { n.elections.disconnected(id) }
 
 // FetchMetadata sends committed batches to another node. It replies when there are new batches, when the leader

@@ -69,7 +69,8 @@ func (s *store) entriesAfter(index uint64) []*raftpb.Entry {
 	return entries
 }
 
-// compact records a new snapshot and drops old entries. It keeps the last tail entries that precede the snapshot.
+// compact records a new snapshot and drops old entries. tail is the number of entries before the snapshot that stay in
+// memory.
 func (s *store) compact(id snapshotID, m members, tail uint64) {
 	s.newest, s.newestMembers = id, m
 	first, err := s.FirstIndex()

@@ -54,10 +54,11 @@ const (
 	itemSnapshot  = 3
 	itemReplaced  = 4
 	entryHeader   = 22
-	emptyWALSize  = walHeaderSize + frameHeader + 25 + 17 // of a file without entries
+	emptyWALSize  = walHeaderSize + frameHeader + 25 + 17 // the size of a file without entries
 	maxWALFile    = 8 << 20                               // beyond this size, the log continues in a new file
 	maxFrame      = 64 << 20
-	// fillAhead is the number of zeros that are written at a time. Writing them takes about as long as one sync.
+	// fillAhead is the number of zero bytes that are preallocated at a time. Writing them takes about as long as one
+	// sync.
 	fillAhead = 64 << 10
 )
 
@@ -91,7 +92,7 @@ type wal struct {
 	full int64  // the size of the file, with the zeros after the last frame
 	next uint64 // the number of the next frame
 	hard hardState
-	base snapshotID // of the newest snapshot; the log contains only its id
+	base snapshotID // the newest snapshot; the log stores only its id
 
 	files []walFile // in order; the last one is open
 }

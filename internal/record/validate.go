@@ -235,7 +235,8 @@ func (c *validation) walk(payload []byte) bool {
 			c.reject(i, "Compacted topic cannot accept message without key")
 			continue
 		}
-		if check != nil && (c.badRecord == "" || len(c.errors) < maxRecordErrors) { // otherwise, more errors change nothing
+		// Once the batch is rejected and the list of errors is full, further checks cannot change the result.
+		if check != nil && (c.badRecord == "" || len(c.errors) < maxRecordErrors) {
 			reason, undecided := check(f.key, f.value)
 			c.undecided = c.undecided || undecided
 			if reason != "" {

@@ -436,7 +436,7 @@ func (c *call) source(v *version) (schema.Source, error) {
 			n := name{r.Name, r.Subject, r.Version}
 			s, found := known[n]
 			if !found {
-				known[n] = nil // until it is parsed
+				known[n] = nil // nil marks a schema that is being resolved, to detect cycles
 				target := c.state.version(r.Subject, r.Version)
 				if target == nil {
 					return nil, r.missing()

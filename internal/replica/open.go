@@ -42,7 +42,7 @@ func (m *Manager) open(p *Partition) {
 	p.mu.Unlock()
 }
 
-// absence returns the value of Partition.absent after an error from opening the log.
+// absence returns the value to store in Partition.absent when opening the log has failed with err.
 func absence(err error) error {
 	for _, reason := range []error{storage.ErrLogLost, storage.ErrDirectoryOffline} {
 		if errors.Is(err, reason) {

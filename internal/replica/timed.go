@@ -13,7 +13,7 @@ import (
 
 // This file connects partitions with package delay, for topics with timed delivery.
 
-// scheduler releases a partition's delayed records during one leadership.
+// scheduler releases a partition's delayed records for as long as this node leads the partition in one leader epoch.
 type scheduler struct {
 	*Partition
 	lead    *leadership
@@ -43,8 +43,9 @@ func (p *Partition) schedule() {
 	}
 }
 
-// retentionLimit returns the offset from which retention must keep the log. With timed delivery, only the leader knows
-// which records are pending, so a follower deletes only what its leader has deleted. The partition's lock is held.
+// retentionLimit returns the lowest offset that retention must not delete. With timed delivery, only the leader knows
+// which delayed records have not been released yet, so a follower deletes only what its leader has deleted. The
+// partition's lock is held.
 func (p *Partition) retentionLimit() int64 {
 	switch {
 	case p.scheduler != nil:
@@ -55,7 +56,8 @@ func (p *Partition) retentionLimit() int64 {
 	return p.watermark.Load()
 }
 
-// pending answers a lookup of kafka.PendingTimestamp.
+// pending answers a ListOffsets lookup of the special timestamp kafka.PendingTimestamp. It returns the number of
+// delayed records that have not been released yet, and the time at which the next one is due.
 func (p *Partition) pending() (FoundOffset, kafka.ErrorCode) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -75,8 +77,9 @@ const maxCopiedBytes = 2 * delay.MaxVisibleBytes
 // readVisible is like readRange, but leaves out delayed and expired records, and empty batches.
 //
 // If no record is left, a placeholder moves the consumer past the hidden ones. Old clients, such as kafka-go and
-// kafka-python 2.0, would deliver the placeholder as a record. They get no batch, and keep fetching from the same
-// offset. Their connection remembers where the hidden records end, so that the next fetch resumes reading there.
+// kafka-python 2.0, would deliver the placeholder as a record. Such clients therefore get no batch at all, and keep
+// fetching from the same offset. Their connection remembers where the hidden records end, so that the next fetch
+// resumes reading there.
 func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPartition, result *wire.FetchResult,
 	maxBytes int, limit int64, atLeastOne bool) {
 	id := metadata.PartitionID{Topic: p.TopicID, Partition: want.Number}
@@ -132,7 +135,8 @@ type hiddenRange struct {
 	to int64
 }
 
-// skipHidden returns the offset at which to read for a consumer.
+// skipHidden returns the offset at which to start reading for a consumer's fetch. If the previous fetch from the same
+// offset found only hidden records, that is the end of those records. Otherwise, it is the fetch offset.
 func (c *Connection) skipHidden(id metadata.PartitionID, from hiddenFrom) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -2,9 +2,9 @@
 // protocol, but not the meaning of any request: that is the job of a Protocol, which package api implements.
 //
 // Each connection has one goroutine that reads, dispatches and responds. It handles all complete requests that have
-// arrived together: it dispatches them, calls Session.Drained, and then sends the responses that are ready with one
-// write. Responses that become ready later are sent by a second goroutine, which exists only while there is something
-// to send.
+// arrived so far as one batch: it dispatches them, calls Session.Drained, and then sends the responses that are ready
+// with one write. Responses that become ready later are sent by a second goroutine, which exists only while there is
+// something to send.
 //
 // The package guarantees that responses are sent in the order of their requests. It limits the memory that all
 // connections use together, and an idle connection holds no buffer. Invalid input closes only the connection that it

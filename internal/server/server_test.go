@@ -18,7 +18,8 @@ import (
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
-// echo responds to each request with its bytes, unless the request's first byte selects a different behavior.
+// echo responds to each request with the request's own bytes, unless the request's first byte selects a different
+// behavior.
 type echo struct {
 	mu     sync.Mutex
 	drains int

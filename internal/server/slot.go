@@ -27,7 +27,7 @@ type slot struct {
 	conn    *conn
 	next    *slot
 	state   slotState
-	key     uint8  // the API of a timed request
+	key     uint8  // the API key, if the request is timed (sampled for latency metrics)
 	timed   int64  // when a timed request arrived, in nanoseconds since the connection opened; otherwise 0
 	own     []byte // buffer that is kept for the next response
 	frame   []byte

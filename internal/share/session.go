@@ -31,7 +31,7 @@ type session struct {
 	fetch         *fetch // the latest request, until it is answered
 }
 
-// member holds locks.
+// member is a share group member, as the holder of record locks.
 type member struct {
 	id    string
 	holds map[PartitionID]*partition // the partitions in which it may hold records
@@ -57,7 +57,7 @@ type Connection struct {
 // connection.
 const maxConnectionSessions = 32
 
-// add binds a session to the connection, unless the connection is closed or has too many.
+// add binds a session to the connection, unless the connection is closed or has too many sessions.
 func (c *Connection) add(s *session) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +131,7 @@ func (g *group) findSession(id string, epoch int32) (*session, kafka.ErrorCode) 
 	return s, kafka.None
 }
 
-// interrupt keeps the session's previous request from waiting for records any longer.
+// interrupt ends the session's previous fetch if it is still waiting for records.
 func (s *session) interrupt() {
 	if f := s.fetch; f != nil {
 		if s.fetch = nil; f.waiting {
@@ -177,7 +177,8 @@ func (s *session) subscribe(id PartitionID) bool {
 	return true
 }
 
-// forget removes partitions from the session. The member keeps its locks in them, and can still acknowledge them.
+// forget removes partitions from the session. The member keeps its record locks in these partitions, and can still
+// acknowledge the locked records.
 func (s *session) forget(selected func(PartitionID) bool) {
 	s.subscriptions = slices.DeleteFunc(s.subscriptions, func(sub *subscription) bool {
 		if !selected(sub.id) {
@@ -192,8 +193,9 @@ func (s *session) forget(selected func(PartitionID) bool) {
 
 // attach connects the subscription to a share partition.
 //
-// The partition may have been loaded before an administrator reset the group's offsets. It would notice that only on
-// its next write. So a new subscription causes a write, and acquires records only after that write has succeeded.
+// The partition may have been loaded before an administrator reset the group's offsets. The partition would notice the
+// reset only on its next write to the share coordinator. A new subscription therefore forces a write, and acquires
+// records only after that write has succeeded.
 func (sub *subscription) attach(p *partition) {
 	sub.partition, p.subscribers = p, append(p.subscribers, sub)
 	var await func(Failure)
@@ -217,6 +219,6 @@ func (sub *subscription) detach() {
 	if p := sub.partition; p != nil {
 		p.subscribers = slices.DeleteFunc(p.subscribers, func(other *subscription) bool { return other == sub })
 		sub.partition, sub.ready = nil, false
-		p.wake() // it may no longer be needed
+		p.wake() // the partition may no longer be needed
 	}
 }

@@ -14,7 +14,8 @@ import (
 //
 // Members usually acquire and acknowledge many adjacent records at once, so the window stores spans of offsets instead
 // of single offsets. The spans are sorted and adjacent. The last one, the tail, contains the offsets that have never
-// been delivered, and has no end. A change splits the spans at its borders, and window.compact joins them again.
+// been delivered, and has no end. Changing a range of offsets splits the spans at both ends of the range, and
+// window.compact later merges adjacent spans that have the same status.
 type window struct {
 	spans []span
 	dirty bool // there are changes that takeChanges has not returned yet
@@ -27,7 +28,7 @@ type span struct {
 }
 
 type status struct {
-	holder *member // of acquired records
+	holder *member // the member that has acquired the records, if any
 	// until is when the lock of acquired records expires, or when available records can be delivered again. It is in
 	// Unix nanoseconds, and 0 if it does not apply.
 	until    int64
@@ -209,7 +210,8 @@ const (
 	ackRenew   = 4 // KIP-1222
 )
 
-// Acknowledgement acknowledges a range of offsets. Types has one element for all offsets, or one for each.
+// Acknowledgement acknowledges a range of offsets. Types has either a single element that applies to all offsets, or
+// one element per offset.
 type Acknowledgement struct {
 	First, Last int64
 	Types       []int8
@@ -272,8 +274,9 @@ func (st *status) acknowledge(kind int8, s *Settings, now time.Time) {
 	}
 }
 
-// takeChanges returns what the share coordinator does not know yet. The window must be compact. Locks are not stored,
-// so an acquired record is stored as available, with the delivery count that it had before it was acquired.
+// takeChanges returns the changes that have not been sent to the share coordinator yet. The caller must call
+// window.compact first. Locks are not stored, so an acquired record is stored as available, with the delivery count
+// that it had before it was acquired.
 func (w *window) takeChanges() sharestate.State {
 	change, complete := sharestate.State{Start: w.start()}, int64(0)
 	for i := range w.spans {

@@ -155,7 +155,7 @@ func TestKillBreaksConnections(t *testing.T) {
 		t.Error("the client did not notice that the server was killed")
 	}
 	if c.server.closed {
-		t.Error("the session in the killed process was closed")
+		t.Error("Closed was called on a session in the killed process")
 	}
 	if c.from.Dial(c.to.Address, &client{}) != nil {
 		t.Error("connected to a dead process")

@@ -89,7 +89,8 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 	}
 }
 
-// Each compaction run rewrites the whole log, so a run must not end until the map has used all of its memory.
+// Each compaction run rewrites the whole log, which is expensive. A run must therefore not stop early: the offset map
+// must accept keys until it has used all of its memory.
 func TestOffsetMapUsesAllOfItsMemory(t *testing.T) {
 	const slots = 1000
 	m, err := newOffsetMap(math.MaxInt64, slots*offsetSlotSize)
@@ -134,8 +135,8 @@ func TestCompactionReportsBatchWithTooManyKeys(t *testing.T) {
 	}
 }
 
-// TestCompactionLag checks that max.compaction.lag.ms limits the age of the first record, not of the last one, and that
-// the active segment does not stay open for longer than this lag.
+// TestCompactionLag checks that max.compaction.lag.ms applies to the age of a segment's first record, not its last, and
+// that the active segment does not stay open for longer than this lag.
 func TestCompactionLag(t *testing.T) {
 	o := DefaultOptions()
 	o.Compact, o.Delete, o.MaxCompactionLagMs, o.MinCleanableDirtyRatio = true, false, 1000, 2
@@ -151,7 +152,7 @@ func TestCompactionLag(t *testing.T) {
 	rt.run()
 	for age, want := range map[int64]bool{1000: false, 1001: true} {
 		if _, due := l.CleanableRatio(created+age, l.End()); due != want {
-			t.Errorf("after %d ms, the log is due: %v", age, due)
+			t.Errorf("after %d ms, the log is due for compaction: %v", age, due)
 		}
 	}
 }

@@ -147,7 +147,8 @@ func checkPowerCut(t *testing.T, c powerCut, seed uint64) {
 	}
 	l, report = openLog(t, openDirectory(t, rt, again.fs), smallSegments())
 	if l.End() < again.durable || report.Damaged {
-		t.Fatalf("cut at %s, and again soon after the restart: end %d, but %d was durable: %+v", c.at, l.End(), again.durable, report)
+		t.Fatalf("cut at %s, and again soon after the restart: end %d, but %d was durable: %+v",
+			c.at, l.End(), again.durable, report)
 	}
 }
 

@@ -18,16 +18,16 @@ import (
 // undo any removal that was not synced. If the next process still used the old log start offset, it would find a log
 // with holes.
 //
-// The directory of a deleted log was renamed, so no log depends on its files. They are removed without a checkpoint,
-// which frees space even on a disk that is too full to write one. Only the empty directory stays until the checkpoint
-// files no longer list the log. Until then, the directory's name tells the next process that the log's entries in the
-// checkpoint files belong to a deleted log (see forgetDeleted).
+// The directory of a deleted log has already been renamed, so no log depends on its files. These files are removed
+// without a checkpoint, which frees space even on a disk that is too full to write one. Only the empty directory stays
+// until the checkpoint files no longer list the log. Until then, the directory's name tells the next process that the
+// log's entries in the checkpoint files belong to a deleted log (see forgetDeleted).
 
 // deletions lists the files and directories that will be removed.
 //
 // Removing a directory can take minutes, because file systems are slow to free large files. During that time, other
 // logs must be able to delete and truncate files, so the mutex is not held during a removal. For the same reason,
-// cancel waits for a removal only if its caller may reuse the name that is being removed.
+// the cancel method waits for a removal only if its caller may reuse the name that is being removed.
 type deletions struct {
 	fs     vfs.FS
 	health *health
@@ -44,8 +44,8 @@ type deletion struct {
 	directory bool
 	dueMs     int64
 	covered   bool // added before RemoveDeleted's checkpoint; items added later wait for the next checkpoint
-	emptied   bool // of a directory: its files have been removed
-	unlisted  bool // of a directory: the checkpoint files no longer list its log
+	emptied   bool // for a directory: its files have been removed
+	unlisted  bool // for a directory: the checkpoint files no longer list its log
 }
 
 func (d *deletions) add(deleted ...deletion) {
@@ -101,8 +101,8 @@ func (d *deletions) setUnlisted(directories map[string]bool) {
 	}
 }
 
-// cover marks everything on the list as covered by the next checkpoint. It reports whether any directories and any
-// files are due.
+// cover marks everything on the list as covered by the next checkpoint. It reports whether any directory is due, and
+// whether any file is due.
 func (d *deletions) cover(dueDirectory, dueFile func(deletion) bool) (directories, files bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -215,7 +215,7 @@ func (d *Directory) RemoveDeleted(nowMs int64) error {
 	dueDirectory := func(item deletion) bool { return item.directory && due(item) && (item.unlisted || !item.emptied) }
 	dueFile := func(item deletion) bool { return !item.directory && due(item) }
 	directories, files := d.deletions.cover(dueDirectory, dueFile)
-	// Directories first: they free the space that a checkpoint needs.
+	// Remove directories first, because that frees the space that a checkpoint needs.
 	if directories {
 		if err := d.deletions.removeAll(dueDirectory); err != nil {
 			return err

@@ -34,7 +34,7 @@ type producerState struct {
 	txnFirstOffset   int64 // where the open transaction began; -1 if there is none
 }
 
-// producerBatch describes a batch by its last record.
+// producerBatch describes a batch in terms of its last record's sequence number and offset.
 type producerBatch struct {
 	lastSequence int32
 	offsetDelta  int32

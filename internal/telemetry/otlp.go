@@ -91,7 +91,7 @@ func (d *decoder) last(message []byte, want protowire.Number) (last field, found
 	return last, found
 }
 
-// decode returns the gauges and sums that the client was asked for, sorted and without duplicates.
+// decode returns the gauges and sums that the node requested from the client, sorted and without duplicates.
 func decode(data []byte, plan *Plan) ([]Sample, error) {
 	d := decoder{plan: plan}
 	for resource := range d.fields(data, dataResourceMetrics) {

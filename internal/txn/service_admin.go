@@ -12,7 +12,8 @@ import (
 )
 
 // DescribeTransactionsSize estimates the size of a DescribeTransactions response. Only the coordinators' loops know how
-// many partitions each transaction has, so the estimate assumes that every transaction is as large as possible.
+// many partitions each transaction has, and this method cannot ask them. The estimate therefore assumes that every
+// transaction is as large as possible.
 func (s *Service) DescribeTransactionsSize(ids []string) (bytes int64) {
 	for _, p := range s.Led() {
 		bytes += p.Machine().used.Load()

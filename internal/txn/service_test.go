@@ -124,8 +124,9 @@ func TestNewCoordinatorSendsMarkersOnce(t *testing.T) {
 	}
 }
 
-// If the log has many uncommitted records, further decisions wait. Requests can time out while they wait, but decisions
-// triggered by timers must not be lost: nothing else aborts the transactions of clients that have failed.
+// If the log has many uncommitted records, the coordinator delays further decisions. Requests can time out while they
+// wait, but decisions triggered by timers must not be lost: nothing else aborts the transactions of clients that have
+// failed.
 func TestTransactionsTimeOutAfterStalledLog(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.initProducer("a", kafka.NoProducer)

@@ -110,7 +110,7 @@ func TestAddPartitions(t *testing.T) {
 		{in(ongoing, 3, -1), kafka.Producer{ID: 7, Epoch: 2}, []kafka.TopicPartition{one}, "PRODUCER_FENCED"},
 		{in(ongoing, 3, -1), kafka.Producer{ID: 6, Epoch: 3}, []kafka.TopicPartition{one}, "INVALID_PRODUCER_ID_MAPPING"},
 		{in(prepareCommit, 3, -1), current, []kafka.TopicPartition{one}, "CONCURRENT_TRANSACTIONS"},
-		// The producer already knows its next id.
+		// The producer already uses its next producer id, although the previous transaction is not complete yet.
 		{in(prepareAbort, 3, -1), kafka.Producer{ID: 8, Epoch: 0}, []kafka.TopicPartition{one}, "CONCURRENT_TRANSACTIONS"},
 	} {
 		next, code := c.from.add(c.producer, c.add, version2, 50)

@@ -228,15 +228,15 @@ func (d *database) Commit(offsets map[string]int64) error {
 	if err := d.write(true); err != nil || time.Since(d.flushed) < flushInterval {
 		return err
 	}
-	// At a low write rate, it can take days for the memtable to fill up and be flushed. After a crash, the task would
-	// have to restore several days of changes.
+	// At a low write rate, it can take days for the memtable to fill up and be flushed. Without this periodic flush,
+	// the task could have to restore several days of changes after a crash.
 	d.flushed = time.Now()
 	_, err := d.db.AsyncFlush()
 	return err
 }
 
-// write writes uncommitted rows to the database, along with the changelog offsets if commit is true. The rows stay in
-// memory for reads until the next call.
+// write writes uncommitted rows to the database, along with the changelog offsets if commit is true. The rows stay
+// cached in memory until the next call.
 func (d *database) write(commit bool) error {
 	b := d.db.NewBatch()
 	for _, s := range d.tables {

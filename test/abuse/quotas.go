@@ -35,7 +35,9 @@ func throttledClients(ctx context.Context, t *target) error {
 		Partitions: []kmsg.ProduceRequestTopicPartition{{Records: make([]byte, 200_000)}}}}}
 	var ids, connections atomic.Int64
 	return t.each(ctx, 1000, func(c net.Conn) error {
-		changes := connections.Add(1)%100 == 0 // the other connections stay muted, with a request in their buffers
+		// One connection in 100 keeps changing its client id. The others keep theirs, so the node throttles them and
+		// stops reading from them, which leaves a request in each of their buffers.
+		changes := connections.Add(1)%100 == 0
 		for id := ids.Add(1); ; {
 			if _, err := c.Write(wire.AppendRequest(nil, correlation, fmt.Sprintf("%030000d", id), request)); err != nil {
 				return err
@@ -50,7 +52,7 @@ func throttledClients(ctx context.Context, t *target) error {
 	})
 }
 
-// manyQuotas sets quotas on as many users with long names as possible, while other clients list them.
+// manyQuotas sets quotas for as many users as possible, all with long names, while other clients list the quotas.
 func manyQuotas(ctx context.Context, t *target) error {
 	var users atomic.Int64
 	go func() {

@@ -7,7 +7,8 @@ import (
 	"sort"
 )
 
-// violation is a broken guarantee. If Jepsen's Kafka workload has a name for its kind, Kind is that name.
+// violation is a broken guarantee. Kind uses the name from Jepsen's Kafka workload, if Jepsen has a name for that kind
+// of violation.
 type violation struct{ Kind, Text string }
 
 // checker looks for violations in a finished history.
@@ -163,8 +164,8 @@ func (c *checker) checkPolls() {
 	}
 }
 
-// checkUnseen checks that each consumer without a group has read all records, and that the members of each group have
-// read all records between them.
+// checkUnseen checks that each consumer without a group has read all records, and that each record was read by at least
+// one member of each group.
 func (c *checker) checkUnseen() {
 	seen := map[string]map[position]bool{}
 	for _, consumer := range c.Consumers {

@@ -157,8 +157,8 @@ func (h *history) revoke(member string, partition int32, at time.Duration, lost 
 	}
 }
 
-// addRead records a read. The assigned map holds the assignment time of each partition that the consumer has not yet
-// read since it was assigned. addRead removes r's partition from the map. The caller holds the history's lock.
+// addRead records a read. The map named assigned holds the assignment time of each partition that the consumer has not
+// yet read since it was assigned. addRead removes r's partition from the map. The caller holds the history's lock.
 func (c *consumer) addRead(r read, assigned map[int32]time.Duration) {
 	r.Assigned, r.First = assigned[r.Partition]
 	delete(assigned, r.Partition)

@@ -67,7 +67,8 @@ func (w *workload) runQueues(producing, consuming context.Context, seed uint64) 
 	}
 }
 
-// produceJobs writes jobs until ctx is done. The other workloads check that acknowledged records reach the log.
+// produceJobs writes jobs until ctx is done. It ignores the results, because other workloads already check that
+// acknowledged records reach the log.
 func (w *workload) produceJobs(ctx context.Context) error {
 	client, err := w.newClient("job-producer", kgo.AlwaysRetryEOF(), kgo.ProduceRequestTimeout(5*time.Second))
 	if err != nil {
@@ -136,8 +137,8 @@ func answerFor(r *kgo.Record, random *rand.Rand) kgo.AckStatus {
 	return kgo.AckAccept
 }
 
-// readQueues reads the ends of the queue and its dead letters into the history. It waits until both groups have
-// finished all jobs, and all reminders have arrived.
+// readQueues reads the end offsets of the queue topic and the dead letters into the history. It waits until both groups
+// have finished all jobs, and all reminders have arrived.
 func (w *workload) readQueues(ctx context.Context) error {
 	client, err := w.newClient("letter-reader", fromStart(letterTopic, 1), kgo.FetchMaxWait(500*time.Millisecond))
 	if err != nil {
@@ -170,7 +171,7 @@ func (w *workload) readQueues(ctx context.Context) error {
 
 func parseLetter(r *kgo.Record) (l groupJob) {
 	for _, h := range r.Headers {
-		switch h.Key { // a header that does not parse leaves its job without a dead letter
+		switch h.Key { // if a header does not parse, the job appears to have no dead letter
 		case "__dlq.errors.group":
 			l.Group = string(h.Value)
 		case "__dlq.errors.partition":

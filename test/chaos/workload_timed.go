@@ -19,7 +19,7 @@ const (
 	timedConsumer, timedGroup, timedReread = "timed-consumer", "chaos-timed-workers", "timed-rereader"
 )
 
-// runTimed starts a producer of reminders, and their readers.
+// runTimed starts a producer and several readers for timedTopic. The records in that topic are called reminders.
 func (w *workload) runTimed(producing, consuming context.Context, seed uint64) {
 	w.producing.Go(func() {
 		if err := w.produceReminders(producing, rand.New(rand.NewPCG(seed, 40))); err != nil {
@@ -83,7 +83,7 @@ func (w *workload) produceReminders(ctx context.Context, random *rand.Rand) erro
 	return client.Flush(flushing)
 }
 
-// newReminder chooses a reminder's times. The longest delays outlast several faults.
+// newReminder returns a reminder with random delivery and expiry times. The longest delays outlast several faults.
 func newReminder(now int64, random *rand.Rand) *reminder {
 	m := new(reminder)
 	switch random.IntN(4) {

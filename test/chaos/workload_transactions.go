@@ -181,8 +181,8 @@ func (w *workload) readCommittedRecords(ctx context.Context) error {
 	return errors.New("a transaction has not ended, or the copiers or the reader have not processed all committed records")
 }
 
-// readTopic returns the committed records of each partition, up to the last stable offsets. The ended result reports
-// whether those offsets are also the log end offsets, meaning that no transaction is open.
+// readTopic returns the committed records of each partition, up to the last stable offsets. The second result, ended,
+// reports whether those offsets are also the log end offsets, meaning that no transaction is open.
 func (w *workload) readTopic(ctx context.Context, topic string) (records map[int32][]entry, ended bool, err error) {
 	client, err := w.newClient("committed-log-reader", fromStart(topic, transactionPartitions), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	if err != nil {

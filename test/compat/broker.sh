@@ -123,7 +123,7 @@ broker_stop() {
 # node_port ID prints the port of a node.
 node_port() { echo "$PORTS" | cut -d, -f$(($1 - ${FIRST_ID:-0} + 1)); }
 
-# node_down ID [SIGNAL] stops a node until node_up starts it again. The default signal is KILL.
+# node_down ID [SIGNAL] stops a node, which stays down until node_up starts it again. The default signal is KILL.
 node_down() {
 	local process _
 	process=$(cat "$NODES_DIR/node-$1.pid")

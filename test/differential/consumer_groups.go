@@ -76,7 +76,7 @@ func (r *runner) step(trace *string, name, got, want string) (end bool) {
 	return true
 }
 
-// playConsumerGroup plays one sequence. It returns the requests up to the first difference, or "".
+// playConsumerGroup runs one random sequence of requests. It returns the requests up to the first difference, or "".
 func (r *runner) playConsumerGroup(rng *rand.Rand) (trace string) {
 	gregor, apache := newGroupClients(r.gregor), newGroupClients(r.kafka)
 	classic, static := rng.IntN(8), rng.IntN(8) // a bit for each member except member 3

@@ -89,7 +89,7 @@ func (g *generator) fill(v reflect.Value) {
 		name, field := v.Type().Field(i).Name, v.Field(i)
 		switch name {
 		case "Version", "UnknownTags":
-		case "TransactionID", "TransactionalID": // covered by the suite transactions
+		case "TransactionID", "TransactionalID": // covered by the "transactions" suite
 		case "ReplicaDirectoryID", "HighWatermark", "ReplicaState", "LogStartOffset": // only brokers set them
 		case "ReplicaID":
 			field.SetInt(-1)

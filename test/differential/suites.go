@@ -14,7 +14,7 @@ import (
 // suite is one way to generate and compare requests. Each suite gets new nodes.
 type suite struct {
 	name  string
-	share int // of the duration, relative to the other suites
+	share int // the suite's share of the running time, relative to the other suites
 	test  func(*runner) (found int, err error)
 }
 
@@ -64,7 +64,7 @@ func (r *runner) runSuite(s suite, d time.Duration, covered *coverage) (found in
 	return s.test(r)
 }
 
-// coverage records how far the suites have exercised each API that Gregor advertises.
+// coverage records how thoroughly the suites have exercised each API that Gregor advertises.
 type coverage struct {
 	advertised      map[int16]bool
 	sent, succeeded map[int16]bool

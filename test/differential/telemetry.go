@@ -12,8 +12,8 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 )
 
-// playTelemetry plays one sequence, which changes subscriptions to client metrics and pushes metrics (KIP-714). It
-// returns the requests up to the first difference, or "".
+// playTelemetry runs one random sequence of requests, which changes subscriptions to client metrics and pushes metrics
+// (KIP-714). It returns the requests up to the first difference, or "".
 func (r *runner) playTelemetry(rng *rand.Rand) (trace string) {
 	for range 10 + rng.IntN(20) {
 		name, request := chooseTelemetryRequest(rng)
@@ -33,7 +33,8 @@ func (r *runner) playTelemetry(rng *rand.Rand) (trace string) {
 	return trace
 }
 
-// subscriptionConfigs are valid and invalid settings. The valid intervals are longer than a sequence.
+// subscriptionConfigs are valid and invalid settings. The valid push intervals are longer than the time that a sequence
+// of requests takes.
 var subscriptionConfigs = []string{"metrics=*", "metrics=org.a", "metrics=org.b, org.a", "metrics=", "metrics=*,org.a",
 	"interval.ms=60000", "interval.ms=3600000", "interval.ms=99", "interval.ms=3600001", "interval.ms=x",
 	"match=client_id=diff.*", "match=client_id=diff", "match=client_id=.*,client_source_address=127.*", "match=",
@@ -101,9 +102,10 @@ func (s *system) describeSubscription(name string) string {
 	return strings.Join(parts, " ")
 }
 
-// pushTelemetry asks for its subscription as a new client, and pushes until a push fails. A failed push counts against
-// the rate limit only in Kafka. Unlike Kafka, Gregor offers no compression and asks for cumulative sums, which this
-// function does not compare.
+// pushTelemetry connects as a new client, requests the client's subscription, and pushes metrics once for each edit. It
+// stops after the first failed push, because Kafka counts a failed push against the rate limit and Gregor does not. It
+// does not compare two other known differences: unlike Kafka, Gregor offers no compression and asks for cumulative
+// sums.
 func (s *system) pushTelemetry(edits ...func(*kmsg.PushTelemetryRequest)) string {
 	s.disconnect()
 	plan := retry(s, &kmsg.GetTelemetrySubscriptionsRequest{},

@@ -288,7 +288,7 @@ func (c *consumer) offsetOutOfRange(p *position, offset int64) {
 	c.sim.expect(c.sim.model.partition(p.TopicPartition).policy == deleteOldest,
 		"%s: offset %d of %s is out of range, but the topic has no retention", c.name, offset, p)
 	c.seekToStart(p, func() {
-		// After a crash, the log start may be lower again.
+		// Skip the check if the leader has changed or restarted, because a crash can move the log start back.
 		c.sim.expect(p.next > offset || c.from.process != from || !c.sim.isLeader(from, p.TopicPartition),
 			"%s: offset %d of %s is out of range, but the log does not start after it", c.name, offset, p)
 		c.fetchAll()

@@ -130,7 +130,8 @@ func (m *consumerMember) newHeartbeat(epoch int32) *kmsg.ConsumerGroupHeartbeatR
 	return request
 }
 
-// addAllFields adds the subscription and the owned partitions. The response to such a heartbeat always has the assignment.
+// addAllFields adds the subscription and the owned partitions. The response to such a heartbeat always includes the
+// assignment.
 func (m *consumerMember) addAllFields(request *kmsg.ConsumerGroupHeartbeatRequest) {
 	request.RebalanceTimeoutMillis, request.SubscribedTopicNames = 4000, []string{"plain"}
 	if m.regex {

@@ -40,7 +40,7 @@ func (o *operator) start() {
 			o.reassign(tp, nil)
 		case 2:
 			if o.sim.corrupted != nil {
-				o.start() // the corrupt host must not become the only voter
+				o.start() // remove no voter now: the host with corrupt files must not become the only one
 				return
 			}
 			o.removeVoter(int32(o.sim.rand.IntN(len(o.sim.hosts))))

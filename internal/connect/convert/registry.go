@@ -22,8 +22,8 @@ type Registry struct {
 	Transport http.RoundTripper // nil for the default
 }
 
-// registered is a converter whose schemas are in a schema registry. Each value begins with a zero byte and the id of its
-// schema. The schemas belong to subjects, whose names depend on the topic (see ForTopic).
+// registered is a converter that keeps its schemas in a schema registry. Each value begins with a zero byte and the id
+// of its schema. The registry groups schemas into subjects, and the subject's name depends on the topic (see ForTopic).
 type registered struct {
 	client    *sr.Client
 	format    format
@@ -56,7 +56,7 @@ type format interface {
 
 // coder reads and writes values that one schema describes.
 type coder interface {
-	// record returns the full name of the type.
+	// record returns the full name of the schema's record type.
 	record() string
 	schema() *connect.Schema
 	encode(b []byte, schema *connect.Schema, value any) ([]byte, error)

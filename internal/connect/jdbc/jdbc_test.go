@@ -209,7 +209,8 @@ func testTypes(t *testing.T, s system) {
 	}
 }
 
-// testUpserts compares a table with a map, after random changes. Halfway through, a field is added to the records.
+// testUpserts applies the same random changes to a table and to a map, and then compares the two. Halfway through, a
+// field is added to the records.
 func testUpserts(t *testing.T, s system) {
 	before := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt32)}, connect.Field{Name: "n", Schema: of(connect.TypeInt64)})
 	after := structOf(append(slices.Clone(before.Fields), connect.Field{Name: "note", Schema: optional(of(connect.TypeString))})...)

@@ -28,8 +28,8 @@ const (
 )
 
 // originHeader names the clusters that a record has passed through. It is needed when copied topics keep their names,
-// which then do not show where the records came from. Without the header, two clusters that mirror each other would
-// copy each record back and forth forever.
+// because the topic name then does not show where a record came from. Without the header, two clusters that mirror each
+// other would copy each record back and forth forever.
 const originHeader = "mirror.origin"
 
 // copier copies records from a set of partitions.

@@ -96,7 +96,8 @@ var heartbeatOptions = []connect.Option{
 	{Name: "heartbeats.topic.replication.factor", Type: connect.IntOption, Default: "-1", Importance: "LOW", Doc: "The replication factor of the heartbeats topic; -1 means the cluster's default."},
 }
 
-// moving contains the defaults of MirrorConnector that differ from MirrorMaker's.
+// moving contains the defaults of MirrorConnector that differ from MirrorMaker's. They are chosen for moving from one
+// cluster to another.
 var moving = map[string]string{
 	sourceAliasOption: "", // the name of the connector
 	policyOption:      "org.apache.kafka.connect.mirror.IdentityReplicationPolicy", "heartbeats.replication.enabled": "false",

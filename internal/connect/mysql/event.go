@@ -117,9 +117,9 @@ func (s *stream) rollback(savepoint string) error {
 }
 
 // prepare processes the end of an XA transaction. The transaction's changes are logged when it is prepared, but its
-// outcome is only logged later. Until then, the connector would have to hold the changes, even across restarts, so
-// prepare returns an error if the transaction changed a table that the connector follows. XA COMMIT ... ONE PHASE,
-// whose event starts with the byte 1, is treated like any other commit.
+// outcome is logged only later. Until the outcome is known, the connector would have to hold the changes, even across
+// restarts, so prepare returns an error if the transaction changed a table that the connector follows. XA COMMIT ...
+// ONE PHASE, whose event starts with the byte 1, is treated like any other commit.
 func (s *stream) prepare(event []byte) error {
 	defer s.end()
 	if s.changed == nil || len(event) > 0 && event[0] == 1 {
@@ -134,7 +134,7 @@ func (s *stream) prepare(event []byte) error {
 func (s *stream) advance(file string, at int64) {
 	if s.gtids != nil && s.gtid != nil {
 		switch set := s.gtids.(type) {
-		case *mysql.MariadbGTIDSet: // a set contains only the last transaction of each domain
+		case *mysql.MariadbGTIDSet: // a MariaDB set holds only the last transaction of each domain
 			for domain, last := range s.gtid.(*mysql.MariadbGTIDSet).Sets {
 				set.Sets[domain] = last
 			}

@@ -21,7 +21,7 @@ type snapshot struct {
 	copy   debezium.Copy
 
 	tables    []tableName // the tables that remain to be copied
-	table     *table      // the first of them
+	table     *table      // the table being copied: the first one in tables
 	statement *sql.Stmt
 	rows      *sql.Rows // nil between two tables
 	cancel    context.CancelFunc

@@ -55,7 +55,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// link gives the test binary another name.
+// link makes the test binary available under another name, and returns the directory that contains the link.
 func link(t *testing.T, name string) (dir string) {
 	t.Helper()
 	self, err := os.Executable()
@@ -234,7 +234,7 @@ func breakDown(_ context.Context, config connect.Config) (connect.Sink, error) {
 	return confused{}, nil
 }
 
-// confused rejects a record that does not exist.
+// confused is a sink that rejects a record at an index outside the batch that it was given.
 type confused struct{}
 
 func (confused) Put(context.Context, []*connect.Record) error {
@@ -242,7 +242,7 @@ func (confused) Put(context.Context, []*connect.Record) error {
 }
 func (confused) Close() error { return nil }
 
-// rest is the REST API of a worker.
+// rest is a client for the REST API of a worker.
 type rest struct {
 	t   *testing.T
 	url string

@@ -34,7 +34,7 @@ func startWorker(t *testing.T, broker string) (url string, stop func()) {
 	return workertest.Start(t, broker, postgres.Plugin())
 }
 
-// follow creates the connector.
+// follow creates the connector that captures the database's changes.
 func (d *database) follow(url string, options map[string]string) {
 	d.t.Helper()
 	config := map[string]string{
@@ -113,7 +113,8 @@ func TestNoDataKeepsItsPosition(t *testing.T) {
 	connecttest.ExpectRows(t, broker.Addr(), "p.public.t", 2)
 }
 
-// An index can contain columns that are not part of its key. Updates change them, so they must not be in the record key.
+// An index can contain columns that are not part of its key. Updates can change those columns, so they must not be part
+// of the record key.
 func TestIncludedColumnsAreNotInKey(t *testing.T) {
 	d := startDatabase(t)
 	d.Run("CREATE TABLE t (id int, extra int, PRIMARY KEY (id) INCLUDE (extra));\nINSERT INTO t VALUES (1, 2)")

@@ -177,8 +177,8 @@ func excerpt(record any) string {
 // anyPartition lets the partitioner choose the partition of a record.
 const anyPartition = -1
 
-// newPartitioner keeps the partition of records that have one. For all other records, it chooses a partition the way
-// Java clients do.
+// newPartitioner returns a partitioner that respects a partition that is already set on a record. For all other
+// records, it chooses a partition the way Java clients do.
 func newPartitioner() kgo.Partitioner {
 	return admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}
 }

@@ -2,8 +2,8 @@ package worker
 
 import "testing"
 
-// TestRecreatedConnectorHasNewGeneration covers a worker that reads the deletion and the creation in one batch. It only
-// stops the old task if the generation has changed.
+// TestRecreatedConnectorHasNewGeneration covers a worker that reads a connector's deletion and its re-creation in one
+// batch. The worker stops the old task only if the connector's generation has changed.
 func TestRecreatedConnectorHasNewGeneration(t *testing.T) {
 	s := newState(Options{}, nil)
 	apply := func(key string, value []byte) {

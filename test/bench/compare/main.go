@@ -220,8 +220,8 @@ func header(w *strings.Builder, c config) {
 // turns is how many times each version runs a workload per round when two versions of Gregor are compared.
 const turns = 4
 
-// measure runs a workload on each system. The order is reversed every other round, so that no system benefits from its
-// position.
+// measure runs a workload on each system. The order is reversed every other round, so that no system benefits from
+// always running first or last.
 //
 // Usually, only one system runs at a time. When two versions of Gregor are compared, both brokers are started and the
 // workload alternates between them, unless each run of the workload needs a new broker. Alternating is necessary

@@ -123,7 +123,7 @@ func payment(random *rand.Rand, order string, amount int) []byte {
 }
 
 // fill writes about n payments, compressed with zstd, and returns their exact number. Only the first one has rareID and
-// an amount above 5000. To save time, the batches repeat.
+// an amount above 5000. To save time, the same batches are sent repeatedly.
 func (b *bench) fill(n float64) (written int64) {
 	b.createTopics(partitions, "payments")
 	random := rand.New(rand.NewPCG(1, 2))
@@ -170,7 +170,7 @@ func (b *bench) topicID(name string) [16]byte {
 	return topics[name].ID
 }
 
-// find searches all payments for the first one, and returns how many seconds that took.
+// find searches all payments for the oldest one, and returns how many seconds that took.
 func (b *bench) find(filter string) float64 {
 	began := time.Now()
 	body := b.get("/v1/topics/payments/records?q=" + url.QueryEscape(filter))
@@ -203,7 +203,7 @@ func (b *bench) search() {
 		b.AtLeast("search: "+s.what, s.target, n/seconds[1]/1e6, " M records/s", "`"+s.filter+"`; the median of 3")
 	}
 
-	// The two situations alternate, because the disk's latency changes over time.
+	// Measurements with and without a search alternate, because the disk's latency changes over time.
 	b.createTopics(4, "busy")
 	var alone, beside []float64
 	for range 6 {

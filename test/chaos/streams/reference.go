@@ -32,7 +32,8 @@ func (o *output) add(r *kgo.Record) {
 	topic := strings.TrimPrefix(r.Topic, javaPrefix)
 	id := fmt.Sprintf("key %s in topic %s", r.Key, topic)
 	if topic == sets.Name() {
-		// A set gets its inputs from several partitions, in no particular order. So only its last value is deterministic.
+		// Each bit set in this topic aggregates inputs from several partitions, which arrive in no particular order.
+		// Only the set's final value is deterministic.
 		o.values[id] = nil
 	}
 	o.values[id] = append(o.values[id], string(r.Value))

@@ -1,4 +1,5 @@
-# Runs the session in docs/security.md, with each machine in its own network namespace. Sourced by cases.sh.
+# Runs the terminal session that docs/security.md shows, with each machine in its own network namespace. Sourced by
+# cases.sh.
 
 case_add gregor-session gregor - quick install_session gregor_session 300
 
@@ -68,7 +69,7 @@ gregor_session() {
 	[ "$commands" -gt 5 ] && [ "$commands" -le 10 ] || die "the session has $commands commands"
 }
 
-# session_clients uses the settings that "gregor user create" has written.
+# session_clients runs Java and Python clients with the settings that "gregor user create" has written.
 session_clients() {
 	local python=$CACHE/python/confluent-kafka-$CONFLUENT_PYTHON/bin/python
 	local java="java -Dorg.slf4j.simpleLogger.defaultLogLevel=warn -cp $CACHE/java/$KAFKA_VERSION/* org.apache.kafka.tools"

@@ -32,7 +32,7 @@ public class ShareScenario {
         Map<String, Object> small = Map.of("max.poll.records", 20);
         try (var a = consumer("implicit", small); var b = consumer("implicit", small)) {
             var both = List.of(a, b);
-            for (int i = 0; i < 2; i++) { // both get records before either continues
+            for (int i = 0; i < 2; i++) { // each consumer gets records before either polls again
                 for (var r : poll(both.get(i))) check(seen.add(r.value()), "duplicate " + r);
             }
             long deadline = System.currentTimeMillis() + 60_000;
@@ -90,7 +90,7 @@ public class ShareScenario {
             commit(c);
             same(values(poll(c)), List.of("c", "d"));
         }
-        try (var c = consumer("limited", Map.of())) { // closing has released c and d
+        try (var c = consumer("limited", Map.of())) { // closing the previous consumer released "c" and "d"
             var r = poll(c).iterator().next();
             same(r.value() + r.deliveryCount().get(), "c2");
         }

@@ -1,4 +1,4 @@
-# kafkajs. See test/compat/SKIPPED.md for its zstd codec.
+# Tests for kafkajs. test/compat/SKIPPED.md explains why they do not use its own zstd codec.
 
 case_add kafkajs kafkajs 2.2.4 quick install_kafkajs kafkajs 120
 case_add kafkajs-secure kafkajs 2.2.4 full install_kafkajs kafkajs_secure

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// themes are the operators that topologies start with, some with arguments. The operators that follow are random, and
-// can also be simple ones that are not in this list, such as filter.
+// themes are the operators that a topology can start with. Some entries include arguments. The operators that follow
+// are random, and can also be simple ones that are not in this list, such as filter.
 var themes = []string{
 	"count", "window tumbling update", "sjoin inner", "tjoin left", "reduce", "window session close", "stjoin left", "fkjoin inner",
 	"aggregate", "window hopping close", "wsuppress", "sjoin outer", "tgroup", "window sliding update", "seen", "tjoin outer",
@@ -199,7 +199,7 @@ func (g *generator) aggregation(op string) (ok bool) {
 }
 
 // size returns the kind, size and advance of a window. All sizes divide an hour evenly, so that a window starts exactly
-// at the beginning of the input, which is on a full hour.
+// at the beginning of the input, which is on the hour.
 func (g *generator) size(kind string) []string {
 	switch kind {
 	case "tumbling":

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// runner runs each topology in several orders. The input is split into parts, and an order says which side processes
-// each part: it is a string with one letter per part, "g" for Go or "j" for Java. The results of all other orders are
-// compared with those of the first one.
+// runner runs each topology several times, each time with a different "order". The input is split into parts, and an
+// order says which side (Go or Java) processes each part. An order is a string with one letter per part, "g" for Go or
+// "j" for Java. The results of all other orders are compared with those of the first one.
 type runner struct {
 	orders []string
 	broker *broker

@@ -14,7 +14,7 @@ import org.apache.kafka.streams.kstream.Suppressed;
 import org.apache.kafka.streams.kstream.TimeWindows;
 import org.apache.kafka.streams.kstream.Windowed;
 
-/** Chains of operators, in which each must pass consistent old values and deletions to the next. */
+/** Chains of operators, in which each operator must pass consistent old values and deletions to the next. */
 final class Chains {
   private static final SlidingWindows SLIDING = SlidingWindows.ofTimeDifferenceAndGrace(ms(15), ms(10));
   private static final SessionWindows SESSIONS = SessionWindows.ofInactivityGapAndGrace(ms(10), ms(10));

@@ -1,4 +1,4 @@
-// Tests that need their own node: the first minute, a node that dies, a proxy, and a large cluster.
+// Tests that need their own node: a new user's first steps, a node that dies, a proxy, and a large cluster.
 
 import { createServer, request } from 'node:http'
 import { address, firstPort, gregor, Processes } from './cluster'
@@ -14,7 +14,7 @@ test.beforeEach(() => {
 })
 test.afterEach(() => processes.stop())
 
-test('sample data comes and goes with one click', async ({ page }, info) => {
+test('sample data is added and removed with one click each', async ({ page }, info) => {
   await processes.node(port)
   await page.goto(url)
   await expect(page.getByText(`It listens on ${address(port)}`)).toBeVisible()
@@ -81,7 +81,7 @@ test('the page keeps its data while the node is down, and recovers', async ({ pa
   await expect(page.getByRole('alert')).toBeHidden()
 })
 
-test('the console works under the path of a proxy', async ({ page }) => {
+test('the console works behind a proxy that adds a path prefix', async ({ page }) => {
   await processes.node(port)
   client('produce', 'words', 'hello', '--create')
   const proxy = createServer((from, to) => {
@@ -121,7 +121,7 @@ test('a long list loads in parts, and favourites come first', async ({ page }) =
   await expect(rows.first()).toHaveText('topic-1249')
 })
 
-test('a node that dies is one problem, which can be hidden', async ({ page }, info) => {
+test('a dead node is reported as a single problem, which can be hidden', async ({ page }, info) => {
   await processes.node(port)
   await processes.node(port + 2, '--join', address(port))
   const last = await processes.node(port + 4, '--join', address(port))

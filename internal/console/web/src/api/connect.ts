@@ -51,7 +51,7 @@ export function stateOf(s: Status): [word: string, tone: Tone] {
   const failed = failures(s).length
   if (s.connector.state === 'FAILED') return ['Failed', 'bad']
   if (failed) return [`${failed} ${failed === 1 ? 'task' : 'tasks'} failed`, 'bad']
-  // A task has no status until it has started, which may mean waiting for the other system.
+  // A task has no status until it has started, and starting may involve waiting for the external system.
   if (s.connector.state === 'RUNNING' && s.tasks.length === 0) return ['No task runs', 'off']
   const words: Record<string, string> = { RUNNING: 'Running', PAUSED: 'Paused', STOPPED: 'Stopped' }
   return [words[s.connector.state] ?? 'Starting', s.connector.state === 'RUNNING' ? '' : 'off']
@@ -102,6 +102,6 @@ export function endsOf(type: string, config: Config): [from: string, to: string]
 
 export const isSecret = (key: string) => /password|secret|token|credential|jaas|private|authorization|\.key$/i.test(key)
 
-/** withoutSecret hides a password, also inside a URL. */
+/** withoutSecret masks the value of a secret setting, and any password inside a URL. */
 export const withoutSecret = (key: string, value: string) =>
   isSecret(key) ? '•••' : value.replace(/(:\/\/[^/:@]*:)[^@]*@/, '$1•••@').replace(/(password=)[^&;]*/i, '$1•••')

@@ -17,7 +17,7 @@ export function Access() {
   const session = useSession()
   if (session.features.includes('acls')) return <Secured />
   if (!session.has('access'))
-    return <Empty page title="This console does not manage access" text="Use the commands of gregor user." />
+    return <Empty page title="This console does not manage access" text="Use the gregor user commands instead." />
   const title = 'Every program that can connect may do everything'
   return (
     <>
@@ -29,7 +29,7 @@ export function Access() {
       <div className="narrow stack">
         <Section title="Secure this cluster">
           <p className="muted" style={{ marginBottom: 8 }}>
-            It gets TLS, logins and permissions while it runs. Programs without a login keep working until you finish.
+            Add TLS, logins and permissions without downtime. Programs without a login keep working until you finish.
           </p>
           <Command text="gregor cluster secure" />
         </Section>
@@ -77,7 +77,7 @@ function Secured() {
     <>
       <Head
         title={users.data && !q ? f.plural(users.data.total, 'user') : 'Access'}
-        text="A user may do only what a rule or a role allows: in programs, and in this console."
+        text="A user may do only what a rule or a role allows, both from programs and in this console."
       >
         {session.may.includes('describe_configs') && (
           <Link className="button" to="/quotas">
@@ -161,7 +161,7 @@ function Roles() {
   return (
     <Section
       title="Roles"
-      beside="Their members share their rules"
+      beside="A role's rules apply to all of its members"
       more={
         admin && (
           <span className="flush">
@@ -281,7 +281,7 @@ function NewUser({ existing }: { existing?: string }) {
         <CopyButton text={created.password} label="Copy the password" />
       </div>
       <div>
-        <span className="label">Settings for clients, with the password</span>
+        <span className="label">Client configuration files, including the password</span>
         <div className="members">
           {Object.entries(created.files).map(([file, text]) => (
             <button key={file} type="button" className="button small" onClick={() => save(file, text)}>
@@ -355,7 +355,7 @@ function Denials({ user }: { user: UserDetail }) {
   const [right, setRight] = useState<string>()
   const admin = useSession().can('alter')
   return (
-    <Section title="Denied lately">
+    <Section title="Recently denied">
       <div className="notes">
         {user.denials.slice(0, 20).map((d) => (
           <div className="note" key={d.right}>

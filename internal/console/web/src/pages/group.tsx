@@ -98,7 +98,7 @@ function Progress({ group }: { group: GroupDetail }) {
       {group.member_list.length > 0 && <Members group={group} />}
       {group.events.length > 0 && (
         <Section title="What changed">
-          <Events label="Changes of the group" events={group.events.slice(0, 10)} />
+          <Events label="Changes to the group" events={group.events.slice(0, 10)} />
         </Section>
       )}
     </>
@@ -186,7 +186,7 @@ function Charts({ group }: { group: GroupDetail }) {
 
 function Offsets({ group }: { group: GroupDetail }) {
   const most = f.largest(group.offsets.map((o) => o.lag))
-  // Only partitions that stand out are marked: if all are behind alike, the cause is not in one of them.
+  // Only partitions that stand out are marked: if all lag equally, no single partition is the cause.
   const far = group.offsets.filter((o) => (o.lag_seconds ?? 0) > (group.lag_seconds ?? 0) / 4)
   const hot = (o: GroupOffset) => group.behind && far.length <= group.offsets.length / 3 && far.includes(o)
   const next = (o: GroupOffset) => path`/topics/${o.topic}?order=oldest&partition=${o.partition}&from=${o.committed!}`

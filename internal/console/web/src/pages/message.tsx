@@ -1,4 +1,4 @@
-// One message: beside the list, or on a page of its own.
+// Shows a single message, either beside the message list or on its own page.
 
 import { Columns3, Link as LinkIcon, Search, Send } from 'lucide-react'
 import { Fragment, useMemo, useState } from 'react'
@@ -33,7 +33,7 @@ const bytesOf = (base64: string, most: number) =>
 const hex = (bytes: Uint8Array, between = ' ') =>
   Array.from(bytes, (b) => b.toString(16).padStart(2, '0')).join(between)
 
-/** binarySummary shows the first bytes in hexadecimal. It also reads 4, 8 and 16 bytes as a number or a UUID. */
+/** binarySummary shows the first bytes in hexadecimal. It shows 4 or 8 bytes as a number, and 16 as a UUID. */
 export function binarySummary(content: Content) {
   const bytes = bytesOf(content.text, 48)
   const view = new DataView(bytes.buffer)
@@ -51,7 +51,7 @@ function hexDump(base64: string, perRow: number) {
   }).join('\n')
 }
 
-/** useWhole returns the message at partition/offset. It asks the server if the list lacks it, or has only a part. */
+/** useWhole returns the message at partition/offset. It fetches the message if "listed" is missing or truncated. */
 export function useWhole(topic: string, at: string, listed?: Message) {
   const [partition, offset] = at.split('/')
   const needed = at !== '' && (!listed || listed.truncated === true)
@@ -96,7 +96,7 @@ const readings: Record<string, string> = {
   gzip: 'Unpacked with gzip',
   zstd: 'Unpacked with zstd',
   protobuf: 'Probably Protobuf, shown with field numbers',
-  commit: 'A commit of a consumer group',
+  commit: 'An offset commit by a consumer group',
 }
 
 export function Detail(p: Props) {

@@ -223,7 +223,7 @@ function Leaders({ nodes }: { nodes: Nodes }) {
     </div>
   )
   return (
-    <Section title="Partition leaders" beside={legend} more="a square is a partition">
+    <Section title="Partition leaders" beside={legend} more="each square is a partition">
       {nodes.leaders.length === 0 && <p className="faint">There are no topics yet.</p>}
       <div className="map">
         {topics.slice(0, all ? undefined : firstTopics).map((t) => (

@@ -14,7 +14,7 @@ import { toast } from '../parts/toast'
 
 interface Props {
   topic: TopicDetail
-  /** The message that the form starts with. */
+  /** The message that prefills the form. */
   like?: Message
   /** Whether the value starts selected, so that pasting replaces it. */
   replace?: boolean
@@ -46,7 +46,7 @@ function valueFrom(format: string, text: string, original?: Content | null): Con
   return { format, text: original && text === editable(original) ? original.text : compact(text) }
 }
 
-/** Produce opens once the message to start with has arrived, and then stays open whatever the list does. */
+/** Produce opens once the message that prefills the form has loaded, and stays open even if the list changes. */
 export function Produce({ ready = true, ...p }: Props & { ready?: boolean }) {
   const [open, setOpen] = useState(false)
   if (ready && !open) setOpen(true)
@@ -54,7 +54,8 @@ export function Produce({ ready = true, ...p }: Props & { ready?: boolean }) {
 }
 
 function Form({ topic, replace, done, ...p }: Props) {
-  // The form keeps the message that it was opened with. A part of a message must not be sent as if it were whole.
+  // The form keeps the message that it was opened with. A truncated or masked message does not prefill the form,
+  // because it must not be produced as if it were complete.
   const [source] = useState(p.like)
   const masked = JSON.stringify(source ?? '').includes('•••')
   const like = source?.truncated || masked ? undefined : source
@@ -123,10 +124,10 @@ function Form({ topic, replace, done, ...p }: Props) {
   )
 }
 
-// The browser keeps the templates, and its storage is small.
+// Templates are limited in number and size, because they are kept in the browser's small local storage.
 const [maxTemplates, maxTemplate] = [50, 20_000]
 
-/** SaveTemplate names a template after its key or its value, and replaces one with the same name. */
+/** SaveTemplate saves the form as a template named after its key or value, replacing any with the same name. */
 function SaveTemplate({ topic, form }: { topic: string; form: Omit<Template, 'topic' | 'name'> }) {
   const name = (form.key || compact(form.text)).slice(0, 24)
   const save = () => {

@@ -19,7 +19,7 @@ export function Labelled(p: { label: ReactNode; help?: ReactNode; error?: string
 
 type InputProps = { value: string; set: (value: string) => void; mono?: boolean; first?: boolean }
 
-/** Input is a field for one line. The first field of a dialog gets the focus. */
+/** Input is a single-line text field. In a dialog, the field that has the "first" prop gets the focus. */
 export function Input({ set, mono, first, ...rest }: InputProps & ComponentProps<'input'>) {
   return (
     <input

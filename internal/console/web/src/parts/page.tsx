@@ -5,7 +5,7 @@ import { useKeys } from '../lib/keys'
 import { address, go, Link } from '../lib/router'
 import { useStore } from '../lib/store'
 
-/** Head has the page's title, one sentence below it, and the page's actions. */
+/** Head shows the page's title, one sentence below it, and the page's actions. */
 export function Head({ title, text, children }: { title: string; text?: ReactNode; children?: ReactNode }) {
   return (
     <div className="head">
