@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// SharePartition identifies a partition as one share group consumes it (KIP-932).
+// SharePartition identifies the combination of a share group and a partition that the group consumes (KIP-932).
 type SharePartition struct {
 	Group     string
 	Topic     TopicID

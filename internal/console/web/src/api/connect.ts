@@ -102,6 +102,6 @@ export function endsOf(type: string, config: Config): [from: string, to: string]
 
 export const isSecret = (key: string) => /password|secret|token|credential|jaas|private|authorization|\.key$/i.test(key)
 
-/** withoutSecret hides a password, also inside a URL. */
+/** withoutSecret masks the value of a secret setting, and any password inside a URL. */
 export const withoutSecret = (key: string, value: string) =>
   isSecret(key) ? '•••' : value.replace(/(:\/\/[^/:@]*:)[^@]*@/, '$1•••@').replace(/(password=)[^&;]*/i, '$1•••')
