@@ -79,10 +79,10 @@ export function Replay({ topic, search }: { topic: string; search: Search }) {
         . Each copy gets the header <code>gregor.replayed-from</code>.
       </p>
       <fieldset className="pair" disabled={sending.started}>
-        <Labelled label="To the topic">
+        <Labelled label="Destination topic">
           <Input first value={target} set={setTarget} placeholder={f.some(count.line?.topics ?? [])} />
         </Labelled>
-        <Labelled label="Messages each second, at most">
+        <Labelled label="Maximum messages per second">
           <Input type="number" min={1} value={rate} set={setRate} placeholder="No limit" />
         </Labelled>
       </fieldset>
