@@ -213,10 +213,10 @@ func (d *doctor) checkLimits(partitions int) {
 	// A node uses half of its file descriptors for logs, and each log needs about three. The other half should be
 	// enough for a thousand connections.
 	if files, needed := vfs.MaxOpenFiles(), int64(2*max(3*partitions, 1000)); files < needed {
-		d.add("files", "warning", "may open %s, but needs about %s. Raise the limit, for example with LimitNOFILE",
+		d.add("files", "warning", "the limit is %s open files, but a node needs about %s. Raise it, for example with LimitNOFILE",
 			countText(files), countText(needed))
 	} else {
-		d.add("files", "ok", "may open %s, needs about %s", countText(files), countText(needed))
+		d.add("files", "ok", "the limit is %s open files; a node needs about %s", countText(files), countText(needed))
 	}
 	switch available, limited := daemon.AvailableMemory(); {
 	case available < 128<<20:
@@ -268,7 +268,7 @@ func (d *doctor) checkCluster(ctx context.Context) {
 		d.add(p.Subject.Kind, result, "%s", text)
 	}
 	if hanging, _ := admin.New(d.client, d.timeout).HangingTransactions(ctx, hangingAfter); len(hanging) > 0 {
-		d.add("transaction", "error", "%s will never end, and block read_committed consumers. See \"gregor txn hanging\"",
+		d.add("transaction", "error", "%s will block read_committed consumers until aborted. See \"gregor txn hanging\"",
 			plural(len(hanging), "transaction"))
 	}
 }

@@ -35,7 +35,7 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 	failure := object{"description": "An error", "content": g.content("application/json", reflect.TypeFor[Error]())}
 	text, err := json.MarshalIndent(object{"openapi": "3.1.0", "paths": paths,
 		"info": object{"title": "Gregor", "version": "1", "description": "The API of the console. Offsets are strings, " +
-			"times are RFC 3339 in UTC, and rates are per second. A null number is unknown."},
+			"times are RFC 3339 in UTC, and rates are per second. If a number is unknown, it is null."},
 		"security": []object{{}, {"password": []string{}}},
 		"components": object{"schemas": g.schemas, "parameters": parameters, "responses": object{"Error": failure},
 			"securitySchemes": object{"password": object{"type": "http", "scheme": "basic"}}},

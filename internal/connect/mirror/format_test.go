@@ -78,7 +78,7 @@ func TestTranslation(t *testing.T) {
 	for offset := int64(0); offset < records; offset += 7 {
 		at, ok := r.translate(p, offset)
 		if !ok || at > place(offset) {
-			t.Fatalf("a group at offset %d continues at %d, and skips records before %d", offset, at, place(offset))
+			t.Fatalf("a group at offset %d continues at %d, and skips the records from %d on", offset, at, place(offset))
 		}
 		if behind := records - offset; place(offset)-at > 120+behind/15 {
 			t.Fatalf("a group that is %d records behind rereads %d records", behind, place(offset)-at)
