@@ -204,7 +204,8 @@ func TestConsumeEndsWithStatusZeroOnCtrlC(t *testing.T) {
 	}
 }
 
-// During a rebalance, a client cannot leave its group until the rebalance ends.
+// A client that is joining a group cannot leave until the rebalance ends, so the command has to remove the member
+// through a second client.
 func TestConsumeLeavesGroupOnCtrlCDuringRebalance(t *testing.T) {
 	start(t, gregortest.With("group.initial.rebalance.delay.ms", "60000"))
 	must(t, "", "topic", "create", "t")

@@ -33,7 +33,7 @@ const (
 // ErrTooLarge is returned when a schema exceeds a limit.
 var ErrTooLarge = errors.New("schema is too large")
 
-// Schema is a valid schema. It is immutable, except that its Protobuf method modifies it.
+// Schema is a valid schema. Only the Protobuf method modifies it; all other methods are read-only.
 type Schema struct {
 	format    Format
 	name      string

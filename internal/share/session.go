@@ -165,7 +165,7 @@ func (s *session) subscribe(id PartitionID) bool {
 	if s.byID[id] != nil {
 		return true
 	}
-	// A partition that this node does not know may be new, so it stays in the session. But such partitions must not
+	// An unknown partition may have just been created, so it stays in the session. But unknown partitions must not
 	// take the memory that other sessions need.
 	if m := s.g.m; !m.hasMemory(maxForSessions) ||
 		!m.hasMemory(maxForUnknown) && m.Image().TopicByID(id.Topic).Partition(id.Number) == nil {

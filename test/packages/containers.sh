@@ -118,7 +118,7 @@ compose_up() {
 	while [ $((i -= 1)) -ge 0 ]; do start $((i + $2)); done
 }
 
-# publish_ports forwards the ports that the most recent compose file publishes to its containers, as Docker would.
+# publish_ports forwards each published port to its container, as Docker would. It uses the most recent compose file.
 publish_ports() {
 	jq -r --argjson first "$1" '.services | [to_entries | sort_by(.key)[].value] | to_entries[] | (.key + $first) as $i |
 		.value.ports[] | "\(.published) 10.0.0.1\($i) \(.target)"' "$work/compose.json" >"$work/ports"
