@@ -15,20 +15,21 @@ import (
 
 // A scheduler could keep the set of pending records in memory. That set can grow without limit, and a new leader would
 // have to rebuild all of it. Instead, the scheduler releases records in the order of their sort keys (due time, then
-// offset), so three values are enough to describe the set (see progress). If a new record has a key that the scheduler
-// has already passed, the scan of the log releases the record as soon as it reads it, so the three values stay
-// accurate.
+// offset), so three values are enough to describe the set (see progress). The scheduler finds new records by scanning
+// the log. If a new record sorts before the last released one, the three values would count it as released too, so the
+// scheduler releases it immediately.
 //
 // The queue in memory is only a cache of the pending records with the lowest keys. When memory is short, the largest
 // queue on the node drops its last entries. When a queue has used up half of its entries, a second scan of the log
 // refills it, while the releases continue.
 
 const (
-	// maxBatchBytes is the size at which a batch of copies is full.
+	// maxBatchBytes is the size at which a batch of released records is full. The scheduler releases a record by
+	// appending a copy of it to the log.
 	maxBatchBytes = 256 << 10
 	// writeGap is the minimum time between two batches that are not full. It bounds the number of syncs.
 	writeGap = 5 * time.Millisecond
-	// maxSleep bounds the effect of a jump of the wall clock. It is also how often the floor is recomputed.
+	// maxSleep bounds the effect of a jump of the wall clock. It is also how often progress.floor is recomputed.
 	maxSleep = time.Second
 	// retryDelay is the pause after an error, such as a full disk.
 	retryDelay = 250 * time.Millisecond

@@ -38,7 +38,7 @@ type Staged struct {
 	epoch      int32 // the leader epoch in which the log refused the batch
 	confirmed  bool  // the transaction coordinator has confirmed the batch's transaction
 	replicated bool  // the last replica to store the batch was a follower, not the leader
-	undecided  bool  // validation could not decide yet; see record.ValidationResult.Undecided
+	undecided  bool  // it is not known yet whether the topic accepts the records; see record.ValidationResult.Undecided
 }
 
 // StillRefused reports whether this node has led the partition ever since the log refused the batch. If it has, the

@@ -100,8 +100,9 @@ func (c *checkpoints) setListed(written *checkpointOffsets) {
 	}
 }
 
-// forgetDeleted drops the offsets of a deleted log, unless a new log has been created with the same name. directory is
-// the name to which DeleteLog has renamed the log's directory, and names lists the files and directories next to it.
+// forgetDeleted drops the offsets of a deleted log, unless a new log has been created with the same name. DeleteLog
+// renames a log's directory; the directory argument is the new name. The names argument lists all entries of the parent
+// directory.
 func (c *checkpoints) forgetDeleted(directory string, names []string) {
 	name := directory[:max(strings.LastIndexByte(directory, '.'), 0)]
 	if tp, ok := parsePartitionDirectory(name); ok && !slices.Contains(names, name+"/") {

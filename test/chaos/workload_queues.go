@@ -137,8 +137,8 @@ func answerFor(r *kgo.Record, random *rand.Rand) kgo.AckStatus {
 	return kgo.AckAccept
 }
 
-// readQueues reads the end offsets of the queue topic and the dead letters into the history. It waits until both groups
-// have finished all jobs, and all reminders have arrived.
+// readQueues adds the dead letters and the queue topic's end offsets to the history. It waits until both groups have
+// finished all jobs, and all reminders (the delayed or expiring records in timedTopic) have reached their readers.
 func (w *workload) readQueues(ctx context.Context) error {
 	client, err := w.newClient("letter-reader", fromStart(letterTopic, 1), kgo.FetchMaxWait(500*time.Millisecond))
 	if err != nil {

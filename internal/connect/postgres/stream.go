@@ -290,7 +290,8 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 		}
 	}
 	if old != nil && oldType != pglogrepl.UpdateMessageTupleTypeOld {
-		fillMissing(t, before) // only now, so that s.unavailable does not mistake the zero values for real ones
+		// This must follow the calls to s.unavailable, which would mistake the zero values for real ones.
+		fillMissing(t, before)
 	}
 	m := moment{time: s.transaction.CommitTime, lsn: at, xid: s.transaction.Xid, snapshot: "false"}
 	if s.now.commit != 0 {
@@ -347,7 +348,8 @@ func tuple(row *pglogrepl.TupleData) func(int) ([]byte, bool) {
 // unavailable returns the value for a column that the database did not send: the old row's value, or a placeholder.
 func (s *stream) unavailable(c column, before *connect.Struct) any {
 	if before != nil {
-		if i := before.Schema.Field(c.name); i >= 0 && before.Values[i] != nil { // Get could return the default
+		// Read Values directly, because before.Get would replace a missing value with the column's default.
+		if i := before.Schema.Field(c.name); i >= 0 && before.Values[i] != nil {
 			return before.Values[i]
 		}
 	}
