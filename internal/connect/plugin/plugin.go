@@ -187,7 +187,10 @@ func (p *program) connector(d description) (*connect.Plugin, error) {
 	c := &connector{program: p, class: d.Class, kind: d.Type, supports: d.Supports}
 	plugin := &connect.Plugin{Class: d.Class, Version: d.Version}
 	for _, o := range d.Options {
-		if o.Name == "" || !slices.Contains(optionTypes, o.Type) {
+		if o.Name == "" {
+			return nil, errors.New("an option has no name")
+		}
+		if !slices.Contains(optionTypes, o.Type) {
 			return nil, fmt.Errorf("option %q has unknown type %q", o.Name, o.Type)
 		}
 		option := connect.Option{Name: o.Name, Type: o.Type, Default: o.Default, Required: o.Required, Importance: o.Importance, DisplayName: o.DisplayName,
