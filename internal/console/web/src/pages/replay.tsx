@@ -58,7 +58,7 @@ export function Replay({ topic, search }: { topic: string; search: Search }) {
         sending.started &&
         (over
           ? `${f.plural(sent, 'message was', 'messages were')} produced.`
-          : `${f.count(sent)} sent. Cancel stops it.`)
+          : `${f.count(sent)} sent. Press Cancel to stop.`)
       }
       action={over ? undefined : { label, run, disabled: !counted?.matches || sending.started }}
     >
