@@ -28,7 +28,7 @@ func TestSessionsWithTLS(t *testing.T) {
 		// With TLS, a peer may send these requests only if its certificate identifies it as a node.
 		for _, r := range []kmsg.Request{&wire.JoinClusterRequest{}, kmsg.NewPtrBrokerRegistrationRequest()} {
 			err := s.Request(wire.AppendRequest(nil, 0, "", r)[4:], nil)
-			if err == nil || !strings.Contains(err.Error(), "for nodes") {
+			if err == nil || !strings.Contains(err.Error(), "inter-node API") {
 				t.Errorf("%T: %v", r, err)
 			}
 		}
