@@ -34,7 +34,7 @@ func TestClientMetricsAreExported(t *testing.T) {
 		return kafka.ErrorCode(resp.Resources[0].ErrorCode)
 	}
 	got := []kafka.ErrorCode{subscribe("metrics", "*"), subscribe("interval.ms", "1"), subscribe("interval.ms", "100"), subscribe("match", "client_id=app")}
-	if want := []kafka.ErrorCode{kafka.None, kafka.InvalidConfig, kafka.None, kafka.None}; !slices.Equal(got, want) {
+	if want := []kafka.ErrorCode{kafka.None, kafka.InvalidRequest, kafka.None, kafka.None}; !slices.Equal(got, want) {
 		t.Fatalf("got %v, want %v", got, want)
 	}
 
