@@ -86,12 +86,18 @@ check_image() {
 	has gregor_ready curl -sk --noproxy '*' -u 'admin:correct "horse"' https://10.0.0.12:9464/metrics
 }
 
+has_three_voters() {
+	inside 0 cluster describe -o json -b "$1" |
+		jq -e '[.quorum.members[] | select(.role != "observer")] | length == 3'
+}
+
 # survives_restarts checks that a running cluster of three containers survives a full restart and the loss of a volume.
 survives_restarts() {
 	local i
 	for i in 0 1 2; do eventually ready $i; done
 	eventually inside 0 topic create words -p 3 -r 3 -b "$1"
 	round_trip inside 1 -b "$1"
+	eventually has_three_voters "$1" # until then, the first node's volume is the only one that counts for the quorum
 	for i in 0 1 2; do stop $i; done
 	for i in 0 1 2; do start $i; done
 	for i in 0 1 2; do eventually ready $i; done
