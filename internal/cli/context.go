@@ -46,6 +46,9 @@ func loadContexts() (contexts, error) {
 	if err != nil {
 		return saved, fmt.Errorf("read saved connections from %s: %w", name, err)
 	}
+	if saved.Contexts == nil { // the file says null
+		saved.Contexts = map[string]admin.Connection{}
+	}
 	return saved, nil
 }
 
