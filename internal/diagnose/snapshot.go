@@ -82,7 +82,8 @@ func (p *Partition) Records() int64 {
 	return p.End - p.Start
 }
 
-// UnderReplicated reports whether a replica is out of sync, other than one that is being added.
+// UnderReplicated reports whether a replica is out of sync. It returns false during a reassignment, because new
+// replicas are expected to be behind.
 func (p *Partition) UnderReplicated() bool {
 	return p.Leader >= 0 && len(p.InSync) < len(p.Replicas) && !p.Moving
 }
