@@ -69,7 +69,8 @@ func deriveTable[K, V, V2 any](t *Table[K, V], o options, prefix string, values 
 	keys := t.keys
 	handle, given := storeOption[K, V2](t.b, o)
 	if given {
-		// If the store has no name, Java does not materialize the table, but still consumes a name index.
+		// If the store has no name, Java does not materialize the table, but still advances the counter for generated
+		// names.
 		d.store, d.isVersioned = handle.name, handle.storeOptions.versioned
 		if d.store == "" {
 			t.b.nextStoreName(prefix)

@@ -33,7 +33,8 @@ func dateConnectors(v, previous *View) {
 	if previous.Time.IsZero() {
 		return
 	}
-	v.Connectors = slices.Clone(v.Connectors) // if the request for them failed, the previous snapshot shares them
+	// If the request for the connectors failed, v shares this slice with the previous snapshot, which must not change.
+	v.Connectors = slices.Clone(v.Connectors)
 	for i := range v.Connectors {
 		c := &v.Connectors[i]
 		j, found := slices.BinarySearchFunc(previous.Connectors, c.Name, func(old diagnose.Connector, name string) int {

@@ -9,9 +9,9 @@ import (
 )
 
 // Removing a large file is slow, because the file system has to return its blocks to the disk, and many virtual disks
-// do nothing else in the meantime. On ext4 mounted with -o discard, each gigabyte was measured to block syncs of all
-// other files for 0.3 to 0.6 s. A large file is therefore unlinked but kept open. A goroutine then frees these files
-// one at a time, piece by piece, pausing after each piece for much longer than it took to free that piece.
+// do nothing else in the meantime. On ext4 mounted with -o discard, freeing one gigabyte blocked syncs of all other
+// files for 0.3 to 0.6 s in our measurements. A large file is therefore unlinked but kept open. A goroutine then frees
+// these files one at a time, piece by piece, pausing after each piece for much longer than it took to free that piece.
 const (
 	largeFile = 16 << 20
 	// The pause after each piece is the time it took to free the piece, multiplied by removePause and capped at
@@ -23,8 +23,8 @@ const (
 	// file, and the space is freed all at once when the last reader closes it.
 	readerCheck     = 100 * time.Millisecond
 	maxReaderChecks = 10
-	// Removed files that are still open may add up to at most 1/removedShare of the free space. Beyond that, the
-	// goroutine stops pausing.
+	// The total size of the removed files that are still open is limited to 1/removedShare of the free space. Beyond
+	// that, the goroutine stops pausing.
 	removedShare = 4
 )
 
@@ -48,7 +48,8 @@ type removedFile struct {
 	size int64
 }
 
-// without calls remove(), which removes or replaces the named file. If the file is large, its space is freed later.
+// The without method calls remove, which removes or replaces the named file. If the file is large, its space is freed
+// later.
 func (r *removals) without(name string, remove func() error) error {
 	info, err := os.Lstat(name)
 	if err != nil || !info.Mode().IsRegular() || info.Size() < largeFile || !r.spaceFor(info.Size(), filepath.Dir(name)) {
