@@ -22,6 +22,8 @@ interface Props {
 
 const rowHeight = 29
 const headHeight = 30
+const otherColumnsWidth = 520
+const detailWidth = 396
 
 const isNumber = (text?: string) => /^-?\d/.test(text ?? '')
 
@@ -48,6 +50,8 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
   const dated = !f.isToday(records[0].time) || !f.isToday(records.at(-1)!.time)
   const sample = records.slice(0, 100)
   const numeric = columns.filter((c) => sample.some((m) => isNumber(m.columns?.[c]))).join()
+  // Each JSON token becomes a DOM element, so render only about as much text as fits into the value column.
+  const length = Math.max(70, Math.floor((innerWidth - otherColumnsWidth - (at ? detailWidth : 0)) / 7))
 
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll the list
@@ -67,6 +71,7 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
               columns={columns.join()}
               numeric={numeric}
               word={word}
+              length={length}
             />
           ))}
           <Gap height={rows.getTotalSize() - (items.at(-1)?.end ?? headHeight)} />
@@ -124,10 +129,9 @@ function Headings({
 
 const Gap = ({ height }: { height: number }) => height > 0 && <tr style={{ height }} />
 
-function Brief({ content, word }: { content: Content; word: string }) {
+function Brief({ content, word, length }: { content: Content; word: string; length: number }) {
   if (content.format === 'base64') return <span className="faint">{binarySummary(content)}</span>
-  // Each JSON token becomes a DOM element, so render only about as much text as fits into the widest column.
-  const text = content.text.slice(0, Math.max(80, (innerWidth - 520) / 7))
+  const text = content.text.slice(0, length)
   return isJson(content) ? <JsonLine text={text} word={word} /> : marked(text, word)
 }
 
@@ -141,6 +145,8 @@ interface RowProps {
   columns: string
   numeric: string
   word: string
+  /** The number of characters to show of the key and the value. */
+  length: number
 }
 
 const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
@@ -152,7 +158,7 @@ const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
       </td>
       <td className="num muted">{m.partition}</td>
       <td className="num">{f.exact(m.offset)}</td>
-      <td className="key">{m.key && <Brief content={m.key} word={word} />}</td>
+      <td className="key">{m.key && <Brief content={m.key} word={word} length={p.length} />}</td>
       {p.columns
         .split(',')
         .filter(Boolean)
@@ -171,7 +177,7 @@ const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
           </>
         )}
         {m.value ? (
-          <Brief content={m.reading?.content ?? m.value} word={word} />
+          <Brief content={m.reading?.content ?? m.value} word={word} length={p.length} />
         ) : (
           <span className="faint">{m.key ? `deletes ${m.key.text.slice(0, 100)}` : 'no value'}</span>
         )}

@@ -308,7 +308,7 @@ function LiveStatus({ stream }: { stream: Records }) {
       <span className="state ink">Live</span>
       {p && (
         <span>
-          {f.rate(p.rate)}/s arrive{sampled && ', and the list shows a sample'}
+          {f.rate(p.rate)} messages/s{sampled && ' (showing a sample)'}
         </span>
       )}
       {p && stream.filter !== 'none' && (

@@ -28,7 +28,7 @@ export function SchemaPage({ subject, changes }: { subject: string; changes?: bo
         const versions = all.filter((v) => v.subject === subject).sort((a, b) => b.version - a.version)
         if (versions.length > 0) return <Loaded versions={versions} changes={changes} />
         return (
-          <Empty page title="Not found" text={`There is no schema ${subject}, or you may not see it.`}>
+          <Empty page title="Not found" text={`There is no schema ${subject}, or you lack permission to see it.`}>
             <Link className="button" to="/schemas">
               All schemas
             </Link>
