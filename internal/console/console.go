@@ -40,7 +40,7 @@ import (
 const (
 	// timeout limits how long the cluster may take to answer a request.
 	timeout = 15 * time.Second
-	// maxBody is the maximum size of a request. It leaves room for the largest record that brokers accept by default,
+	// maxBody is the maximum size of a request. It is enough for the largest record that brokers accept by default,
 	// even if that record is base64-encoded.
 	maxBody = 2 << 20
 )
