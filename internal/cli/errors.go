@@ -15,8 +15,8 @@ import (
 	"github.com/gregorhq/gregor/internal/config"
 )
 
-// outputError is an error from writing to standard output. If the write failed because the reader of a pipe has exited,
-// as in "| head -1", no more output is wanted, so the error is not reported.
+// outputError is an error from writing to standard output. Commands do not report it if the reader of a pipe has
+// exited, as in "| head -1".
 type outputError struct{ error }
 
 func (e outputError) Unwrap() error { return e.error }
