@@ -29,11 +29,8 @@ func refuse(format string, args ...any) error { return changeError(fmt.Sprintf(f
 // CheckTopicChange validates the new value of a topic key.
 func CheckTopicChange(name, value string) error {
 	k := TopicKey(name)
-	switch {
-	case k == nil:
+	if k == nil {
 		return UnknownKey(name, topicKeys)
-	case name == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true"):
-		return refuse("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage.")
 	}
 	return k.checkChange(value)
 }

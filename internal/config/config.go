@@ -231,9 +231,6 @@ func (k *Key) checkNumber(value string, bits int) error {
 	if err != nil {
 		return fmt.Errorf("must be a %d-bit integer", bits)
 	}
-	if k.Valid == "nonzero" && v == 0 {
-		return fmt.Errorf("must not be 0; use -1 for no limit")
-	}
 	low, high, also, bounded := k.bounds()
 	if bounded && (float64(v) < low || float64(v) > high) && (also == nil || *also != v) {
 		return fmt.Errorf("must be %s", k.span())

@@ -51,9 +51,27 @@ func TestCheckValues(t *testing.T) {
 			t.Errorf("%s=%s: %v", c.key, c.value, err)
 		}
 	}
-	for _, key := range []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"} {
-		if k := BrokerKey(key); k.Check("0") == nil || k.Check("-1") != nil || k.Check("1") != nil {
-			t.Errorf("%s must be -1 or at least 1", key)
+}
+
+// Apache Kafka refuses some of these values, but a release of Gregor accepted them, and none asks for security.
+func TestReleasedValuesAreAccepted(t *testing.T) {
+	for key, value := range map[string]string{
+		"log.retention.ms": "0", "log.retention.minutes": "0", "log.retention.hours": "0",
+		"connections.max.reauth.ms": "-1", "sasl.oauthbearer.clock.skew.seconds": "7200",
+		"sasl.oauthbearer.jwks.endpoint.refresh.ms": "0", "config.providers": "file",
+		"sasl.login.retry.backoff.ms": "5", "listener.name.a.plain.sasl.login.retry.backoff.ms": "5",
+		"sasl.server.max.receive.size": "1000", "confluent.metrics.reporter.sasl.mechanism": "PLAIN",
+	} {
+		if _, err := (Static{key: value}).Check(); err != nil {
+			t.Error(err)
+		}
+	}
+	if got := (Layers{Static: Static{"log.retention.hours": "0"}.Layer()}).TopicInt("retention.ms"); got != 0 {
+		t.Errorf("with log.retention.hours=0, retention.ms is %d", got)
+	}
+	for key, value := range map[string]string{"log.retention.ms": "0", "cordoned.log.dirs": "/a"} {
+		if err := CheckBrokerChange(key, value, false); err != nil {
+			t.Error(err)
 		}
 	}
 }

@@ -287,7 +287,7 @@ func (s Static) Check() (notices []string, err error) {
 				notices = append(notices,
 					fmt.Sprintf("ignoring %s: the sasl.oauthbearer.* settings are sufficient", name))
 				continue
-			case strings.Contains(name, ".sasl."):
+			case listener != "" && strings.Contains(name, ".sasl.") && !StoredKey(name).Ignored:
 				return nil, unsupported(name, BrokerKey("sasl.jaas.config"))
 			case listener != "" && BrokerKey(rest) != nil && BrokerKey(rest).Unsupported:
 				return nil, unsupported(name, BrokerKey(rest))

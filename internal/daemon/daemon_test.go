@@ -100,22 +100,31 @@ func TestNodesCannotSharePortOrDirectory(t *testing.T) {
 	}
 }
 
-// These configurations describe multi-node Kafka clusters. If Gregor accepted them, each node would start its own
-// cluster.
-func TestKafkaClusterConfigurationsAreRefused(t *testing.T) {
+// These configurations describe multi-node Kafka clusters. Each node starts its own cluster with them, and has to say
+// so.
+func TestKafkaClusterConfigurationsCauseWarning(t *testing.T) {
+	warns := func(static config.Static) bool {
+		var log strings.Builder
+		static["listeners"] = "127.0.0.1:0"
+		logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		if err := start(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: static, Logger: logger}).Close(); err != nil {
+			t.Fatal(err)
+		}
+		return strings.Contains(log.String(), "--join")
+	}
 	for _, static := range []config.Static{
 		{"controller.quorum.voters": "1@a:9093,2@b:9093,3@c:9093"}, {"controller.quorum.bootstrap.servers": "a:9093,b:9093"},
 		{"process.roles": "broker", "controller.quorum.bootstrap.servers": "a:9093"}, {"node.id": "2", "controller.quorum.voters": "1@a:9093"},
 	} {
-		static["listeners"] = "127.0.0.1:0"
-		if _, err := Start(t.Context(), Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "off", Static: static}); err == nil || !strings.Contains(err.Error(), "--join") {
-			t.Errorf("%v: %v", static, err)
+		if !warns(static) {
+			t.Errorf("%v: no warning", static)
 		}
 	}
 	// Single-node Kafka clusters are the exception.
-	start(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0", "controller.quorum.voters": "1@localhost:9093"}})
-	start(t, Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0", "process.roles": "broker,controller", "node.id": "1",
-		"controller.quorum.voters": "1@localhost:9093"}})
+	if warns(config.Static{"controller.quorum.voters": "1@localhost:9093"}) ||
+		warns(config.Static{"process.roles": "broker,controller", "node.id": "1", "controller.quorum.voters": "1@localhost:9093"}) {
+		t.Error("the configuration of a single node causes a warning")
+	}
 }
 
 // The test needs listeners that appear to be reachable from other machines, but it must not open ports to the network.

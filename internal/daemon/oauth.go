@@ -57,6 +57,14 @@ func newTokenIssuer(l config.Layers) (*tokenIssuer, error) {
 	if t.rules.Issuer == "" || len(t.rules.Audience) == 0 {
 		return nil, errors.New("OAUTHBEARER needs sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience: set them to the tokens' iss and aud claims")
 	}
+	if skew := l.Int("sasl.oauthbearer.clock.skew.seconds"); skew < 0 || skew > 3600 {
+		return nil, fmt.Errorf("invalid sasl.oauthbearer.clock.skew.seconds %d: must be from 0 to 3600", skew)
+	}
+	for _, key := range []string{"refresh.ms", "retry.backoff.ms", "retry.backoff.max.ms"} {
+		if key = "sasl.oauthbearer.jwks.endpoint." + key; l.Int(key) < 1 {
+			return nil, fmt.Errorf("invalid %s %d: must be at least 1", key, l.Int(key))
+		}
+	}
 	if class := l.String("sasl.server.callback.handler.class"); class != "" && !strings.HasSuffix(class, ".OAuthBearerValidatorCallbackHandler") {
 		return nil, fmt.Errorf("sasl.server.callback.handler.class=%s is not supported: remove the setting", class)
 	}

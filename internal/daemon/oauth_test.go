@@ -212,6 +212,8 @@ func TestOAuthSettings(t *testing.T) {
 		{prefix + "sasl.server.callback.handler.class", "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler", ""},
 		{prefix + "sasl.server.callback.handler.class", "org.apache.kafka.common.security.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler", "not supported"},
 		{prefix + "sasl.jaas.config", "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;", ""},
+		{"sasl.oauthbearer.clock.skew.seconds", "3601", "from 0 to 3600"},
+		{prefix + "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "0", "at least 1"},
 		{"sasl.oauthbearer.allow.unverified.audience", "true", "not supported"},
 	} {
 		static := p.settings()

@@ -86,7 +86,8 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 		}
 	default:
 		if err := checkVoters(c.Static, layers); err != nil {
-			return err
+			d.logger.Warn("creating a new cluster with the settings of a larger one: unless this is its first node, stop "+
+				"the node, empty its data directory, and start it with --join", "reason", err)
 		}
 		if len(open) > 0 {
 			return fmt.Errorf("clients on other machines could use %s without a login: add --secure for TLS and passwords, or --insecure if you trust everyone "+
@@ -132,8 +133,8 @@ func (d *Daemon) authenticates(l listener) bool {
 	return usesSASL(l.protocol) || usesTLS(l.protocol) && d.tls[l.name].current.Load().ClientAuth == tls.RequireAndVerifyClientCert
 }
 
-// checkVoters refuses to start a new cluster from the configuration of a multi-node Kafka cluster. Otherwise, each node
-// with such a configuration would start its own cluster.
+// checkVoters returns an error for the configuration of a multi-node Kafka cluster, with which each node starts its own
+// cluster. The first release accepted such a configuration, so the error is only a warning.
 func checkVoters(static config.Static, l config.Layers) error {
 	const join = "start it with --join HOST:PORT, pointing at a node in that cluster"
 	if roles := l.List("process.roles"); len(roles) > 0 && !slices.Contains(roles, "controller") {

@@ -423,7 +423,9 @@ func (g *generator) member() string {
 
 func topicID(topic int) [16]byte { return [16]byte{0: idSymbol, 1: byte(topic), 15: idSymbol} }
 
-var brokerConfigs = []string{"log.retention.ms", "message.max.bytes", "num.io.threads", "log.cleaner.threads", "node.id", "no.such.key", "min.insync.replicas",
+// The generator does not use log.retention.ms or remote.storage.enable. Kafka refuses 0 for the first and true for the
+// second. Gregor accepts both because its first release did, so the two systems' configs would drift apart.
+var brokerConfigs = []string{"log.retention.bytes", "message.max.bytes", "num.io.threads", "log.cleaner.threads", "node.id", "no.such.key", "min.insync.replicas",
 	"log.segment.bytes", "compression.type"}
 
 func (g *generator) configName() string {
@@ -439,7 +441,7 @@ func (g *generator) configName() string {
 	return pick(g, "retention.ms", "cleanup.policy", "max.message.bytes", "min.insync.replicas", "compression.type", "segment.bytes", "message.timestamp.type",
 		"retention.bytes", "no.such.key", "flush.messages", "unclean.leader.election.enable", "min.cleanable.dirty.ratio", "segment.ms", "delete.retention.ms",
 		"message.timestamp.before.max.ms", "file.delete.delay.ms", "preallocate", "index.interval.bytes", "max.compaction.lag.ms", "compression.gzip.level",
-		"local.retention.ms", "remote.storage.enable", "leader.replication.throttled.replicas", "segment.jitter.ms")
+		"local.retention.ms", "leader.replication.throttled.replicas", "segment.jitter.ms")
 }
 
 func (g *generator) configValue() any {
