@@ -11,7 +11,7 @@ export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
+.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade operations released streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -82,8 +82,11 @@ chaos: build ## test a real cluster with fault injection for DURATION (20m); SEE
 	$(GO) build -o bin/chaos ./test/chaos
 	bin/chaos -duration $(DURATION) -seed $(or $(SEED),0) $(CHAOS_FLAGS)
 
-upgrade: build ## upgrade a running cluster from commit FROM to this one, under load
+upgrade: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
 	test/upgrade/run
+
+operations: build ## run operators' bad days with real processes; needs root, to mount small file systems
+	$(GO) test -count=1 -timeout 20m -tags integration ./test/operations $(if $(TESTS),-run '$(TESTS)')
 
 streams-kills: build ## kill and restart instances of a streams application for DURATION (10m); SEED=n repeats a run, EXACTLY_ONCE=1 uses transactions
 	test/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
