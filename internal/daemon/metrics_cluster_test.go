@@ -86,7 +86,7 @@ func checkAliases(t *testing.T, b *browser) {
 		}
 	}
 	if page := b.want("GET /metrics?names=strimzi", "", "200"); strings.Contains(page, "redpanda_") ||
-		strings.Contains(page, "gregor_log_end_offset") || strings.Contains(page, "\nuptime") {
+		strings.Contains(page, "gregor_consumer_group_members") || strings.Contains(page, "\nuptime") {
 		t.Error("the page has metrics that were not asked for")
 	}
 }
@@ -116,7 +116,7 @@ func TestRequestsAndErrorsAreCounted(t *testing.T) {
 }
 
 func TestSumOfOtherTopicsNeverFalls(t *testing.T) {
-	b := startConsole(t, "metrics.series.max=1")
+	b := startConsole(t, "metrics.series.max=1", "metrics.deprecated.enable=false")
 	b.fill("large", 30)
 	b.fill("small", 3)
 	b.fill("tiny", 1)

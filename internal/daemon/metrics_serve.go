@@ -2,10 +2,12 @@ package daemon
 
 import (
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -22,7 +24,9 @@ import (
 // only for an integer addition.
 type collector struct {
 	d     *Daemon
-	large chan struct{} // has an element for each running scrape that asks for more than the node's own metrics
+	large chan struct{} // has an element for each running scrape that may have many series
+
+	rows atomic.Int64 // how many replicas and committed offsets the latest scrape found
 
 	mu             sync.Mutex // held while the node's own metrics are collected; guards the fields below
 	succeeded      [128]int64 // requests by API, as last reported
@@ -33,7 +37,10 @@ type collector struct {
 // client has largeScrapeTime to read its response.
 const maxLargeScrapes, largeScrapeTime = 2, 30 * time.Second
 
-// serve serves the node's metrics, and those that the parameters "names" and "detail" ask for.
+// maxSmallScrape is the number of replicas and committed offsets above which a scrape without parameters is large too.
+const maxSmallScrape = 1000
+
+// serve serves the node's metrics, and those that the parameters "names", "detail" and "labels" ask for.
 func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 	names := strings.FieldsFunc(strings.Join(r.URL.Query()["names"], ","), func(r rune) bool { return r == ',' })
 	known := []string{"cluster", "confluent", "kafka_exporter", "redpanda", "strimzi"}
@@ -47,7 +54,14 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprintf("unknown detail %.50q: use partition", detail), http.StatusBadRequest)
 		return
 	}
-	if detail != "" || len(names) > 0 {
+	labels := r.URL.Query().Get("labels")
+	if labels != "" && labels != "deprecated" {
+		http.Error(w, fmt.Sprintf("unknown labels %.50q: use deprecated", labels), http.StatusBadRequest)
+		return
+	}
+	settings := c.d.node.API.Layers(c.d.node.Image(), "")
+	deprecated := settings.Bool("metrics.deprecated.enable")
+	if detail != "" || len(names) > 0 || deprecated && c.rows.Load() > maxSmallScrape {
 		select {
 		case c.large <- struct{}{}:
 			defer func() { <-c.large }()
@@ -56,14 +70,40 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
+	all := c.gatherers(r, names)
+	var partitions []*dto.MetricFamily
+	total, omitted := 0, 0
+	if detail != "" {
+		partitions, total, _ = c.partitions(math.MaxInt)
+	} else if deprecated {
+		partitions, total, omitted = c.partitions(int(settings.Int("metrics.deprecated.partitions.max")))
+	}
+	c.rows.Store(int64(total))
+	if !deprecated || slices.Contains(names, "cluster") {
+		partitions = withoutLag(partitions)
+	}
+	if deprecated {
+		all = append(all, gatherOnce(collect(func(e *emitter) {
+			c.deprecated(e)
+			e.count("deprecated_partitions_omitted",
+				"Replicas and committed offsets that have no series because of metrics.deprecated.partitions.max.", int64(omitted))
+		})))
+	}
+	promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		families, err := all.Gather()
+		if err == nil && labels != "" {
+			families, err = c.withDeprecatedLabels(families)
+		}
+		return append(families, partitions...), err
+	}), promhttp.HandlerOpts{}).ServeHTTP(w, r)
+}
+
+// gatherers returns the sources of the node's own metrics, and of the sets with the given names.
+func (c *collector) gatherers(r *http.Request, names []string) prometheus.Gatherers {
 	own := gatherOnce(collect(c.own), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	partitions := gatherOnce(collect(c.partitions))
 	cluster, exporter := c.fromMonitor(r, c.cluster), c.fromMonitor(r, exporterMetrics)
 	all := prometheus.Gatherers{own}
-	if detail != "" {
-		all = append(all, partitions)
-	}
 	if slices.Contains(names, "cluster") {
 		all = append(all, cluster)
 	}
@@ -71,6 +111,10 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 		all = append(all, exporter)
 	}
 	if aliases := aliasesFor(names); len(aliases) > 0 {
+		partitions := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+			families, _, _ := c.partitions(math.MaxInt)
+			return withoutLag(families), nil
+		})
 		sources := []prometheus.Gatherer{own, partitions, gatherOnce(collect(c.forAliases))}
 		if slices.Contains(names, "confluent") || slices.Contains(names, "redpanda") { // Strimzi uses kafka_exporter
 			sources = append(sources, cluster, exporter)
@@ -78,7 +122,7 @@ func (c *collector) serve(w http.ResponseWriter, r *http.Request) {
 		renamed := func() ([]*dto.MetricFamily, error) { return rename(aliases, sources) }
 		all = append(all, prometheus.GathererFunc(renamed))
 	}
-	promhttp.HandlerFor(all, promhttp.HandlerOpts{}).ServeHTTP(w, r)
+	return all
 }
 
 // fromMonitor gathers metrics about the whole cluster. Only the active controller reports these metrics, so that

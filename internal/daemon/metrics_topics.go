@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"cmp"
-	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/kafka"
@@ -115,21 +114,4 @@ func (c *collector) rebalances(e *emitter) {
 		}
 	})
 	c.groups.report(e, "group", c.seriesLimit(), all)
-}
-
-// partitions reports the replicas on this node, and the offsets of the groups that it coordinates.
-func (c *collector) partitions(e *emitter) {
-	c.d.node.Replicas.Partitions(func(p *replica.Partition) {
-		if log := p.Log(); log != nil && !log.Offline() {
-			labels := []string{"topic", p.Topic, "partition", strconv.Itoa(int(p.TopicPartition.Partition))}
-			e.count("log_start_offset", "First offset of a partition.", log.LogStart(), labels...)
-			e.count("log_end_offset", "Offset after the last record of a partition.", log.End(), labels...)
-			e.count("high_watermark", "Offset below which records are committed.", p.HighWatermark(), labels...)
-			e.count("log_size_bytes", "Size of a partition's log in bytes.", log.Size(), labels...)
-		}
-	})
-	c.d.node.Groups.Offsets(func(group string, tp kafka.TopicPartition, offset int64) {
-		e.count("consumer_group_offset", "Committed offset of a group.", offset,
-			"group", group, "topic", tp.Topic, "partition", strconv.Itoa(int(tp.Partition)))
-	})
 }
