@@ -2,13 +2,15 @@
 // consume and change topics. It fails if an acknowledged record is lost or duplicated, or if a client with default
 // settings sees an error.
 //
-// "make upgrade" builds both versions and starts this command.
+// "make upgrade" builds all versions and starts this command. It upgrades one cluster for each old version, all at the
+// same time.
 package main
 
 import (
 	"context"
 	"flag"
 	"fmt"
+	"log"
 	"net"
 	"os"
 	"os/exec"
@@ -17,6 +19,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,7 +31,7 @@ import (
 const nodeCount = 3
 
 func main() {
-	from := flag.String("from", "", "path to the old binary")
+	from := flag.String("from", "", "comma-separated paths to the old binaries")
 	to := flag.String("to", "bin/gregor", "path to the new binary")
 	pause := flag.Duration("pause", 5*time.Second, "how long each mix of versions runs")
 	flag.Parse()
@@ -35,8 +39,17 @@ func main() {
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	if err := run(ctx, *from, *to, *pause); err != nil {
-		fmt.Fprintln(os.Stderr, "upgrade:", err)
+	var runs sync.WaitGroup
+	var failed atomic.Bool
+	for old := range strings.SplitSeq(*from, ",") {
+		runs.Go(func() {
+			if err := run(ctx, old, *to, *pause); err != nil {
+				fmt.Fprintf(os.Stderr, "upgrade from %s: %v\n", filepath.Base(old), err)
+				failed.Store(true)
+			}
+		})
+	}
+	if runs.Wait(); failed.Load() {
 		os.Exit(1)
 	}
 }
@@ -53,6 +66,7 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 			err = fmt.Errorf("%w\nthe logs are in %s", err, dir)
 		}
 	}()
+	say := log.New(os.Stdout, filepath.Base(from)+": ", 0)
 	c := &cluster{dir: dir}
 	defer c.kill()
 	for i := range nodeCount {
@@ -71,7 +85,7 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%d nodes on the old version; %s\n", nodeCount, load.progress())
+	say.Printf("%d nodes on the old version; %s\n", nodeCount, load.progress())
 	// Node 0 is the active controller at first. When it stops for its upgrade, a node running the old version takes
 	// over. Node 0 restarts a second time at the end, when all nodes are running the new version.
 	order := append(slices.Clone(c.nodes), c.nodes[0])
@@ -90,23 +104,28 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 		if err := load.awaitInSync(ctx); err != nil {
 			return err
 		}
-		fmt.Printf("node %d upgraded in %.1f s; %s\n", n.id, time.Since(began).Seconds(), load.progress())
+		say.Printf("node %d upgraded in %.1f s; %s\n", n.id, time.Since(began).Seconds(), load.progress())
 	}
 	time.Sleep(pause)
 	if err := load.finish(ctx); err != nil {
 		return err
 	}
-	fmt.Printf("upgraded: %s, none lost or duplicated, no client errors\n", load.progress())
+	say.Printf("upgraded: %s, none lost or duplicated, no client errors\n", load.progress())
 	return nil
 }
 
-func freeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
+var lastPort atomic.Int32
+
+// freeAddress returns a loopback address whose port is below the range that the kernel gives to outgoing connections,
+// so that it stays free while its node is down.
+func freeAddress() (address string, err error) {
+	for range 1000 {
+		var l net.Listener
+		if l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", 12000+(os.Getpid()*500+int(lastPort.Add(1)))%20000)); err == nil {
+			return l.Addr().String(), l.Close()
+		}
 	}
-	defer l.Close()
-	return l.Addr().String(), nil
+	return "", err
 }
 
 type cluster struct {
