@@ -70,6 +70,21 @@ type Config struct {
 	CacheMaxBytes int64
 	// ClientOptions are added to the options of every Kafka client, for example to configure TLS and SASL.
 	ClientOptions []kgo.Opt
+
+	// Deprecated: Use ApplicationID.
+	AppID string
+	// Deprecated: Use EmitInterval.
+	EmitEvery time.Duration
+	// Deprecated: Use RepartitionPurgeInterval.
+	PurgeInterval time.Duration
+	// Deprecated: Use OnRestoreProgress.
+	OnRestoring func(task TaskID, records int)
+	// Deprecated: Use OnRestoreEnd.
+	OnRestored func(task TaskID, records int, took time.Duration)
+	// Deprecated: Use CacheMaxBytes.
+	CacheBytes int64
+	// Deprecated: Use ClientOptions.
+	Client []kgo.Opt
 }
 
 // GroupProtocol selects the rebalance protocol of the group that an application's instances join. An instance always

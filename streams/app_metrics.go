@@ -23,6 +23,17 @@ type Metrics struct {
 	Tasks         []TaskMetrics
 	Restoring     []RestoreMetrics
 	Standbys      []StandbyMetrics
+
+	// Deprecated: Use ApplicationID.
+	Application string
+	// Deprecated: Use PolledRecords.
+	Polled int64
+	// Deprecated: Use ProcessTime.
+	Busy time.Duration
+	// Deprecated: Use CommitTime.
+	Committing time.Duration
+	// Deprecated: Use CacheMaxBytes.
+	CacheMax int64
 }
 
 // TaskMetrics are the metrics of a running task.
@@ -41,6 +52,15 @@ type TaskMetrics struct {
 	DiskBytes        int64         // disk space used by the task's stores
 	Inputs           []InputMetrics
 	Nodes            []NodeMetrics
+
+	// Deprecated: Use ID.
+	Task TaskID
+	// Deprecated: Use Punctuations.
+	Punctuated int64
+	// Deprecated: Use ChangelogRecords.
+	Logged int64
+	// Deprecated: Use RestoreTime.
+	RestoreFor time.Duration
 }
 
 // InputMetrics are the metrics of a partition that a task reads.
@@ -56,6 +76,9 @@ type InputMetrics struct {
 type NodeMetrics struct {
 	Name      string
 	Processed int64 // records that the node received (process-total)
+
+	// Deprecated: Use Name.
+	Node string
 }
 
 // RestoreMetrics are the metrics of a task that is restoring its stores.
@@ -63,6 +86,9 @@ type RestoreMetrics struct {
 	ID        TaskID
 	Restored  int64 // restored records (restore-total)
 	Remaining int64 // offsets still to be read (restore-remaining-records-total); -1 if unknown
+
+	// Deprecated: Use ID.
+	Task TaskID
 }
 
 // StandbyMetrics are the metrics of a standby copy of a task that runs on another instance; see [Config].Standbys.
@@ -90,7 +116,7 @@ func (a *App) Metrics() Metrics {
 		m.Tasks = append(m.Tasks, t.metrics())
 	}
 	for id := range a.starting {
-		r := RestoreMetrics{id, 0, -1}
+		r := RestoreMetrics{ID: id, Remaining: -1}
 		if now := a.restored[id]; now != nil {
 			r = *now
 		}
@@ -98,6 +124,7 @@ func (a *App) Metrics() Metrics {
 	}
 	m.Standbys = a.standbys.metrics()
 	slices.SortFunc(m.Restoring, func(x, y RestoreMetrics) int { return x.ID.compare(y.ID) })
+	m.fillDeprecated()
 	return m
 }
 
@@ -119,7 +146,7 @@ func (t *runningTask) metrics() TaskMetrics {
 	}
 	slices.SortFunc(m.Inputs, func(x, y InputMetrics) int { return strings.Compare(x.Topic, y.Topic) })
 	for _, at := range t.instances {
-		m.Nodes = append(m.Nodes, NodeMetrics{at.node.name, at.processed})
+		m.Nodes = append(m.Nodes, NodeMetrics{Name: at.node.name, Processed: at.processed})
 	}
 	return m
 }
@@ -128,5 +155,5 @@ func (t *runningTask) metrics() TaskMetrics {
 func (a *App) setRestoreProgress(id TaskID, restored, remaining int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.restored[id] = &RestoreMetrics{id, restored, remaining}
+	a.restored[id] = &RestoreMetrics{ID: id, Restored: restored, Remaining: remaining}
 }

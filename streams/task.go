@@ -55,9 +55,9 @@ type taskConfig struct {
 
 func init() {
 	engine.NewTask = func(topology, config any, o engine.Options, out engine.Output) (engine.Task, error) {
-		c := config.(Config)
-		t, err := topology.(*Topology).newTask(taskConfig{ApplicationID: c.ApplicationID, Now: o.Now, Partitions: o.Partitions, EmitInterval: max(0, c.EmitInterval),
-			Errors: c.Errors, StateDir: c.StateDir, cache: &cacheBudget{max: c.CacheMaxBytes}}, out)
+		c := config.(Config).withDeprecated()
+		t, err := topology.(*Topology).newTask(taskConfig{ApplicationID: c.ApplicationID, Partition: o.Partition, Now: o.Now, Partitions: o.Partitions,
+			EmitInterval: max(0, c.EmitInterval), Errors: c.Errors, StateDir: c.StateDir, cache: &cacheBudget{max: c.CacheMaxBytes}}, out)
 		if err != nil {
 			return nil, err
 		}

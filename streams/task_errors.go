@@ -31,6 +31,11 @@ type ErrorHandlers struct {
 	// DeadLetterTopic is the topic for records whose handler returns [DeadLetter] (errors.dead.letter.queue.topic.name,
 	// KIP-1034).
 	DeadLetterTopic string
+
+	// Deprecated: Use OnEncode.
+	OnProduce func(*RecordError) ErrorAction
+	// Deprecated: Use DeadLetterTopic.
+	DeadLetters string
 }
 
 // AlwaysSkip is an error handler that always returns [Skip] (Java's LogAndContinue handlers, without the log).

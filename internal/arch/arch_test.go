@@ -50,7 +50,7 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 
 // libraryUsers maps each restricted library to the packages, or individual subdirectories, that may import it.
 var libraryUsers = map[string][]string{
-	"github.com/cockroachdb/pebble/v2":  {"streams/diskstore"},
+	"github.com/cockroachdb/pebble/v2":  {"streams/internal/disk"},
 	"go.etcd.io/raft/v3":                {"raft"},
 	"golang.org/x/sys":                  {"vfs", "memory", "server", "daemon", "cli"},
 	"golang.org/x/term":                 {"cli"},

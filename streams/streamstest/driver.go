@@ -42,11 +42,10 @@ func (panicking) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, 
 func (panicking) Error(args ...any)                 { panic(fmt.Sprint(args...)) }
 func (panicking) Cleanup(func())                    {}
 
-type storeContext = streams.StoreContext
-
 // A Driver runs a topology in a test. Use it to read the topology's stores: store.Open(driver).Get("be").
 type Driver struct {
-	storeContext
+	//lint:ignore SA1019 the field makes a Driver a StoreContext, and programs for the first release call its methods
+	*streams.Task
 	t   T
 	raw *engine.Driver
 }
@@ -58,7 +57,7 @@ type Option func(*options)
 
 type options struct {
 	config streams.Config
-	now    time.Time
+	task   engine.Options
 }
 
 // WithConfig runs the topology with a configuration. The driver uses ApplicationID ("test" if empty), Errors,
@@ -67,19 +66,19 @@ type options struct {
 func WithConfig(c streams.Config) Option { return func(o *options) { o.config = c } }
 
 // WithWallClock sets the time at which the wall clock starts. The default is 1970-01-01T00:00:00Z.
-func WithWallClock(now time.Time) Option { return func(o *options) { o.now = now } }
+func WithWallClock(now time.Time) Option { return func(o *options) { o.task.Now = now } }
 
 // NewDriver starts a topology. The driver is closed when the test ends.
 func NewDriver(t T, topology *streams.Topology, opts ...Option) *Driver {
 	t.Helper()
-	o := options{now: time.UnixMilli(0)}
+	o := options{task: engine.Options{Now: time.UnixMilli(0)}}
 	for _, option := range opts {
 		option(&o)
 	}
 	if o.config.ApplicationID == "" {
 		o.config.ApplicationID = "test"
 	}
-	raw, err := engine.NewDriver(topology, o.config, engine.Options{Now: o.now})
+	raw, err := engine.NewDriver(topology, o.config, o.task)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +87,8 @@ func NewDriver(t T, topology *streams.Topology, opts ...Option) *Driver {
 			t.Error(err)
 		}
 	})
-	return &Driver{storeContext: raw.Task.(streams.StoreContext), t: t, raw: raw}
+	//lint:ignore SA1019 see Driver
+	return &Driver{Task: raw.Task.(*streams.Task), t: t, raw: raw}
 }
 
 // Advance moves the wall clock forward and runs the punctuations that are due by then.

@@ -65,6 +65,7 @@ type Task interface {
 
 // Options are the settings of a task that are not part of the topology or its configuration.
 type Options struct {
+	Partition  int32
 	Now        time.Time              // the wall clock when the task starts
 	Partitions func(topic string) int // for sinks with a partitioner; nil means one partition per topic
 }
