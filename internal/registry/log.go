@@ -295,6 +295,22 @@ func (l *topicLog) decide(c *change, draft *state) ([]*kgo.Record, error) {
 	if err != nil {
 		return nil, err
 	}
+	records, err := encodeAndApply(decided, draft)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range decided {
+		more, err := encodeAndApply(draft.keepHighestID(r.key.Subject), draft)
+		if err != nil { // the draft already contains the change, so its records must be written
+			l.Logger.Warn("cannot store the highest schema ID", "subject", r.key.Subject, "error", err)
+		}
+		records = append(records, more...)
+	}
+	return records, nil
+}
+
+// encodeAndApply encodes records for the topic. It applies them to the draft only if all of them can be written.
+func encodeAndApply(decided []*record, draft *state) ([]*kgo.Record, error) {
 	var records []*kgo.Record
 	for _, r := range decided {
 		k, err := encode(r.key)

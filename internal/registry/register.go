@@ -49,6 +49,9 @@ func (c *call) create(sent *submission, v *candidate) (*version, error) {
 	if strings.TrimSpace(c.subject) == "" {
 		return nil, &Error{codeInvalidSubject, "the subject name is empty"}
 	}
+	if _, name := splitSubject(c.subject); name == highestIDSubject {
+		return nil, &Error{codeInvalidSubject, fmt.Sprintf("the subject name %s is reserved: choose another name", name)}
+	}
 	mode, rules, last := c.state.mode(c.subject), c.state.effective(c.subject), c.state.last(c.subject)
 	if err := c.checkWritable(mode); err != nil {
 		return nil, err

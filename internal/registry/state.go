@@ -24,6 +24,7 @@ type state struct {
 	guids    *btree.BTreeG[*version] // by GUID, context, ID, subject and version
 	uses     *btree.BTreeG[use]
 	maxIDs   btree.Map[string, int] // the highest ID so far, by context
+	keptIDs  btree.Map[string, int] // the ID in the reserved subject, by context; see keepHighestID
 	settings btree.Map[string, settings]
 	modes    btree.Map[string, string]
 }
@@ -64,7 +65,8 @@ func newState() *state {
 
 // copy returns a state that can be changed. It must not be called concurrently on the same state.
 func (s *state) copy() *state {
-	return &state{s.complete, s.subjects.Copy(), s.ids.Copy(), s.guids.Copy(), s.uses.Copy(), *s.maxIDs.Copy(), *s.settings.Copy(), *s.modes.Copy()}
+	return &state{s.complete, s.subjects.Copy(), s.ids.Copy(), s.guids.Copy(), s.uses.Copy(), *s.maxIDs.Copy(), *s.keptIDs.Copy(),
+		*s.settings.Copy(), *s.modes.Copy()}
 }
 
 // decode reads a record from the topic. It returns nil for record types that the registry does not use.
@@ -142,15 +144,19 @@ func (s *state) apply(r *record) {
 }
 
 func (s *state) add(v *version) {
+	context, name := splitSubject(v.Subject)
+	if highest, known := s.maxIDs.Get(context); !known || v.ID > highest {
+		s.maxIDs.Set(context, v.ID)
+	}
+	if name == highestIDSubject {
+		s.keptIDs.Set(context, v.ID)
+		return
+	}
 	s.subjects.Set(v)
 	s.ids.Set(v)
 	s.guids.Set(v)
 	for _, r := range v.References {
 		s.uses.Set(use{r.Subject, r.Version, v})
-	}
-	context, _ := splitSubject(v.Subject)
-	if highest, known := s.maxIDs.Get(context); !known || v.ID > highest {
-		s.maxIDs.Set(context, v.ID)
 	}
 }
 
