@@ -118,6 +118,11 @@ func (r *request) shareRequest(group, member *string, epoch int32, renews bool) 
 	q := &shareRequest{places: map[share.PartitionID]int{},
 		Request: share.Request{Connection: &r.session.shares, Group: *group, Member: *member, Epoch: epoch,
 			Renews: renews}}
+	if epoch == share.OpenEpoch {
+		if q.Client = "address " + r.session.peer.RemoteHost; r.session.principal != auth.Anonymous {
+			q.Client = r.session.principal.String()
+		}
+	}
 	if a.Authorizer != nil {
 		last, allowed := "", false // the partitions of a topic are usually adjacent
 		q.MayRead = func(topic string) bool {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/memory"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/peer"
@@ -32,9 +33,10 @@ type cluster struct {
 	rand     *rand.Rand
 	hosts    []*host
 	client   *sim.Process
-	slow     *host         // messages to this host take longer; may be nil
-	config   config.Static // shared by all nodes
-	moreDirs []string      // extra data directories, used by all nodes
+	slow     *host          // messages to this host take longer; may be nil
+	config   config.Static  // shared by all nodes
+	moreDirs []string       // extra data directories, used by all nodes
+	memory   *memory.Budget // for the nodes that start from now on; nil for no limit
 }
 
 // host has an address, a disk, and a process that runs a node.
@@ -162,7 +164,7 @@ func (h *host) openNode(admission *node.Admission, static config.Static) {
 	}
 	h.faulty = vfs.NewFaulty(h.disk)
 	n, err := node.Open(node.Options{Runtime: p, FS: h.faulty, Dir: "/gregor", MoreDirs: c.moreDirs, Config: all,
-		Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.seeds,
+		Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.seeds, Memory: c.memory,
 		Endpoints:  []metadata.Endpoint{{Listener: "PLAINTEXT", Host: address.Host, Port: address.Port}},
 		Advertised: func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
 		Failed:     func(err error) { p.failure = err }})

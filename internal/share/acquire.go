@@ -43,7 +43,7 @@ func (p *partition) readLimit() int64 {
 // at the soft limit, but it may continue up to the hard limit in order to finish a batch.
 func (p *partition) windowLimits() (soft, hard int64) {
 	start := p.window.start()
-	if !p.g.m.hasMemory(maxForWindows) {
+	if !p.account.hasMemory(maxForWindows) {
 		return start + smallWindow, start + smallWindow
 	}
 	return start + min(p.g.settings().MaxLocks, maxWindow), start + maxWindow

@@ -12,7 +12,9 @@ import (
 
 // Request is a ShareFetch or ShareAcknowledge request. The caller must not change it until it is answered.
 type Request struct {
-	Connection    *Connection
+	Connection *Connection
+	// Client names the sender's principal, or its address if it has not authenticated. Only a request with OpenEpoch needs it.
+	Client        string
 	Group, Member string
 	Epoch         int32 // the share session epoch
 	Partitions    []RequestPartition
@@ -91,7 +93,7 @@ func (g *group) sessionFor(r *Request) (s *session, f Failure) {
 	case slices.ContainsFunc(r.Partitions, acknowledges):
 		f = Failure{kafka.InvalidRequest, "A request that opens a share session cannot contain acknowledgements."}
 	default:
-		s, f.Code = g.openSession(r.Member, r.Connection)
+		s, f = g.openSession(r.Member, r.Client, r.Connection)
 	}
 	return s, f
 }
@@ -225,7 +227,7 @@ func (f *fetch) stored() {
 			sub.detach()
 		} else if sub.partition == nil || !sub.partition.checkLeader() {
 			var p *partition
-			if p, failure = s.g.partition(sub.id, r); p != nil {
+			if p, failure = s.g.partition(sub.id, r, s.account); p != nil {
 				sub.attach(p)
 			}
 		}

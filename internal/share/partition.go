@@ -25,7 +25,8 @@ type partition struct {
 	closed                  Failure // why the partition was closed
 	window                  window
 	keys                    keyIndex
-	bytes                   int64 // charged to the memory pool
+	bytes                   int64    // charged to account
+	account                 *account // of a client that reads the partition; nil once the partition is closed
 
 	subscribers []*subscription // in the order in which they will get records
 	holders     []*member       // the members that may hold records
@@ -49,17 +50,19 @@ type partition struct {
 // retryDelay is the pause before a partition retries an operation that has failed.
 const retryDelay = 100 * time.Millisecond
 
-// partition returns the share partition for a replica that this node leads, and starts loading it if necessary.
-func (g *group) partition(id PartitionID, r *replica.Partition) (*partition, Failure) {
+// partition returns the share partition for a replica that this node leads, and starts loading it if necessary. A new
+// partition is charged to a.
+func (g *group) partition(id PartitionID, r *replica.Partition, a *account) (*partition, Failure) {
 	if p := g.partitions[id]; p != nil && p.checkLeader() {
 		return p, Failure{}
 	}
-	if !g.m.hasMemory(maxForSessions) {
-		return nil, Failure{kafka.KafkaStorageError, "The broker has no memory for more share partitions."}
+	if !a.hasMemory(maxForSessions) {
+		return nil, Failure{kafka.KafkaStorageError, "The broker has no memory for more share partitions of this client."}
 	}
 	p := &partition{g: g, id: id, replica: r, leaderEpoch: r.State().LeaderEpoch}
 	p.unwatch = r.Watch(p.wake)
 	g.partitions[id] = p
+	p.chargeTo(g.m.openAccount(a.client))
 	p.charge()
 	p.load()
 	return p, Failure{}
@@ -326,14 +329,20 @@ func (p *partition) release(holder *member) {
 
 // charge updates the memory accounting.
 func (p *partition) charge() {
-	bytes := int64(0)
-	if p.open() {
-		bytes = partitionBytes + p.keys.size()
+	if !p.open() {
+		p.chargeTo(nil)
+		return
 	}
-	if p.open() && p.loaded {
+	// If the client that loaded the partition no longer reads it, another reader pays.
+	pays := func(sub *subscription) bool { return sub.session.account == p.account }
+	if len(p.subscribers) > 0 && !slices.ContainsFunc(p.subscribers, pays) {
+		p.chargeTo(p.g.m.openAccount(p.subscribers[0].session.account.client))
+	}
+	bytes := partitionBytes + p.keys.size()
+	if p.loaded {
 		bytes += offsetBytes * min(p.window.end()-p.window.start(), maxWindow)
 	}
-	p.g.m.Memory.Add(bytes - p.bytes)
+	p.account.charge(bytes - p.bytes)
 	p.bytes = bytes
 }
 

@@ -3,6 +3,7 @@ package share
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -24,7 +25,8 @@ type session struct {
 	member
 	g          *group
 	connection *Connection
-	epoch      int32 // of the next request
+	account    *account // of the client that opened it; nil once the session is closed
+	epoch      int32    // of the next request
 
 	subscriptions []*subscription
 	byID          map[PartitionID]*subscription
@@ -91,28 +93,35 @@ func (c *Connection) Close() {
 }
 
 // openSession opens a session. If the member already has one, the new session replaces it and keeps its locks.
-func (g *group) openSession(id string, c *Connection) (*session, kafka.ErrorCode) {
-	s := g.sessions[id]
+func (g *group) openSession(id, client string, c *Connection) (*session, Failure) {
+	s, a := g.sessions[id], g.m.openAccount(client)
+	if (s == nil || s.account != a) && a.sessions.Load() > 0 && g.m.Sessions() < int64(g.m.MaxSessions) && !a.mayOpenSession() {
+		defer a.close()
+		return nil, Failure{kafka.ShareSessionLimitReached, fmt.Sprintf("The %d share sessions of %s use all that one client may "+
+			"use on this broker. Close some of them, or raise group.share.max.share.sessions or the broker's memory.",
+			a.sessions.Load(), client)}
+	}
 	if s == nil {
-		if g.m.sessions.Add(1) > int64(g.m.MaxSessions) || !g.m.hasMemory(maxForSessions) {
+		if g.m.sessions.Add(1) > int64(g.m.MaxSessions) || !a.hasMemory(maxForSessions) {
 			g.m.sessions.Add(-1)
-			return nil, kafka.ShareSessionLimitReached
+			a.close()
+			return nil, Failure{Code: kafka.ShareSessionLimitReached}
 		}
 		s = &session{g: g, member: member{strings.Clone(id), map[PartitionID]*partition{}},
 			byID: map[PartitionID]*subscription{}}
 		g.sessions[s.id] = s
-		g.m.Memory.Add(s.size())
 	}
 	s.interrupt()
 	s.forget(func(PartitionID) bool { return true })
+	s.chargeTo(a)
 	if s.connection != nil {
 		s.connection.remove(s)
 	}
 	if s.connection, s.epoch = c, 1; !c.add(s) {
 		s.close()
-		return nil, kafka.ShareSessionLimitReached
+		return nil, Failure{Code: kafka.ShareSessionLimitReached}
 	}
-	return s, kafka.None
+	return s, Failure{}
 }
 
 func (s *session) size() int64 { return sessionBytes + int64(len(s.id)+len(s.g.id)) }
@@ -147,13 +156,13 @@ func (s *session) close() {
 	s.connection = nil
 	delete(s.g.sessions, s.id)
 	s.g.m.sessions.Add(-1)
-	s.g.m.Memory.Add(-s.size())
 	for _, id := range slices.SortedFunc(maps.Keys(s.holds), PartitionID.compare) {
 		if p := s.holds[id]; p != nil && p.checkLeader() {
 			p.release(&s.member)
 		}
 	}
 	s.forget(func(PartitionID) bool { return true })
+	s.chargeTo(nil)
 }
 
 func (id PartitionID) compare(other PartitionID) int {
@@ -167,13 +176,13 @@ func (s *session) subscribe(id PartitionID) bool {
 	}
 	// An unknown partition may have just been created, so it stays in the session. But unknown partitions must not
 	// take the memory that other sessions need.
-	if m := s.g.m; !m.hasMemory(maxForSessions) ||
-		!m.hasMemory(maxForUnknown) && m.Image().TopicByID(id.Topic).Partition(id.Number) == nil {
+	if !s.account.hasMemory(maxForSessions) ||
+		!s.account.hasMemory(maxForUnknown) && s.g.m.Image().TopicByID(id.Topic).Partition(id.Number) == nil {
 		return false
 	}
 	sub := &subscription{id: id, session: s}
 	s.byID[id], s.subscriptions = sub, append(s.subscriptions, sub)
-	s.g.m.Memory.Add(subscriptionBytes)
+	s.account.charge(subscriptionBytes)
 	return true
 }
 
@@ -186,7 +195,7 @@ func (s *session) forget(selected func(PartitionID) bool) {
 		}
 		sub.detach()
 		delete(s.byID, sub.id)
-		s.g.m.Memory.Add(-subscriptionBytes)
+		s.account.charge(-subscriptionBytes)
 		return true
 	})
 }

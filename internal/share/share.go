@@ -107,8 +107,9 @@ type Manager struct {
 	Stats    Stats
 	sessions atomic.Int64
 
-	mu     sync.Mutex
-	groups map[string]*group
+	mu       sync.Mutex
+	groups   map[string]*group
+	accounts map[string]*account // by Request.Client
 }
 
 // Stats counts the records of all share groups on this node. A record counts again each time it is delivered.
@@ -131,7 +132,9 @@ func (s *Stats) acknowledged(acks []Acknowledgement) {
 func (m *Manager) Sessions() int64 { return m.sessions.Load() }
 
 // NewManager returns a manager without sessions.
-func NewManager(o Options) *Manager { return &Manager{Options: o, groups: map[string]*group{}} }
+func NewManager(o Options) *Manager {
+	return &Manager{Options: o, groups: map[string]*group{}, accounts: map[string]*account{}}
+}
 
 // group holds the sessions and share partitions of one share group on this node. Except for queued, its fields are used
 // only on the group's event loop.
@@ -196,14 +199,9 @@ const (
 	offsetBytes       = 64 // for each offset in a window, because each can become a span of its own
 )
 
-// Limits on the pool usage, in percent.
+// Limits on the pool usage, in percent. One client gets only a part of each; see account.hasMemory.
 const (
 	maxForUnknown  = 50 // above this, sessions refuse partitions that this node does not know
 	maxForWindows  = 75 // above this, partitions do not use their full window
 	maxForSessions = 95 // above this, the node refuses new sessions and partitions
 )
-
-// hasMemory reports whether the pool usage is below the given percentage.
-func (m *Manager) hasMemory(share int64) bool {
-	return m.Memory == nil || m.Memory.Used() < m.Memory.Limit()/100*share
-}
