@@ -91,8 +91,7 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 			m.planTopic(&plan, t, planned)
 		}
 		if total+len(plan.records) > maxRecords {
-			plan = topicPlan{name: t.Topic, err: errorf(kafka.PolicyViolation,
-				"the request creates more than %d partitions and configs; split it into smaller requests", maxRecords)}
+			plan = topicPlan{name: t.Topic, err: plan.tooLarge()}
 		}
 		if len(plan.records) > 0 { // empty if an earlier attempt already created the topic
 			if err := m.checkMemory(partitions + plan.partitions); err != nil {
@@ -112,6 +111,25 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 	return plans
 }
 
+// tooLarge returns the error for a topic whose records do not fit into its request.
+func (p *topicPlan) tooLarge() *apiError {
+	if len(p.records) <= maxRecords {
+		return errorf(kafka.PolicyViolation,
+			"the request creates more than %d topics, partitions and configs in total; split it into smaller requests", maxRecords)
+	}
+	return tooManyPartitions(p.name, p.partitions, len(p.records)-p.partitions-1)
+}
+
+// tooManyPartitions returns the error for a topic that is too large for a request of its own. The topic itself and each
+// of its configs take one record.
+func tooManyPartitions(topic string, partitions, configs int) *apiError {
+	limit := max(maxRecords-1-configs, 0)
+	return errorf(kafka.PolicyViolation, "Excessively large number of partitions per request. "+
+		"A topic can be created with at most %d partitions, and each config counts as one; "+
+		"create it with %d, and then add up to %d at a time with: gregor topic alter %s -p %d",
+		maxRecords-1, limit, maxRecords, topic, min(partitions, limit+maxRecords))
+}
+
 // checkPartitionCount rejects a request that would create too many partitions. As in Kafka, it then creates no topic.
 // times counts the occurrences of each topic in the request. Duplicate topics do not count, because they are not
 // created.
@@ -127,6 +145,9 @@ func (m *machine) checkPartitionCount(topics []kmsg.CreateTopicsRequestTopic, ti
 		default:
 			count += max(0, int(t.NumPartitions))
 		}
+	}
+	if count > maxRecords && len(topics) == 1 {
+		return tooManyPartitions(topics[0].Topic, count, len(topics[0].Configs))
 	}
 	if count > maxRecords {
 		return errorf(kafka.PolicyViolation, "Excessively large number of partitions per request.")
@@ -471,6 +492,9 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	case added < 0:
 		return nil, errorf(kafka.InvalidPartitions,
 			"The topic %s currently has %d partition(s); %d would not be an increase.", t.Topic, has, t.Count)
+	case added > maxRecords:
+		return nil, errorf(kafka.PolicyViolation, "at most %d partitions can be added at a time; begin with: gregor topic alter %s -p %d",
+			maxRecords, t.Topic, has+maxRecords)
 	case planned+added > maxRecords:
 		return nil, errorf(kafka.PolicyViolation,
 			"the request adds more than %d partitions; split it into smaller requests", maxRecords)
