@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/sorting"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // Cluster is what a cluster reports about itself.
@@ -63,6 +65,11 @@ type Quorum struct {
 	Epoch         int32          `json:"epoch"`
 	HighWatermark int64          `json:"high_watermark"`
 	Members       []QuorumMember `json:"members"`
+
+	// Only Gregor reports these nodes. See wire.JoiningVotersTag and the tags that follow it.
+	Joining   []int32 `json:"-"`
+	Displaced []int32 `json:"-"`
+	Outdated  []int32 `json:"-"`
 }
 
 // QuorumMember is a voter or an observer of the metadata quorum.
@@ -206,6 +213,12 @@ func (c *Client) Quorum(ctx context.Context) *Quorum {
 		return nil
 	}
 	d := &Quorum{Leader: p.LeaderID, Epoch: p.LeaderEpoch, HighWatermark: p.HighWatermark, Members: []QuorumMember{}}
+	lists := map[uint32]*[]int32{wire.JoiningVotersTag: &d.Joining, wire.DisplacedNodesTag: &d.Displaced, wire.OutdatedNodesTag: &d.Outdated}
+	response.UnknownTags.Each(func(tag uint32, field []byte) {
+		for list := lists[tag]; list != nil && len(field) >= 4; field = field[4:] {
+			*list = append(*list, int32(binary.BigEndian.Uint32(field)))
+		}
+	})
 	end := p.HighWatermark
 	for _, m := range p.CurrentVoters {
 		if m.ReplicaID == p.LeaderID {
@@ -246,6 +259,10 @@ func (c *Client) RemoveNode(ctx context.Context, id int32) error {
 			break
 		}
 		if time.Now().After(deadline) {
+			if q := c.Quorum(ctx); q != nil && q.Leader < 0 { // no controller can notice that the node has stopped
+				return fmt.Errorf("cannot remove node %d while the cluster has no controller: start the voters that are down, "+
+					"or see \"gregor cluster recover --help\" if they are lost for good", id)
+			}
 			return fmt.Errorf("node %d is serving: stop it first", id)
 		}
 		if err := pause(ctx); err != nil {

@@ -1,11 +1,13 @@
 package api
 
 import (
+	"encoding/binary"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // QuorumState is the state of the metadata quorum.
@@ -14,6 +16,8 @@ type QuorumState struct {
 	Epoch             int32
 	HighWatermark     int64
 	Voters, Observers []QuorumReplica
+	// Joining, Displaced and Outdated are the content of wire.JoiningVotersTag and the tags that follow it.
+	Joining, Displaced, Outdated []kafka.NodeID
 }
 
 // QuorumReplica is a quorum voter or observer.
@@ -43,7 +47,11 @@ func handleDescribeQuorum(a *API, r *request) {
 		r.reply(resp)
 		return
 	}
-	for _, v := range a.Quorum().Voters {
+	state := a.Quorum()
+	tagNodes(&resp.UnknownTags, wire.JoiningVotersTag, state.Joining)
+	tagNodes(&resp.UnknownTags, wire.DisplacedNodesTag, state.Displaced)
+	tagNodes(&resp.UnknownTags, wire.OutdatedNodesTag, state.Outdated)
+	for _, v := range state.Voters {
 		node := kmsg.NewDescribeQuorumResponseNode()
 		node.NodeID = int32(v.Node)
 		if e, ok := a.endpoint(a.Image(), r.session.peer, v.Node); ok {
@@ -54,6 +62,17 @@ func handleDescribeQuorum(a *API, r *request) {
 		resp.Nodes = append(resp.Nodes, node)
 	}
 	r.reply(resp)
+}
+
+// tagNodes adds a tagged field with node ids, unless there are none.
+func tagNodes(tags *kmsg.Tags, tag uint32, nodes []kafka.NodeID) {
+	var field []byte
+	for _, id := range nodes {
+		field = binary.BigEndian.AppendUint32(field, uint32(id))
+	}
+	if field != nil {
+		tags.Set(tag, field)
+	}
 }
 
 func (a *API) quorumPartition(topic string, number int32) kmsg.DescribeQuorumResponseTopicPartition {

@@ -8,9 +8,9 @@ import (
 // handleRaft receives a message from another member of the metadata quorum.
 func handleRaft(a *API, r *request) {
 	req := r.body.(*wire.RaftRequest)
-	code := a.Raft.Receive(req)
-	if code == kafka.None {
+	response := a.Raft.Receive(req)
+	if response.ErrorCode == kafka.None.Code() {
 		r.session.member = req.From
 	}
-	r.reply(&wire.RaftResponse{ErrorCode: code.Code()})
+	r.reply(response)
 }

@@ -20,7 +20,8 @@ func clusterCommand() *cobra.Command {
   gregor cluster spread
   gregor cluster drain 3
   gregor cluster remove 3`,
-	}, clusterDescribe(c), clusterSpread(c), clusterDrain(c), clusterRemove(c), clusterAdd(c), clusterInvite(c), clusterSecure(c))
+	}, clusterDescribe(c), clusterSpread(c), clusterDrain(c), clusterRemove(c), clusterAdd(c), clusterInvite(c), clusterSecure(c),
+		clusterRecover())
 	c.flags(group, group.PersistentFlags())
 	return group
 }

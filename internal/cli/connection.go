@@ -215,6 +215,10 @@ func (c *connection) unreachable(err error) error {
 	default:
 		reason.error = fmt.Errorf("cannot connect to %s: %w", c.address, admin.Explain(err, ""))
 	}
+	if errors.Is(err, context.DeadlineExceeded) || isTimeout(err) || isClosed(err) {
+		reason.error = fmt.Errorf("%w; a node also does not answer while it waits for other nodes: see its log, "+
+			"and \"gregor cluster recover --help\" if they are lost", reason.error)
+	}
 	return reason
 }
 

@@ -261,6 +261,10 @@ func (d *doctor) checkCluster(ctx context.Context) {
 		if len(p.Remedies) > 0 {
 			text += " " + p.Remedies[0].Text
 		}
+		if p.Kind == "no_controller" { // its second remedy is the only way out if the first is impossible
+			last := p.Remedies[len(p.Remedies)-1]
+			text += " " + last.Text + " See \"gregor cluster recover --help\"."
+		}
 		result := "warning"
 		if p.Severity == diagnose.Critical {
 			result = "error"

@@ -30,7 +30,8 @@ func statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the health of a cluster on one screen",
 		Long: `The command lists each problem with its cause and how to fix it. A cluster is healthy if it has no
-critical problems and all replicas are in sync. Warnings, such as a group that is behind, do not change the exit status.
+critical problems, all replicas are in sync, and no node is waiting to become a voter. Warnings, such as a group that
+is behind, do not change the exit status.
 
 Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable.
 
@@ -94,9 +95,10 @@ type brokerStatus struct {
 }
 
 // degrades reports whether a problem makes a cluster unhealthy. Besides critical problems, out-of-sync replicas also
-// do, because a rolling restart script that waits for a healthy cluster must wait until they have caught up.
+// do, because a rolling restart script that waits for a healthy cluster must wait until they have caught up. For
+// the same reason, so does a node that has joined but does not vote yet.
 func degrades(p diagnose.Problem) bool {
-	return p.Severity == diagnose.Critical || p.Kind == "out_of_sync"
+	return p.Severity == diagnose.Critical || p.Kind == "out_of_sync" || p.Kind == "voters_joining"
 }
 
 func statusOf(v *monitor.View) clusterStatus {

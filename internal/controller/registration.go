@@ -69,7 +69,8 @@ func (m *machine) register(r Registration) ([]metadata.Record, *apiError) {
 				"broker %d is already running from a copy of this data directory; "+
 					"start one of the two with an empty data directory",
 				b.ID)
-		case m.alive(old) && !sameDirectories(&b, old):
+		case m.alive(old) && !sameDirectories(&b, old) && (b.RaftID != old.RaftID || b.RaftID == 0):
+			// A process with the same raft id has the same metadata directory: it is the same node, without its logs.
 			return nil, errorf(kafka.DuplicateBrokerRegistration,
 				"another process is running as broker %d; use a different node.id, "+
 					"or retry %v after that process has stopped",

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/config"
@@ -199,9 +200,13 @@ func (d *Daemon) readyz(w http.ResponseWriter, _ *http.Request) {
 	_, _ = fmt.Fprintln(w, "ready")
 }
 
-// notReady returns the reason why the node is not ready. It returns "" if the node serves clients and all its replicas
-// have caught up since it started. If an orchestrator waits until a node is ready before it restarts the next node, it
-// never makes two replicas of a partition unavailable at once.
+// maxVoteWait limits how long after its start a node is not ready because it does not vote. The controller decides which
+// nodes vote, and it may have a lower controller.quorum.voters.max than this node.
+const maxVoteWait = time.Minute
+
+// notReady returns the reason why the node is not ready. It returns "" if the node serves clients, votes if the quorum
+// needs it, and all its replicas have caught up since it started. If an orchestrator waits until a node is ready before
+// it restarts the next node, it never makes two replicas of a partition unavailable at once.
 func (d *Daemon) notReady() string {
 	select {
 	case <-d.ready:
@@ -210,6 +215,9 @@ func (d *Daemon) notReady() string {
 	}
 	if !d.caughtUp.Load() && d.countPartitions().behind > 0 {
 		return "catching up"
+	}
+	if !d.caughtUp.Load() && time.Since(d.stats.started) < maxVoteWait && d.node.AwaitsVote() {
+		return "joining the metadata quorum"
 	}
 	d.caughtUp.Store(true)
 	return ""

@@ -32,6 +32,10 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 	if o.Seeds, err = seeds(layers, o.Endpoints); err != nil {
 		return err
 	}
+	o.ChosenAddress = listens[forNodes(layers, listens)].port != 0
+	if err := o.LeaveSecondCluster(); err != nil {
+		return explainLock(err, c.Dir)
+	}
 	formatted, err := node.Formatted(c.FS, c.Dir)
 	if err != nil {
 		return err

@@ -148,6 +148,9 @@ func (l *peerLink) secure(own *node.Node, to peer.Address, conn net.Conn) (net.C
 	// logs all errors.
 	var network *net.OpError
 	stopped := errors.Is(err, io.EOF) || errors.As(err, &network) && network.Op != "remote error"
+	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		err = fmt.Errorf("%w, or its certificate is not trusted: %w", peer.ErrOtherCluster, err)
+	}
 	err = fmt.Errorf("TLS handshake: %w", err)
 	if stopped || own == nil {
 		return nil, err
@@ -174,7 +177,7 @@ func (l *peerLink) dialing(to peer.Address, cluster string, wanted []kafka.NodeI
 				options.DNSName = to.Host
 			case !isNode:
 			case cluster != "" && n.Cluster != cluster:
-				return fmt.Errorf("the node belongs to cluster %s, not to %s", n.Cluster, cluster)
+				return otherCluster{n.Cluster, cluster}
 			case wanted != nil && !slices.Contains(wanted, n.Node):
 				return fmt.Errorf("reached node %d instead of node %d", n.Node, wanted[0])
 			}
@@ -182,6 +185,15 @@ func (l *peerLink) dialing(to peer.Address, cluster string, wanted []kafka.NodeI
 		},
 	}
 }
+
+// otherCluster is the error for a node whose certificate names the wrong cluster.
+type otherCluster struct{ found, wanted string }
+
+func (e otherCluster) Error() string {
+	return fmt.Sprintf("the node belongs to cluster %s, not to %s", e.found, e.wanted)
+}
+
+func (otherCluster) Unwrap() error { return peer.ErrOtherCluster }
 
 // verifyChain verifies the peer's certificate chain.
 func verifyChain(state tls.ConnectionState, options x509.VerifyOptions) error {

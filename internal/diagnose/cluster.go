@@ -27,15 +27,17 @@ func (s *Snapshot) Problems() []Problem {
 		p := s.problem("cluster_unreachable", Critical, Subject{"cluster", ""}, "The cluster ", "does not answer", "")
 		p.Cause = sentence(s.Failure)
 		p.remedy(Remedy{Text: "Check that most nodes are running and can reach each other.", Command: Command("doctor")})
+		p.remedy(recoverRemedy)
 		return []Problem{*p}
 	}
 	all := []Problem{}
 	add := func(p *Problem) {
 		if p != nil && p.Severity != Info {
-			all = append(all, *p)
+			all = append(all, s.withUsableRemedies(*p))
 		}
 	}
 	add(s.noController())
+	add(s.joiningVoters())
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		for _, rule := range []func(*Node) *Problem{s.nodeDown, s.disk, s.outOfSync, s.certificate, s.clock} {
@@ -114,17 +116,6 @@ func (s *Snapshot) partitionsWhere(holds func(*Topic, *Partition) bool) (a affec
 
 func (a affected) String() string { return Count(a.partitions, "partition") + " of " + Names(a.topics) }
 
-func (s *Snapshot) noController() *Problem {
-	if s.Controller >= 0 {
-		return nil
-	}
-	p := s.problem("no_controller", Critical, Subject{"cluster", ""}, "The cluster has ", "no controller", "")
-	p.Cause = "Most voters of the metadata quorum are down or cannot reach each other. " +
-		"Topics cannot change, and no partition can get a new leader."
-	p.remedy(Remedy{Text: "Start the nodes that are down.", Label: "See the nodes", Link: "/nodes"})
-	return p
-}
-
 func (s *Snapshot) nodeDown(n *Node) *Problem {
 	if n.Up() {
 		return nil
@@ -155,7 +146,9 @@ func (s *Snapshot) nodeDown(n *Node) *Problem {
 			Count(all.partitions, "partition"), Verb(all.partitions, "has", "have"))
 	}
 	id := p.Subject.Name
-	p.remedy(Remedy{Text: "Start the node again. Its log says why it stopped.", Label: "See the nodes", Link: "/nodes"})
+	if !s.explainAbsence(n, p) {
+		p.remedy(Remedy{Text: "Start the node again. Its log says why it stopped.", Label: "See the nodes", Link: "/nodes"})
+	}
 	p.remedy(Remedy{Text: "If it is gone for good, move its replicas to other nodes, and then remove it.",
 		Command: Command("cluster", "drain", id) + " && " + Command("cluster", "remove", id)})
 	return p
@@ -363,7 +356,9 @@ func (s *Snapshot) Advice() (all []Problem) {
 	if n := len(single.topics); n > 0 && len(s.Nodes) > 1 {
 		p := s.problem("one_replica", Warning, cluster, Count(n, "topic")+Verb(n, " has ", " have "), "one replica", "")
 		p.Cause = "A lost disk loses records of " + Names(single.topics) + "."
-		p.remedy(Remedy{Text: `Add replicas with "gregor partition move".`})
+		if s.Controller >= 0 {
+			p.remedy(Remedy{Text: `Add replicas with "gregor partition move".`})
+		}
 		all = append(all, *p)
 	}
 	strict := s.partitionsWhere(func(t *Topic, p *Partition) bool {
@@ -373,7 +368,9 @@ func (s *Snapshot) Advice() (all []Problem) {
 		p := s.problem("all_replicas_needed", Warning, cluster, Count(n, "topic")+Verb(n, " needs ", " need "),
 			"all replicas", " for writes")
 		p.Cause = "Restarting any node stops writes with acks=all to " + Names(strict.topics) + "."
-		p.remedy(Remedy{Text: "Add a replica, or lower min.insync.replicas."})
+		if s.Controller >= 0 {
+			p.remedy(Remedy{Text: "Add a replica, or lower min.insync.replicas."})
+		}
 		all = append(all, *p)
 	}
 	var versions []string

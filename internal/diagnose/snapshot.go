@@ -50,6 +50,9 @@ type Node struct {
 	DiskFullAt         time.Time
 	CertificateExpires time.Time
 	ClockAhead         time.Duration // how far the node's clock is ahead of the clock that took the snapshot
+	AwaitsVote         bool          // the metadata quorum is about to make it a voter
+	Displaced          bool          // a node of another cluster has answered at its address
+	Outdated           bool          // it has not returned since the metadata quorum was recovered
 }
 
 // Up reports whether clients can use the node.

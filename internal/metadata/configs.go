@@ -19,6 +19,9 @@ const (
 	// QuotaResource is for client quotas. The resource's name identifies a quota.Entity, and each config is one of that
 	// entity's quotas. The config APIs cannot read or change these resources.
 	QuotaResource ResourceType = 101
+	// QuorumResource is for facts about the metadata quorum itself (see Image.Generation). The config APIs cannot read
+	// or change it.
+	QuorumResource ResourceType = 102
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

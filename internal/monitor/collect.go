@@ -79,7 +79,12 @@ func (c *collection) layout(ctx context.Context) error {
 	}
 	c.ID, c.Controller, c.Brokers, c.Quorum = cluster.ID, cluster.Controller, cluster.Brokers, cluster.Quorum
 	for _, b := range cluster.Brokers {
-		c.Nodes = append(c.Nodes, nodeOf(b))
+		n := nodeOf(b)
+		if q := cluster.Quorum; q != nil {
+			n.AwaitsVote, n.Displaced = slices.Contains(q.Joining, b.ID), slices.Contains(q.Displaced, b.ID)
+			n.Outdated = slices.Contains(q.Outdated, b.ID)
+		}
+		c.Nodes = append(c.Nodes, n)
 		if cluster.Quorum != nil && cluster.Quorum.IsVoter(b.ID) {
 			c.Voters = append(c.Voters, b.ID)
 		}

@@ -164,7 +164,7 @@ func (h *host) openNode(admission *node.Admission, static config.Static) {
 	}
 	h.faulty = vfs.NewFaulty(h.disk)
 	n, err := node.Open(node.Options{Runtime: p, FS: h.faulty, Dir: "/gregor", MoreDirs: c.moreDirs, Config: all,
-		Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.seeds, Memory: c.memory,
+		Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.seeds, ChosenAddress: true, Memory: c.memory,
 		Endpoints:  []metadata.Endpoint{{Listener: "PLAINTEXT", Host: address.Host, Port: address.Port}},
 		Advertised: func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
 		Failed:     func(err error) { p.failure = err }})

@@ -146,6 +146,9 @@ func (j *joiner) answered(seed peer.Address, r kmsg.Response, err error) {
 			return
 		case code == kafka.NotController, code == kafka.DuplicateBrokerRegistration && now.Sub(j.began) < duplicateIDTimeout:
 			err = errors.New(response.Message)
+			if code == kafka.NotController && now.Sub(j.began) >= joinLogInterval {
+				err = fmt.Errorf("%w; if most of its voters are lost for good, see \"gregor cluster recover --help\"", err)
+			}
 		default:
 			j.done(Admission{}, fmt.Errorf("the cluster at %s rejected this node: %s", seed, response.Message))
 			return

@@ -110,6 +110,9 @@ func (l *lifecycle) registered(epoch int64, err error) {
 	case errors.Is(err, kafka.NotController):
 		l.after(startupDelay, l.register)
 		return
+	case errors.Is(err, kafka.InvalidRegistration) && l.node.quorum.SoleVoter() && !l.serving:
+		l.node.fail(l.node.lostLogs(err))
+		return
 	case !refused:
 		l.refusedSince = time.Time{}
 	case l.refusedSince.IsZero():
@@ -190,7 +193,7 @@ func (l *lifecycle) heartbeatDelay() time.Duration {
 
 func (l *lifecycle) serve() {
 	l.node.serving.Store(true)
-	if l.ready != nil {
+	if l.ready != nil && l.node.serves() {
 		l.ready()
 	}
 }

@@ -74,6 +74,9 @@ type Options struct {
 	// Admission initializes the data directory of a node that has just joined a cluster (see Join). If it is nil and
 	// the data directory is new, Open creates a new cluster.
 	Admission *Admission
+	// ChosenAddress is set if the operator has chosen the port at which other nodes reach this one. Only such a node
+	// can be in the place of another cluster's member (see newCluster).
+	ChosenAddress bool
 	// ClusterID is the id of the new cluster that Open creates; "" for a random one.
 	ClusterID string
 	// TokenSecret is passed to api.Options.
@@ -131,6 +134,7 @@ type Node struct {
 	activeController *controller.Client
 	publisher        *publisher
 	lifecycle        *lifecycle
+	newCluster       *newCluster
 	background       *backgroundTasks
 }
 
@@ -157,6 +161,9 @@ func Open(o Options) (*Node, error) {
 		return nil, fmt.Errorf("create data directory %s: %w", o.Dir, err)
 	}
 	n.peers = newPeerDirectory(n, strings.ToUpper(static.String("inter.broker.listener.name")))
+	if n.newCluster, err = watchNewCluster(n); err != nil {
+		return nil, err
+	}
 	if o.Admission != nil {
 		n.peers.save(o.Admission.Peers)
 	}
@@ -231,8 +238,9 @@ func (o *Options) resolveID() error {
 func (n *Node) openQuorum(static config.Layers) (err error) {
 	options := raft.Options{
 		Runtime: n.o.Runtime, FS: n.o.FS, Dir: path.Join(n.o.Dir, "metadata"), Node: n.id, Machine: n.follower,
-		Bootstrap: n.bootstrap, OnLeader: n.onLeader, Failed: n.fail, Log: n.logger, SnapshotBytes: n.o.SnapshotBytes,
+		Bootstrap: n.bootstrap, OnLeader: n.onLeader, Failed: n.quorumFailed, Log: n.logger, SnapshotBytes: n.o.SnapshotBytes,
 		Peers: n.o.Peers, MaxVoters: int(static.Int("controller.quorum.voters.max")), Unreachable: func(id kafka.NodeID) { n.liveness.Suspect(id) },
+		Generation: func() int64 { return n.follower.Image().Generation() }, Claimed: n.newCluster.claimed,
 	}
 	if n.o.Peers != nil {
 		options.PeerDirectory = n.peers
@@ -310,7 +318,7 @@ func (n *Node) connect(static config.Layers) {
 		ShareStates: n.ShareStates,
 		Layers:      n.layers.of, Advertised: n.o.Advertised, AfterApplied: n.publisher.afterApplied,
 		CommittedOffset: n.publisher.committedOffset,
-		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serving.Load, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
+		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serves, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,
 		RackAware: static.String("replica.selector.class") == rackAwareSelector, Telemetry: n.o.Telemetry,
 		LogLevel: n.o.LogLevel,
@@ -355,7 +363,8 @@ func (n *Node) StartingStep() string {
 		return "the process running this node at " + previous + " to exit"
 	}
 	if leader, _ := n.quorum.Leader(); leader == kafka.NoNode {
-		return fmt.Sprintf("a metadata quorum leader: start more of the cluster's nodes %v", n.peers.Addresses())
+		return fmt.Sprintf("a metadata quorum leader: start more of the cluster's nodes %v; if they have moved, give their addresses "+
+			"with --join; if most of them are lost for good, stop this node and run: %s", n.peers.Addresses(), recoverCommand(n.o.Dir))
 	}
 	if n.follower.Image().Offset() > n.Image().Offset() {
 		return "log recovery"
@@ -451,7 +460,8 @@ func (n *Node) describeQuorum() api.QuorumState {
 		}
 		return r
 	}
-	state := api.QuorumState{Leader: s.LeaderNode, Epoch: s.Epoch, HighWatermark: s.Committed}
+	state := api.QuorumState{Leader: s.LeaderNode, Epoch: s.Epoch, HighWatermark: s.Committed,
+		Joining: s.Joining, Displaced: s.Displaced, Outdated: outdatedNodes(image)}
 	for _, m := range s.Members {
 		if r := replicaOf(m.Node, m.End, m.Heard); m.Voter {
 			state.Voters = append(state.Voters, r)

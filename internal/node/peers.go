@@ -284,14 +284,11 @@ func (d *peerDirectory) checkCopy(start func()) {
 	began := n.o.Runtime.Now()
 	var ask func()
 	ask = func() {
-		n.o.Peers.Call(last, peer.Control, kmsg.NewPtrDescribeClusterRequest(), func(response kmsg.Response, err error) {
+		d.isSelfAt(last, func(same bool, err error) {
 			d.loop.Do(func() {
-				// In DescribeCluster responses, each node names itself as the controller, because any node can forward
-				// requests to the active controller. ControllerID therefore identifies the responding node.
-				r, ok := response.(*kmsg.DescribeClusterResponse)
 				switch {
 				case d.stopped:
-				case errors.Is(err, peer.ErrNoConnection), err == nil && (!ok || r.ClusterID != n.ClusterID() || r.ControllerID != int32(n.id)):
+				case errors.Is(err, peer.ErrNoConnection), err == nil && !same:
 					d.setPrevious("")
 					start()
 				case n.o.Runtime.Now().Before(began.Add(copyTimeout)):
@@ -314,6 +311,26 @@ func (d *peerDirectory) checkCopy(start func()) {
 	ask()
 }
 
+// isSelfAt asks the process at an address whether it runs this node.
+//
+// A node answers a RaftRequest even while it starts, so nodes that have swapped addresses do not wait for each other.
+// But it may accept such requests only from some callers, and Apache Kafka does not know them.
+func (d *peerDirectory) isSelfAt(address peer.Address, answered func(same bool, err error)) {
+	n := d.node
+	n.o.Peers.Call(address, peer.Quorum, &wire.RaftRequest{Cluster: n.ClusterID(), To: n.quorum.ID()}, func(response kmsg.Response, err error) {
+		if r, ok := response.(*wire.RaftResponse); ok || errors.Is(err, peer.ErrNoConnection) {
+			answered(ok && (r.ErrorCode == kafka.None.Code() || len(r.Members) > 0 && r.Node == int32(n.id)), err)
+			return
+		}
+		n.o.Peers.Call(address, peer.Control, kmsg.NewPtrDescribeClusterRequest(), func(response kmsg.Response, err error) {
+			// In DescribeCluster responses, each node names itself as the controller, because any node can forward
+			// requests to the active controller. ControllerID therefore identifies the responding node.
+			r, ok := response.(*kmsg.DescribeClusterResponse)
+			answered(ok && r.ClusterID == n.ClusterID() && r.ControllerID == int32(n.id), err)
+		})
+	})
+}
+
 // setPrevious sets d.previous, and reports whether it changed.
 func (d *peerDirectory) setPrevious(address string) bool {
 	d.mu.Lock()
@@ -324,13 +341,20 @@ func (d *peerDirectory) setPrevious(address string) bool {
 }
 
 // checkSeeds checks that the nodes named by --join belong to this node's cluster. If one does not, the operator has
-// made a mistake, and the node stops.
+// made a mistake, and the node stops. An address of one of the cluster's own nodes is no mistake: that node may have
+// lost its disk, and created a second cluster.
 func (d *peerDirectory) checkSeeds() {
 	n := d.node
 	if n.o.Peers == nil {
 		return
 	}
+	d.mu.Lock()
+	known := d.known
+	d.mu.Unlock()
 	for _, seed := range d.seeds {
+		if slices.Contains(known, seed) {
+			continue
+		}
 		request := &wire.FetchMetadataRequest{Cluster: n.ClusterID(), Node: int32(kafka.NoNode), Offset: math.MaxInt64}
 		n.o.Peers.Call(seed, peer.Metadata, request, func(response kmsg.Response, err error) {
 			if resp, ok := response.(*wire.FetchMetadataResponse); err == nil && ok && resp.ErrorCode == kafka.InconsistentClusterID.Code() {

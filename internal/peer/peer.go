@@ -77,6 +77,10 @@ var ErrUnreachable = errors.New("node is unreachable")
 // ErrNoConnection is returned, wrapped together with ErrUnreachable, when a connection cannot be established.
 var ErrNoConnection = errors.New("no connection")
 
+// ErrOtherCluster is returned, wrapped together with ErrNoConnection, when the certificate of the node at an address
+// shows that it does not belong to this cluster.
+var ErrOtherCluster = errors.New("the node belongs to another cluster")
+
 // Network sends requests to other nodes.
 type Network interface {
 	// Call sends a request, encoded in the request's own version. It invokes the answered callback exactly once, with

@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -311,6 +312,11 @@ func (c *connection) fail(err error) {
 	// immediately.
 	if len(failed) > 0 {
 		c.backoff = min(max(2*c.backoff, minBackoff), maxBackoff)
+		if c.target.class == Quorum && errors.Is(err, syscall.ECONNREFUSED) {
+			// The machine is up, so an attempt is cheap. A process that takes the address must hear from the quorum
+			// soon: it may be a member that has lost its disk, and is creating a second cluster.
+			c.backoff = minBackoff
+		}
 		c.retryAt = time.Now().Add(c.backoff)
 	}
 	c.pending, c.out = nil, c.out[:0]

@@ -202,11 +202,11 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	reply := func(r kmsg.Response) { slot.Send(wire.AppendResponse(nil, h.Correlation, r), nil) }
 	switch r := request.(type) {
 	case *wire.RaftRequest:
-		code := s.m.Receive(r)
-		if code == kafka.None {
+		response := s.m.Receive(r)
+		if response.ErrorCode == 0 {
 			s.from = r.From
 		}
-		reply(&wire.RaftResponse{ErrorCode: code.Code()})
+		reply(response)
 	case *wire.FetchMetadataRequest:
 		s.m.FetchMetadata(r, func(response *wire.FetchMetadataResponse) { reply(response) })
 	default:

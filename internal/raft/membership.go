@@ -70,7 +70,7 @@ func planMembers(m members, self uint64, all []candidate, maxVoters int) (c chan
 		first := slices.MinFunc(joining, func(a, b candidate) int { return cmp.Compare(a.node, b.node) })
 		return change{learn: []uint64{first.id}}
 	}
-	voters := chooseVoters(m, self, remaining, byID, (min(len(remaining), maxVoters)+1)/2*2-1)
+	voters := chooseVoters(m, self, remaining, byID, voterCount(len(remaining), maxVoters))
 	if voters == nil {
 		voters = m.voters
 	}
@@ -136,6 +136,33 @@ func chooseVoters(m members, self uint64, remaining []uint64, byID map[uint64]ca
 	}
 	return slices.Sorted(slices.Values(voters))
 }
+
+// settledVoter reports whether a member votes, and its promotion is complete. Until raft has left a joint configuration,
+// the quorum still depends on a majority of the outgoing voters.
+func (m members) settledVoter(id uint64) bool {
+	return slices.Contains(m.voters, id) && (len(m.outgoing) == 0 || slices.Contains(m.outgoing, id))
+}
+
+// joiningVoters returns the running brokers that do not vote, if planMembers is going to add voters from among them.
+func joiningVoters(m members, brokers []Broker, maxVoters int) (joining []kafka.NodeID) {
+	voters := 0
+	for _, b := range brokers {
+		switch {
+		case b.ID == 0 || b.Excluded:
+		case m.settledVoter(b.ID):
+			voters++
+		case b.Alive:
+			joining = append(joining, b.Node)
+		}
+	}
+	if voters >= voterCount(voters+len(joining), maxVoters) {
+		return nil
+	}
+	return joining
+}
+
+// voterCount returns how many of the given number of nodes should vote.
+func voterCount(nodes, maxVoters int) int { return (min(nodes, maxVoters)+1)/2*2 - 1 }
 
 // maintain proposes the next membership change, if this node leads and no other change is in progress. A leader
 // that an operator has excluded from the quorum transfers its leadership instead.

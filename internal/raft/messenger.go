@@ -7,7 +7,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/wire"
 )
 
 const (
@@ -96,14 +95,8 @@ func (m *messenger) call(to uint64, class peer.Class, messages [][]byte, answere
 		m.raftLoop.Do(func() { answered(kafka.BrokerNotAvailable) })
 		return
 	}
-	self, own := m.peers.self, m.peers.address
-	request := &wire.RaftRequest{Cluster: self.cluster, From: self.raft, To: to, Host: own.Host, Port: own.Port, Messages: messages}
-	m.network.Call(address, class, request, func(r kmsg.Response, err error) {
-		if response, ok := r.(*wire.RaftResponse); err == nil && (!ok || response.ErrorCode != 0) {
-			err = kafka.BrokerNotAvailable // another node has this address now
-		}
-		if err != nil {
-			m.peers.unreachable(to, address)
+	m.network.Call(address, class, m.peers.request(to, messages), func(r kmsg.Response, err error) {
+		if err = m.peers.answered(to, address, r, err); err != nil {
 			m.reportFailure(to)
 		}
 		answered(err)
@@ -119,24 +112,4 @@ func (m *messenger) reportFailure(id uint64) {
 	if node, ok := m.peers.nodes()[id]; ok {
 		m.unreachable(node)
 	}
-}
-
-// Receive handles the messages in a request from another member. It returns an error code if they are invalid or not
-// for this member.
-func (n *Node) Receive(r *wire.RaftRequest) kafka.ErrorCode {
-	if r.Cluster != n.identity.cluster {
-		return kafka.InconsistentClusterID
-	}
-	if r.To != n.identity.raft {
-		return kafka.UnknownTopicOrPartition // r.To may be this node's raft id from before its disk was replaced
-	}
-	if r.Host != "" {
-		n.peers.moved(r.From, peer.Address{Host: r.Host, Port: r.Port})
-	}
-	for _, m := range r.Messages {
-		if n.step(m) != nil {
-			return kafka.InvalidRequest
-		}
-	}
-	return kafka.None
 }

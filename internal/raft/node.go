@@ -39,6 +39,7 @@ type Node struct {
 	membership    *membership
 	confirmations *confirmations
 	peers         *peers
+	finder        *finder
 
 	// Committed batches.
 	applier *applier
@@ -75,6 +76,12 @@ func Open(o Options) (*Node, error) {
 	}
 	if o.MaxVoters == 0 {
 		o.MaxVoters = defaultMaxVoters
+	}
+	if o.Generation == nil {
+		o.Generation = func() int64 { return 0 }
+	}
+	if o.Claimed == nil {
+		o.Claimed = func(Claim) bool { return false }
 	}
 	if o.Log == nil {
 		o.Log = slog.Default()
@@ -130,7 +137,8 @@ func (n *Node) connect(o *Options, r *recovered) (err error) {
 	n.confirmations = &confirmations{env: n.env, core: n.core}
 
 	n.peers = &peers{env: n.env, core: n.core, self: n.identity, address: o.Address, directory: o.PeerDirectory,
-		addresses: map[uint64]peer.Address{}, reported: leaderInfo{node: kafka.NoNode}}
+		addresses: map[uint64]peer.Address{}, reported: leaderInfo{node: kafka.NoNode}, displaced: map[uint64]bool{},
+		generation: o.Generation, claimed: o.Claimed}
 	n.leadership = &leadership{env: n.env, core: n.core, peers: n.peers, onLeader: o.OnLeader}
 	n.membership = &membership{env: n.env, core: n.core, leadership: n.leadership, peers: n.peers, maxVoters: o.MaxVoters}
 	n.transport = o.transport
@@ -145,6 +153,7 @@ func (n *Node) connect(o *Options, r *recovered) (err error) {
 		minLog: o.SnapshotBytes, tail: o.tail, members: r.snapshot.members}
 	n.pulls = &pullServer{env: n.env, core: n.core, applier: n.applier, peers: n.peers, observers: map[kafka.NodeID]Observer{}}
 	n.puller = &puller{env: n.env, core: n.core, applier: n.applier, peers: n.peers, network: o.Peers}
+	n.finder = &finder{env: n.env, core: n.core, peers: n.peers, puller: n.puller, network: o.Peers, asking: map[peer.Address]bool{}}
 	return nil
 }
 
@@ -154,6 +163,7 @@ func (n *Node) Start() {
 		n.elections.start()
 		n.stopTicks = n.raftLoop.After(tick, n.tick)
 		n.puller.pull()
+		n.finder.search()
 	})
 }
 
@@ -167,6 +177,7 @@ func (n *Node) tick() {
 	if n.ticks++; n.ticks%maintainTicks == 0 {
 		n.leadership.checkDisk()
 		n.membership.maintain()
+		n.finder.search()
 	}
 }
 

@@ -1,11 +1,13 @@
 package raft
 
 import (
+	"maps"
 	"slices"
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/peer"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // peers looks up the node id and address of each quorum member, and finds the current leader. It combines the peer
@@ -18,11 +20,18 @@ type peers struct {
 	self      identity
 	address   peer.Address  // of this node
 	directory PeerDirectory // nil if the node has no peers
+	// generation and claimed are as in Options, but never nil.
+	generation func() int64
+	claimed    func(Claim) bool
 
 	mu        sync.Mutex // guards the fields below
 	addresses map[uint64]peer.Address
 	reported  leaderInfo
+	displaced map[uint64]bool // members at whose address a node of another cluster has answered
 }
+
+// maxAnnounced limits the addresses that a node remembers from messages.
+const maxAnnounced = 1024
 
 // leaderInfo describes the leader of the quorum. If the leader is unknown, node is kafka.NoNode.
 type leaderInfo struct {
@@ -102,7 +111,30 @@ func (p *peers) addressOf(id uint64) (peer.Address, bool) {
 func (p *peers) moved(id uint64, to peer.Address) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.addresses[id] = to
+	if _, known := p.addresses[id]; known || len(p.addresses) < maxAnnounced {
+		p.addresses[id] = to
+	}
+}
+
+// announced returns the addresses that other nodes have announced, sorted by raft id.
+func (p *peers) announced() (all []wire.MemberAddress) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(p.addresses)) {
+		all = append(all, wire.MemberAddress{ID: id, Host: p.addresses[id].Host, Port: p.addresses[id].Port})
+	}
+	return all
+}
+
+// candidates returns every address at which another node of the cluster may be.
+func (p *peers) candidates() []peer.Address {
+	all := slices.Clone(p.directory.Addresses())
+	for _, m := range p.announced() {
+		if a := (peer.Address{Host: m.Host, Port: m.Port}); !slices.Contains(all, a) {
+			all = append(all, a)
+		}
+	}
+	return all
 }
 
 // unreachable forgets the address that a member has announced, if the member did not respond at that address.

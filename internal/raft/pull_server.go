@@ -66,7 +66,7 @@ func (s *pullServer) response() *wire.FetchMetadataResponse {
 	l := s.peers.leader()
 	return &wire.FetchMetadataResponse{
 		Leader: int32(l.node), Host: l.address.Host, Port: l.address.Port, Epoch: l.epoch,
-		Committed: int64(s.applier.known) + 1,
+		Committed: int64(s.applier.known) + 1, Generation: s.peers.generation(),
 	}
 }
 

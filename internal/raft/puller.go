@@ -94,7 +94,7 @@ func (p *puller) source() (peer.Address, bool) {
 	if !p.lastFailed && l.node != kafka.NoNode && l.node != p.peers.self.node && l.address != (peer.Address{}) {
 		return l.address, true
 	}
-	known := p.peers.directory.Addresses()
+	known := p.peers.candidates()
 	if len(known) == 0 {
 		return peer.Address{}, false
 	}
@@ -107,7 +107,7 @@ func (p *puller) handle(from peer.Address, r kmsg.Response, err error) {
 		return
 	}
 	response, ok := r.(*wire.FetchMetadataResponse)
-	if err != nil || !ok || response.ErrorCode != 0 {
+	if err != nil || !ok || response.ErrorCode != 0 || !p.peers.sameGeneration(response.Generation, from) {
 		if ok && response.ErrorCode == kafka.InconsistentClusterID.Code() {
 			p.log.Warn("cannot pull metadata from a node of another cluster",
 				"address", from.String(), "cluster", p.peers.self.cluster)

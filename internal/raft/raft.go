@@ -55,6 +55,13 @@ type Broker struct {
 	Excluded bool // an operator has excluded it from the quorum
 }
 
+// Claim describes the member that another node expects at this node's address.
+type Claim struct {
+	Cluster string
+	Node    kafka.NodeID // kafka.NoNode if the sender has not said
+	From    peer.Address // the sender's address
+}
+
 // Options configures a Node.
 type Options struct {
 	Runtime loop.Runtime
@@ -78,6 +85,13 @@ type Options struct {
 	PeerDirectory PeerDirectory
 	Address       peer.Address // where other nodes reach this one
 	MaxVoters     int          // 1, 3 or 5; 0 means the default of 3
+	// Generation returns the generation of the machine's state, or 0 while the machine is empty. Each recovery of the
+	// quorum (see Stopped.Recover) begins a higher generation, and nodes of different generations never work together. It may be
+	// nil, and is called from any goroutine.
+	Generation func() int64
+	// Claimed is called, from any goroutine, when another node addresses this one as a member that it is not. It
+	// reports whether this node has wrongly created a cluster in that member's place. It may be nil.
+	Claimed func(Claim) bool
 	// Unreachable is called each time the leader fails to reach a member. It may be nil.
 	Unreachable func(kafka.NodeID)
 

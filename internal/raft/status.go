@@ -18,6 +18,10 @@ type Status struct {
 	End        int64 // the end offset of this node's log
 	Members    []Member
 	Observers  []Observer // the nodes that pull committed batches from this node
+	// Joining lists the nodes that do not vote yet, although the quorum needs their votes. Only the leader knows them.
+	Joining []kafka.NodeID
+	// Displaced lists the nodes that are down, and at whose address a node of another cluster has answered.
+	Displaced []kafka.NodeID
 }
 
 // Member is a member of the quorum.
@@ -47,6 +51,9 @@ func (n *Node) Status() Status {
 		return kafka.NoNode
 	}
 	q := n.core.quorumState()
+	if !q.hearsLeader(n.runtime.Now()) {
+		q.leader = 0 // a learner never forgets its last leader
+	}
 	s := Status{Leader: q.leader, LeaderNode: nodeOf(q.leader), Leads: q.leads, Epoch: int32(q.term),
 		Committed: committed, End: int64(q.last) + 1}
 	for _, p := range q.progress {
@@ -61,5 +68,37 @@ func (n *Node) Status() Status {
 	}
 	sorting.Sort(s.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	s.Observers = n.pulls.recentObservers(nodes, s.Members)
+	if n.peers.directory != nil {
+		brokers := n.peers.directory.Brokers()
+		s.Displaced = n.peers.displacedNodes(brokers)
+		if q.leads {
+			s.Joining = joiningVoters(q.members, brokers, n.membership.maxVoters)
+		}
+	}
 	return s
+}
+
+// AwaitsVote reports whether the quorum needs this node as a voter, but has not made it one yet. That is the case while
+// the last node of a cluster of three or five joins. It returns false if a broker is down, because the quorum may then
+// be unable to change.
+func (n *Node) AwaitsVote() bool {
+	if n.peers.directory == nil {
+		return false
+	}
+	eligible, self := 0, false
+	for _, b := range n.peers.directory.Brokers() {
+		if !b.Alive {
+			return false
+		}
+		if b.ID != 0 && !b.Excluded {
+			eligible, self = eligible+1, self || b.ID == n.identity.raft
+		}
+	}
+	return self && eligible%2 == 1 && eligible <= n.membership.maxVoters && !n.core.state().members.settledVoter(n.identity.raft)
+}
+
+// SoleVoter reports whether this node is the only voter, as far as it knows.
+func (n *Node) SoleVoter() bool {
+	m := n.core.state().members
+	return len(m.voters) == 1 && m.settledVoter(n.identity.raft)
 }

@@ -8,6 +8,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// Tagged fields of a DescribeQuorum response. Each holds node ids, as int32 values, and is absent if there are none.
+const (
+	// JoiningVotersTag lists the nodes that are about to become voters.
+	JoiningVotersTag = 10_000 + iota
+	// DisplacedNodesTag lists the nodes that are down, and at whose address a node of another cluster has answered.
+	DisplacedNodesTag
+	// OutdatedNodesTag lists the nodes that cannot return with their metadata, because the quorum was recovered.
+	OutdatedNodesTag
+)
+
 // RaftRequest carries messages between two members of the metadata quorum. It includes the sender's address, because
 // the receiver's metadata may not contain that address yet.
 type RaftRequest struct {
@@ -16,7 +26,11 @@ type RaftRequest struct {
 	From, To uint64 // member ids
 	Host     string
 	Port     uint16
-	Messages [][]byte // in order
+	Messages [][]byte // in order; a request without messages only asks which node has the address
+	// Generation changes when an operator recovers the quorum. It is 0 if the sender does not know it.
+	Generation int64
+	// Node is the node id of the member To. It is valid only if Generation and To are not 0, and is -1 if unknown.
+	Node int32
 }
 
 // Key implements kmsg.Request.
@@ -45,7 +59,8 @@ func (r *RaftRequest) AppendTo(b []byte) []byte {
 	for _, m := range r.Messages {
 		b = appendCompact(b, m)
 	}
-	return b
+	b = binary.BigEndian.AppendUint64(b, uint64(r.Generation))
+	return binary.BigEndian.AppendUint32(b, uint32(r.Node))
 }
 
 // ReadFrom implements kmsg.Request.
@@ -56,6 +71,9 @@ func (r *RaftRequest) ReadFrom(b []byte) error {
 	for n := in.arrayLength(false, 1); n > 0; n-- {
 		r.Messages = append(r.Messages, in.compactBytes())
 	}
+	if len(in.b) > 0 {
+		r.Generation, r.Node = in.int64(), in.int32()
+	}
 	return in.finish("Raft request")
 }
 
@@ -63,6 +81,17 @@ func (r *RaftRequest) ReadFrom(b []byte) error {
 type RaftResponse struct {
 	peerMessage
 	ErrorCode int16
+	// The fields below describe a receiver in the sender's cluster. They are empty if it has accepted messages.
+	Generation int64 // as in RaftRequest
+	Node       int32
+	Members    []MemberAddress // the receiver itself, and then the members that it has heard from
+}
+
+// MemberAddress is the address that a member of the metadata quorum has announced.
+type MemberAddress struct {
+	ID   uint64
+	Host string
+	Port uint16
 }
 
 // Key implements kmsg.Response.
@@ -73,13 +102,31 @@ func (*RaftResponse) RequestKind() kmsg.Request { return new(RaftRequest) }
 
 // AppendTo implements kmsg.Response.
 func (r *RaftResponse) AppendTo(b []byte) []byte {
-	return binary.BigEndian.AppendUint16(b, uint16(r.ErrorCode))
+	b = binary.BigEndian.AppendUint16(b, uint16(r.ErrorCode))
+	if len(r.Members) == 0 {
+		return b
+	}
+	b = binary.BigEndian.AppendUint64(b, uint64(r.Generation))
+	b = binary.BigEndian.AppendUint32(b, uint32(r.Node))
+	b = binary.BigEndian.AppendUint32(b, uint32(len(r.Members)))
+	for _, m := range r.Members {
+		b = binary.BigEndian.AppendUint64(b, m.ID)
+		b = appendCompact(b, m.Host)
+		b = binary.BigEndian.AppendUint16(b, m.Port)
+	}
+	return b
 }
 
 // ReadFrom implements kmsg.Response.
 func (r *RaftResponse) ReadFrom(b []byte) error {
 	in := reader{b: b}
 	r.ErrorCode = in.int16()
+	if len(in.b) > 0 {
+		r.Generation, r.Node = in.int64(), in.int32()
+		for n := in.arrayLength(false, 11); n > 0; n-- {
+			r.Members = append(r.Members, MemberAddress{uint64(in.int64()), in.string(), uint16(in.int16())})
+		}
+	}
 	return in.finish("Raft response")
 }
 
@@ -144,6 +191,8 @@ type FetchMetadataResponse struct {
 	// batches of a snapshot all have the same offset.
 	Snapshot bool
 	Batches  []MetadataBatch
+	// Generation is as in RaftRequest.
+	Generation int64
 }
 
 // Key implements kmsg.Response.
@@ -166,7 +215,7 @@ func (r *FetchMetadataResponse) AppendTo(b []byte) []byte {
 		b = binary.BigEndian.AppendUint64(b, uint64(m.Offset))
 		b = appendCompact(b, m.Bytes)
 	}
-	return b
+	return binary.BigEndian.AppendUint64(b, uint64(r.Generation))
 }
 
 // ReadFrom implements kmsg.Response.
@@ -176,6 +225,9 @@ func (r *FetchMetadataResponse) ReadFrom(b []byte) error {
 	r.Epoch, r.Committed, r.Snapshot = in.int32(), in.int64(), in.bool()
 	for n := in.arrayLength(false, 9); n > 0; n-- {
 		r.Batches = append(r.Batches, MetadataBatch{in.int64(), in.compactBytes()})
+	}
+	if len(in.b) > 0 {
+		r.Generation = in.int64()
 	}
 	return in.finish("FetchMetadata response")
 }
