@@ -88,6 +88,9 @@ upgrade: build ## upgrade a running cluster from each release to this commit, un
 operations: build ## run operators' bad days with real processes; needs root, to mount small file systems
 	$(GO) test -count=1 -timeout 20m -tags integration ./test/operations $(if $(TESTS),-run '$(TESTS)')
 
+released: ## add new commands, flags, configs, JSON fields, routes, metrics and Go names to the lists in test/released
+	$(GO) test ./test/released -run 'AreKept|TestGoAPIKeeps' -update -update-goapi
+
 streams-kills: build ## kill and restart instances of a streams application for DURATION (10m); SEED=n repeats a run, EXACTLY_ONCE=1 uses transactions
 	test/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
