@@ -31,7 +31,9 @@ func TestCommandsAreKept(t *testing.T) {
 			otherNames = append(otherNames, literal(pair.Key))
 		}
 	})
-	eachCommand(cli.Root(), func(c *cobra.Command) {
+	root := cli.Root()
+	root.InitDefaultHelpCmd()
+	eachCommand(root, func(c *cobra.Command) {
 		path := c.CommandPath()
 		found = append(found, path)
 		for _, alias := range c.Aliases {
