@@ -165,6 +165,10 @@ func checkSecurityKeys(static config.Static, listens []listener) error {
 		if k == nil || !config.OfListener(rest) || k.Ignored || strings.TrimSpace(static[key]) == k.Default {
 			continue
 		}
+		if strings.HasPrefix(rest, "sasl.oauthbearer.") && (k.Type == config.Int || k.Type == config.Long) ||
+			rest == "connections.max.reauth.ms" && strings.HasPrefix(strings.TrimSpace(static[key]), "-") {
+			continue // these time limits ask for no protection, and the first release accepted them
+		}
 		used := slices.ContainsFunc(listens, func(l listener) bool {
 			return uses(l.protocol) && (name == "" || strings.EqualFold(l.name, name))
 		})
