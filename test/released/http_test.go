@@ -27,8 +27,8 @@ func TestHTTPAPIsAreKept(t *testing.T) {
 	keep(t, "connectors.txt", n.connectorOptions(), nil)
 }
 
-// consoleAPI returns the routes of /v1 with their parameters, and the shape of their JSON. The node generates the OpenAPI
-// document from its routes and types.
+// consoleAPI returns the routes of /v1 with their parameters, and the shape of their JSON. It reads the OpenAPI
+// document, which TestOpenAPIIsCurrent in package console compares with the routes and types.
 func (n *node) consoleAPI() (routes, fields []string) {
 	document := decode[struct {
 		Paths      map[string]map[string]map[string]any
