@@ -36,9 +36,10 @@ func TestMetricsAreKept(t *testing.T) {
 	}
 	n.call("PUT /connect/connectors/file/config", fmt.Sprintf(`{"connector.class":"FileStreamSinkConnector","topics":"late","file":%q,
 		"key.converter":"StringConverter","value.converter":"StringConverter"}`, filepath.Join(dir, "sink.txt")))
-	producer, listed, found := n.connect(kgo.ClientID("measured"), kgo.ProducerLinger(0)), readLines(t, "metrics.txt"), streamsMetrics()
+	listed, found := readLines(t, "metrics.txt"), streamsMetrics()
 	// With -update, the test cannot know what to wait for, so it gives new metrics a few seconds to appear.
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		producer := n.connect(kgo.ClientID("measured"), kgo.ProducerLinger(0)) // only a client's first push has a counter
 		for range 20 {
 			check(t, producer.ProduceSync(n.ctx(), &kgo.Record{Topic: "late"}).FirstErr())
 		}
