@@ -14,6 +14,7 @@ import (
 type openFiles struct {
 	total     int64        // how many file descriptors the process can use
 	count     atomic.Int64 // files and connections
+	lent      atomic.Int64 // files that responses keep open; see Lend
 	closeIdle atomic.Pointer[func(enough func() bool)]
 	closing   atomic.Bool
 }
@@ -31,6 +32,8 @@ const (
 	maxClosePause = time.Second
 	// maxOpenWait is how long a call waits for a file descriptor before it fails.
 	maxOpenWait = 5 * time.Second
+	// maxCourtesyWait is how long a call waits before it takes one of the spare descriptors.
+	maxCourtesyWait = 100 * time.Millisecond
 )
 
 // OnManyFiles registers a callback that closes idle files until enough() returns true. The file system invokes it, from
@@ -53,6 +56,14 @@ func OnManyFiles(fs FS, closeIdle func(enough func() bool)) (inUse int) {
 	return int(max(o.files.total/4, 1))
 }
 
+// FilesForLogs returns how many files can stay open even if the process has as many connections as it accepts.
+func FilesForLogs(fs FS) int64 {
+	if o, ok := fs.(*osFS); ok {
+		return o.files.total / 2
+	}
+	return math.MaxInt64
+}
+
 // CountConnections tells the file system that the process has opened n connections. A negative n counts closed
 // connections. The more descriptors connections use, the fewer are left for files.
 func CountConnections(fs FS, n int64) {
@@ -70,6 +81,11 @@ func IsTooManyFiles(err error) bool {
 // open opens a file. If the process has too many open files, it waits up to maxOpenWait for idle files to be closed.
 func (o *openFiles) open(name string, flags int, mode os.FileMode) (*os.File, error) {
 	waited := time.Duration(0)
+	// Files can be opened faster than idle ones are closed. They must not take the descriptors for new connections.
+	for ; o.count.Load() > o.total-o.spare()*3/4 && waited < maxCourtesyWait; waited += time.Millisecond {
+		o.close()
+		time.Sleep(time.Millisecond)
+	}
 	for pause := minClosePause; ; pause *= 2 {
 		f, err := os.OpenFile(name, flags, mode)
 		if !IsTooManyFiles(err) || waited >= maxOpenWait {

@@ -169,6 +169,8 @@ type osFile struct {
 	name string
 	fs   *osFS
 	refs atomic.Int32
+	// loans counts the references that Lend has handed out.
+	loans atomic.Int32
 }
 
 func (o *osFS) newFile(f *os.File, err error) (File, error) {

@@ -3,6 +3,7 @@
 package vfs
 
 import (
+	"errors"
 	"io"
 	"os"
 )
@@ -16,7 +17,7 @@ func syncData(f *osFile) error { return f.f.Sync() }
 // onlyDescriptor returns false, because it cannot tell whether another descriptor is open.
 func onlyDescriptor(*os.File) bool { return false }
 
-func preallocate(*osFile, int64, int64) error { return nil }
+func preallocate(*osFile, int64, int64) error { return errors.ErrUnsupported }
 func startWriteback(*osFile, int64, int64)    {}
 
 func writev(f *osFile, buffers [][]byte, offset int64) (int64, error) {
