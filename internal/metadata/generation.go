@@ -5,6 +5,9 @@ import "strconv"
 // FirstGeneration is the generation of a cluster whose metadata quorum has never been recovered.
 const FirstGeneration = 1
 
+// RecoveryEpochStep is how much a recovery of the metadata quorum raises each partition's epochs.
+const RecoveryEpochStep = 1 << 16
+
 // The configs of QuorumResource, which only a recovery sets. Configs need no new record type, so every version can
 // read them.
 const (

@@ -47,6 +47,8 @@ type Image struct {
 
 	invitations btree.Map[string, *InvitationRecord] // used or revoked invitations, by raft id
 
+	deleted deletedTopics
+
 	partitions int // in all topics
 
 	copyMu sync.Mutex // held while Delta copies the trees, because copying a tree also modifies the original

@@ -23,7 +23,7 @@ func (i *Image) Delta() *Delta {
 			topics: copyTree(&i.topics), ids: copyTree(&i.ids), brokers: copyTree(&i.brokers),
 			configs: copyTree(&i.configs), features: copyTree(&i.features), users: copyTree(&i.users),
 			acls: copyTree(&i.acls), aclVersion: i.aclVersion, aclChange: i.aclChange, invitations: copyTree(&i.invitations),
-			tokens: copyTree(&i.tokens), quotaVersion: i.quotaVersion, quotaEntities: i.quotaEntities,
+			tokens: copyTree(&i.tokens), quotaVersion: i.quotaVersion, quotaEntities: i.quotaEntities, deleted: i.deleted.copy(),
 		},
 		ownTopics: map[kafka.TopicID]*Topic{}, ownPartitions: map[*Partition]bool{},
 		topics: map[kafka.TopicID]bool{}, partitions: map[PartitionID]bool{}, configs: map[Resource]bool{},
@@ -147,6 +147,7 @@ func (d *Delta) addTopic(r *TopicRecord) {
 	if old := d.next.Topic(r.Name); old != nil {
 		d.deleteTopic(old) // names are unique; the newer topic wins
 	}
+	d.next.deleted.remove(r.ID)
 	t := &Topic{Name: r.Name, ID: r.ID}
 	d.ownTopics[r.ID] = t
 	d.putTopic(t)
@@ -154,6 +155,7 @@ func (d *Delta) addTopic(r *TopicRecord) {
 }
 
 func (d *Delta) removeTopic(r *RemoveTopic) {
+	d.next.deleted.add(r.ID)
 	t := d.next.TopicByID(r.ID)
 	if t == nil {
 		return

@@ -31,6 +31,10 @@ func (i *Image) Records(visit func(Record)) {
 		}
 		return true
 	})
+	i.deleted.ids.Scan(func(_ int64, id kafka.TopicID) bool {
+		visit(&RemoveTopic{ID: id})
+		return true
+	})
 	i.configs.Scan(func(key string, c *Configs) bool {
 		for k, v := range c.All {
 			visit(&ConfigRecord{resourceOfKey(key), k, &v})
