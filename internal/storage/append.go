@@ -45,6 +45,9 @@ func (l *Log) AppendAsLeader(epoch int32, nowMs int64, appends []*Append) error 
 	if err == nil && epoch < l.LatestEpoch() {
 		err = kafka.NotLeaderOrFollower
 	}
+	if err == nil {
+		err = l.checkReserve()
+	}
 	if err != nil {
 		rejectAll(appends, err)
 		return err
@@ -98,6 +101,15 @@ func (l *Log) AppendAsLeader(epoch int32, nowMs int64, appends []*Append) error 
 	return nil
 }
 
+// checkReserve returns an error while the directory's reserve needs the free space. The coordinators' logs may use half
+// of the reserve, because consumers cannot read unless they can join their groups and commit their offsets.
+func (l *Log) checkReserve() error {
+	if r := l.dir.reserve; !r.Short() || r.Refill() || kafka.IsInternal(l.tp.Topic) && r.Spare() {
+		return nil
+	}
+	return l.dir.health.diskError(vfs.ErrNoSpace)
+}
+
 // checkProducer returns the earlier copy of a duplicate batch, or an error if the batch must not be written.
 func (l *Log) checkProducer(a *Append) (seen *producerBatch, code kafka.ErrorCode) {
 	switch {
@@ -124,6 +136,9 @@ func rejectAll(appends []*Append, err error) {
 // AppendAsFollower writes only the batches before the offending batch, and returns an error.
 func (l *Log) AppendAsFollower(nowMs int64, batches []record.Batch) error {
 	if err := l.usable(); err != nil {
+		return err
+	}
+	if err := l.checkReserve(); err != nil {
 		return err
 	}
 	w := appender{log: l, options: l.Options(), nowMs: nowMs, segment: l.active(), next: l.end.Load()}
@@ -241,6 +256,12 @@ func (w *appender) write() error {
 		return l.dir.health.diskError(err)
 	}
 	n, err := file.WritevAt(l.buffers, w.position)
+	for err != nil && errors.Is(err, vfs.ErrNoSpace) && kafka.IsInternal(l.tp.Topic) && l.dir.reserve.ReleaseSpare() {
+		for i, b := range l.batches { // WritevAt has changed the list
+			l.buffers[i] = b
+		}
+		n, err = file.WritevAt(l.buffers, w.position)
+	}
 	if err == nil && n != w.bytes {
 		err = io.ErrShortWrite
 	}
@@ -255,7 +276,7 @@ func (w *appender) write() error {
 		s.indexBatch(b, w.position, int64(len(b)), w.options.IndexIntervalBytes)
 		w.position += int64(len(b))
 	}
-	if l.dir.health.full.Load() {
+	if l.dir.health.full.Load() && !l.dir.reserve.Short() {
 		l.dir.health.full.Store(false)
 	}
 	l.producers.clearUndo() // written batches are never undone
@@ -286,7 +307,12 @@ func (l *Log) writeFailed(file vfs.File, size int64, err error) error {
 	if !errors.Is(err, vfs.ErrNoSpace) {
 		return l.dir.health.diskError(fmt.Errorf("write to %s: %w", file.Name(), err))
 	}
-	if cut := file.Truncate(size); cut != nil {
+	// Without the sync, a crash could mix bytes of this write with those of the next one, which would look like damage.
+	cut := file.Truncate(size)
+	if cut == nil {
+		cut = file.Sync()
+	}
+	if cut != nil {
 		l.dir.health.fail(fmt.Errorf("truncate %s after a write failed: %w", file.Name(), cut))
 		return kafka.KafkaStorageError
 	}

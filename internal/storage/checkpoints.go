@@ -48,6 +48,8 @@ type checkpoints struct {
 	fs                 vfs.FS
 	path               string
 	recoveryPointsLost bool // the recovery point file was missing or damaged; does not change after load
+	logStartsLost      bool // the same for the log start offsets
+	cleanerOffsetsLost bool // and for the cleaner offsets
 
 	writing sync.Mutex // held while a checkpoint is written; guards the field below
 	closed  bool       // no more checkpoints are written: another process may own the directory
@@ -78,6 +80,8 @@ func (c *checkpoints) load(logger *slog.Logger) error {
 		values, err := readOffsets(c.fs, path.Join(c.path, file.name))
 		if errors.Is(err, errBadCheckpoint) || errors.Is(err, vfs.ErrNotExist) {
 			c.recoveryPointsLost = c.recoveryPointsLost || file.name == recoveryPointFile
+			c.logStartsLost = c.logStartsLost || file.name == logStartFile
+			c.cleanerOffsetsLost = c.cleanerOffsetsLost || file.name == cleanerFile
 			logger.Warn("checkpoint file is missing or damaged", "directory", c.path, "error", err)
 			err, values = nil, offsets{}
 		}

@@ -68,7 +68,7 @@ type CleanerStats struct {
 // min.cleanable.dirty.ratio, or because the first batch of a dirty segment is older than max.compaction.lag.ms.
 func (l *Log) CleanableRatio(nowMs, upTo int64) (ratio float64, due bool) {
 	o := l.Options()
-	if !o.Compact || l.usable() != nil {
+	if !o.Compact || l.usable() != nil || l.Flaw() != nil {
 		return 0, false
 	}
 	list := l.list()
@@ -273,7 +273,12 @@ func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error
 	// of cores, because a node sets GOMAXPROCS higher than that number.
 	pauses := max(float64(compactionShare)/float64(min(runtime.NumCPU(), runtime.GOMAXPROCS(0)))-1, 0)
 	began, bytes := now(), 0
-	return w.each(func(_ int64, b record.Batch) error {
+	return w.each(func(position int64, b record.Batch) error {
+		if b.CRC() != b.ComputeCRC() { // rewriting the batch would give the wrong bytes a valid checksum
+			reason := fmt.Sprintf("%s at position %d: checksum mismatch", file.Name(), position)
+			c.log.setFlaw(s, flawFrom(max(b.BaseOffset(), s.base), min(b.LastOffset()+1, c.log.endOf(s)), position, reason))
+			return errCorruptLog
+		}
 		if bytes += len(b); bytes >= compactionPiece {
 			c.log.dir.runtime.Sleep(min(time.Duration(pauses*float64(now().Sub(began))), maxCompactionPause))
 			began, bytes = now(), 0
@@ -478,6 +483,7 @@ func (l *Log) swap(group []*segment, fresh *segment) error {
 		return err
 	}
 	swapped := append(append(append([]*segment(nil), list[:at]...), fresh), list[at+len(group):]...)
+	l.rewrittenTo.Store(max(l.rewrittenTo.Load(), list[at+len(group)].base))
 	l.segments.Store(&swapped)
 	for _, s := range group {
 		l.size.Add(-s.size.Load())

@@ -210,7 +210,10 @@ func (d *Directory) RemoveDeleted(nowMs int64) error {
 	if d.Failed() != nil {
 		return kafka.KafkaStorageError
 	}
-	urgent := d.lowOnSpace()
+	if d.reserve.Short() {
+		defer d.reserve.Refill()
+	}
+	urgent := d.LowOnSpace()
 	due := func(item deletion) bool { return item.covered && (item.dueMs <= nowMs || urgent) }
 	dueDirectory := func(item deletion) bool { return item.directory && due(item) && (item.unlisted || !item.emptied) }
 	dueFile := func(item deletion) bool { return !item.directory && due(item) }
@@ -230,9 +233,9 @@ func (d *Directory) RemoveDeleted(nowMs int64) error {
 	return d.deletions.removeAll(dueFile)
 }
 
-// lowOnSpace reports whether the disk is full or nearly so. Small writes may still succeed on a disk that refused a
-// large one, so lowOnSpace checks the free space as well as the result of the last write.
-func (d *Directory) lowOnSpace() bool {
+// LowOnSpace reports whether the disk is full or nearly so. Small writes may still succeed on a disk that refused a
+// large one, so LowOnSpace checks the free space as well as the result of the last write.
+func (d *Directory) LowOnSpace() bool {
 	total, free, err := d.Usage()
 	return d.Full() || err == nil && free < total/50
 }

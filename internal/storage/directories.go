@@ -52,6 +52,7 @@ func OpenDirectories(rt loop.Runtime, fs vfs.FS, paths []string, config Director
 	}
 	s := &Directories{all: []*Directory{first}}
 	s.placements, err = loadPlacements(first)
+	config.Reserve = nil // it is the first directory's
 	for _, dir := range paths[1:] {
 		if err == nil {
 			err = s.add(dir, config)
@@ -137,6 +138,9 @@ func (s *Directories) byID(id kafka.TopicID) *Directory {
 // OpenLog opens a log in the directory that holds it, or creates it in the directory with the fewest logs. If the log
 // was created earlier but cannot be reached now, the error is ErrDirectoryOffline or ErrLogLost.
 func (s *Directories) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, o Options) (*Log, RecoveryReport, error) {
+	if err := s.claimStray(tp, id); err != nil {
+		return nil, RecoveryReport{}, err
+	}
 	d, err := s.locate(tp, id)
 	switch {
 	case err != nil:
@@ -149,6 +153,14 @@ func (s *Directories) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, o Optio
 		err = fmt.Errorf("%w: %w", ErrDirectoryOffline, err)
 	}
 	return l, report, err
+}
+
+// Holds reports whether a directory has a log for a partition. It returns true if it cannot tell.
+func (s *Directories) Holds(tp kafka.TopicPartition) bool {
+	return slices.ContainsFunc(s.all, func(d *Directory) bool {
+		_, err := d.fs.Size(path.Join(d.path, tp.String(), topicIDFile))
+		return !errors.Is(err, vfs.ErrNotExist)
+	})
 }
 
 // locate returns the directory that holds a log, or nil if the log is new.
@@ -204,8 +216,7 @@ func (s *Directories) follow(at placement, tp kafka.TopicPartition, name logName
 			return d, err
 		}
 	}
-	return nil, fmt.Errorf("%w from %s; unless another node has a replica, restore that directory, "+
-		"or stop the node and remove %s to continue without the records", ErrLogLost, at.path, s.placements.file(name))
+	return nil, fmt.Errorf("%w from %s", ErrLogLost, at.path)
 }
 
 // has reports whether a partition's log exists in the directory, or should exist there according to the checkpoints. It
@@ -228,7 +239,7 @@ func (s *Directories) createLog(tp kafka.TopicPartition, id kafka.TopicID, o Opt
 	defer s.creating.Unlock()
 	best := s.First()
 	for _, d := range s.Online() {
-		full, bestFull := d.lowOnSpace(), best.lowOnSpace()
+		full, bestFull := d.LowOnSpace(), best.LowOnSpace()
 		if bestFull && !full || full == bestFull && d.logCount() < best.logCount() {
 			best = d
 		}
@@ -307,4 +318,12 @@ func (s *Directories) Close() (err error) {
 		}
 	}
 	return err
+}
+
+// OpenFiles returns the number of open logs, and how many files they can keep open beside the node's connections.
+func (s *Directories) OpenFiles() (logs, files int64) {
+	for _, d := range s.all {
+		logs += int64(d.openLogs())
+	}
+	return logs, vfs.FilesForLogs(s.First().fs)
 }

@@ -21,6 +21,7 @@ import (
 const (
 	topicIDFile   = "partition.metadata"
 	deletedSuffix = "-delete"
+	reserveFile   = ".reserve"
 )
 
 // DirectoryConfig configures a log directory.
@@ -36,10 +37,17 @@ type DirectoryConfig struct {
 	Indexes *memory.Pool
 	// Producers limits the memory for the state of idempotent producers; nil means 32 MiB.
 	Producers *memory.Pool
+	// Reserve is the result of NewReserve, if the caller uses the directory's reserve too; otherwise nil.
+	Reserve *vfs.Reserve
+}
+
+// NewReserve returns the reserve of a log directory.
+func NewReserve(fs vfs.FS, dir string) *vfs.Reserve {
+	return vfs.NewReserve(fs, path.Join(dir, reserveFile))
 }
 
 // StoredPartition is a partition that has a directory on disk. TopicID is zero if the process crashed before it had
-// written the ID.
+// written the ID, or if the ID is damaged.
 type StoredPartition struct {
 	kafka.TopicPartition
 	TopicID kafka.TopicID
@@ -60,6 +68,9 @@ type Directory struct {
 	fs      vfs.FS
 	path    string
 	logger  *slog.Logger
+	// essential is fs for the writes that lead out of a full disk. They use the reserve.
+	essential vfs.FS
+	reserve   *vfs.Reserve
 	// decompression limits the memory for decompressing batches.
 	decompression *memory.Gate
 
@@ -76,8 +87,9 @@ type Directory struct {
 
 	stopping atomic.Bool // once set, no more logs are opened
 
-	mu   sync.Mutex // guards the field below
-	logs map[kafka.TopicPartition]*Log
+	mu     sync.Mutex // guards the fields below
+	logs   map[kafka.TopicPartition]*Log
+	strays []Stray // replaced, never modified
 }
 
 // Decompression returns the gate that limits the memory for decompressing batches; nil means no limit.
@@ -95,10 +107,15 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	if config.Producers == nil {
 		config.Producers = memory.NewPool(32 << 20)
 	}
+	if config.Reserve == nil {
+		config.Reserve = NewReserve(fs, dir)
+	}
+	essential := config.Reserve.FS(fs)
 	events := rt.Loop("flush " + dir)
 	d := &Directory{
 		runtime: rt, fs: fs, path: dir, logger: logger, decompression: config.Decompression,
-		checkpoints: checkpoints{fs: fs, path: dir},
+		essential: essential, reserve: config.Reserve,
+		checkpoints: checkpoints{fs: essential, path: dir},
 		deletions:   deletions{fs: fs},
 		health: health{
 			runtime: rt, loop: events, logger: logger, path: dir, onFailed: config.OnFailed, unreadable: map[string]int64{},
@@ -156,7 +173,7 @@ func (d *Directory) open(config DirectoryConfig) error {
 	if err := d.fs.SyncDir(path.Dir(d.path)); err != nil {
 		return err
 	}
-	if err := d.identity.open(d.fs, d.path, config, d.runtime.Rand()); err != nil {
+	if err := d.identity.open(d.essential, d.path, config, d.runtime.Rand()); err != nil {
 		return err
 	}
 	err := d.load()
@@ -167,6 +184,7 @@ func (d *Directory) open(config DirectoryConfig) error {
 		d.identity.lock.Close()
 		return err
 	}
+	d.reserve.Refill()
 	return nil
 }
 
@@ -185,6 +203,8 @@ func (d *Directory) load() error {
 			d.checkpoints.forgetDeleted(directory, names)
 		} else if ok && strings.HasSuffix(directory, futureSuffix) {
 			d.loadFuture(directory)
+		} else if ok && strings.HasSuffix(directory, straySuffix) {
+			d.loadStray(directory)
 		}
 	}
 	return nil
@@ -226,7 +246,7 @@ func (d *Directory) Partitions() ([]StoredPartition, error) {
 			continue
 		}
 		id, err := readTopicID(d.fs, path.Join(d.path, directory))
-		if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		if err != nil && !errors.Is(err, vfs.ErrNotExist) && !errors.Is(err, errBadTopicID) {
 			return nil, err
 		}
 		found = append(found, StoredPartition{tp, id})
@@ -253,7 +273,7 @@ func parsePartitionDirectory(name string) (kafka.TopicPartition, bool) {
 //	topic_id: AAAAAAAAAAAAAAAAAAAAAA
 func readTopicID(fs vfs.FS, directory string) (kafka.TopicID, error) {
 	name := path.Join(directory, topicIDFile)
-	data, err := vfs.ReadFile(fs, name, 4096)
+	data, err := vfs.ReadFile(fs, name, 1<<20)
 	if err != nil {
 		return kafka.TopicID{}, err
 	}
@@ -264,8 +284,10 @@ func readTopicID(fs vfs.FS, directory string) (kafka.TopicID, error) {
 			}
 		}
 	}
-	return kafka.TopicID{}, fmt.Errorf("%s has no valid topic_id: %w", name, ErrTopicIDMismatch)
+	return kafka.TopicID{}, fmt.Errorf("%s %w", name, errBadTopicID)
 }
+
+var errBadTopicID = errors.New("has no valid topic_id")
 
 // Logs returns the open logs, sorted by name.
 func (d *Directory) Logs() []*Log {
@@ -285,7 +307,8 @@ func (d *Directory) openLogs() int {
 	return len(d.logs)
 }
 
-func (d *Directory) isOpen(tp kafka.TopicPartition) bool {
+// IsOpen reports whether a partition's log is open in this directory.
+func (d *Directory) IsOpen(tp kafka.TopicPartition) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.logs[tp] != nil
@@ -294,18 +317,23 @@ func (d *Directory) isOpen(tp kafka.TopicPartition) bool {
 // DeleteLog closes a log and renames its directory, so that the partition's name is immediately free. RemoveDeleted
 // removes the files later. No other goroutine may write to the log.
 func (d *Directory) DeleteLog(l *Log) error {
+	d.release(l)
+	return d.discard(l.tp, l.Options().FileDeleteDelayMs)
+}
+
+// release closes a log, and leaves its files where they are.
+func (d *Directory) release(l *Log) {
 	l.close()
 	d.journal.logDeleted(l)
 	d.deletions.cancel(l.path + "/")
 	d.mu.Lock()
 	delete(d.logs, l.tp)
 	d.mu.Unlock()
-	return d.discard(l.tp, l.Options().FileDeleteDelayMs)
 }
 
 // RemoveStray deletes a log without opening it, if it exists. The log must not be open.
 func (d *Directory) RemoveStray(tp kafka.TopicPartition) error {
-	if d.isOpen(tp) {
+	if d.IsOpen(tp) {
 		return fmt.Errorf("partition %s is open", tp)
 	}
 	d.checkpoints.forget(tp)
@@ -326,7 +354,7 @@ func (d *Directory) discard(tp kafka.TopicPartition, delayMs int64) error {
 			return err
 		}
 	}
-	if err := d.fs.Rename(path.Join(d.path, tp.String()), to); err != nil {
+	if err := d.essential.Rename(path.Join(d.path, tp.String()), to); err != nil {
 		return d.health.diskError(err)
 	}
 	if err := d.fs.SyncDir(d.path); err != nil {
@@ -377,7 +405,7 @@ func (d *Directory) Close() error {
 		err = closed
 	}
 	if err == nil && clean {
-		err = writeCleanShutdownFile(d.fs, d.path)
+		err = writeCleanShutdownFile(d.essential, d.path)
 	}
 	if err != nil {
 		return fmt.Errorf("log directory %s was not shut down cleanly: %w", d.path, err)
@@ -392,5 +420,5 @@ func (d *Directory) allRecovered() bool {
 		return true
 	}
 	found, err := d.Partitions()
-	return err == nil && !slices.ContainsFunc(found, func(p StoredPartition) bool { return !d.isOpen(p.TopicPartition) })
+	return err == nil && !slices.ContainsFunc(found, func(p StoredPartition) bool { return !d.IsOpen(p.TopicPartition) })
 }

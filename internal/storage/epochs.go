@@ -152,7 +152,7 @@ func (d *Directory) writeEpochsOf(logs []*Log) error {
 			written = append(written, l)
 		}
 	}
-	err := vfs.WriteFiles(d.fs, files)
+	err := vfs.WriteFiles(d.essential, files)
 	if err != nil {
 		for _, l := range written {
 			l.epochsDirty.Store(true)

@@ -1,10 +1,12 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // A clean shutdown leaves each log complete on disk: data, indexes and a producer snapshot. The simple approach is to
@@ -39,9 +41,11 @@ func (d *Directory) flushOnClose(logs []*Log) error {
 	var changed []*Log
 	for _, l := range logs {
 		if l.broken.Load() != nil {
-			return fmt.Errorf("partition %s is damaged", l.tp)
-		}
-		if !l.isFlushed() {
+			// The next start finds the damage again, and need not recover the other logs because of it.
+			if err := l.syncDamaged(); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+				return fmt.Errorf("partition %s is damaged: %w", l.tp, err)
+			}
+		} else if !l.isFlushed() {
 			changed = append(changed, l)
 		}
 	}
@@ -58,10 +62,11 @@ func (d *Directory) flushGroupOnClose(logs []*Log) error {
 		return err
 	}
 	for _, l := range logs {
-		if err := l.active().seal(); err != nil {
-			return err
+		err := l.active().seal()
+		if err == nil {
+			err = l.writeSnapshot(l.end.Load())
 		}
-		if err := l.writeSnapshot(l.end.Load()); err != nil {
+		if err != nil && !errors.Is(err, vfs.ErrNoSpace) {
 			return err
 		}
 	}

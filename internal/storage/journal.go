@@ -362,7 +362,7 @@ func (j *journal) appendNow(write func() error) error {
 		if _, used := j.lastFrame(); !used {
 			return errClosed
 		}
-		if err := j.addSmallFile(); err != nil {
+		if err := j.directory.reserve.Use(j.addSmallFile); err != nil {
 			return err
 		}
 	}

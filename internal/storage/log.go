@@ -33,7 +33,11 @@ type Log struct {
 	epochs   atomic.Pointer[[]epochStart]
 	broken   atomic.Pointer[failure] // set once, when the log is damaged and goes offline
 
+	flawed atomic.Bool // some segment has or had a flaw
+	cut    atomic.Pointer[Cut]
+
 	highWatermark atomic.Int64
+	rewrittenTo   atomic.Int64  // the end of the last segment that this process has compacted
 	cleanedTo     atomic.Int64  // the first offset that has not been compacted
 	checkpointed  atomic.Int64  // upper bound on the recovery point in the checkpoint file
 	recoverable   atomic.Int64  // lower bound on the recovery point in the checkpoint file
@@ -86,12 +90,26 @@ func (l *Log) unreadable(s *segment, err error) error {
 		return l.dir.health.diskError(err)
 	}
 	if l.dir.Failed() == nil && !s.isRetired() {
+		if s.flaw.Load() != nil && (errors.Is(err, errCorruptLog) || errors.Is(err, vfs.ErrNotExist)) {
+			return kafka.KafkaStorageError // the flaw is known
+		}
 		l.fail(err)
-		if !errors.Is(err, errCorruptLog) {
+		if errors.Is(err, errCorruptLog) {
+			l.recordFlaw(s, flawFrom(s.base, l.endOf(s), 0, err.Error()))
+		} else {
 			l.dir.health.fileUnreadable(s.path+logSuffix, err)
 		}
 	}
 	return kafka.KafkaStorageError
+}
+
+// endOf returns the offset at which the segment after s starts, or the end of the log.
+func (l *Log) endOf(s *segment) int64 {
+	list := l.list()
+	if i := findSegment(list, s.base); i+1 < len(list) {
+		return list[i+1].base
+	}
+	return l.end.Load()
 }
 
 // usable returns nil, or KafkaStorageError if the log is offline.
@@ -191,21 +209,29 @@ func (l *Log) Roll(nowMs int64) error {
 
 // roll starts a segment at base, which is the log end offset.
 func (l *Log) roll(base, nowMs int64) error {
+	if err := l.tryRoll(base, nowMs); err != nil {
+		return l.dir.health.diskError(err)
+	}
+	return nil
+}
+
+// tryRoll is like roll, but leaves errors to the caller. It may be repeated after an error.
+func (l *Log) tryRoll(base, nowMs int64) error {
 	old := l.active()
 	if old.size.Load() == 0 && old.base == base {
 		return nil
 	}
 	fresh, err := l.createSegment(base, nowMs)
 	if err != nil {
-		return l.dir.health.diskError(err)
+		return err
 	}
-	if err := old.seal(); err != nil {
-		fresh.retire()
-		return l.dir.health.diskError(err)
+	if err = old.seal(); err == nil {
+		err = l.writeSnapshot(base)
 	}
-	if err := l.writeSnapshot(base); err != nil {
+	if err != nil {
+		// The old segment will grow past base, so the new file must not stay: it would hide these records after a restart.
 		fresh.retire()
-		return l.dir.health.diskError(err)
+		return errors.Join(err, fresh.unlink(), l.dir.fs.SyncDir(l.path))
 	}
 	l.mu.Lock()
 	l.unsynced = append(l.unsynced, old)

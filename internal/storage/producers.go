@@ -260,3 +260,15 @@ func (s *producerState) lastOffset() int64 {
 	}
 	return s.batches[s.count-1].lastOffset
 }
+
+// HighestProducerID returns the highest id below limit among the log's producers, or -1. The caller must hold the
+// partition's mutex.
+func (l *Log) HighestProducerID(limit int64) int64 {
+	highest := int64(-1)
+	for id := range l.producers.byID { // any order
+		if id < limit {
+			highest = max(highest, id)
+		}
+	}
+	return highest
+}

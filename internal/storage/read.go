@@ -28,6 +28,29 @@ func (r Range) Release() {
 	}
 }
 
+// Lend prepares the range for a response, which may keep it for any time. If responses already keep too many files
+// open, Lend reads the range into memory instead, and reports that it has. After an error, the range is empty.
+func (r *Range) Lend() (copied bool, err error) {
+	if r.File == nil {
+		return false, nil
+	}
+	var ok bool
+	if r.File, ok = vfs.Lend(r.File); ok {
+		return false, nil
+	}
+	defer r.Release()
+	data := make([]byte, r.Size)
+	if n, _ := r.ReadAt(data, 0); n < len(data) {
+		*r = Range{FirstOffset: r.FirstOffset, NextOffset: r.FirstOffset}
+		return false, kafka.KafkaStorageError
+	}
+	r.File, r.Position = vfs.NewBuffer(data), 0
+	return true, nil
+}
+
+// CanLend reports whether Range.Lend would probably not copy. If it would, the caller should read less.
+func (l *Log) CanLend() bool { return vfs.CanLend(l.dir.fs) }
+
 // ReadAt fills p with the range's bytes, starting at the given position within the range.
 func (r Range) ReadAt(p []byte, at int64) (int, error) { return r.File.ReadAt(p, r.Position+at) }
 
@@ -81,6 +104,12 @@ func (l *Log) Read(from int64, maxBytes int, limit int64, atLeastOne bool) (Rang
 		if l.segments.Load() != segments {
 			continue
 		}
+		if f := s.flaw.Load(); f != nil && from < f.To {
+			if from >= f.From {
+				return Range{}, kafka.KafkaStorageError
+			}
+			size, next, exact = min(size, f.position), f.From, true
+		}
 		r, found, err := s.read(from, maxBytes, limit, atLeastOne, size, next, exact)
 		if err != nil && l.segments.Load() != segments {
 			continue // the segment was truncated, compacted or deleted during the read
@@ -90,6 +119,12 @@ func (l *Log) Read(from int64, maxBytes int, limit int64, atLeastOne bool) (Rang
 		}
 		if found {
 			return r, nil
+		}
+		if i < len(list)-1 && l.neverCompacted(s) && l.segments.Load() == segments {
+			if s.flaw.Load() == nil {
+				l.setFlaw(s, flawFrom(from, next, size, gapReason(s, from, next)))
+			}
+			return Range{}, kafka.KafkaStorageError
 		}
 		// Compaction may have removed the last batches of a segment. The read then continues in the next segment.
 		if i == len(list)-1 || list[i+1].base >= limit {

@@ -52,14 +52,23 @@ type RecoveryReport struct {
 // OpenLog opens the log of a partition. It creates the log if it does not exist, and recovers it after an unclean
 // shutdown. Different logs may be opened concurrently. If durable data is lost, OpenLog still returns the log, but the
 // log is offline.
-func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options Options) (*Log, RecoveryReport, error) {
+func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options Options) (l *Log, report RecoveryReport, err error) {
+	if l, report, err = d.openLog(tp, id, options); errors.Is(err, vfs.ErrNoSpace) {
+		if exists, _ := d.has(tp); exists { // it may have to be opened before its records can be deleted
+			err = d.reserve.Use(func() error { l, report, err = d.openLog(tp, id, options); return err })
+		}
+	}
+	return l, report, err
+}
+
+func (d *Directory) openLog(tp kafka.TopicPartition, id kafka.TopicID, options Options) (*Log, RecoveryReport, error) {
 	if d.Failed() != nil {
 		return nil, RecoveryReport{}, kafka.KafkaStorageError
 	}
-	if d.isOpen(tp) {
+	if d.IsOpen(tp) {
 		return nil, RecoveryReport{}, fmt.Errorf("partition %s is already open", tp)
 	}
-	last := d.checkpoints.last(tp)
+	last := d.offsetsOf(tp)
 	l := &Log{dir: d, tp: tp, id: id, path: path.Join(d.path, tp.String())}
 	l.options.Store(&options)
 	l.epochs.Store(&[]epochStart{})
@@ -72,10 +81,10 @@ func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 	l.stable.size = -1
 	r := recovery{log: l, durable: durable, promised: durable, start: last.logStart, report: RecoveryReport{Unclean: !d.identity.cleanStart}}
 	if err := r.open(); err != nil {
+		if l.segments.Load() != nil {
+			l.close()
+		}
 		if errors.Is(err, ErrRecoveryStopped) {
-			if l.segments.Load() != nil {
-				l.close()
-			}
 			return nil, r.report, err
 		}
 		err = fmt.Errorf("open %s in %s: %w", tp, d.path, err)
@@ -89,9 +98,15 @@ func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 		l.durable.Store(r.promised)
 	}
 	l.highWatermark.Store(max(last.highWatermark, l.logStart.Load()))
+	if d.checkpoints.cleanerOffsetsLost {
+		l.rewrittenTo.Store(l.End()) // any gap may come from compaction
+	}
 	l.limitProducers()
 	l.updateUnstable()
-	r.logReport()
+	if r.logReport(); r.report.Suspect && !r.report.Damaged {
+		r.cut.From, r.cut.Reason, r.cut.generation = l.End(), r.report.Reason, l.generation.Load()
+		l.cut.Store(new(r.cut))
+	}
 	d.journal.logOpened(tp)
 	d.mu.Lock()
 	d.logs[tp] = l
@@ -110,6 +125,7 @@ type recovery struct {
 	promised int64 // the offset below which everything was durable, according to the checkpoints and the journal
 	start    int64 // the log start offset from the last checkpoint
 	report   RecoveryReport
+	cut      Cut
 	flush    bool // the log contains data that may not be on disk yet
 }
 
@@ -152,6 +168,8 @@ func (r *recovery) open() error {
 		if err := fs.SyncDir(l.path); err != nil {
 			return err
 		}
+	case errors.Is(err, errBadTopicID):
+		defer r.markDamaged(err.Error()) // the log may belong to an earlier topic with the same name
 	case err != nil:
 		return err
 	case id != l.id:
@@ -279,6 +297,9 @@ func (r *recovery) listSegments(names []string) ([]*segment, error) {
 			return nil, err
 		}
 		s.size.Store(size)
+		if _, flawed := slices.BinarySearch(names, path.Base(s.path)+flawSuffix); flawed {
+			l.loadFlaw(s)
+		}
 		if aborted, err := fs.Size(s.path + abortedSuffix); err == nil {
 			s.abortedSize.Store(aborted)
 		} else if !errors.Is(err, vfs.ErrNotExist) {
@@ -327,6 +348,10 @@ func (r *recovery) load(list []*segment) error {
 		}
 		l.epochsDirty.Store(true)
 	}
+	// The log's start is checkpointed before retention removes a file. Only a full truncation can leave an older start
+	// in the checkpoint, and it empties the list of epochs before the recovery point can pass that start.
+	headless := list[0].base > r.start && r.durable > r.start && len(epochs) > 0 && epochs[0].start < list[0].base &&
+		!l.dir.checkpoints.logStartsLost
 	for n := len(epochs); n > 0 && epochs[n-1].start >= r.durable; n-- {
 		epochs = epochs[:n-1] // scan adds them again if their batches are still there
 	}
@@ -352,6 +377,7 @@ func (r *recovery) load(list []*segment) error {
 			if end < r.promised {
 				break // the log is damaged, so leave its files untouched
 			}
+			r.report.Reason = cmp.Or(r.report.Reason, gapReason(list[i-1], end, s.base))
 			if list, err = r.dropFrom(list, i); err != nil {
 				return err
 			}
@@ -372,7 +398,13 @@ func (r *recovery) load(list []*segment) error {
 	if end < r.promised && !r.report.Damaged {
 		r.markDamaged(fmt.Sprintf("the log ends at offset %d, but was durable up to %d", end, r.promised))
 	}
-	return r.finish(list, end)
+	if headless && !r.report.Damaged {
+		r.markDamaged(fmt.Sprintf("the first segments, with offsets %d to %d, are missing", r.start, list[0].base-1))
+	}
+	if err = r.finish(list, end); headless {
+		l.logStart.Store(r.start) // the next start must find the damage again
+	}
+	return err
 }
 
 // sealPrevious seals a segment that was loaded as if it were the active one, but is followed by another segment.
@@ -421,8 +453,8 @@ func (r *recovery) dropFrom(list []*segment, from int) ([]*segment, error) {
 	for _, s := range slices.Backward(list[from:]) {
 		r.report.TruncatedBytes += s.size.Load()
 		if s.size.Load() > 0 {
-			r.report.Suspect = true
-			if err := fs.Rename(s.path+logSuffix, s.path+logSuffix+".suspect"); err != nil {
+			r.report.Suspect, r.cut.segments = true, slices.Insert(r.cut.segments, 0, s.base)
+			if err := fs.Rename(s.path+logSuffix, s.path+logSuffix+suspectSuffix); err != nil {
 				return nil, err
 			}
 		}

@@ -67,8 +67,8 @@ func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error
 		return 0, nil
 	}
 	if count == len(list) {
-		if err := l.roll(l.end.Load(), nowMs); err != nil {
-			return 0, err
+		if err := l.dir.reserve.Use(func() error { return l.tryRoll(l.end.Load(), nowMs) }); err != nil {
+			return 0, l.dir.health.diskError(err)
 		}
 	}
 	l.dropSegments(count, nowMs)

@@ -85,25 +85,30 @@ func (r *recovery) checkNext(w *walker, s *segment, end int64) (b record.Batch, 
 }
 
 // invalidBatch handles the first invalid batch of a segment. If the batch is below r.promised, it had been made
-// durable, so data has been lost: the log is damaged, and its files are not changed. Otherwise, the segment is
-// truncated at the batch. If the removed tail contains valid batches, a copy of the tail is kept for inspection.
+// durable, so data has been lost: the log is damaged, and its files are not changed. The same applies to damage that no
+// crash can cause. Otherwise, the segment is truncated at the batch. If the removed tail contains valid batches, a copy
+// of the tail is kept.
 func (r *recovery) invalidBatch(s *segment, file vfs.File, position, end int64, reason string) error {
 	l := r.log
 	size := s.size.Load()
 	where := fmt.Sprintf("%s at position %d (offset %d): %s", file.Name(), position, end, reason)
-	if end < r.promised {
+	var tail []byte
+	if end >= r.promised {
+		tail = make([]byte, size-position)
+		if n, err := file.ReadAt(tail, position); err != nil && (err != io.EOF || n < len(tail)) {
+			return err
+		}
+	}
+	if end < r.promised || overwritten(tail, end) {
 		l.size.Add(size)
 		r.markDamaged(where)
+		l.recordFlaw(s, flawFrom(end, max(r.promised, l.endOf(s)), position, where))
 		return nil
 	}
-	tail := make([]byte, size-position)
-	if n, err := file.ReadAt(tail, position); err != nil && (err != io.EOF || n < len(tail)) {
-		return err
-	}
 	r.report.Reason = where
-	if containsBatch(tail, end) {
-		r.report.Suspect = true
-		if err := vfs.ReplaceFile(l.dir.fs, s.path+logSuffix+".suspect", tail, true); err != nil {
+	if nextBatchIn(tail, end) >= 0 {
+		r.report.Suspect, r.cut.tail = true, true
+		if err := vfs.ReplaceFile(l.dir.fs, s.path+logSuffix+suspectSuffix, tail, true); err != nil {
 			return err
 		}
 	}
@@ -119,16 +124,17 @@ func (r *recovery) invalidBatch(s *segment, file vfs.File, position, end int64, 
 	return nil
 }
 
-// containsBatch reports whether a valid batch with an offset at or above end starts anywhere after the first byte.
-func containsBatch(tail []byte, end int64) bool {
+// nextBatchIn returns the position of the first valid batch after the first byte that has an offset at or above end,
+// or -1.
+func nextBatchIn(tail []byte, end int64) int {
 	for i := 1; i+record.HeaderSize <= len(tail); i++ {
 		b := record.Batch(tail[i:])
 		if b.Magic() != record.Magic || !plausible(b) || b.BaseOffset() < end || b.Size() > int64(len(b)) {
 			continue
 		}
 		if b = b[:b.Size()]; b.CRC() == b.ComputeCRC() {
-			return true
+			return i
 		}
 	}
-	return false
+	return -1
 }

@@ -45,6 +45,8 @@ type segment struct {
 	abortedSize atomic.Int64
 	tail        atomic.Pointer[ring] // the positions of the latest batches; nil if the segment is sealed
 
+	flaw atomic.Pointer[Flaw] // nil if no damage is known; changed only with mu held
+
 	indexUsed atomic.Bool // the index was used since the cache last checked it
 	// Guarded by indexCache.mu.
 	cached   *list.Element // this segment's entry in the index cache, or nil
@@ -258,7 +260,11 @@ func (s *segment) seal() error {
 
 // files returns the names of the segment's files.
 func (s *segment) files() []string {
-	return []string{s.path + logSuffix, indexName(s.path), timeIndexName(s.path), s.path + abortedSuffix}
+	names := []string{s.path + logSuffix, indexName(s.path), timeIndexName(s.path), s.path + abortedSuffix}
+	if s.flaw.Load() != nil {
+		names = append(names, s.path+flawSuffix)
+	}
+	return names
 }
 
 // unlink removes the segment's files.

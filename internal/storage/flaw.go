@@ -1,0 +1,117 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/vfs"
+)
+
+// A flaw is damage in the middle of a log: a batch with a wrong checksum, or a missing segment. Unlike damage at the
+// end, it does not keep the log from working. Taking the log offline would turn one bad batch from last year into an
+// outage, so the log only refuses to read the affected offsets. Package replica takes it offline if another replica
+// can replace it.
+//
+// A small file next to the segment records the flaw, so that a restart does not hide it. The first scrub after the
+// restart checks the segment again, and removes that file if an operator has restored the segment.
+
+const flawSuffix = ".damaged"
+
+// Flaw is a range of offsets that cannot be read. If a segment has several, its Flaw spans all of them.
+type Flaw struct {
+	From, To int64 // To is the first offset after the range
+	Reason   string
+
+	position int64 // where the valid batches before From end in the segment's file
+}
+
+// Flaw returns the first flaw that affects readable offsets, or nil.
+func (l *Log) Flaw() *Flaw {
+	if !l.flawed.Load() {
+		return nil
+	}
+	for _, s := range l.list() {
+		if f := s.flaw.Load(); f != nil && f.To > l.logStart.Load() {
+			return f
+		}
+	}
+	return nil
+}
+
+// Damage returns why the log is damaged, or "" if Damaged is false.
+func (l *Log) Damage() string {
+	if !l.Damaged() {
+		return ""
+	}
+	return l.broken.Load().err.Error()
+}
+
+// TakeOffline marks the log as damaged.
+func (l *Log) TakeOffline(reason string) { l.fail(errors.New(reason)) }
+
+// setFlaw records a flaw, unless the segment no longer belongs to the log.
+func (l *Log) setFlaw(s *segment, f Flaw) {
+	if !l.recordFlaw(s, f) {
+		return
+	}
+	l.dir.logger.Error("records are damaged and cannot be read; see \"gregor status\"", "partition", l.tp.String(),
+		"first_offset", f.From, "last_offset", f.To-1, "reason", f.Reason)
+}
+
+// recordFlaw is like setFlaw, but logs nothing. It reports whether the flaw is new.
+func (l *Log) recordFlaw(s *segment, f Flaw) bool {
+	s.mu.Lock() // a retired segment's name may belong to another segment
+	defer s.mu.Unlock()
+	if known := s.flaw.Load(); s.retired || known != nil && *known == f {
+		return false
+	}
+	s.flaw.Store(&f)
+	l.flawed.Store(true)
+	line := fmt.Sprintf("%d %d %d %q", f.From, f.To, f.position, f.Reason)
+	_ = vfs.WriteFile(l.dir.essential, s.path+flawSuffix, encodeCheckpoint([]string{line})) // a scrub finds it again
+	return true
+}
+
+// flawFrom returns a flaw that extends from a position to the end of a segment, whose last offset is to-1.
+func flawFrom(from, to, position int64, reason string) Flaw {
+	return Flaw{From: from, To: max(to, from+1), Reason: reason, position: position}
+}
+
+// clearFlaw forgets a segment's flaw after a scrub has found the segment intact.
+func (l *Log) clearFlaw(s *segment) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.retired && s.flaw.Swap(nil) != nil {
+		_ = l.dir.fs.Remove(s.path + flawSuffix) // otherwise, the next process checks the segment again
+		l.dir.logger.Info("damaged segment is intact again", "partition", l.tp.String(), "segment", s.path+logSuffix)
+	}
+}
+
+// loadFlaw reads the flaw that an earlier process recorded for a segment. It ignores an unreadable record.
+func (l *Log) loadFlaw(s *segment) {
+	data, _ := vfs.ReadFile(l.dir.fs, s.path+flawSuffix, 1<<20)
+	lines, err := decodeCheckpoint(data)
+	if err != nil || len(lines) != 1 {
+		return
+	}
+	var f Flaw
+	if _, err := fmt.Sscanf(lines[0], "%d %d %d", &f.From, &f.To, &f.position); err != nil {
+		return
+	}
+	f.Reason, _ = strconv.Unquote(lines[0][max(strings.IndexByte(lines[0], '"'), 0):])
+	f.position = min(f.position, s.size.Load())
+	s.flaw.Store(&f)
+	l.flawed.Store(true)
+}
+
+// neverCompacted reports whether a sealed segment must end where the next one starts. A follower of a compacted log has
+// gaps too, but only inside its segments, because it names each segment after the end of the previous one.
+func (l *Log) neverCompacted(s *segment) bool {
+	return !l.Options().Compact && s.base >= max(l.cleanedTo.Load(), l.rewrittenTo.Load())
+}
+
+func gapReason(s *segment, from, to int64) string {
+	return fmt.Sprintf("offsets %d to %d are missing after %s", from, to-1, s.path+logSuffix)
+}
