@@ -38,6 +38,8 @@ type Broker struct {
 	Fenced bool        `json:"fenced"`
 	State  BrokerState `json:"state"`
 	Disks  []Disk      `json:"disks"` // its log directories; empty if the broker is fenced or unreachable
+	// Health is what is wrong with the broker's data. Only Gregor's nodes report it.
+	Health wire.Health `json:"-"`
 }
 
 // Address returns the address that clients use, as HOST:PORT.
@@ -163,7 +165,7 @@ func (c *Client) probe(ctx context.Context, brokers []Broker) {
 			continue
 		}
 		all.Go(func() {
-			disks, err := c.Disks(ctx, b.ID)
+			disks, err := c.disks(ctx, b.ID, &b.Health)
 			var code *kerr.Error
 			switch {
 			case err == nil:

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // Disk describes the file system that holds a log directory.
@@ -23,13 +24,16 @@ func (d Disk) Full() bool { return kafka.DiskFull(d.Total, d.Free) }
 // Low reports whether less than 5% of the disk is free.
 func (d Disk) Low() bool { return d.Total > 0 && d.Free >= 0 && d.Free < d.Total/20 }
 
-// Disks asks a broker for its log directories (KIP-827).
-func (c *Client) Disks(ctx context.Context, broker int32) ([]Disk, error) {
-	response, err := c.kafka.Broker(int(broker)).Request(ctx, disksRequest())
+// disks asks a broker for its log directories (KIP-827), and for the health of its data.
+func (c *Client) disks(ctx context.Context, broker int32, health *wire.Health) ([]Disk, error) {
+	request := disksRequest()
+	wire.SetTag(&request.UnknownTags, wire.HealthTag, true)
+	response, err := request.RequestWith(ctx, c.kafka.Broker(int(broker)))
 	if err != nil {
 		return nil, err
 	}
-	return disksOf(response.(*kmsg.DescribeLogDirsResponse))
+	wire.Tag(&response.UnknownTags, wire.HealthTag, health)
+	return disksOf(response)
 }
 
 // disksRequest returns a request for the log directories, but not for the partitions in them.

@@ -20,6 +20,7 @@ type Partition struct {
 	ISR         []int32 `json:"isr"`
 	Offline     []int32 `json:"offline"`
 	Error       string  `json:"error,omitempty"`
+	Damage      string  `json:"damage,omitempty"` // what is wrong with a replica; only Partitions sets it
 }
 
 // Leaderless reports whether the partition has no leader, in which case it can be neither written to nor read from.
@@ -41,6 +42,7 @@ func (c *Client) Partitions(ctx context.Context, names ...string) ([]Partition, 
 	}
 	c.probe(ctx, cluster.Brokers)
 	removeDownBrokers(topics, cluster.Brokers)
+	markOfflineReplicas(topics, cluster.Brokers)
 	partitions := []Partition{}
 	for _, t := range topics {
 		partitions = append(partitions, t.Partitions...)

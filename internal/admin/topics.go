@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // Topic is a topic and its partitions, sorted by number.
@@ -94,6 +95,8 @@ type NewTopic struct {
 	// nil, the cluster chooses the replicas.
 	Assignment map[int32][]int32
 	DryRun     bool // only check whether the topic could be created
+
+	adopts string // the id of the strays that become the topic's logs; "" for none
 }
 
 // CreatedTopic is the outcome of creating a topic.
@@ -135,6 +138,9 @@ func (c *Client) createTopic(ctx context.Context, t NewTopic) (answer kmsg.Creat
 		replicas := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
 		replicas.Partition, replicas.Replicas = partition, t.Assignment[partition]
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, replicas)
+	}
+	if t.adopts != "" {
+		wire.SetTag(&topic.UnknownTags, wire.AdoptTag, t.adopts)
 	}
 	request.Topics = append(request.Topics, topic)
 	response, err := request.RequestWith(ctx, c.kafka)

@@ -9,12 +9,18 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/storage"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // handleAlterReplicaLogDirs starts moving replicas between this node's log directories (KIP-113). If the request
 // names a partition more than once, the last directory wins, as in Kafka.
 func handleAlterReplicaLogDirs(a *API, r *request) {
-	resp, targets := moveResults(r.body.(*kmsg.AlterReplicaLogDirsRequest), kafka.None)
+	req := r.body.(*kmsg.AlterReplicaLogDirsRequest)
+	if repair := new(wire.Repair); wire.Tag(&req.UnknownTags, wire.RepairTag, repair) {
+		a.repair(r, *repair)
+		return
+	}
+	resp, targets := moveResults(req, kafka.None)
 	var left atomic.Int64
 	left.Store(int64(len(targets)) + 1)
 	finish := func() {

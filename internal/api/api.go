@@ -102,6 +102,8 @@ type Options struct {
 	Telemetry *telemetry.Store
 	// LogLevel is the level of the node's logger. It is nil if clients cannot change it.
 	LogLevel *slog.LevelVar
+	// MetadataLost reports whether the node has seen newer metadata than the cluster has; it may be nil.
+	MetadataLost func() bool
 	// Observe counts requests; it may be nil.
 	Observe Observer
 }

@@ -60,7 +60,13 @@ func (r *request) auditChange(resp kmsg.Response) {
 		return
 	}
 	left := maxAuditedValues
-	r.session.audit(AuditEvent{Type: AuditChange, Subject: "Cluster/" + auth.ClusterName, API: wire.Name(key), Granted: true, Change: audited(request, &left)})
+	change := audited(request, &left)
+	if repair, changed, ok := auditedRepair(r.body, resp); ok {
+		if change = repair; !changed {
+			return
+		}
+	}
+	r.session.audit(AuditEvent{Type: AuditChange, Subject: "Cluster/" + auth.ClusterName, API: wire.Name(key), Granted: true, Change: change})
 }
 
 // countErrors returns the number of parts in a response and how many of them failed. A part is an element with its own

@@ -23,6 +23,15 @@ func handleCreateTopics(a *API, r *request) {
 	}
 	req.Topics = permitted(a, req.Topics, func(t *kmsg.CreateTopicsRequestTopic) bool { return mayCreate(t.Topic) || repeated(t) },
 		refuse(kafka.TopicAuthorizationFailed, "Authorization failed."))
+	allowed := make([]kmsg.CreateTopicsRequestTopic, 0, len(req.Topics))
+	for _, t := range req.Topics {
+		if code, text := r.admitTopic(&t); code != kafka.None && !repeated(&t) {
+			refuse(code, text)(&t)
+		} else {
+			allowed = append(allowed, t)
+		}
+	}
+	req.Topics = allowed
 	m := r.mutations(6, req.ValidateOnly)
 	req.Topics = admitted(m, req.Topics, a.newPartitions, refuse(kafka.ThrottlingQuotaExceeded, tooManyMutations))
 	a.Controller.CreateTopicsOnce(r.token, &req, func(resp *kmsg.CreateTopicsResponse) {

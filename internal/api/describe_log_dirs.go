@@ -7,12 +7,16 @@ import (
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/replica"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // handleDescribeLogDirs returns log sizes and disk usage (KIP-113, KIP-827, KIP-1066).
 func handleDescribeLogDirs(a *API, r *request) {
-	wanted := a.wantedLogs(r.body.(*kmsg.DescribeLogDirsRequest))
-	resp := kmsg.NewPtrDescribeLogDirsResponse()
+	req := r.body.(*kmsg.DescribeLogDirsRequest)
+	wanted, resp := a.wantedLogs(req), kmsg.NewPtrDescribeLogDirsResponse()
+	if wire.Tag(&req.UnknownTags, wire.HealthTag, new(bool)) {
+		wire.SetTag(&resp.UnknownTags, wire.HealthTag, a.health())
+	}
 	directories := a.Replicas.Directories()
 	for _, d := range directories.All() {
 		dir := kmsg.DescribeLogDirsResponseDir{Dir: d.Path(), TotalBytes: -1, UsableBytes: -1}

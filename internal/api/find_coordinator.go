@@ -43,6 +43,10 @@ func (a *API) ensureInternalTopic(peer server.Peer, topic *config.InternalTopic,
 }
 
 func (a *API) createInternalTopic(topic *config.InternalTopic, done func()) {
+	if a.Replicas.HasStrays(topic.Name) { // see admitTopic
+		done()
+		return
+	}
 	l := a.Layers(a.Image(), "")
 	spec := controller.TopicSpec{
 		Name: topic.Name, Partitions: int32(l.Int(topic.Partitions)), ReplicationFactor: int16(l.Int(topic.ReplicationFactor)),

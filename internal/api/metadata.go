@@ -172,7 +172,7 @@ func (a *API) autoCreate(peer server.Peer, names []string, configs ...kmsg.Creat
 	var created []string
 	for _, name := range names {
 		internal := config.InternalTopicNamed(name)
-		if internal == nil && kafka.IsInternal(name) || !a.creating.add(name) {
+		if internal == nil && kafka.IsInternal(name) || a.Replicas.HasStrays(name) || !a.creating.add(name) {
 			continue
 		}
 		if internal != nil {

@@ -259,7 +259,7 @@ func (d *doctor) checkCluster(ctx context.Context) {
 		}
 		text := strings.TrimSpace(p.Sentence + ". " + p.Cause)
 		if len(p.Remedies) > 0 {
-			text += " " + p.Remedies[0].Text
+			text = strings.TrimSpace(text + " " + p.Remedies[0].Text + " " + p.Remedies[0].Command)
 		}
 		if p.Kind == "no_controller" { // its second remedy is the only way out if the first is impossible
 			last := p.Remedies[len(p.Remedies)-1]

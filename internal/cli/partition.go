@@ -18,13 +18,13 @@ func partitionCommand() *cobra.Command {
 	c := &connection{}
 	group := commandFamily(&cobra.Command{
 		Use:   "partition",
-		Short: "Find unhealthy partitions, elect leaders and move replicas",
+		Short: "Find and repair unhealthy partitions, elect leaders, move replicas",
 		Long: `To balance replicas across all brokers, or to remove them all from one broker,
 see "gregor cluster --help".`,
 		Example: `  gregor partition list --unhealthy
   gregor partition elect orders
   gregor partition move orders:0,1 --to 1,2,3`,
-	}, partitionList(c), partitionElect(c), partitionMove(c), partitionMoves(c), partitionCancel(c))
+	}, partitionList(c), partitionElect(c), partitionRepair(c), partitionMove(c), partitionMoves(c), partitionCancel(c))
 	c.flags(group, group.PersistentFlags())
 	return group
 }
@@ -38,7 +38,7 @@ func partitionList(c *connection) *cobra.Command {
 		Long: `A partition without a leader cannot be read from or written to. An under-replicated partition has
 replicas that are not in sync.
 
-JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr, offline, error.`,
+JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr, offline, error, damage.`,
 		Example: `  gregor partition list --unhealthy
   gregor partition list orders --under-replicated -o json`,
 		Args:              cobra.ArbitraryArgs,
@@ -50,7 +50,8 @@ JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr,
 		}
 		all, list := !unhealthy && !leaderless && !underReplicated, []admin.Partition{}
 		for _, p := range partitions {
-			if all || (unhealthy || leaderless) && p.Leaderless() || (unhealthy || underReplicated) && p.UnderReplicated() {
+			if all || (unhealthy || leaderless) && p.Leaderless() || (unhealthy || underReplicated) && p.UnderReplicated() ||
+				unhealthy && p.Damage != "" {
 				list = append(list, p)
 			}
 		}
@@ -63,6 +64,9 @@ JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr,
 		case leaderless:
 			what = "partitions without a leader"
 		}
+		if slices.ContainsFunc(list, func(p admin.Partition) bool { return p.Damage != "" }) {
+			defer s.notice("some replicas are damaged or offline; see \"gregor partition repair\"")
+		}
 		return s.printList(what, len(list), list, func() *table {
 			t := newTable("TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR")
 			for _, p := range list {
@@ -72,7 +76,7 @@ JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr,
 		})
 	})
 	f := cmd.Flags()
-	f.BoolVarP(&unhealthy, "unhealthy", "u", false, "only partitions that are under-replicated or leaderless")
+	f.BoolVarP(&unhealthy, "unhealthy", "u", false, "only partitions that are under-replicated, leaderless or damaged")
 	f.BoolVar(&underReplicated, "under-replicated", false, "only partitions with replicas that are not in sync")
 	f.BoolVar(&leaderless, "leaderless", false, "only partitions without a leader")
 	return argumentFlag(cmd, "topic", c.completeTopics)
@@ -116,6 +120,13 @@ JSON fields of each item: topic, partition, elected, error.`,
 			}
 			if e.Error != "" {
 				failures = append(failures, fmt.Errorf("%s-%d: %s", e.Topic, e.Partition, e.Error))
+			}
+		}
+		if unclean && elected == 0 {
+			if damaged, _ := s.admin.Repairs(s.ctx, partitions); len(damaged) > 0 {
+				d := damaged[0]
+				return fmt.Errorf("%s-%d is damaged on node %d, which an election does not change: see \"gregor partition repair %[1]s:%[2]d\"",
+					d.Topic, d.Partition, d.Node)
 			}
 		}
 		err = s.print(elections, func(w *strings.Builder) error {

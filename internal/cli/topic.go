@@ -18,7 +18,7 @@ func topicCommand() *cobra.Command {
 		Example: `  gregor topic create orders -p 6 -c retention.ms=86400000
   gregor topic list
   gregor topic describe orders`,
-	}, topicCreate(c), topicList(c), topicDescribe(c), topicAlter(c), topicTrim(c), topicDelete(c))
+	}, topicCreate(c), topicList(c), topicDescribe(c), topicAlter(c), topicTrim(c), topicDelete(c), topicAdopt(c))
 	c.flags(group, group.PersistentFlags())
 	return group
 }

@@ -39,6 +39,8 @@ func (c *Controller) AssignReplicasToDirs(
 					change, code := m.assignDirectory(b, d.ID, id)
 					if change != nil {
 						code = changes.add(change)
+					} else if raised := m.raiseLeaderEpoch(b.ID, id, &p.UnknownTags); raised != nil && code == kafka.None {
+						code = changes.addFor(id, raised)
 					}
 					result := kmsg.NewAssignReplicasToDirsResponseDirectoryTopicPartition()
 					result.Partition, result.ErrorCode = p.Partition, code.Code()

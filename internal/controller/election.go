@@ -133,7 +133,11 @@ type changeSet struct {
 // add adds a change. It returns INVALID_REQUEST if the request has already changed the partition, and
 // OPERATION_NOT_ATTEMPTED if the request makes too many changes.
 func (s *changeSet) add(c *metadata.PartitionChange) kafka.ErrorCode {
-	id := metadata.PartitionID{Topic: c.Topic, Partition: c.Partition}
+	return s.addFor(metadata.PartitionID{Topic: c.Topic, Partition: c.Partition}, c)
+}
+
+// addFor is like add, for any record that changes a partition.
+func (s *changeSet) addFor(id metadata.PartitionID, c metadata.Record) kafka.ErrorCode {
 	switch {
 	case s.changed[id]:
 		return kafka.InvalidRequest

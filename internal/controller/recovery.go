@@ -13,7 +13,7 @@ import (
 // last changes, and those changes have left traces in logs and in clients: leader epochs and producer ids. A recovery
 // therefore skips a range of each that is far larger than what a node can have missed.
 const (
-	lostEpochs      = 1 << 16
+	lostEpochs      = metadata.RecoveryEpochStep
 	lostProducerIDs = 1 << 30
 )
 

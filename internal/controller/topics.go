@@ -88,7 +88,9 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 			continue
 		default:
 			plan.id = topicIDFor(token, t.Topic)
-			m.planTopic(&plan, t, planned)
+			if !m.planAdoption(&plan, t, planned) {
+				m.planTopic(&plan, t, planned)
+			}
 		}
 		if total+len(plan.records) > maxRecords {
 			plan = topicPlan{name: t.Topic, err: plan.tooLarge()}

@@ -100,6 +100,8 @@ type Config struct {
 	// Create lets the first node listed in the join setting create the cluster, so that all nodes can have the same
 	// settings.
 	Create bool
+	// KafkaEnv is set if the settings may come from the environment of a Kafka container.
+	KafkaEnv bool
 	// AdminPasswordFile holds the admin's password for a new secure cluster. If it is empty, the password is random.
 	AdminPasswordFile string
 	// Secrets is the directory that holds a secure node's keys. It is always on the real disk, even if FS is set. If

@@ -119,6 +119,9 @@ func TestKafkaClusterConfigurationsCauseWarning(t *testing.T) {
 		if !warns(static) {
 			t.Errorf("%v: no warning", static)
 		}
+		if _, err := Start(t.Context(), Config{FS: vfs.NewMemory(), Dir: "/data", Static: static, HTTP: "off", KafkaEnv: true}); err == nil {
+			t.Fatalf("%v: the node has started with --kafka-env", static)
+		}
 	}
 	// Single-node Kafka clusters are the exception.
 	if warns(config.Static{"controller.quorum.voters": "1@localhost:9093"}) ||

@@ -26,7 +26,7 @@ func (d *Daemon) countPartitions() (n partitionCounts) {
 		for number := int32(0); t.Partition(number) != nil; number++ {
 			p := t.Partition(number)
 			short := len(p.ISR) < len(p.Replicas)-len(p.Adding)
-			if p.Leader == kafka.NoNode {
+			if p.Leader == kafka.NoNode || p.Leader == self && d.node.Replicas.TopicByID(t.ID).Partition(number).LeadsOffline() {
 				n.offline++
 			} else if short && int64(len(p.ISR)) < d.node.API.Layers(image, t.Name).TopicInt("min.insync.replicas") {
 				n.refusing++
@@ -63,7 +63,7 @@ func (c *collector) health(e *emitter) {
 	emit("gregor_cluster_topics", "Topics in the cluster.", float64(d.node.Image().TopicCount()))
 	emit("gregor_cluster_partitions", "Partitions in the cluster.", float64(d.node.Image().PartitionCount()))
 	emit("gregor_cluster_fenced_nodes", "Nodes that the controller has taken out of service.", fenced)
-	emit("gregor_cluster_offline_partitions", "Partitions without a leader.", float64(n.offline))
+	emit("gregor_cluster_offline_partitions", "Partitions without a leader, and those that this node leads but cannot serve.", float64(n.offline))
 	emit("gregor_cluster_under_min_isr_partitions", "Partitions that refuse writes with acks=all.", float64(n.refusing))
 }
 

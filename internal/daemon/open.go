@@ -89,7 +89,9 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 			return err
 		}
 	default:
-		if err := checkVoters(c.Static, layers); err != nil {
+		if err := checkVoters(c.Static, layers); err != nil && c.KafkaEnv {
+			return err
+		} else if err != nil {
 			d.logger.Warn("creating a new cluster with the settings of a larger one: unless this is its first node, stop "+
 				"the node, empty its data directory, and start it with --join", "reason", err)
 		}
@@ -138,7 +140,8 @@ func (d *Daemon) authenticates(l listener) bool {
 }
 
 // checkVoters returns an error for the configuration of a multi-node Kafka cluster, with which each node starts its own
-// cluster. The first release accepted such a configuration, so the error is only a warning.
+// cluster. The first release accepted such a configuration, so the error is only a warning, except with
+// --kafka-env, which that release did not have.
 func checkVoters(static config.Static, l config.Layers) error {
 	const join = "start it with --join HOST:PORT, pointing at a node in that cluster"
 	if roles := l.List("process.roles"); len(roles) > 0 && !slices.Contains(roles, "controller") {

@@ -64,14 +64,14 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	}
 	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors,
 		Secure: o.Secure, Insecure: o.Insecure, Create: o.Create, AdminPasswordFile: o.AdminPasswordFile,
-		LogLevel: o.LogLevel,
-		Version:  o.Version})
+		LogLevel: o.LogLevel, KafkaEnv: o.KafkaEnv,
+		Version: o.Version})
 	if err != nil {
 		if err == ctx.Err() {
 			logger.Info("stopped before the node was ready")
 			return nil
 		}
-		return err
+		return explainPermission(err, append([]string{dir}, config.SplitList(static["log.dirs"])...))
 	}
 	logger.Info("serving", "node", int(d.node.ID()), "cluster", d.node.ClusterID(), "listeners", fmt.Sprint(d.addresses),
 		"http", d.HTTPURL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))

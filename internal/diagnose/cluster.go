@@ -45,6 +45,9 @@ func (s *Snapshot) Problems() []Problem {
 		}
 	}
 	add(s.offline())
+	for _, p := range s.dataProblems() {
+		add(p)
+	}
 	for i := range s.Connectors {
 		add(s.connector(&s.Connectors[i]))
 		add(s.noTasks(&s.Connectors[i]))
@@ -157,7 +160,7 @@ func (s *Snapshot) nodeDown(n *Node) *Problem {
 // offline reports the partitions without a leader that nodeDown does not explain.
 func (s *Snapshot) offline() *Problem {
 	a := s.partitionsWhere(func(_ *Topic, p *Partition) bool {
-		return p.Leader < 0 && !slices.ContainsFunc(p.Replicas, func(id int32) bool {
+		return p.Leader < 0 && !p.Faulty && !slices.ContainsFunc(p.Replicas, func(id int32) bool {
 			n := s.Node(id)
 			return n != nil && !n.Up()
 		})
@@ -224,8 +227,7 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 	}
 	if t, size := s.largestOn(n.ID); t != nil {
 		p.fact("The largest topic on this node is %s, with %s.", t.Name, Bytes(size))
-		p.remedy(Remedy{Text: "Keep the records of " + t.Name + " for a shorter time.",
-			Label: "Change retention", Link: "/topics/" + t.Name + "/config"})
+		p.Remedies = append(p.Remedies, freeSpace(t)...)
 	}
 	p.remedy(Remedy{Text: "Enlarge the disk, or add a node and spread the replicas.",
 		Command: Command("cluster", "spread")})

@@ -26,7 +26,7 @@ func (s *Snapshot) noController() *Problem {
 }
 
 // commandsWithoutController lists the commands in remedies that work while the cluster has no controller.
-var commandsWithoutController = []string{"cluster recover", "doctor", "partition list", "start", "status", "topic describe",
+var commandsWithoutController = []string{"cluster recover", "doctor", "partition list", "partition repair", "start", "status", "topic describe",
 	"topic trim", "group describe", "consume", "dump", "connector restart", "txn abort"}
 
 // withUsableRemedies returns a problem without the remedies that need a controller, if the cluster has none.

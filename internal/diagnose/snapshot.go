@@ -9,6 +9,8 @@ import (
 	"iter"
 	"sort"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // Unknown is the value of a number in a snapshot that could not be determined.
@@ -47,6 +49,7 @@ type Node struct {
 
 	// Only Gregor's nodes report the fields below. They are zero for other brokers.
 	Version            string
+	Health             wire.Health
 	DiskFullAt         time.Time
 	CertificateExpires time.Time
 	ClockAhead         time.Duration // how far the node's clock is ahead of the clock that took the snapshot
@@ -72,6 +75,7 @@ type Partition struct {
 	Leader           int32 // Unknown if there is none
 	Replicas, InSync []int32
 	Moving           bool
+	Faulty           bool // a node reports its replica as offline; see Node.Health
 	Start, End       int64
 	Size, TotalSize  int64   // bytes of the largest replica, and of all replicas
 	Rate             float64 // records per second

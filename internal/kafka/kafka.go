@@ -114,3 +114,9 @@ const (
 	// StandbysTag is the minimum number of standbys for each stateful task.
 	StandbysTag = "gregor.num.standby.replicas"
 )
+
+// IsServiceTopic reports whether a topic holds the state of the schema registry or of the connectors. These topics are
+// compacted.
+func IsServiceTopic(name string) bool {
+	return name == "_schemas" || name == "_connect-configs" || name == "_connect-offsets" || name == "_connect-status"
+}

@@ -109,6 +109,7 @@ func (c *collection) layout(ctx context.Context) error {
 	}
 	sorting.Sort(c.Topics, func(a, b diagnose.Topic) int { return cmp.Compare(a.Name, b.Name) })
 	c.addMissingNodes()
+	c.markOfflineReplicas()
 	if short && c.Controller >= 0 {
 		moves, _ := c.brokers.Reassignments(ctx)
 		for _, m := range moves {
@@ -121,7 +122,7 @@ func (c *collection) layout(ctx context.Context) error {
 }
 
 func nodeOf(b admin.Broker) diagnose.Node {
-	n := diagnose.Node{ID: b.ID, Address: b.Address(), State: string(b.State),
+	n := diagnose.Node{ID: b.ID, Address: b.Address(), State: string(b.State), Health: b.Health,
 		DiskTotal: diagnose.Unknown, DiskFree: diagnose.Unknown}
 	if b.Rack != nil {
 		n.Rack = *b.Rack
@@ -153,12 +154,29 @@ func (c *collection) addMissingNodes() {
 	}
 }
 
+// markOfflineReplicas corrects the partitions for the replicas that their nodes report as offline. The metadata still
+// names such a replica as the leader if no other can take over.
+func (c *collection) markOfflineReplicas() {
+	for _, n := range c.Nodes {
+		for _, f := range n.Health.Faults {
+			p := c.Partition(f.Topic, f.Partition)
+			if p == nil || !f.Offline() {
+				continue
+			}
+			if p.Leader == n.ID {
+				p.Leader = diagnose.Unknown
+			}
+			p.Faulty, p.InSync = true, slices.DeleteFunc(p.InSync, func(id int32) bool { return id == n.ID })
+		}
+	}
+}
+
 // topicOf converts a topic from a Metadata response. If a broker is down, topicOf does not count it as a leader or as
 // an in-sync replica. This is necessary because the metadata still lists such a broker while the cluster has no
 // controller.
 func (c *collection) topicOf(t kmsg.MetadataResponseTopic) diagnose.Topic {
 	topic := diagnose.Topic{Name: *t.Topic, ID: kafka.TopicID(t.TopicID).String(),
-		Internal: t.IsInternal || ownTopic(*t.Topic)}
+		Internal: t.IsInternal || kafka.IsServiceTopic(*t.Topic)}
 	sorting.Stable(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
 		return cmp.Compare(a.Partition, b.Partition)
 	})
@@ -172,11 +190,6 @@ func (c *collection) topicOf(t kmsg.MetadataResponseTopic) diagnose.Topic {
 			InSync: slices.DeleteFunc(p.ISR, down), Start: diagnose.Unknown, End: diagnose.Unknown, Rate: diagnose.Unknown}
 	}
 	return topic
-}
-
-// ownTopic reports whether the named topic holds the state of the schema registry or of the connectors.
-func ownTopic(name string) bool {
-	return slices.Contains([]string{"_schemas", "_connect-configs", "_connect-offsets", "_connect-status"}, name)
 }
 
 // ask sends a request to one broker, and returns nil if it fails.
@@ -244,7 +257,7 @@ func (c *collection) offsets(ctx context.Context, node int32, timestamp int64, s
 }
 
 // watchedConfigs are the topic configs that a snapshot includes.
-var watchedConfigs = []string{"cleanup.policy", "min.insync.replicas", "retention.bytes", "retention.ms"}
+var watchedConfigs = []string{"cleanup.policy", "min.insync.replicas", "retention.bytes", "retention.ms", "timed.delivery.enable"}
 
 func (c *collection) configs(ctx context.Context) {
 	request := kmsg.NewPtrDescribeConfigsRequest()

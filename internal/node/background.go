@@ -50,7 +50,10 @@ func newBackgroundTasks(n *Node, l config.Layers) *backgroundTasks {
 	b := &backgroundTasks{node: n}
 	b.add("retention", ms(l.Int("log.retention.check.interval.ms")), n.Replicas.Retain)
 	b.add("removal", min(max(ms(l.Int("log.segment.delete.delay.ms")), minRemovalInterval), maxRemovalInterval), n.Replicas.RemoveDeleted)
-	b.add("checkpoint", ms(l.Int("log.flush.offset.checkpoint.interval.ms")), n.Replicas.Checkpoint)
+	b.add("checkpoint", ms(l.Int("log.flush.offset.checkpoint.interval.ms")), func() {
+		n.Replicas.Checkpoint()
+		n.loss.save()
+	})
 	b.add("followers", followerCheckInterval, func() {
 		if n.Clustered() {
 			n.Replicas.CheckReplicas()

@@ -545,7 +545,7 @@ func TestPreferredLeadersReturn(t *testing.T) {
 }
 
 func TestNodeWithFullDiskLosesLeadership(t *testing.T) {
-	c := newCluster(t, 24)
+	c := newCluster(t, 23)
 	c.config = config.Static{"leader.imbalance.check.interval.seconds": "20", "min.insync.replicas": "2"}
 	first := c.create()
 	for range 2 {

@@ -136,6 +136,9 @@ type Node struct {
 	lifecycle        *lifecycle
 	newCluster       *newCluster
 	background       *backgroundTasks
+	loss             metadataLoss
+	// reserve is the space for the writes that lead out of a full disk, in the first log directory.
+	reserve *vfs.Reserve
 }
 
 // Open opens or creates a data directory. The node is idle until Start is called.
@@ -152,6 +155,7 @@ func Open(o Options) (*Node, error) {
 	static := config.Layers{Static: o.Config.Layer()}
 	n := &Node{o: o, id: kafka.NodeID(static.Int("node.id")), logger: o.Logger}
 	n.layers = layers{node: n.id, static: o.Config}
+	n.loss.node, n.reserve = n, storage.NewReserve(o.FS, o.logDirs()[0])
 	n.follower = metadata.NewFollower()
 	var err error
 	if n.authorizer, err = newAuthorizer(static, n.follower.Image); err != nil {
@@ -237,7 +241,7 @@ func (o *Options) resolveID() error {
 
 func (n *Node) openQuorum(static config.Layers) (err error) {
 	options := raft.Options{
-		Runtime: n.o.Runtime, FS: n.o.FS, Dir: path.Join(n.o.Dir, "metadata"), Node: n.id, Machine: n.follower,
+		Runtime: n.o.Runtime, FS: n.reserve.FS(n.o.FS), Dir: path.Join(n.o.Dir, "metadata"), Node: n.id, Machine: n.follower,
 		Bootstrap: n.bootstrap, OnLeader: n.onLeader, Failed: n.quorumFailed, Log: n.logger, SnapshotBytes: n.o.SnapshotBytes,
 		Peers: n.o.Peers, MaxVoters: int(static.Int("controller.quorum.voters.max")), Unreachable: func(id kafka.NodeID) { n.liveness.Suspect(id) },
 		Generation: func() int64 { return n.follower.Image().Generation() }, Claimed: n.newCluster.claimed,
@@ -264,7 +268,7 @@ func (o *Options) logDirs() (paths []string) {
 
 func (n *Node) openDirectory(static config.Layers) (err error) {
 	n.directories, err = storage.OpenDirectories(n.o.Runtime, n.o.FS, n.o.logDirs(), storage.DirectoryConfig{
-		ClusterID: n.quorum.ClusterID(), NodeID: n.id, Logger: n.logger, OnFailed: n.directoryFailed,
+		ClusterID: n.quorum.ClusterID(), NodeID: n.id, Logger: n.logger, OnFailed: n.directoryFailed, Reserve: n.reserve,
 		Decompression: n.o.Memory.Decompression, Indexes: n.o.Memory.Indexes, Producers: n.o.Memory.Producers,
 	})
 	return err
@@ -287,6 +291,7 @@ func (n *Node) connect(static config.Layers) {
 		Pool:        n.o.Memory.Connections,
 		Openers:     int(static.Int("num.recovery.threads.per.data.dir")),
 		TimedMemory: static.Int("timed.delivery.memory.bytes"),
+		Scrubbing:   replica.Scrubbing{BytesPerSecond: static.Int("log.scrub.bytes.per.second"), Interval: ms(static.Int("log.scrub.interval.ms"))},
 		Network:     n.o.Peers, Address: n.peers.address, Liveness: n.liveness,
 		AlterPartition:    typedCall[*kmsg.AlterPartitionRequest, *kmsg.AlterPartitionResponse](n.activeController),
 		AssignDirectories: typedCall[*kmsg.AssignReplicasToDirsRequest, *kmsg.AssignReplicasToDirsResponse](n.activeController),
@@ -305,7 +310,7 @@ func (n *Node) connect(static config.Layers) {
 	groups.Share, groups.Streams = n.connectShares(static), n.streamsGroupConfig(static)
 	n.Groups = group.NewService(rt, groups, groupTopics{n.publisher}, n.logger)
 	n.lifecycle = newLifecycle(n)
-	producers := txn.NewProducerIDs(n.lifecycle.allocateProducerIDs)
+	producers := txn.NewProducerIDs(n.loss.allocateProducerIDs)
 	verifier := n.connectTransactions(static, producers)
 	n.publisher.coordinators = map[string]coordinator{kafka.GroupMetadataTopic: n.Groups,
 		kafka.TransactionStateTopic: n.Transactions,
@@ -321,7 +326,7 @@ func (n *Node) connect(static config.Layers) {
 		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serves, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,
 		RackAware: static.String("replica.selector.class") == rackAwareSelector, Telemetry: n.o.Telemetry,
-		LogLevel: n.o.LogLevel,
+		LogLevel: n.o.LogLevel, MetadataLost: n.loss.found.Load,
 		Quotas: quota.NewLedger(time.Duration(static.Int("quota.window.size.seconds"))*time.Second,
 			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
 	})
@@ -401,6 +406,7 @@ func (n *Node) stop(done func(error)) {
 		n.publisher.resignAll("")
 		n.Replicas.Close()
 		n.Controller.Resign()
+		n.loss.save()
 		err := n.directories.Close()
 		n.quorum.Close(func(closing error) { done(errors.Join(err, closing)) })
 	})

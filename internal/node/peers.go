@@ -226,7 +226,7 @@ func (d *peerDirectory) save(others []peer.Address) {
 		for _, a := range others {
 			fmt.Fprintln(&text, a)
 		}
-		if err := vfs.WriteFile(d.node.o.FS, d.file(), []byte(text.String())); err != nil {
+		if err := vfs.WriteFile(d.node.reserve.FS(d.node.o.FS), d.file(), []byte(text.String())); err != nil {
 			d.node.logger.Warn("cannot save the addresses of other nodes", "error", err)
 		}
 	})
@@ -244,7 +244,7 @@ func (d *peerDirectory) saveAddress() {
 		if old, err := vfs.ReadFile(d.node.o.FS, name, maxPeersFile); err == nil && string(old) == self.String() {
 			return
 		}
-		if err := vfs.WriteFile(d.node.o.FS, name, []byte(self.String())); err != nil {
+		if err := vfs.WriteFile(d.node.reserve.FS(d.node.o.FS), name, []byte(self.String())); err != nil {
 			d.node.logger.Warn("cannot save the address of this node", "error", err)
 		}
 	})

@@ -152,8 +152,9 @@ func (p *publisher) removeStrays(image *metadata.Image) {
 	}
 	p.strayRemoved = true
 	if err := p.node.Replicas.RemoveStrays(image); err != nil {
-		p.node.logger.Warn("cannot remove the logs of deleted or reassigned partitions", "error", err)
+		p.node.logger.Warn("cannot remove or set aside logs that are not replicas of this node", "error", err)
 	}
+	p.node.loss.check(image, broker.Epoch)
 }
 
 // elect starts and stops coordinators when the leadership of internal topic partitions changes.

@@ -40,7 +40,8 @@ func withAdvice(err error, dir string) error {
 	}
 	return fmt.Errorf("%w: the directory cannot be repaired, because votes and acknowledged changes may be missing; "+
 		"if the cluster has other nodes, remove %s and start this node with --join HOST:PORT of another node; "+
-		"if this is the only node, restore the directory from a backup", err, dir)
+		"if this is the only node, restore the directory from a backup; the node keeps the records of newer topics, "+
+		"and \"gregor topic adopt --all\" brings them back", err, dir)
 }
 
 func (o *Options) recover(i identity) (*recovered, error) {

@@ -347,7 +347,7 @@ func (w *wal) readFile(sequence uint64, last bool, found *walContents, log *slog
 	if at := laterFrame(data, good, w.next); at >= 0 {
 		return fmt.Errorf("%w: %s at byte %d: %w, but another frame follows at byte %d", ErrDamaged, name, good, err, at)
 	}
-	log.Warn("found an incomplete write at the end of the metadata log; this is normal after a power failure",
+	log.Warn("found an incomplete write at the end of the metadata log; unless the power has failed, changes are lost",
 		"file", name, "position", good, "bytes", int64(len(data))-good, "error", err)
 	if good <= walHeaderSize {
 		// The process ended while it was creating the file.

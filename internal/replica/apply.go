@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"sync/atomic"
 
@@ -14,21 +12,23 @@ import (
 // Apply brings the node's replicas in line with the metadata. It calls done when every new log is open, or has failed
 // to open. The caller must not apply the next delta until then.
 func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
+	image := delta.Image()
+	m.image.Store(image)
 	for _, topic := range delta.TopicsDeleted() {
 		m.deleteTopic(topic)
 	}
 	m.applyConfigs(delta, configs)
-	image := delta.Image()
-	m.image.Store(image)
 	updates := m.ownChanges(delta.PartitionsChanged())
 	if m.register(image) { // replicas cannot lead or follow until the node is registered, so update them all now
 		m.removeReassigned(image)
 		updates = m.ownPartitions(image)
+		m.scrubber.start()
 	}
 	left := new(atomic.Int64)
 	left.Store(int64(len(updates)) + 1)
 	finish := func() {
 		if left.Add(-1) == 0 {
+			m.checkOpenFiles()
 			done()
 		}
 	}
@@ -46,7 +46,10 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 			opener = m.creator
 		}
 		opener.Do(func() {
-			m.open(p)
+			// Old metadata may name an earlier topic with the same name. Creating its log would hide that a log is missing.
+			if m.registered.Load() || m.directories.Holds(p.TopicPartition) {
+				m.open(p)
+			}
 			p.apply(update.New)
 			finish()
 		})
@@ -97,7 +100,7 @@ func (m *Manager) ownChanges(updates []metadata.PartitionUpdate) []metadata.Part
 		}
 		topic := m.topicFor(u.Topic) // the node tracks a topic even if it has no replica of it
 		if m.registered.Load() {
-			m.removeReplica(topic, u.New)
+			m.removeReplica(topic, u.New, true)
 		}
 	}
 	return kept
@@ -110,19 +113,20 @@ func (m *Manager) removeReassigned(image *metadata.Image) {
 		topic := m.topicFor(t)
 		for _, p := range t.Partitions {
 			if !slices.Contains(p.Replicas, m.node) {
-				m.removeReplica(topic, p)
+				m.removeReplica(topic, p, false)
 			}
 		}
 		return true
 	})
 }
 
-// removeReplica deletes this node's replica of a partition that now belongs to other nodes, if there is one.
-func (m *Manager) removeReplica(topic *Topic, state *metadata.Partition) {
+// removeReplica deletes this node's replica of a partition that now belongs to other nodes, if there is one. witnessed
+// means that the change happened while this process was registered.
+func (m *Manager) removeReplica(topic *Topic, state *metadata.Partition, witnessed bool) {
 	if p := topic.Partition(state.Number); p != nil {
 		m.logger.Info("removing reassigned replica", "partition", p.TopicPartition.String(), "replicas", state.Replicas)
 		m.removePartition(topic, p)
-		m.deleteReplica(p)
+		m.deleteReplica(p, witnessed)
 	}
 }
 
@@ -189,13 +193,13 @@ func (m *Manager) deleteTopic(t *metadata.Topic) {
 	}
 	for _, p := range *topic.partitions.Load() {
 		if p != nil {
-			m.deleteReplica(p)
+			m.deleteReplica(p, false)
 		}
 	}
 }
 
-// deleteReplica fails all pending requests for a replica, and deletes its log.
-func (m *Manager) deleteReplica(p *Partition) {
+// deleteReplica fails all pending requests for a replica, and deletes its log or sets it aside.
+func (m *Manager) deleteReplica(p *Partition, witnessed bool) {
 	var done completions
 	m.reopening.Lock() // so that reopen does not open the log after its deletion
 	p.mu.Lock()
@@ -208,7 +212,7 @@ func (m *Manager) deleteReplica(p *Partition) {
 	m.reopening.Unlock()
 	m.follow(p)
 	done.run()
-	if err := m.deleteLog(p, log); err != nil {
+	if err := m.dropLog(p, log, witnessed); err != nil {
 		m.logger.Error("cannot delete log", "partition", p.TopicPartition.String(), "error", err)
 	}
 }
@@ -262,41 +266,6 @@ func (p *Partition) configure(settings *Settings) {
 	p.schedule()
 	p.mu.Unlock()
 	done.run()
-}
-
-// RemoveStrays deletes the logs of partitions that were deleted, reassigned to other nodes, or moved to other
-// directories. Such logs remain if the node stopped before it could delete them. RemoveStrays then resumes unfinished
-// moves.
-func (m *Manager) RemoveStrays(image *metadata.Image) error {
-	assigned := func(id kafka.TopicID, number int32) bool {
-		p := image.TopicByID(id).Partition(number)
-		return p != nil && slices.Contains(p.Replicas, m.node)
-	}
-	defer m.resumeMoves()
-	m.reopening.Lock() // a log that is being moved must not look like a stray
-	defer m.reopening.Unlock()
-	failures := []error{m.directories.ForgetOthers(assigned)}
-	for _, d := range m.directories.Online() {
-		found, err := d.Partitions()
-		failures = append(failures, err)
-		for _, f := range found {
-			if assigned(f.TopicID, f.Partition) && image.TopicByID(f.TopicID).Name == f.Topic && !m.isElsewhere(f, d) {
-				continue
-			}
-			m.logger.Info("removing log of deleted or reassigned partition", "partition", f.TopicPartition.String(),
-				"topic_id", f.TopicID.String(), "directory", d.Path())
-			if err := d.RemoveStray(f.TopicPartition); err != nil {
-				failures = append(failures, fmt.Errorf("%s: %w", f.TopicPartition, err))
-			}
-		}
-	}
-	return errors.Join(failures...)
-}
-
-// isElsewhere reports whether a partition has a working log in a directory other than d.
-func (m *Manager) isElsewhere(f storage.StoredPartition, d *storage.Directory) bool {
-	p := m.TopicByID(f.TopicID).Partition(f.Partition)
-	return p != nil && p.Log() != nil && !p.Log().Offline() && p.Log().Directory() != d
 }
 
 // DirectoryFailed fails the pending requests for the partitions in failed directories, and asks the controller to

@@ -22,7 +22,9 @@ import (
 // point no committed record depends on the log, and the node deletes it.
 //
 // If no other replica has all committed records, the controller refuses to remove the damaged one. The log then stays
-// as it is until an operator decides what to do.
+// as it is until an operator decides what to do; see repair.go.
+//
+// A log with a flaw still works, so it goes offline only if another replica is in sync.
 //
 // A log that is gone from its directory counts as damaged. A replica in a failed directory is reported in the same
 // way, but not replaced: its files may be intact, and the other directories may not have space for it.
@@ -80,6 +82,11 @@ func (p *Partition) nextDamageStep(now time.Time) damageStep {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	log, d := p.log.Load(), &p.damage
+	if log != nil && p.state != nil && slices.ContainsFunc(p.state.ISR, func(id kafka.NodeID) bool { return id != p.manager.node }) {
+		if flaw := log.Flaw(); flaw != nil {
+			log.TakeOffline(describeFlaw(flaw))
+		}
+	}
 	damaged := p.absent == storage.ErrLogLost || log != nil && log.Damaged()
 	offline := p.absent == storage.ErrDirectoryOffline || log != nil && log.Directory().Failed() != nil
 	if p.deleted || p.state == nil || !damaged && !offline || len(p.state.Replicas) < 2 || d.repairing {
@@ -115,23 +122,12 @@ func (p *Partition) isExpendable() bool {
 
 // reportDamage reports damaged replicas to the controller.
 func (m *Manager) reportDamage(damaged []*Partition) {
-	r := kmsg.NewPtrAssignReplicasToDirsRequest()
-	r.BrokerID, r.BrokerEpoch = int32(m.node), m.ownEpoch()
 	lost := kmsg.NewAssignReplicasToDirsRequestDirectory()
 	lost.ID = metadata.DirectoryLost
 	for _, p := range damaged {
-		q := kmsg.NewAssignReplicasToDirsRequestDirectoryTopicPartition()
-		q.Partition = p.TopicPartition.Partition
-		if n := len(lost.Topics); n == 0 || lost.Topics[n-1].TopicID != p.TopicID {
-			t := kmsg.NewAssignReplicasToDirsRequestDirectoryTopic()
-			t.TopicID = p.TopicID
-			lost.Topics = append(lost.Topics, t)
-		}
-		t := &lost.Topics[len(lost.Topics)-1]
-		t.Partitions = append(t.Partitions, q)
+		addAssignment(&lost, p)
 	}
-	r.Directories = append(r.Directories, lost)
-	m.assignDirectories(r, func(resp *kmsg.AssignReplicasToDirsResponse, err error) {
+	m.assign(lost, func(resp *kmsg.AssignReplicasToDirsResponse, err error) {
 		if err != nil || resp.ErrorCode != 0 {
 			return // a later check reports them again
 		}
@@ -151,6 +147,23 @@ func (m *Manager) reportDamage(damaged []*Partition) {
 	})
 }
 
+// addAssignment adds a partition to a directory in an AssignReplicasToDirs request.
+func addAssignment(d *kmsg.AssignReplicasToDirsRequestDirectory, p *Partition) *kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition {
+	if n := len(d.Topics); n == 0 || d.Topics[n-1].TopicID != p.TopicID {
+		d.Topics = append(d.Topics, kmsg.AssignReplicasToDirsRequestDirectoryTopic{TopicID: p.TopicID})
+	}
+	t := &d.Topics[len(d.Topics)-1]
+	t.Partitions = append(t.Partitions, kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{Partition: p.TopicPartition.Partition})
+	return &t.Partitions[len(t.Partitions)-1]
+}
+
+// assign sends an AssignReplicasToDirs request for one directory.
+func (m *Manager) assign(d kmsg.AssignReplicasToDirsRequestDirectory, answered func(*kmsg.AssignReplicasToDirsResponse, error)) {
+	r := kmsg.NewPtrAssignReplicasToDirsRequest()
+	r.BrokerID, r.BrokerEpoch, r.Directories = int32(m.node), m.ownEpoch(), append(r.Directories, d)
+	m.assignDirectories(r, answered)
+}
+
 // damageRefused is called when the controller has refused to remove a damaged replica, because no other replica has all
 // committed records.
 func (p *Partition) damageRefused() {
@@ -160,9 +173,8 @@ func (p *Partition) damageRefused() {
 	d.refused, d.nextReport = true, p.manager.rt.Now().Add(damageRefusedInterval)
 	p.mu.Unlock()
 	if !logged {
-		p.manager.logger.Error("replica damaged or offline, and no other replica has all committed records: "+
-			"stop this node, and restore the files or accept the data loss with "+
-			"'gregor partition elect TOPIC:PARTITION --unclean'", "partition", p.TopicPartition.String())
+		p.manager.logger.Error("replica damaged or offline, and no other replica has all committed records; "+
+			"see \"gregor status\"", "partition", p.TopicPartition.String())
 	}
 }
 
@@ -188,6 +200,7 @@ func (m *Manager) replaceDamaged(p *Partition) {
 		p.mu.Unlock()
 		return
 	}
+	m.Stats.Replaced.Add(1)
 	m.open(p)
 	if p.openFailed() {
 		return // open retries

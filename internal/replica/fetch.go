@@ -70,7 +70,7 @@ type FetchRequest struct {
 	stopTimer func()
 	signals   atomic.Int64 // see wake
 	timedOut  atomic.Bool
-	copied    int  // bytes that readVisible has read into memory
+	copied    int  // bytes of records that have been read into memory
 	timed     bool // a consumer reads a topic with timed delivery; set before the request is parked
 	throttled bool // records are available, but the follower must wait because of the replication quota
 	// beyondEnd is set when a consumer seems to have read records that are not in this node's log: it asks for an offset
@@ -449,7 +449,36 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
 		return
 	}
-	p.readRange(log, want, result, maxBytes, limit, atLeastOne)
+	p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
+}
+
+// sendRange is like readRange, for records that go into a response as they are. If responses keep too many files open,
+// it copies the records, and the response ends when it has copied enough.
+func (p *Partition) sendRange(r *FetchRequest, log *storage.Log, want *FetchPartition, result *wire.FetchResult, maxBytes int, limit int64, atLeastOne bool) (next int64) {
+	if !log.CanLend() {
+		if maxBytes = min(maxBytes, maxCopiedBytes-r.copied); maxBytes <= 0 && !atLeastOne {
+			return want.Offset
+		}
+	}
+	next = p.readRange(log, want, result, maxBytes, limit, atLeastOne)
+	if !r.lend(result) {
+		return want.Offset
+	}
+	return next
+}
+
+// lend prepares a result's records for the response, and reports whether it could; see storage.Range.Lend.
+func (r *FetchRequest) lend(result *wire.FetchResult) bool {
+	found := storage.Range{File: result.Records.File, Position: result.Records.Position, Size: result.Records.Size}
+	copied, err := found.Lend()
+	if result.Records = (wire.Range{File: found.File, Position: found.Position, Size: found.Size}); copied {
+		r.copied += found.Size
+	}
+	if err != nil {
+		result.Error = kafka.AsErrorCode(err)
+		clearBounds(result)
+	}
+	return err == nil
 }
 
 // beyondLogEnd returns the error for a consumer that seems to have read records that are not in this node's log. It

@@ -36,7 +36,7 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 			// The records on this node's disk are damaged. Another replica will take over as the leader.
 			result.Error = kafka.KafkaStorageError
 		default:
-			next := p.readRange(log, want, result, maxBytes, end, atLeastOne)
+			next := p.sendRange(r, log, want, result, maxBytes, end, atLeastOne)
 			p.lead.sent(r.Follower.ID, next)
 		}
 	}

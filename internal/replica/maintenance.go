@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"slices"
+
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/storage"
 )
@@ -8,6 +10,9 @@ import (
 // Retain rolls the active segment of each log if it is due, and deletes segments that exceed the log's retention time
 // or size. It also drops expired producer state.
 func (m *Manager) Retain() {
+	if !m.registered.Load() {
+		return // the node is still replaying old metadata, whose retention settings may be outdated
+	}
 	now := m.now()
 	m.Partitions(func(p *Partition) {
 		p.mu.Lock()
@@ -30,8 +35,12 @@ func (m *Manager) Retain() {
 	})
 }
 
-// RemoveDeleted removes the files of deleted topics and segments, after file.delete.delay.ms.
+// RemoveDeleted removes the files of deleted topics and segments, after file.delete.delay.ms. If a disk is almost
+// full, it first applies retention, which otherwise runs only every few minutes.
 func (m *Manager) RemoveDeleted() {
+	if m.registered.Load() && slices.ContainsFunc(m.directories.Online(), (*storage.Directory).LowOnSpace) {
+		m.Retain()
+	}
 	for _, d := range m.directories.Online() {
 		if err := d.RemoveDeleted(m.now()); err != nil {
 			m.logger.Warn("cannot remove deleted files", "directory", d.Path(), "error", err)
@@ -41,6 +50,9 @@ func (m *Manager) RemoveDeleted() {
 
 // Clean compacts the logs that are due for compaction.
 func (m *Manager) Clean() {
+	if !m.registered.Load() {
+		return // as in Retain
+	}
 	now := m.now()
 	m.Partitions(func(p *Partition) {
 		log := p.log.Load()
@@ -102,6 +114,8 @@ func saveLogStarts(partitions []*Partition) []error {
 // Close stops all replicas. Pending requests fail with NOT_LEADER_OR_FOLLOWER. The logs stay open until the directory
 // is closed.
 func (m *Manager) Close() {
+	m.stopped.Store(true)
+	m.scrubber.stop()
 	m.reopening.Lock()
 	m.closed = true
 	m.reopening.Unlock()

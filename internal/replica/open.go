@@ -37,9 +37,18 @@ func (m *Manager) open(p *Partition) {
 	log.OnDurable(p.durable)
 	p.mu.Lock()
 	p.failed, p.absent, p.savedStart, p.damage = "", nil, log.LogStart(), damage{}
+	p.minEpoch = log.LatestEpoch()
 	p.watermark.Store(min(log.HighWatermark(), log.End()))
 	p.log.Store(log)
 	p.mu.Unlock()
+}
+
+// checkOpenFiles logs a warning, once, if the node cannot keep a file open for each of its logs.
+func (m *Manager) checkOpenFiles() {
+	if logs, files := m.directories.OpenFiles(); logs > files && !m.warnedOfFiles.Swap(true) {
+		m.logger.Warn("more partitions than file descriptors for them, which is slow; raise the limit (ulimit -n)",
+			"partitions", logs, "descriptors_for_partitions", files)
+	}
 }
 
 // absence returns the value to store in Partition.absent when opening the log has failed with err.

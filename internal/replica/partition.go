@@ -34,6 +34,7 @@ type Partition struct {
 	failed      string              // why the log could not be opened; empty if there was no error
 	absent      error               // the cause, if it is storage.ErrLogLost or storage.ErrDirectoryOffline; else nil
 	damage      damage              // of the current log
+	minEpoch    int32               // the lowest leader epoch in which the replica should lead; see epochs.go
 	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
 	state       *metadata.Partition // from the most recently applied metadata
 
@@ -149,6 +150,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	if leading && p.underMinInSync() {
 		p.waiting.fail(kafka.NotEnoughReplicasAfterAppend, done)
 	}
+	p.checkEpoch()
 	p.schedule()
 	p.propose(done)
 }

@@ -69,6 +69,7 @@ type Options struct {
 	Openers int
 	// TimedMemory is timed.delivery.memory.bytes.
 	TimedMemory int64
+	Scrubbing   Scrubbing
 
 	// The fields below are for clusters.
 
@@ -112,6 +113,10 @@ type Stats struct {
 	FetchRequests    atomic.Int64
 	FailedProduce    atomic.Int64
 	FailedFetch      atomic.Int64
+	BytesScrubbed    atomic.Int64
+	LastScrub        atomic.Int64 // when the scrubber last finished a pass, in Unix seconds; 0 for never
+	Replaced         atomic.Int64 // damaged replicas that were replaced with a new copy
+	Repaired         atomic.Int64 // damaged replicas whose loss an operator has accepted
 }
 
 // Manager manages the replicas of this node.
@@ -146,6 +151,8 @@ type Manager struct {
 	proposals         *proposals
 	logStarts         *logStarts
 	mover             *mover
+	scrubber          *scrubber
+	repairs           loop.Loop          // runs what operators ask for, which can take long
 	liveness          *liveness.Detector // may be nil
 	confirmMetadata   func(func(upToDate bool))
 	// confirmTransaction may be nil.
@@ -158,6 +165,11 @@ type Manager struct {
 	// as leader in that process's leader epochs, it could write different records at the same offsets in the same
 	// epoch.
 	registered atomic.Bool
+
+	stopped       atomic.Bool // like closed, for readers that must not wait
+	raising       atomic.Bool // raiseEpochs is scheduled
+	warnedOfFiles atomic.Bool
+	strayProducer atomic.Int64 // the highest producer id in the logs that this process has set aside
 
 	linking sync.Mutex
 	links   map[kafka.NodeID]*link
@@ -210,6 +222,8 @@ func New(o Options) *Manager {
 	m.image.Store(metadata.Empty())
 	m.logStarts = &logStarts{manager: m, loop: o.Runtime.Loop("log starts"), moved: map[*Partition]bool{}}
 	m.mover = &mover{manager: m, loop: o.Runtime.Loop("move")}
+	m.scrubber = &scrubber{Scrubbing: o.Scrubbing, manager: m, loop: o.Runtime.Loop("scrub")}
+	m.repairs = o.Runtime.Loop("repair")
 	m.proposals = &proposals{manager: m, loop: o.Runtime.Loop("proposals")}
 	if m.logger == nil {
 		m.logger = slog.New(slog.DiscardHandler)

@@ -102,6 +102,8 @@ func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPar
 			result.Records = wire.Range{}
 			r.Connection.setHidden(id, hiddenRange{hidden, next})
 		}
+	default:
+		r.lend(result)
 	}
 	if old && result.Error == kafka.None && result.Records.Size == 0 && max(next, want.Offset) > hidden.offset {
 		// kafka-go reconnects if a response has no records although the high watermark is above its offset.

@@ -21,6 +21,8 @@ const (
 	// maxTimedBytes limits the size of one read from a topic with timed delivery, because the batches of such a topic
 	// have to be copied into memory.
 	maxTimedBytes = 128 << 10
+	// maxCopiedBytes limits the rest of a response once the node is so short of file descriptors that it copies records.
+	maxCopiedBytes = 2 << 20
 )
 
 // budget is what a fetch may still acquire.
@@ -134,7 +136,7 @@ func (a *acquisition) read() (err error) {
 	var aborted storage.AbortedTransactions
 	log, from, maxBytes := a.p.replica.Log(), a.runs[0].first, max(a.budget.bytes, 0)
 	timed := a.p.replica.Settings().Limits.Timed
-	if timed {
+	if timed || !log.CanLend() {
 		maxBytes = min(maxBytes, maxTimedBytes)
 	}
 	if a.settings.ReadCommitted {
@@ -144,6 +146,12 @@ func (a *acquisition) read() (err error) {
 	}
 	if err == nil && timed {
 		found, err = delay.Visible(log, found, a.p.g.m.Runtime.Now().UnixMilli())
+	}
+	if err == nil {
+		var copied bool
+		if copied, err = found.Lend(); copied {
+			a.budget.bytes = min(a.budget.bytes, maxCopiedBytes)
+		}
 	}
 	if err != nil || found.File == nil {
 		a.done = true

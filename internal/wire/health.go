@@ -1,0 +1,97 @@
+package wire
+
+import (
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Kafka's protocol cannot say why a replica is offline, and has no request that repairs one. Gregor adds both as tagged
+// fields, which other brokers and older nodes ignore. Their values are JSON.
+const (
+	// HealthTag in a DescribeLogDirs request asks for a Health, which the response has under the same tag.
+	HealthTag = 10_000
+	// RepairTag in an AlterReplicaLogDirs request holds a Repair. The response has a Repaired under the same tag.
+	RepairTag = 10_000
+	// AdoptTag in a topic of a CreateTopics request holds the id for the topic, as in StrayLog.
+	AdoptTag = 10_000
+	// LeaderEpochTag in a partition of an AssignReplicasToDirs request holds the lowest leader epoch that the broker can
+	// use.
+	LeaderEpochTag = 10_000
+)
+
+// SetTag stores a value in a tagged field.
+func SetTag(tags *kmsg.Tags, key uint32, value any) {
+	data, _ := json.Marshal(value) // the types in this file are always valid
+	tags.Set(key, data)
+}
+
+// Tag decodes a tagged field, and reports whether it is there and valid.
+func Tag(tags *kmsg.Tags, key uint32, into any) (ok bool) {
+	tags.Each(func(k uint32, data []byte) {
+		if k == key {
+			ok = json.Unmarshal(data, into) == nil
+		}
+	})
+	return ok
+}
+
+// Health is what is wrong with the data on one node.
+type Health struct {
+	Faults []ReplicaFault `json:"faults,omitempty"`
+	Strays []StrayLog     `json:"strays,omitempty"`
+	// MetadataLost is set if the node has seen newer metadata than the cluster had when the node started.
+	MetadataLost bool `json:"metadata_lost,omitempty"`
+}
+
+// FaultKind says how a replica is affected.
+type FaultKind string
+
+const (
+	Damaged  FaultKind = "damaged"  // it is offline, because records are missing or wrong
+	Flawed   FaultKind = "flawed"   // it works, but some offsets cannot be read
+	Cut      FaultKind = "cut"      // it works, but recovery has removed records that may have been acknowledged
+	Unopened FaultKind = "unopened" // it is offline, because its log cannot be opened at present
+)
+
+// ReplicaFault is a replica that is offline or has lost records.
+type ReplicaFault struct {
+	Topic     string    `json:"topic"`
+	Partition int32     `json:"partition"`
+	Kind      FaultKind `json:"kind"`
+	Reason    string    `json:"reason"`
+	// OnlyCopy is set if no other replica is known to have all committed records.
+	OnlyCopy bool `json:"only_copy"`
+}
+
+// Offline reports whether the replica serves no requests.
+func (f ReplicaFault) Offline() bool { return f.Kind == Damaged || f.Kind == Unopened }
+
+// StrayLog is a log that a node has set aside, because the metadata does not know it.
+type StrayLog struct {
+	Topic       string `json:"topic"`
+	TopicID     string `json:"topic_id"`
+	Partition   int32  `json:"partition"`
+	Start       int64  `json:"start"`
+	End         int64  `json:"end"`
+	LeaderEpoch int32  `json:"leader_epoch"`
+	Size        int64  `json:"size"`
+}
+
+// Repair asks a node to give up data: the damaged records of a replica, or the strays of a topic.
+type Repair struct {
+	Topic     string `json:"topic,omitempty"`
+	Partition int32  `json:"partition,omitempty"`
+	DryRun    bool   `json:"dry_run,omitempty"`
+	// DiscardStrays is a topic id, as in StrayLog. If it is set, the other fields are not used.
+	DiscardStrays string `json:"discard_strays,omitempty"`
+}
+
+// Repaired is the result of a Repair.
+type Repaired struct {
+	Error string `json:"error,omitempty"`
+	// Lost lists the first and the last offset of each range of lost records.
+	Lost [][2]int64 `json:"lost,omitempty"`
+	// Note describes a loss whose offsets are not known.
+	Note string `json:"note,omitempty"`
+}
