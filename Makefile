@@ -86,7 +86,7 @@ upgrade: build ## upgrade a running cluster from each release to this commit, un
 	test/upgrade/run
 
 operations: build ## run operators' bad days with real processes; needs root, to mount small file systems
-	$(GO) test -count=1 -timeout 20m -tags integration ./test/operations $(if $(TESTS),-run '$(TESTS)')
+	$(GO) test -count=1 -timeout 20m -parallel 8 -tags integration ./test/operations $(if $(TESTS),-run '$(TESTS)')
 
 released: ## add new commands, flags, configs, JSON fields, routes, metrics and Go names to the lists in test/released
 	$(GO) test ./test/released -run 'AreKept|TestGoAPIKeeps' -update -update-goapi
