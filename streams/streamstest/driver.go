@@ -44,7 +44,7 @@ func (panicking) Cleanup(func())                    {}
 
 // A Driver runs a topology in a test. Use it to read the topology's stores: store.Open(driver).Get("be").
 type Driver struct {
-	//lint:ignore SA1019 the field makes a Driver a StoreContext, and programs for the first release call its methods
+	// The field makes a Driver a StoreContext, and programs for the first release call its methods.
 	*streams.Task
 	t   T
 	raw *engine.Driver
