@@ -20,11 +20,15 @@ type StrayTopic struct {
 	Topic      string  `json:"topic"`
 	ID         string  `json:"id"`
 	Partitions int     `json:"partitions"` // of which there are logs
-	Offsets    int64   `json:"offsets"`    // in the longest log of each partition
+	Offsets    int64   `json:"offsets"`    // in the newest log of each partition
 	Size       int64   `json:"size"`       // of these logs, in bytes
 	Nodes      []int32 `json:"nodes"`
 
-	holders map[int32][]int32 // by partition: the nodes that have a log, the one with the most records first
+	// Replaced is set for the old logs of damaged replicas, which the nodes delete once the new ones are in sync.
+	Replaced bool `json:"replaced,omitempty"`
+
+	holders map[int32][]int32 // by partition: the nodes that have a log, the one with the newest records first
+	epoch   int32             // for the partitions that adopt the logs
 }
 
 // StrayTopics returns the logs that nodes have set aside, sorted by topic name. It also returns the nodes that do not
@@ -46,14 +50,15 @@ func (c *Client) StrayTopics(ctx context.Context) (topics []StrayTopic, down []i
 	}
 	sorting.Stable(all, func(a, b replica) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition),
-			cmp.Compare(b.End, a.End), cmp.Compare(b.LeaderEpoch, a.LeaderEpoch))
+			cmp.Compare(b.LastEpoch, a.LastEpoch), cmp.Compare(b.End, a.End)) // a longer log may end with uncommitted records
 	})
 	topics = []StrayTopic{}
 	for i, r := range all {
 		if i == 0 || r.TopicID != all[i-1].TopicID {
-			topics = append(topics, StrayTopic{Topic: r.Topic, ID: r.TopicID, holders: map[int32][]int32{}})
+			topics = append(topics, StrayTopic{Topic: r.Topic, ID: r.TopicID, Replaced: r.Replaced, holders: map[int32][]int32{}})
 		}
 		t := &topics[len(topics)-1]
+		t.epoch = max(t.epoch, r.LeaderEpoch+wire.AdoptEpochStep)
 		if t.holders[r.Partition] == nil {
 			t.Partitions, t.Offsets, t.Size = t.Partitions+1, t.Offsets+r.End-r.Start, t.Size+r.Size
 		}
@@ -88,7 +93,7 @@ func (c *Client) Adopt(ctx context.Context, t StrayTopic, name string, configs m
 		known := topics[i]
 		return false, c.adoptPartitions(ctx, t, known.Name, int32(len(known.Partitions)), count, len(known.Partitions[0].Replicas))
 	}
-	topic := NewTopic{Name: name, Partitions: -1, Replication: -1, Assignment: map[int32][]int32{}, adopts: t.ID,
+	topic := NewTopic{Name: name, Partitions: -1, Replication: -1, Assignment: map[int32][]int32{}, adopts: &t,
 		Configs: map[string]*string{"retention.ms": new("-1"), "retention.bytes": new("-1"), "cleanup.policy": new("delete")}}
 	if kafka.IsServiceTopic(name) {
 		topic.Configs = map[string]*string{"cleanup.policy": new("compact")}
@@ -108,7 +113,7 @@ func (c *Client) Adopt(ctx context.Context, t StrayTopic, name string, configs m
 	return true, c.adoptPartitions(ctx, t, name, first, count, replicas)
 }
 
-// adoptPartitions increases a topic's number of partitions. A node makes a stray the log of a new partition by itself.
+// adoptPartitions increases a topic's number of partitions.
 func (c *Client) adoptPartitions(ctx context.Context, t StrayTopic, name string, from, to int32, replicas int) error {
 	cluster, err := c.brokers(ctx)
 	var nodes []int32
@@ -121,6 +126,7 @@ func (c *Client) adoptPartitions(ctx context.Context, t StrayTopic, name string,
 		for p := from; p < topic.Count; p++ {
 			topic.Assignment = append(topic.Assignment, kmsg.CreatePartitionsRequestTopicAssignment{Replicas: t.replicas(p, replicas, nodes)})
 		}
+		wire.SetTag(&topic.UnknownTags, wire.AdoptEpochTag, t.epoch)
 		request.TimeoutMillis, request.Topics = int32(c.timeout.Milliseconds()), append(request.Topics, topic)
 		var response *kmsg.CreatePartitionsResponse
 		if response, err = request.RequestWith(ctx, c.kafka); err == nil && len(response.Topics) == 1 {

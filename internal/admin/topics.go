@@ -96,7 +96,7 @@ type NewTopic struct {
 	Assignment map[int32][]int32
 	DryRun     bool // only check whether the topic could be created
 
-	adopts string // the id of the strays that become the topic's logs; "" for none
+	adopts *StrayTopic // the strays that become the topic's logs, or nil
 }
 
 // CreatedTopic is the outcome of creating a topic.
@@ -139,8 +139,9 @@ func (c *Client) createTopic(ctx context.Context, t NewTopic) (answer kmsg.Creat
 		replicas.Partition, replicas.Replicas = partition, t.Assignment[partition]
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, replicas)
 	}
-	if t.adopts != "" {
-		wire.SetTag(&topic.UnknownTags, wire.AdoptTag, t.adopts)
+	if t.adopts != nil {
+		wire.SetTag(&topic.UnknownTags, wire.AdoptTag, t.adopts.ID)
+		wire.SetTag(&topic.UnknownTags, wire.AdoptEpochTag, t.adopts.epoch)
 	}
 	request.Topics = append(request.Topics, topic)
 	response, err := request.RequestWith(ctx, c.kafka)

@@ -19,7 +19,7 @@ func (a *API) health() wire.Health {
 	h := wire.Health{Faults: a.Replicas.Faults(), MetadataLost: a.MetadataLost != nil && a.MetadataLost()}
 	for _, s := range a.Replicas.Strays() {
 		h.Strays = append(h.Strays, wire.StrayLog{Topic: s.Topic, TopicID: s.TopicID.String(), Partition: s.Partition,
-			Start: s.Start, End: s.End, LeaderEpoch: s.LeaderEpoch, Size: s.Size})
+			Start: s.Start, End: s.End, LeaderEpoch: s.LeaderEpoch, LastEpoch: s.LastEpoch, Size: s.Size, Replaced: a.Replicas.IsReplaced(s)})
 	}
 	return h
 }

@@ -37,7 +37,7 @@ not know. Without arguments, the command lists these logs. Name a topic by its i
 The configs of an adopted topic are lost. It keeps its records for ever until you set them again, here or with
 "gregor config set".
 
-JSON fields of each item: topic, id, partitions, offsets, size, nodes, adopted_as, discarded, error.`,
+JSON fields of each item: topic, id, partitions, offsets, size, nodes, replaced, adopted_as, discarded, error.`,
 		Example: `  gregor topic adopt
   gregor topic adopt --all
   gregor topic adopt prices -c cleanup.policy=compact
@@ -63,10 +63,10 @@ JSON fields of each item: topic, id, partitions, offsets, size, nodes, adopted_a
 		if len(args) == 0 && !all {
 			return s.printStrays(strays)
 		}
-		if !all {
-			if strays, err = chooseStrays(strays, args); err != nil {
-				return err
-			}
+		if all {
+			strays = slices.DeleteFunc(strays, func(t admin.StrayTopic) bool { return t.Replaced })
+		} else if strays, err = chooseStrays(strays, args); err != nil {
+			return err
 		}
 		if len(down) > 0 && len(strays) > 0 && !discard && !force {
 			return fmt.Errorf("node %d is down and may have newer records, which it would drop: start it, or add --force", down[0])
@@ -118,9 +118,13 @@ func chooseStrays(strays []admin.StrayTopic, names []string) (chosen []admin.Str
 
 func (s *session) printStrays(strays []admin.StrayTopic) error {
 	return s.printList("logs to adopt", len(strays), strays, func() *table {
-		t := newTable("TOPIC", "ID", "PARTITIONS", "OFFSETS", "SIZE", "NODES")
+		t := newTable("TOPIC", "ID", "PARTITIONS", "OFFSETS", "SIZE", "NODES", "KEPT BECAUSE")
 		for _, one := range strays {
-			t.add(one.Topic, one.ID, one.Partitions, one.Offsets, bytesText(one.Size), one.Nodes)
+			why := "not in the metadata"
+			if one.Replaced {
+				why = "damaged; its new copy is not in sync yet"
+			}
+			t.add(one.Topic, one.ID, one.Partitions, one.Offsets, bytesText(one.Size), one.Nodes, why)
 		}
 		return t
 	})

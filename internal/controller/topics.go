@@ -455,6 +455,9 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 				continue
 			}
 			added, apiErr := m.addPartitions(t, partitions)
+			if apiErr == nil {
+				added, apiErr = adoptPartitions(added, &t.UnknownTags)
+			}
 			answer(t.Topic, apiErr)
 			partitions += len(added)
 			if !req.ValidateOnly {

@@ -63,6 +63,16 @@ func (s *Snapshot) onlyCopyDamaged(n *Node) *Problem {
 	p.remedy(Remedy{Text: "If you have a backup of the damaged files, stop the node and restore them. " +
 		"Otherwise, see which offsets are lost.", Command: Command(append([]string{"partition", "repair"}, operands(names)...)...),
 		Label: "See the partitions", Link: "/topics/" + faults[0].Topic + "/partitions"})
+	for _, other := range s.Nodes {
+		if i := slices.IndexFunc(other.Health.Strays, func(log wire.StrayLog) bool {
+			return log.Replaced && slices.Contains(names, fmt.Sprintf("%s:%d", log.Topic, log.Partition))
+		}); i >= 0 {
+			log := other.Health.Strays[i]
+			p.remedy(Remedy{Text: fmt.Sprintf("Node %d has a copy that may be damaged elsewhere. Make it a topic, to read the offsets there.", other.ID),
+				Command: Command(append([]string{"topic", "adopt", "--as=" + log.Topic + "-damaged"}, operands([]string{log.TopicID})...)...)})
+			break
+		}
+	}
 	p.remedy(Remedy{Text: "Give up these offsets, and keep all other records.",
 		Command: Command(append([]string{"partition", "repair", "--accept-loss"}, operands(names)...)...)})
 	return p
@@ -117,6 +127,9 @@ func (s *Snapshot) strays() *Problem {
 	seen, size := map[string]bool{}, int64(0)
 	for _, n := range s.Nodes {
 		for i, log := range n.Health.Strays {
+			if log.Replaced {
+				continue
+			}
 			if size += log.Size; seen[log.TopicID] {
 				continue
 			}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -19,12 +20,14 @@ import (
 // the eligible leader replicas, and starts a new leader epoch. In that epoch, the leader adds a replica to the ISR only
 // after that replica has fetched, and a damaged replica does not fetch. The node waits until its metadata shows that
 // the new epoch has begun and that the replica is neither in the ISR nor among the eligible leader replicas. At that
-// point no committed record depends on the log, and the node deletes it.
+// point no committed record depends on the log. But the leader's log may have damage that nobody has found yet, so the
+// node keeps the old log as a stray until the new one is in sync.
 //
 // If no other replica has all committed records, the controller refuses to remove the damaged one. The log then stays
 // as it is until an operator decides what to do; see repair.go.
 //
-// A log with a flaw still works, so it goes offline only if another replica is in sync.
+// A log with a flaw still works, so it goes offline only if another replica is in sync. If that replica turns out
+// to be damaged too, the log goes online again.
 //
 // A log that is gone from its directory counts as damaged. A replica in a failed directory is reported in the same
 // way, but not replaced: its files may be intact, and the other directories may not have space for it.
@@ -62,6 +65,8 @@ func (m *Manager) checkDamage() {
 		case repairDamage:
 			m.logger.Warn("replacing damaged replica with a new copy", "partition", p.TopicPartition.String(), "leader", p.State().Leader)
 			m.openers[0].Do(func() { m.replaceDamaged(p) })
+		case resumeFlawed:
+			m.openers[0].Do(func() { m.resume(p) })
 		}
 	})
 	if len(report) > 0 {
@@ -75,6 +80,7 @@ const (
 	noDamage damageStep = iota
 	reportDamage
 	repairDamage
+	resumeFlawed
 )
 
 // nextDamageStep returns the next step in the repair of a replica. It assumes that the caller carries out this step.
@@ -89,7 +95,14 @@ func (p *Partition) nextDamageStep(now time.Time) damageStep {
 	}
 	damaged := p.absent == storage.ErrLogLost || log != nil && log.Damaged()
 	offline := p.absent == storage.ErrDirectoryOffline || log != nil && log.Directory().Failed() != nil
-	if p.deleted || p.state == nil || !damaged && !offline || len(p.state.Replicas) < 2 || d.repairing {
+	if p.deleted || p.state == nil || !damaged && !offline || d.repairing {
+		return noDamage
+	}
+	if log != nil && log.Suspended() && !p.hasOtherCopy() && !p.isExpendable() && !now.Before(d.nextRepair) {
+		d.repairing = true
+		return resumeFlawed
+	}
+	if len(p.state.Replicas) < 2 {
 		return noDamage
 	}
 	if !d.noticed {
@@ -178,7 +191,7 @@ func (p *Partition) damageRefused() {
 	}
 }
 
-// replaceDamaged deletes a damaged log and opens an empty one, which then follows the leader.
+// replaceDamaged removes a damaged log and opens an empty one, which then follows the leader.
 func (m *Manager) replaceDamaged(p *Partition) {
 	m.reopening.Lock()
 	defer m.reopening.Unlock()
@@ -193,11 +206,8 @@ func (m *Manager) replaceDamaged(p *Partition) {
 		return
 	}
 	p.cancelMove()
-	if err := m.deleteLog(p, log); err != nil {
-		m.logger.Error("cannot delete damaged log", "partition", p.TopicPartition.String(), "error", err)
-		p.mu.Lock()
-		p.damage.repairing, p.damage.nextRepair = false, m.rt.Now().Add(damageRefusedInterval)
-		p.mu.Unlock()
+	if err := m.removeDamaged(p, log); err != nil {
+		p.repairFailed(err)
 		return
 	}
 	m.Stats.Replaced.Add(1)
@@ -206,4 +216,70 @@ func (m *Manager) replaceDamaged(p *Partition) {
 		return // open retries
 	}
 	p.reapply()
+}
+
+func (p *Partition) repairFailed(err error) {
+	p.manager.logger.Error("cannot repair damaged replica", "partition", p.TopicPartition.String(), "error", err)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.damage.repairing, p.damage.nextRepair = false, p.manager.rt.Now().Add(damageRefusedInterval)
+}
+
+// resume brings a log with a flaw online again, because it is the only copy.
+func (m *Manager) resume(p *Partition) {
+	m.reopening.Lock()
+	defer m.reopening.Unlock()
+	log := p.log.Load()
+	if m.closed || !p.exists() || !log.Suspended() {
+		p.mu.Lock()
+		p.damage.repairing = false
+		p.mu.Unlock()
+		return
+	}
+	if err := m.reopenAfter(p, log, "", func(int32) error { return log.Directory().CloseOffline(log) }); err != nil {
+		p.repairFailed(err)
+	}
+}
+
+// removeDamaged sets a damaged log aside, or deletes it if its disk has no room for both it and a new copy.
+func (m *Manager) removeDamaged(p *Partition, log *storage.Log) error {
+	if log == nil || log.Size() == 0 || !log.Directory().IsOpen(p.TopicPartition) {
+		return m.deleteLog(p, log)
+	}
+	d := log.Directory()
+	if total, free, err := d.Usage(); err != nil || free-log.Size() < total/10 {
+		return m.deleteLog(p, log)
+	}
+	stray, err := d.PrepareStray(log, replacedID(p.TopicID))
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.SetAside([]storage.Stray{stray}), m.directories.Forget(p.TopicID, p.TopicPartition.Partition))
+}
+
+// replacedID maps a topic's id to that of its replaced logs, and back.
+func replacedID(id kafka.TopicID) kafka.TopicID {
+	for i := range id {
+		id[i] ^= 0xff
+	}
+	return id
+}
+
+// IsReplaced reports whether a stray is the old log of a damaged replica.
+func (m *Manager) IsReplaced(s storage.Stray) bool {
+	id := replacedID(s.TopicID)
+	return m.Image().TopicByID(id) != nil || m.Image().WasDeleted(id)
+}
+
+// isSuperseded reports whether a stray is a replaced log whose new copy is in sync, or is no longer wanted.
+func (m *Manager) isSuperseded(s storage.Stray) bool {
+	id := replacedID(s.TopicID)
+	if !m.IsReplaced(s) || m.Image().TopicByID(s.TopicID) != nil { // in the latter case, it is being adopted
+		return false
+	}
+	state, p := m.Image().TopicByID(id).Partition(s.Partition), m.TopicByID(id).Partition(s.Partition)
+	if state == nil || !slices.Contains(state.Replicas, m.node) {
+		return true
+	}
+	return p != nil && p.Log() != nil && !p.Log().Offline() && p.Log().End() >= s.HighWatermark() && slices.Contains(state.ISR, m.node)
 }

@@ -163,7 +163,7 @@ func TestDamagedReplicaIsKeptIfOthersLackRecords(t *testing.T) {
 	if p := c.orders(); !slices.Equal(p.ISR, []kafka.NodeID{kafka.NodeID(b.id)}) {
 		t.Fatalf("the ISR is %v, but only broker %d has all records", p.ISR, b.id)
 	}
-	if b.process.partition().Log() != log || !log.Damaged() {
+	if now := b.process.partition().Log(); now.Size() != log.Size() || now.Flaw() == nil {
 		t.Fatal("the damaged log was deleted, although no other replica has its records")
 	}
 	b.stop(false)

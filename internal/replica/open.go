@@ -14,7 +14,12 @@ const reopenDelay = time.Second
 // open opens the log of a partition. If that fails, the partition is offline. Unless the log is gone or its
 // directory has failed, open is retried: the disk may just be full.
 func (m *Manager) open(p *Partition) {
-	log, report, err := m.directories.OpenLog(p.TopicPartition, p.TopicID, p.Settings().Storage)
+	var log *storage.Log
+	var report storage.RecoveryReport
+	err := m.claimStray(p)
+	if err == nil {
+		log, report, err = m.directories.OpenLog(p.TopicPartition, p.TopicID, p.Settings().Storage)
+	}
 	if err != nil {
 		p.mu.Lock()
 		known := p.failed == err.Error()

@@ -159,6 +159,7 @@ func (p *Partition) refuseProposal(proposal *proposal) {
 // also looks for damaged replicas on this node.
 func (m *Manager) CheckReplicas() {
 	m.checkDamage()
+	m.checkStrays()
 	m.Partitions(func(p *Partition) {
 		var done completions
 		p.mu.Lock()

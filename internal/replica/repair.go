@@ -128,6 +128,19 @@ func (m *Manager) repair(p *Partition, dryRun bool) (result wire.Repaired, err e
 
 // salvage replaces the replica's log with what is left of it. The caller holds m.reopening.
 func (m *Manager) salvage(p *Partition, log *storage.Log, gone bool, reason string) (lost []storage.OffsetRange, err error) {
+	err = m.reopenAfter(p, log, reason, func(epoch int32) (err error) {
+		if gone {
+			return m.directories.Forget(p.TopicID, p.TopicPartition.Partition)
+		}
+		lost, err = log.Directory().Salvage(log, epoch)
+		return err
+	})
+	return lost, err
+}
+
+// reopenAfter takes the replica offline, lets change close its log, and opens the log again in a new leader epoch. The
+// caller holds m.reopening.
+func (m *Manager) reopenAfter(p *Partition, log *storage.Log, reason string, change func(epoch int32) error) error {
 	var done completions
 	p.cancelMove()
 	p.mu.Lock()
@@ -138,21 +151,16 @@ func (m *Manager) salvage(p *Partition, log *storage.Log, gone bool, reason stri
 	epoch := p.leaderEpoch
 	p.mu.Unlock()
 	done.run()
-	if gone {
-		err = m.directories.Forget(p.TopicID, p.TopicPartition.Partition)
-	} else {
-		lost, err = log.Directory().Salvage(log, epoch)
-	}
-	if err != nil {
-		return nil, err
+	if err := change(epoch); err != nil {
+		return err
 	}
 	m.open(p)
 	p.mu.Lock()
 	p.minEpoch = max(p.minEpoch, p.leaderEpoch+1)
 	p.mu.Unlock()
 	if p.openFailed() {
-		return lost, nil // open retries
+		return nil // open retries
 	}
 	p.reapply()
-	return lost, p.log.Load().Directory().Checkpoint()
+	return p.log.Load().Directory().Checkpoint()
 }

@@ -4,11 +4,13 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/storage"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // A node may find logs that the metadata does not assign to it. Usually their topics were deleted or their partitions
@@ -127,6 +129,52 @@ func (m *Manager) dropLog(p *Partition, log *storage.Log, witnessed bool) error 
 	return errors.Join(err, m.setAside(log.Directory(), strays), m.directories.Forget(p.TopicID, p.TopicPartition.Partition))
 }
 
+// claimStray lets a partition that was created to adopt strays have its stray. So does an ordinary new partition with
+// one replica. With more, the stray could become a follower's log, and be truncated.
+func (m *Manager) claimStray(p *Partition) error {
+	state := m.Image().TopicByID(p.TopicID).Partition(p.TopicPartition.Partition)
+	if state == nil {
+		return nil
+	}
+	maxEpoch := max(state.LeaderEpoch-wire.AdoptEpochStep, -1)
+	if len(state.Replicas) == 1 {
+		maxEpoch = math.MaxInt32
+	}
+	return m.directories.ClaimStray(p.TopicPartition, p.TopicID, maxEpoch)
+}
+
+// checkStrays deletes the replaced logs that are no longer needed. It gives another topic id to the strays whose
+// partitions now exist without them, as prepareStray does.
+func (m *Manager) checkStrays() {
+	if !m.registered.Load() || !slices.ContainsFunc(m.Strays(), func(s storage.Stray) bool { return m.isSuperseded(s) || m.isPassedOver(s) }) {
+		return
+	}
+	m.repairs.Do(func() {
+		m.reopening.Lock()
+		defer m.reopening.Unlock()
+		for _, d := range m.directories.Online() {
+			if m.closed {
+				return
+			}
+			_, err := d.DiscardStrays(m.isSuperseded)
+			for _, s := range d.Strays() {
+				if err == nil && m.isPassedOver(s) {
+					err = d.SetStrayID(s, derivedID(s.TopicID[:]))
+				}
+			}
+			if err != nil {
+				m.logger.Warn("cannot update the logs that were set aside", "directory", d.Path(), "error", err)
+			}
+		}
+	})
+}
+
+// isPassedOver reports whether a stray's partition exists, and has not claimed the stray.
+func (m *Manager) isPassedOver(s storage.Stray) bool {
+	state, p := m.Image().TopicByID(s.TopicID).Partition(s.Partition), m.TopicByID(s.TopicID).Partition(s.Partition)
+	return state != nil && (!slices.Contains(state.Replicas, m.node) || p != nil && p.Log() != nil)
+}
+
 // Strays returns the logs that the node has set aside.
 func (m *Manager) Strays() (all []storage.Stray) {
 	for _, d := range m.directories.Online() {
@@ -138,7 +186,7 @@ func (m *Manager) Strays() (all []storage.Stray) {
 // HasStrays reports whether the node has set aside logs of a topic with this name.
 func (m *Manager) HasStrays(topic string) bool {
 	return slices.ContainsFunc(m.directories.Online(), func(d *storage.Directory) bool {
-		return slices.ContainsFunc(d.Strays(), func(s storage.Stray) bool { return s.Topic == topic })
+		return slices.ContainsFunc(d.Strays(), func(s storage.Stray) bool { return s.Topic == topic && !m.IsReplaced(s) })
 	})
 }
 
@@ -152,7 +200,7 @@ func (m *Manager) DiscardStrays(id kafka.TopicID, done func(error)) {
 				failures = append(failures, errStopping)
 				break
 			}
-			n, err := d.DiscardStrays(id)
+			n, err := d.DiscardStrays(func(s storage.Stray) bool { return s.TopicID == id })
 			if failures = append(failures, err); n > 0 {
 				m.logger.Info("discarded logs that the metadata does not know", "topic_id", id.String(), "logs", n)
 			}

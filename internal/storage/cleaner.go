@@ -195,6 +195,9 @@ func (c *compaction) run() error {
 	if err := c.ensureRecoveryPoint(); err != nil {
 		return err
 	}
+	if err := c.log.markCompacted(c.listEnd); err != nil {
+		return err
+	}
 	for len(c.list) > 0 && c.list[0].base < c.end {
 		group := c.group()
 		if err := c.rewrite(group); err != nil {
@@ -483,7 +486,6 @@ func (l *Log) swap(group []*segment, fresh *segment) error {
 		return err
 	}
 	swapped := append(append(append([]*segment(nil), list[:at]...), fresh), list[at+len(group):]...)
-	l.rewrittenTo.Store(max(l.rewrittenTo.Load(), list[at+len(group)].base))
 	l.segments.Store(&swapped)
 	for _, s := range group {
 		l.size.Add(-s.size.Load())

@@ -77,6 +77,24 @@ func (d *deletions) wait(prefix string) {
 	}
 }
 
+// disown takes a partition's name out of the names of its deleted directories, because it gets a new log. Otherwise,
+// the next process would take a loss of the new log's directory for a deletion. log is the path of that directory.
+func (d *deletions) disown(log string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	prefix := log + "."
+	for i := range d.pending {
+		item := &d.pending[i]
+		rest, ok := strings.CutPrefix(item.name, prefix)
+		if !ok || !item.directory || strings.Contains(rest, ".") || item.name == d.removing {
+			continue
+		}
+		if to := path.Join(path.Dir(log), rest); d.fs.Rename(item.name, to) == nil { // if not, it goes away later
+			item.name, item.unlisted = to, true
+		}
+	}
+}
+
 // directories returns the names of the pending directories.
 func (d *deletions) directories() map[string]bool {
 	d.mu.Lock()

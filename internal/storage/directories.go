@@ -138,9 +138,6 @@ func (s *Directories) byID(id kafka.TopicID) *Directory {
 // OpenLog opens a log in the directory that holds it, or creates it in the directory with the fewest logs. If the log
 // was created earlier but cannot be reached now, the error is ErrDirectoryOffline or ErrLogLost.
 func (s *Directories) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, o Options) (*Log, RecoveryReport, error) {
-	if err := s.claimStray(tp, id); err != nil {
-		return nil, RecoveryReport{}, err
-	}
 	d, err := s.locate(tp, id)
 	switch {
 	case err != nil:

@@ -48,8 +48,20 @@ func (l *Log) Damage() string {
 	return l.broken.Load().err.Error()
 }
 
+// suspension is the reason that TakeOffline was given.
+type suspension struct{ error }
+
 // TakeOffline marks the log as damaged.
-func (l *Log) TakeOffline(reason string) { l.fail(errors.New(reason)) }
+func (l *Log) TakeOffline(reason string) { l.fail(suspension{errors.New(reason)}) }
+
+// Suspended reports whether the log is offline only because of a flaw, so that it may work if it is opened again.
+func (l *Log) Suspended() bool {
+	if !l.Damaged() || l.Flaw() == nil {
+		return false
+	}
+	err := l.broken.Load().err
+	return errors.Is(err, errCorruptLog) || errors.As(err, new(suspension))
+}
 
 // setFlaw records a flaw, unless the segment no longer belongs to the log.
 func (l *Log) setFlaw(s *segment, f Flaw) {
@@ -108,8 +120,8 @@ func (l *Log) loadFlaw(s *segment) {
 
 // neverCompacted reports whether a sealed segment must end where the next one starts. A follower of a compacted log has
 // gaps too, but only inside its segments, because it names each segment after the end of the previous one.
-func (l *Log) neverCompacted(s *segment) bool {
-	return !l.Options().Compact && s.base >= max(l.cleanedTo.Load(), l.rewrittenTo.Load())
+func (l *Log) neverCompacted(base int64) bool {
+	return !l.Options().Compact && base >= max(l.cleanedTo.Load(), l.rewrittenTo.Load())
 }
 
 func gapReason(s *segment, from, to int64) string {

@@ -37,7 +37,7 @@ type Log struct {
 	cut    atomic.Pointer[Cut]
 
 	highWatermark atomic.Int64
-	rewrittenTo   atomic.Int64  // the end of the last segment that this process has compacted
+	rewrittenTo   atomic.Int64  // see compactedMark
 	cleanedTo     atomic.Int64  // the first offset that has not been compacted
 	checkpointed  atomic.Int64  // upper bound on the recovery point in the checkpoint file
 	recoverable   atomic.Int64  // lower bound on the recovery point in the checkpoint file

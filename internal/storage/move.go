@@ -268,10 +268,14 @@ func (m *Move) copyState() error {
 			}
 		}
 	}
-	return vfs.WriteFiles(m.to.fs, []vfs.FileContent{
+	files := []vfs.FileContent{
 		{Name: snapshotName(m.path, old.End()), Data: old.producers.encode()},
 		{Name: path.Join(m.path, leaderEpochFile), Data: old.encodeEpochs()},
-	})
+	}
+	if to := old.rewrittenTo.Load(); to > 0 {
+		files = append(files, vfs.FileContent{Name: path.Join(m.path, compactedMark), Data: encodeMark(to)})
+	}
+	return vfs.WriteFiles(m.to.fs, files)
 }
 
 // open renames the future directory to the log's regular directory name, and opens the log in it.

@@ -80,7 +80,11 @@ func (d *Directory) openLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 	l.recoverable.Store(durable)
 	l.stable.size = -1
 	r := recovery{log: l, durable: durable, promised: durable, start: last.logStart, report: RecoveryReport{Unclean: !d.identity.cleanStart}}
-	if err := r.open(); err != nil {
+	err := r.open()
+	if err == nil {
+		err = r.settleRescan()
+	}
+	if err != nil {
 		if l.segments.Load() != nil {
 			l.close()
 		}
@@ -98,8 +102,8 @@ func (d *Directory) openLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 		l.durable.Store(r.promised)
 	}
 	l.highWatermark.Store(max(last.highWatermark, l.logStart.Load()))
-	if d.checkpoints.cleanerOffsetsLost {
-		l.rewrittenTo.Store(l.End()) // any gap may come from compaction
+	if d.checkpoints.cleanerOffsetsLost && len(l.list()) > 1 {
+		_ = l.markCompacted(l.End()) // any gap may come from compaction; after an error, it is reported as damage
 	}
 	l.limitProducers()
 	l.updateUnstable()
@@ -126,6 +130,7 @@ type recovery struct {
 	start    int64 // the log start offset from the last checkpoint
 	report   RecoveryReport
 	cut      Cut
+	rescan   bool // durable comes from the rescan mark
 	flush    bool // the log contains data that may not be on disk yet
 }
 
@@ -175,6 +180,10 @@ func (r *recovery) open() error {
 	case id != l.id:
 		return fmt.Errorf("%s has topic id %s, not %s: %w", l.path, id, l.id, ErrTopicIDMismatch)
 	}
+	if to, ok := l.readMark(names, compactedMark); ok {
+		l.rewrittenTo.Store(to)
+	}
+	swapping := slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, swapSuffix) })
 	if names, err = l.finishSwaps(names); err != nil {
 		return err
 	}
@@ -183,6 +192,14 @@ func (r *recovery) open() error {
 		return err
 	}
 	r.promised = max(r.promised, end)
+	if !swapping {
+		if names, err = r.replaceMissing(names); err != nil {
+			return err
+		}
+	}
+	if from, ok := l.readMark(names, rescanMark); ok {
+		r.rescan, r.durable = true, min(r.durable, from)
+	}
 	list, err := r.listSegments(names)
 	if err != nil {
 		return err
@@ -211,6 +228,7 @@ func (r *recovery) tryCreate() error {
 	if err := l.dir.journal.logCreated(l.tp); err != nil {
 		return err
 	}
+	l.dir.deletions.disown(l.path)
 	if err := fs.MkdirAll(l.path); err != nil {
 		return err
 	}
@@ -270,6 +288,29 @@ func (r *recovery) startEmpty(at int64) error {
 func (r *recovery) markDamaged(reason string) {
 	r.report.Damaged, r.report.Reason = true, reason
 	r.log.fail(errors.New(reason))
+}
+
+// replaceMissing creates an empty .log file for each .txnindex file whose segment is missing although it was durable.
+// Without the index, consumers would get aborted records from the other segments. It returns the new list of names.
+func (r *recovery) replaceMissing(names []string) ([]string, error) {
+	l, follows := r.log, false
+	for _, name := range slices.Clone(names) {
+		if _, ok := parseSegmentName(name); ok {
+			follows = true
+		}
+		stem, isAborted := strings.CutSuffix(name, abortedSuffix)
+		if !isAborted || !follows {
+			continue
+		}
+		at, exists := slices.BinarySearch(names, stem+logSuffix)
+		if base, ok := parseSegmentName(stem + logSuffix); ok && !exists && base < r.promised && l.neverCompacted(base) {
+			if err := vfs.WriteFile(l.dir.essential, path.Join(l.path, stem+logSuffix), nil); err != nil {
+				return nil, err
+			}
+			names = slices.Insert(names, at, stem+logSuffix)
+		}
+	}
+	return names, nil
 }
 
 // listSegments returns a segment for each .log file, and collects the snapshots in l.snapshots. It removes temporary
@@ -373,7 +414,8 @@ func (r *recovery) load(list []*segment) error {
 		// All segments after a truncated one are dropped. So are those after a gap: above the recovery point, a gap
 		// means that a segment was lost. Compaction also leaves gaps, but only below the recovery point. If the
 		// recovery points are lost, a gap may come from compaction, so the segments after it are kept.
-		if cut := r.report.TruncatedBytes > 0 || r.report.Suspect; i > first && (cut || s.base != end && !l.dir.checkpoints.recoveryPointsLost) {
+		compacted := l.dir.checkpoints.recoveryPointsLost || r.rescan && !l.neverCompacted(end)
+		if cut := r.report.TruncatedBytes > 0 || r.report.Suspect; i > first && (cut || s.base != end && !compacted) {
 			if end < r.promised {
 				break // the log is damaged, so leave its files untouched
 			}
@@ -434,13 +476,13 @@ func (r *recovery) finish(list []*segment, end int64) error {
 	l.nextEnd.Store(end)
 	l.end.Store(end)
 	l.durable.Store(min(r.durable, end))
-	if l.dir.identity.cleanStart {
+	if l.dir.identity.cleanStart && !r.rescan {
 		l.durable.Store(end)
 	}
 	l.synced.Store(l.durable.Load())
 	l.filesMade = 1
 	r.flush = !r.report.Damaged && end > l.durable.Load()
-	if l.dir.identity.cleanStart && !r.report.Damaged && r.report.TruncatedBytes == 0 {
+	if l.dir.identity.cleanStart && !r.rescan && !r.report.Damaged && r.report.TruncatedBytes == 0 {
 		l.flushedAt = l.version()
 	}
 	return nil
@@ -512,7 +554,7 @@ func (r *recovery) loadSegment(s *segment, end, producersFrom int64) (int64, err
 			return end, err
 		}
 	}
-	if !l.dir.identity.cleanStart {
+	if !l.dir.identity.cleanStart || r.rescan {
 		if err := s.trimIndexFiles(); err != nil {
 			return end, err
 		}

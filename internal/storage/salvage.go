@@ -70,6 +70,8 @@ type salvage struct {
 
 	epoch     int32 // of the last intact batch
 	timestamp int64
+
+	aborted []endedTransaction // whose markers are in the current segment, at or after end
 }
 
 // Loss returns the offsets that Salvage would give up. It changes nothing. maxEpoch is the partition's leader epoch.
@@ -83,36 +85,57 @@ func (l *Log) Loss(maxEpoch int32) ([]OffsetRange, error) {
 // intact log with the same start and end. Salvage returns the offsets whose records are lost. After an error, the log
 // is still open and offline.
 func (d *Directory) Salvage(l *Log, maxEpoch int32) ([]OffsetRange, error) {
+	s := salvage{log: l, maxEpoch: max(maxEpoch, l.LatestEpoch()), write: true}
+	err := d.closeAfter(l, func() (end int64, err error) {
+		if c := l.restorable(); c != nil { // recovery has never seen the batches that come back
+			err = l.writeMark(rescanMark, c.From)
+		}
+		if err == nil {
+			err = s.run()
+		}
+		if err == nil {
+			err = writeTopicID(d.essential, l.path, l.id)
+		}
+		if err == nil {
+			err = d.fs.SyncDir(l.path)
+		}
+		return s.end, err
+	})
+	return s.lost, err
+}
+
+// CloseOffline closes a suspended log, so that OpenLog can open it again.
+func (d *Directory) CloseOffline(l *Log) error {
+	return d.closeAfter(l, func() (int64, error) { return l.End(), nil })
+}
+
+// closeAfter syncs a log that is offline, lets change work on its files, and closes it. change returns the log's end.
+func (d *Directory) closeAfter(l *Log, change func() (end int64, err error)) error {
 	l.cleaning.Lock()
 	defer l.cleaning.Unlock()
 	if d.Failed() != nil {
-		return nil, kafka.KafkaStorageError
+		return kafka.KafkaStorageError
 	}
-	s := salvage{log: l, maxEpoch: max(maxEpoch, l.LatestEpoch()), write: true}
+	var end int64
 	err := l.syncDamaged()
-	if last, used := d.journal.lastFrame(); err == nil && used { // the journal's positions are about to become wrong
+	if err == nil {
+		err = d.writeEpochs([]*Log{l})
+	}
+	if last, used := d.journal.lastFrame(); err == nil && used { // the journal's positions may become wrong
 		err = d.journal.forget(l.tp, last)
 	}
 	if err == nil {
-		err = s.run()
-	}
-	if err == nil {
-		err = writeTopicID(d.essential, l.path, l.id)
-	}
-	if err == nil {
-		err = d.fs.SyncDir(l.path)
+		end, err = change()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("repair %s: %w", l.tp, err)
+		return fmt.Errorf("repair %s: %w", l.tp, err)
 	}
 	d.checkpoints.writing.Lock() // a checkpoint in progress may have seen neither the log nor its new offsets
 	defer d.checkpoints.writing.Unlock()
 	d.release(l)
-	d.checkpoints.expect(l.tp, lastOffsets{recoveryPoint: s.end, logStart: l.LogStart(),
-		highWatermark: min(l.HighWatermark(), s.end), cleanerOffset: l.cleanedTo.Load()})
-	// The epochs after the damage may be unknown. Recovery reads them from the batches if their file is missing.
-	_ = d.fs.Remove(path.Join(l.path, leaderEpochFile))
-	return s.lost, nil
+	d.checkpoints.expect(l.tp, lastOffsets{recoveryPoint: end, logStart: l.LogStart(),
+		highWatermark: min(l.HighWatermark(), end), cleanerOffset: l.cleanedTo.Load()})
+	return nil
 }
 
 func (s *salvage) run() error {
@@ -167,14 +190,22 @@ func (s *salvage) intact(seg *segment, limit int64) bool {
 	defer file.Release()
 	check := Scrub{log: s.log, segment: seg, size: seg.size.Load(), limit: limit}
 	_, err = check.read(file, math.MaxInt64)
-	return err == nil && check.flaw == nil && seg.flaw.Load() == nil && (check.next == limit || !s.log.neverCompacted(seg))
+	return err == nil && check.flaw == nil && seg.flaw.Load() == nil && (check.next == limit || !s.log.neverCompacted(seg.base))
 }
 
 // segment salvages one segment. Its offsets are below limit, and it had all offsets below end.
 func (s *salvage) segment(r remains, limit, end int64, last bool) (err error) {
 	out := &segmentWriter{fs: s.log.dir.fs, path: r.path, enabled: s.write}
 	defer func() { err = out.close(err) }()
-	s.end = r.base
+	s.end, s.aborted = r.base, nil
+	if r.segment != nil && s.write {
+		if _, err := r.segment.findAborted(r.base, func(e endedTransaction) bool {
+			s.aborted = append(s.aborted, e)
+			return true
+		}); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+			return err
+		}
+	}
 	if r.segment != nil {
 		if end, err = s.copyFrom(r.segment.acquire, r.segment.size.Load(), out, limit, end); err != nil {
 			return err
@@ -192,12 +223,37 @@ func (s *salvage) segment(r remains, limit, end int64, last bool) (err error) {
 	if end-r.base > math.MaxInt32 {
 		return fmt.Errorf("more than %d offsets are missing after %s: restore some of the segments", math.MaxInt32, r.path+logSuffix)
 	}
-	if last || r.segment == nil || s.log.neverCompacted(r.segment) {
+	if last || r.segment == nil || s.log.neverCompacted(r.segment.base) {
 		s.lose(s.end, end)
 	}
-	options := record.DefaultBatchOptions()
-	options.BaseOffset, options.LeaderEpoch, s.end = end-1, s.epoch, end
-	return out.write(record.NewMarkerBatch(options, record.Marker{Commit: true}, s.timestamp))
+	if err := s.restoreAborts(out, end); err != nil || s.end == end {
+		return err
+	}
+	return s.writeMarker(out, end-1, record.DefaultBatchOptions(), record.Marker{Commit: true})
+}
+
+// restoreAborts writes the abort markers that are lost below an offset, as far as the segment's index knows them.
+// Without its marker, a consumer would also skip the producer's next transaction.
+func (s *salvage) restoreAborts(out *segmentWriter, to int64) error {
+	for ; len(s.aborted) > 0 && s.aborted[0].marker < to; s.aborted = s.aborted[1:] {
+		e, options, marker := s.aborted[0], record.DefaultBatchOptions(), record.Marker{}
+		if e.marker < s.end {
+			continue
+		}
+		options.Producer = kafka.Producer{ID: e.producer}
+		if p := s.log.producers.byID[e.producer]; p != nil {
+			options.Producer.Epoch, marker.CoordinatorEpoch = p.epoch, p.coordinatorEpoch
+		}
+		if err := s.writeMarker(out, e.marker, options, marker); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *salvage) writeMarker(out *segmentWriter, offset int64, options record.BatchOptions, marker record.Marker) error {
+	options.BaseOffset, options.LeaderEpoch, s.end = offset, s.epoch, offset+1
+	return out.write(record.NewMarkerBatch(options, marker, s.timestamp))
 }
 
 // copyFrom copies the intact batches in the first size bytes of a file. A missing file counts as empty. It returns end,
@@ -223,7 +279,8 @@ func (s *salvage) copyFrom(open func() (vfs.File, error), size int64, out *segme
 			return end, err
 		}
 		if b := v.header; b != nil {
-			if err := errors.Join(out.write(b), c.pieces(record.HeaderSize, b.Size(), out.write)); err != nil {
+			if err := errors.Join(s.restoreAborts(out, b.BaseOffset()), out.write(b),
+				c.pieces(record.HeaderSize, b.Size(), out.write)); err != nil {
 				return end, err
 			}
 			c.accept(b)

@@ -175,6 +175,9 @@ func TestStraySurvivesPowerCuts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			if err := all.ClaimStray(tp, ordersA, 0); err != nil {
+				t.Fatal(err)
+			}
 			l, report, err := all.OpenLog(tp, ordersA, smallSegments())
 			if err != nil || report.Damaged || l.End() != 40 || !slices.Equal(dataRecords(t, l)[5-l.LogStart():], want) {
 				t.Fatalf("%s, seed %d: %+v, %v", step, seed, report, err)
@@ -193,8 +196,113 @@ func TestStraySurvivesPowerCuts(t *testing.T) {
 		t.Fatalf("a new log with the stray's name: %+v, %v", report, err)
 	}
 	all := &Directories{all: []*Directory{d}, placements: &placements{first: d}}
+	if err := all.ClaimStray(renamed, ordersA, -1); err != nil || len(d.Strays()) != 1 {
+		t.Fatalf("claimed by a partition with an earlier epoch: %v", err)
+	}
+	if err := all.ClaimStray(renamed, ordersA, 0); err != nil {
+		t.Fatal(err)
+	}
 	if l, _, err = all.OpenLog(renamed, ordersA, smallSegments()); err != nil || l.LogStart() != 5 || len(d.Strays()) > 0 {
 		t.Fatalf("adopted: %v", err)
 	}
 	check("adopted", renamed)
+}
+
+// appendTransactions appends transactions of one producer with two batches each, and aborts every second one. It returns
+// the offsets of the committed batches.
+func appendTransactions(t *testing.T, l *Log, count int32) (committed []int64) {
+	producer := kafka.Producer{ID: 7}
+	for i := range count {
+		for sequence := 2 * i; sequence < 2*i+2; sequence++ {
+			if i%2 == 0 {
+				committed = append(committed, l.End())
+			}
+			mustAppend(t, l, 0, transactionalBatch(producer, sequence, kv{"key", fmt.Sprintf("%50d", i)}))
+		}
+		mustAppend(t, l, 0, markerBatch(producer, i%2 == 0, 0))
+	}
+	return committed
+}
+
+func expectCommitted(t *testing.T, l *Log, want []int64, lost []OffsetRange) {
+	t.Helper()
+	want = slices.DeleteFunc(slices.Clone(want), func(offset int64) bool {
+		return slices.ContainsFunc(lost, func(r OffsetRange) bool { return r.From <= offset && offset < r.To })
+	})
+	if got := consumeCommitted(t, l, l.End(), 1<<20); !slices.Equal(got, want) {
+		t.Fatalf("after losing %v, the committed offsets are %v, want %v", lost, got, want)
+	}
+}
+
+func TestRepairAboveRecoveryPointHidesAbortedRecords(t *testing.T) {
+	rt, fs, d, l := newLog(t, DefaultOptions())
+	committed := appendTransactions(t, l, 10)
+	rt.run()
+	f, _ := fs.Open(l.active().path + logSuffix)
+	defer f.Release()
+	_, _ = f.WriteAt([]byte("x"), record.HeaderSize+20)
+	var report RecoveryReport
+	for range 2 { // the first start raises the recovery point
+		fs = fs.Clone()
+		d = openDirectory(t, rt, fs)
+		if l, report = openLog(t, d, DefaultOptions()); !report.Damaged || d.Checkpoint() != nil {
+			t.Fatalf("%+v", report)
+		}
+	}
+	lost, err := d.Salvage(l, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, _ = openLog(t, d, DefaultOptions())
+	expectCommitted(t, l, committed, lost)
+	if err := d.Checkpoint(); err != nil {
+		t.Fatal(err)
+	}
+	l, _ = openLog(t, openDirectory(t, rt, fs.Crash(rand.New(rand.NewPCG(1, 0)))), DefaultOptions())
+	expectCommitted(t, l, committed, lost)
+}
+
+func TestMissingSegmentKeepsItsAbortedTransactions(t *testing.T) {
+	rt, intact, d, l := newLog(t, smallSegments())
+	committed := appendTransactions(t, l, 30)
+	list := l.list()
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for _, gone := range list[1 : len(list)-1] {
+		fs, name := intact.Clone(), gone.path+logSuffix
+		backup, _ := vfs.ReadFile(fs, name, 1<<20)
+		_ = fs.Remove(name)
+		d := openDirectory(t, rt, fs)
+		l, _ := openLog(t, d, smallSegments())
+
+		restored := fs.Clone()
+		_ = vfs.WriteFile(restored, name, backup)
+		whole, _ := openLog(t, openDirectory(t, rt, restored), smallSegments())
+		expectCommitted(t, whole, committed, nil)
+
+		if scrubAll(l, true); l.Flaw() == nil || l.Flaw().From != gone.base {
+			t.Fatalf("%s: flaw %+v", name, l.Flaw())
+		}
+		l.TakeOffline("repair")
+		lost, err := d.Salvage(l, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l, _ = openLog(t, d, smallSegments())
+		expectCommitted(t, l, committed, lost)
+	}
+}
+
+func TestCompactionIsRememberedAfterCrash(t *testing.T) {
+	o := smallSegments()
+	o.Compact = true
+	rt, fs, _, l := newFilledLog(t, o, 40)
+	if _, err := l.Clean(1, l.End()); err != nil {
+		t.Fatal(err)
+	}
+	l, _ = openLog(t, openDirectory(t, rt, fs.Crash(rand.New(rand.NewPCG(1, 0)))), smallSegments())
+	if scrubAll(l, false); l.Flaw() != nil {
+		t.Fatalf("compaction has left %+v", l.Flaw())
+	}
 }

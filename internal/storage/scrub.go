@@ -121,7 +121,7 @@ func (s *Scrub) found(f Flaw) {
 
 func (s *Scrub) finishSegment() {
 	l, seg := s.log, s.segment
-	if s.sealed && s.next < s.limit && l.neverCompacted(seg) {
+	if s.sealed && s.next < s.limit && l.neverCompacted(seg.base) {
 		s.found(flawFrom(s.next, s.limit, s.size, gapReason(seg, s.next, s.limit)))
 	}
 	if s.segment = nil; s.flaw != nil {

@@ -14,8 +14,8 @@ import (
 // after metadata has been lost or restored from a backup. The directory renames a stray, so that its name is free, and
 // keeps it until an operator decides. A file inside it holds the offsets that the checkpoint files have for other logs.
 //
-// When a partition with the stray's topic id and number is assigned to the node again, the stray becomes its log. The
-// topic may have another name by then.
+// A partition with the stray's topic id and number can claim the stray as its log. The topic may have another name by
+// then.
 
 const (
 	straySuffix = "-stray"
@@ -27,11 +27,15 @@ type Stray struct {
 	StoredPartition
 	Start, End  int64
 	LeaderEpoch int32 // the latest one; -1 if there is none
+	LastEpoch   int32 // that of the last record; -1 if there is none
 	Size        int64
 	Path        string
 
 	offsets lastOffsets
 }
+
+// HighWatermark returns the offset below which the stray's records were known to be committed.
+func (s *Stray) HighWatermark() int64 { return s.offsets.highWatermark }
 
 // Strays returns the directory's strays. The caller must not change the slice.
 func (d *Directory) Strays() []Stray {
@@ -51,7 +55,7 @@ func (d *Directory) changeStrays(change func([]Stray) []Stray) {
 func (d *Directory) PrepareStray(l *Log, id kafka.TopicID) (Stray, error) {
 	err := l.syncDamaged()
 	s := Stray{StoredPartition: StoredPartition{l.tp, id}, Start: l.LogStart(), End: l.End(), LeaderEpoch: l.LatestEpoch(),
-		Size: l.Size(), offsets: lastOffsets{recoveryPoint: l.synced.Load(), logStart: l.LogStart(),
+		LastEpoch: l.EpochAt(l.End() - 1), Size: l.Size(), offsets: lastOffsets{recoveryPoint: l.synced.Load(), logStart: l.LogStart(),
 			highWatermark: min(l.HighWatermark(), l.synced.Load()), cleanerOffset: l.cleanedTo.Load()}}
 	if err == nil {
 		files := []vfs.FileContent{{Name: path.Join(l.path, strayFile), Data: s.encode()}}
@@ -96,10 +100,22 @@ func (d *Directory) SetAside(strays []Stray) error {
 	return nil
 }
 
-// DiscardStrays deletes the strays of a topic, and returns how many there were.
-func (d *Directory) DiscardStrays(id kafka.TopicID) (n int, err error) {
+// SetStrayID gives a stray another topic id.
+func (d *Directory) SetStrayID(s Stray, id kafka.TopicID) error {
+	s.TopicID = id
+	if err := vfs.WriteFile(d.essential, path.Join(s.Path, strayFile), s.encode()); err != nil {
+		return d.health.diskError(err)
+	}
+	d.changeStrays(func(all []Stray) []Stray {
+		return append(slices.DeleteFunc(all, func(other Stray) bool { return other.Path == s.Path }), s)
+	})
+	return nil
+}
+
+// DiscardStrays deletes the strays that match, and returns how many there were.
+func (d *Directory) DiscardStrays(match func(Stray) bool) (n int, err error) {
 	for _, s := range d.Strays() {
-		if s.TopicID != id {
+		if !match(s) {
 			continue
 		}
 		// The name must not look like that of a deleted partition, whose checkpointed offsets the next process drops.
@@ -126,14 +142,15 @@ func (d *Directory) takeStray(s Stray, to string) error {
 	return nil
 }
 
-// claimStray makes the longest stray with a partition's topic id and number the partition's log, unless the partition
-// has a log.
-func (s *Directories) claimStray(tp kafka.TopicPartition, id kafka.TopicID) error {
+// ClaimStray makes the longest stray with a partition's topic id and number the partition's log, unless the partition
+// has a log. It ignores strays with a leader epoch above maxEpoch.
+func (s *Directories) ClaimStray(tp kafka.TopicPartition, id kafka.TopicID, maxEpoch int32) error {
 	var best Stray
 	var in *Directory
 	for _, d := range s.all {
 		for _, stray := range d.Strays() {
-			if stray.TopicID == id && stray.Partition == tp.Partition && d.Failed() == nil && (in == nil || stray.End > best.End) {
+			if stray.TopicID == id && stray.Partition == tp.Partition && stray.LeaderEpoch <= maxEpoch &&
+				d.Failed() == nil && (in == nil || stray.End > best.End) {
 				best, in = stray, d
 			}
 		}
@@ -194,11 +211,11 @@ func (d *Directory) StoredEpoch(tp kafka.TopicPartition) int32 {
 	return epochs[len(epochs)-1].epoch
 }
 
-const strayFormat = "%s %d %s %d %d %d %d %d %d %d"
+const strayFormat = "%s %d %s %d %d %d %d %d %d %d %d"
 
 func (s *Stray) encode() []byte {
 	return encodeCheckpoint([]string{fmt.Sprintf(strayFormat, s.Topic, s.Partition, s.TopicID, s.Start, s.End, s.LeaderEpoch,
-		s.Size, s.offsets.recoveryPoint, s.offsets.highWatermark, s.offsets.cleanerOffset)})
+		s.LastEpoch, s.Size, s.offsets.recoveryPoint, s.offsets.highWatermark, s.offsets.cleanerOffset)})
 }
 
 func readStray(fs vfs.FS, directory string) (Stray, error) {
@@ -213,7 +230,7 @@ func readStray(fs vfs.FS, directory string) (Stray, error) {
 	}
 	var id string
 	if _, err := fmt.Sscanf(lines[0], strayFormat, &s.Topic, &s.Partition, &id, &s.Start, &s.End, &s.LeaderEpoch,
-		&s.Size, &s.offsets.recoveryPoint, &s.offsets.highWatermark, &s.offsets.cleanerOffset); err != nil {
+		&s.LastEpoch, &s.Size, &s.offsets.recoveryPoint, &s.offsets.highWatermark, &s.offsets.cleanerOffset); err != nil {
 		return s, err
 	}
 	s.offsets.logStart = s.Start

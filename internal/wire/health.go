@@ -15,10 +15,16 @@ const (
 	RepairTag = 10_000
 	// AdoptTag in a topic of a CreateTopics request holds the id for the topic, as in StrayLog.
 	AdoptTag = 10_000
+	// AdoptEpochTag in a topic of a CreateTopics or CreatePartitions request holds the first leader epoch of the new
+	// partitions, which is at least AdoptEpochStep above those of the strays that they adopt.
+	AdoptEpochTag = 10_001
 	// LeaderEpochTag in a partition of an AssignReplicasToDirs request holds the lowest leader epoch that the broker can
 	// use.
 	LeaderEpochTag = 10_000
 )
+
+// AdoptEpochStep lets a node tell a partition that adopts strays from an ordinary new partition with the same number.
+const AdoptEpochStep = 1000
 
 // SetTag stores a value in a tagged field.
 func SetTag(tags *kmsg.Tags, key uint32, value any) {
@@ -75,7 +81,10 @@ type StrayLog struct {
 	Start       int64  `json:"start"`
 	End         int64  `json:"end"`
 	LeaderEpoch int32  `json:"leader_epoch"`
+	LastEpoch   int32  `json:"last_epoch"` // that of the last record
 	Size        int64  `json:"size"`
+	// Replaced is set for the old log of a damaged replica, which the node deletes once the new one is in sync.
+	Replaced bool `json:"replaced,omitempty"`
 }
 
 // Repair asks a node to give up data: the damaged records of a replica, or the strays of a topic.

@@ -53,8 +53,7 @@ func TestDamageIsReportedAndRepaired(t *testing.T) {
 		notified := new(transcript)
 		hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(notified, r.Body) }))
 		defer hook.Close()
-		c := startCluster(t, size, "--set", "log.scrub.interval.ms=200", "--set", "notify.webhook.url="+hook.URL, "--set", "notify.delay.ms=0",
-			"--set", "log.segment.delete.delay.ms=0")
+		c := startCluster(t, size, "--set", "log.scrub.interval.ms=200", "--set", "notify.webhook.url="+hook.URL, "--set", "notify.delay.ms=0")
 		n := c.nodes[0]
 		for name, damage := range damages {
 			t.Log("damage:", name)
@@ -67,6 +66,7 @@ func TestDamageIsReportedAndRepaired(t *testing.T) {
 			if size > 1 {
 				c.awaitMetric(n, `gregor_replica_repairs_total{how="copied"} 1`)
 				c.awaitHealthy()
+				c.eventually("the old log is deleted", func() bool { return strings.Contains(c.run("gregor topic adopt"), "no logs") })
 				c.run("gregor partition move t:0 --to 0 --wait") // only the repaired replica is left
 				c.expectAll("t")
 				continue
@@ -196,5 +196,33 @@ func TestDamageAfterKillIsNotCutOffInSilence(t *testing.T) {
 			n.start()
 			c.repairAndCompare(14)
 		})
+	}
+}
+
+// TestDamageOnAllReplicasLosesNothing damages each replica at another place, so that no copy can replace the others.
+func TestDamageOnAllReplicasLosesNothing(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3, "--set", "log.scrub.interval.ms=200")
+	c.run("gregor topic create t -r 3 -c segment.bytes=1048576 -c min.insync.replicas=1")
+	c.run("gregor partition move t:0 --to 0,1 --wait")
+	c.produce("t", 3500, 1000)
+	for i, n := range c.nodes[:2] {
+		c.flipByte(n.segments()[i], 400_000)
+	}
+	c.awaitProblem("consumers stop at the damage")
+	c.produce("t", 10, 10)
+	status := c.awaitProblem("may be damaged elsewhere")
+	c.run("%s", c.command(status, "gregor topic adopt --as"))
+	c.run("%s", c.command(status, "gregor partition repair --accept-loss"))
+	c.run("%s", c.command(c.awaitProblem("damaged records in t-damaged:0"), "gregor partition repair --accept-loss"))
+	c.awaitHealthy()
+	lost, other := c.lost("t"), c.read("t-damaged")
+	for _, at := range lost {
+		if value := c.acked[at]; other[position{"t-damaged", 0, at.offset}] != value {
+			t.Fatalf("%v is lost, although one node had it", at)
+		}
+	}
+	if len(lost) == 0 {
+		t.Error("the repair has lost nothing")
 	}
 }

@@ -169,3 +169,36 @@ func TestTopicDeletedWhileNodeIsDownIsRemoved(t *testing.T) {
 	c.awaitHealthy()
 	c.expect(c.run("gregor topic adopt; ls %s/logs | grep -c '^t-0$' || true", n.dir), "no logs to adopt 0")
 }
+
+// TestNewPartitionsDoNotReplaceUnknownLogs adds partitions again after a restore, instead of adopting their logs.
+func TestNewPartitionsDoNotReplaceUnknownLogs(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	c.run("gregor topic create t -r 2")
+	c.stopAll()
+	for _, n := range c.nodes {
+		c.run("cp -a %s/metadata %[1]s.backup", n.dir)
+	}
+	c.startAll()
+	c.awaitHealthy()
+	c.run("gregor topic alter t -p 6")
+	c.produce("t", 600, 10)
+	c.stopAll()
+	for _, n := range c.nodes {
+		c.run("rm -r %s/metadata && cp -a %[1]s.backup %[1]s/metadata", n.dir)
+	}
+	c.startAll()
+	c.awaitProblem("does not know the logs of t")
+	c.run("gregor topic alter t -p 6")
+	c.eventually("all nodes have given the logs one new id", func() bool {
+		return strings.Count(c.run("gregor topic adopt -o json"), `"id"`) == 1 && strings.Contains(c.awaitProblem("does not know"), "--as")
+	})
+	c.run("%s", c.command(c.awaitProblem("does not know"), "gregor topic adopt --as"))
+	c.awaitHealthy()
+	adopted := c.read("t-adopted")
+	for at, value := range c.acked {
+		if at.topic = "t-adopted"; at.partition > 0 && adopted[at] != value {
+			t.Fatalf("%v is lost", at)
+		}
+	}
+}
