@@ -97,7 +97,7 @@ func (g *classicGroup) startGeneration(d *decision) {
 		d.Append(g.emptyRecord()) // the replay of this record sets the state to empty
 		return
 	}
-	g.generation++
+	setEpoch(g.machine, &g.generation, g.generation+1)
 	g.protocol = g.vote()
 	g.readTopics()
 	g.setState(completingRebalance)

@@ -75,7 +75,8 @@ func (g *classicGroup) replay(v *kmsg.GroupMetadataValue) {
 	if g.machine.leading && len(v.Members) > 0 && (g.state == preparingRebalance || g.generation != v.Generation) {
 		return // a departure: the rebalance has already started
 	}
-	g.generation, g.stateSince, g.protocolType = v.Generation, v.CurrentStateTimestamp, v.ProtocolType
+	setEpoch(g.machine, &g.generation, v.Generation)
+	g.stateSince, g.protocolType = v.CurrentStateTimestamp, v.ProtocolType
 	g.protocol, g.leader = "", ""
 	if v.Protocol != nil {
 		g.protocol = *v.Protocol

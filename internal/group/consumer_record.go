@@ -48,7 +48,8 @@ func (g *consumerGroup) replayEpoch(r *kbin.Reader) {
 	epoch := r.Int32()
 	hash, tags := readTags(r)
 	if r.Ok() {
-		g.epoch, g.metadataHash, g.tags = epoch, readOptionalInt64(hash), tags
+		setEpoch(g.machine, &g.epoch, epoch)
+		g.metadataHash, g.tags = readOptionalInt64(hash), tags
 	}
 }
 

@@ -24,3 +24,10 @@ func (m *Machine) epochs(visit func(group string, epoch int32)) {
 		}
 	}
 }
+
+// setEpoch changes the epoch of one of the machine's groups, which Epochs reads from other goroutines.
+func setEpoch[T any](m *Machine, epoch *T, to T) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	*epoch = to
+}

@@ -124,7 +124,8 @@ func (g *shareGroup) replayValue(kind int16, member string, r *kbin.Reader) {
 	switch kind {
 	case keyShareGroup:
 		if epoch, hash := r.Int32(), r.Int64(); r.Ok() {
-			g.epoch, g.metadataHash = epoch, hash
+			setEpoch(g.machine, &g.epoch, epoch)
+			g.metadataHash = hash
 		}
 	case keyShareTarget:
 		if epoch, at := readTarget(r); r.Ok() {

@@ -232,7 +232,7 @@ func (g *streamsGroup) replayValue(kind int16, member string, r *kbin.Reader) {
 			if e.metadataHash != g.metadataHash && len(g.endpoints) > 0 { // the tasks may have new input partitions
 				g.endpointsChanged()
 			}
-			g.streamsEpoch = e
+			setEpoch(g.machine, &g.streamsEpoch, e)
 		}
 	case keyStreamsTarget:
 		if epoch, at := readTarget(r); r.Ok() {
