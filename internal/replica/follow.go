@@ -156,6 +156,8 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 		return fetchStale
 	}
 	switch code := kafka.ErrorCode(r.ErrorCode); {
+	case p.manager.stopped.Load(): // the fetcher has not stopped yet, but the log may be closing
+		return fetchFailed
 	case r.DivergingEpoch.Epoch >= 0:
 		return p.truncate(log, r.DivergingEpoch.Epoch, r.DivergingEpoch.EndOffset)
 	case code == kafka.OffsetOutOfRange && r.LogStartOffset > requested.offset:
