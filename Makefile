@@ -35,7 +35,7 @@ console: $(WEB)/node_modules ## build the console's front end into internal/cons
 
 console-check: console ## lint the front end, and fail if its build differs from what is committed
 	cd $(WEB) && npm run --silent lint
-	@test -z "$$(git status --porcelain internal/console/assets | tee /dev/stderr)" || \
+	@! git status --porcelain internal/console/assets | grep . || \
 		{ echo "the built console is out of date: commit these files" >&2; exit 1; }
 
 console-dev: $(WEB)/node_modules ## serve the front end from its sources, for the node at GREGOR_HTTP (http://127.0.0.1:9464)

@@ -69,7 +69,9 @@ streams_groups() {
 	until_true 90 streams_group_is 'Stable +4'
 	has "$(tool StreamsGroupCommand $b --list --state)" '^sums +Stable'
 	has "$(tool GroupsCommand $b --list)" '^sums +Streams +streams'
-	has "$(tool StreamsGroupCommand $b --describe --group sums --members)" 'ACTIVE: +0:\[[0-3]\]; 1:\[[0-3]\]; +STANDBY: +1:\[[0-3]\]'
+	# A member has two active tasks. The order of joining decides whether they belong to the same subtopology.
+	has "$(tool StreamsGroupCommand $b --describe --group sums --members)" \
+		'ACTIVE: +(0:\[[0-3]\]; 1:\[[0-3]\]|[01]:\[[0-3],[0-3]\]); +STANDBY: +1:\[[0-3]\]'
 	has "$(tool StreamsGroupCommand $b --describe --group sums)" '^sums +numbers +3 +0'
 	has "$(tool StreamsGroupCommand $b --delete --group sums 2>&1 || true)" 'not EMPTY|GroupNotEmpty'
 	kill -KILL "${instances[@]}"
