@@ -13,6 +13,10 @@ type Plugin struct {
 	Class   string // the value of connector.class
 	Version string
 	Options []Option // these override worker options that have the same name, such as value.converter
+	// Others lists the options that the connector understands or knows of, but that are not in Options: patterns, and the
+	// remaining options of a connector that it imitates. The worker warns about any key that is in neither list. Others
+	// has no effect if the connector runs as a separate plugin process.
+	Others []OtherOptions
 
 	// Source starts a task that reads from another system. The positions function returns the last
 	// SourceRecord.Position that the worker has stored for a SourceRecord.Source, or nil if there is none.
@@ -65,6 +69,11 @@ type SourceRecord struct {
 	// open for at most 3/4 of producer.override.transaction.timeout.ms. Provisional has no effect if the connector runs
 	// as a separate plugin process.
 	Provisional bool
+	// Err says why the source could not read or convert this record. It should name the row and the field. The worker
+	// does not write such a record. With errors.tolerance=all, it stores the position and continues; otherwise, the task
+	// fails. Topic is where the record would have gone. Err has no effect if the connector runs as a separate plugin
+	// process.
+	Err error
 }
 
 // Sink is a task that writes to another system. The worker calls its methods one at a time.

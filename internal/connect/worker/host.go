@@ -17,6 +17,7 @@ type Host struct {
 	Client admin.Connect
 	Logger *slog.Logger
 	topics []string
+	skip   func(topic string, reason error)
 }
 
 type hostKey struct{}
@@ -30,6 +31,25 @@ func HostOf(ctx context.Context) Host {
 
 // HasState reports whether a topic contains the worker's state. Connectors must not write to such a topic.
 func (h Host) HasState(topic string) bool { return slices.Contains(h.topics, topic) }
+
+// Skip counts and logs a record that a task leaves out because one of the connector's own options says so, such as
+// behavior.on.malformed.documents. The reason should name the record. Skip can be called concurrently. Outside a task,
+// it does nothing.
+func (h Host) Skip(topic string, reason error) {
+	if h.skip != nil {
+		h.skip(topic, reason)
+	}
+}
+
+// withSkip makes the Host in ctx count skipped records for this task.
+func (t *task) withSkip(ctx context.Context) context.Context {
+	host := HostOf(ctx)
+	host.skip = func(topic string, reason error) {
+		t.activity.Skipped.Add(1)
+		t.skipped.add(topic, reason)
+	}
+	return context.WithValue(ctx, hostKey{}, host)
+}
 
 // contextFor returns a context for calling a connector's functions. The secrets are the resolved values of the
 // placeholders in its configuration.

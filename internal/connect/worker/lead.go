@@ -65,7 +65,7 @@ func (w *Worker) startPlan(name string, c *connector) {
 	w.plans[name] = p
 	w.stopped.Go(func() {
 		defer w.wake()
-		err := guard(func() error { return w.planTasks(ctx, name, p.config) })
+		err := Guard(func() error { return w.planTasks(ctx, name, p.config) })
 		if err != nil && ctx.Err() == nil && !errors.Is(err, errNotLeading) {
 			w.logger.Error("connector failed", "connector", name, "error", err)
 			w.mu.Lock()

@@ -45,6 +45,7 @@ type pipeline struct {
 	logErrors, logRecords bool
 	logger                *slog.Logger
 	activity              *Activity
+	skipped               *skipLog
 }
 
 func newPipeline(config connect.Config, registry convert.Registry, logger *slog.Logger, activity *Activity) (*pipeline, error) {
@@ -161,6 +162,8 @@ func (p *pipeline) tolerate(err error, topic string, record any) bool {
 			attributes = append(attributes, "record", excerpt(record))
 		}
 		p.logger.Error("cannot process a record", attributes...)
+	} else if p.tolerant {
+		p.skipped.add(topic, err)
 	}
 	return p.tolerant
 }

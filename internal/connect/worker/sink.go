@@ -72,7 +72,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 		return err
 	}
 	t.running()
-	err = guard(func() error { return s.copy(ctx) }) // the task must leave its group even after a panic
+	err = Guard(func() error { return s.copy(ctx) }) // the task must leave its group even after a panic
 	last, cancel := context.WithTimeout(context.Background(), brokerTimeout)
 	defer cancel()
 	if commitErr := s.commit(last); err == nil {

@@ -30,6 +30,7 @@ type task struct {
 	logger            *slog.Logger
 
 	activity *Activity
+	skipped  skipLog
 	pipeline *pipeline
 	topics   map[string]bool // topics that the task has used
 	limits   sync.Map        // by topic: max.message.bytes, as an int32
@@ -44,9 +45,9 @@ type kafkaError struct{ err error }
 func (e *kafkaError) Error() string { return e.err.Error() }
 func (e *kafkaError) Unwrap() error { return e.err }
 
-// guard calls f and turns a panic into an error. Connectors run in the node's process, so a record that makes one of
-// them panic would otherwise crash each node that takes over the task.
-func guard(f func() error) (err error) {
+// Guard calls f and turns a panic into an error. Connectors use it on the goroutines that they start, so that a panic
+// fails one task and does not end the process that runs the other connectors.
+func Guard(f func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("the connector panicked: %v\n%s", p, debug.Stack())
@@ -67,12 +68,16 @@ func (t *task) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.skipped.logger = t.logger
+	defer t.skipped.flush()
+	ctx = t.withSkip(ctx)
 	t.transaction.longest = timeoutOf(config) * 3 / 4
 	for {
 		t.topics = map[string]bool{}
 		if t.pipeline, err = newPipeline(config, t.worker.options.Registry, t.logger, t.activity); err != nil {
 			return err
 		}
+		t.pipeline.skipped = &t.skipped
 		if plugin.Source != nil {
 			err = t.source(ctx, config, plugin)
 		} else {
@@ -278,6 +283,13 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 	read, written := 0, 0
 	for i := range polled {
 		r := &polled[i]
+		if r.Err != nil {
+			read++
+			if !t.pipeline.tolerate(r.Err, r.Topic, r.Value) {
+				return r.Err
+			}
+			continue
+		}
 		if r.Topic == "" {
 			if r.Key != nil || r.Value != nil {
 				return errNoTopic

@@ -405,7 +405,7 @@ func (w *Worker) start(id taskID, c *connector) {
 	go func() {
 		defer w.wake()
 		defer close(r.done)
-		err := guard(func() error { return t.run(ctx) })
+		err := Guard(func() error { return t.run(ctx) })
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if err == nil || ctx.Err() != nil {
