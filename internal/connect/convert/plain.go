@@ -1,8 +1,10 @@
 package convert
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
+	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
 )
@@ -10,9 +12,10 @@ import (
 // Plain converts values for external systems that do not use schemas. Its methods must not be used concurrently.
 type Plain struct{ json *jsonConverter }
 
-// NewPlain returns a Plain that writes decimal numbers as JSON numbers.
+// NewPlain returns a Plain that writes decimal numbers as JSON numbers. It keeps null even if the schema has a default,
+// because the record's converter has already made that choice.
 func NewPlain() Plain {
-	return Plain{&jsonConverter{encoded: map[*connect.Schema][]byte{}, decoded: map[string]*connect.Schema{}, numeric: true, defaultOfNull: true}}
+	return Plain{&jsonConverter{encoded: map[*connect.Schema][]byte{}, decoded: map[string]*connect.Schema{}, numeric: true}}
 }
 
 // Encode returns strings and bytes unchanged, and everything else as JSON.
@@ -32,7 +35,7 @@ var (
 )
 
 // KeyText returns a key as a string. If the key has a single field, like the primary key of most tables, KeyText
-// returns that field's value as a string.
+// returns that field's value as a string. The result contains the bytes of a binary key unchanged; see KeyUTF8.
 func KeyText(key any) (string, error) {
 	switch k := key.(type) {
 	case nil:
@@ -56,4 +59,17 @@ func KeyText(key any) (string, error) {
 		return fmt.Sprint(k), nil
 	}
 	return "", errCompositeKey
+}
+
+// binaryKey is the prefix of the text form of a key that is not UTF-8.
+const binaryKey = "base64:"
+
+// KeyUTF8 is like KeyText, for systems that accept only text. A key that is not valid UTF-8 becomes "base64:" and its
+// bytes in URL-safe base64 without padding. All other keys stay as they are.
+func KeyUTF8(key any) (string, error) {
+	text, err := KeyText(key)
+	if err != nil || utf8.ValidString(text) {
+		return text, err
+	}
+	return binaryKey + base64.RawURLEncoding.EncodeToString([]byte(text)), nil
 }
