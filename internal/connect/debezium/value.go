@@ -5,7 +5,6 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/gregorhq/gregor/connect"
 )
@@ -19,6 +18,12 @@ func Named(t connect.Type, name string) *connect.Schema {
 var PointSchema = &connect.Schema{
 	Type: connect.TypeStruct, Name: "io.debezium.data.geometry.Point", Version: 1, Doc: "Geometry (POINT)",
 	Fields: []connect.Field{Field("x", connect.TypeFloat64), Field("y", connect.TypeFloat64), Optional("wkb", connect.TypeBytes), Optional("srid", connect.TypeInt32)},
+}
+
+// VariableScaleSchema is the schema of a decimal column without a fixed scale.
+var VariableScaleSchema = &connect.Schema{
+	Type: connect.TypeStruct, Name: "io.debezium.data.VariableScaleDecimal", Version: 1, Doc: "Variable scaled decimal",
+	Fields: []connect.Field{Field("scale", connect.TypeInt32), Field("value", connect.TypeBytes)},
 }
 
 // DecimalSchema returns the schema for a column with a fixed precision and scale.
@@ -85,56 +90,6 @@ func Zero(s *connect.Schema) any {
 		}
 	}
 	return result
-}
-
-const timePrefix = "io.debezium.time."
-
-// Logical returns the logical type of a schema: decimal, date, time, timestamp, zoned, json or uuid. A Debezium schema
-// and the corresponding Kafka Connect schema have the same logical type. Logical returns "" for all other types.
-func Logical(schema *connect.Schema) string {
-	if schema == nil {
-		return ""
-	}
-	switch schema.Name {
-	case connect.DecimalName:
-		return "decimal"
-	case connect.DateName, timePrefix + "Date":
-		return "date"
-	case connect.TimeName, timePrefix + "Time", timePrefix + "MicroTime":
-		return "time"
-	case connect.TimestampName, timePrefix + "Timestamp", timePrefix + "MicroTimestamp":
-		return "timestamp"
-	case timePrefix + "ZonedTimestamp":
-		return "zoned"
-	case "io.debezium.data.Json":
-		return "json"
-	case "io.debezium.data.Uuid":
-		return "uuid"
-	}
-	return ""
-}
-
-// Time returns the point in time that a value of a logical type stands for. Kafka Connect's types hold a time.Time,
-// whereas Debezium's hold a number or a string.
-func Time(schema *connect.Schema, value any) (t time.Time, ok bool) {
-	switch v := value.(type) {
-	case time.Time:
-		return v, true
-	case int32:
-		if schema.Name == timePrefix+"Date" {
-			return time.Unix(int64(v)*86400, 0), true
-		}
-		return time.UnixMilli(int64(v)), schema.Name == timePrefix+"Time"
-	case int64:
-		if strings.HasPrefix(schema.Name, timePrefix+"Micro") {
-			return time.UnixMicro(v), true
-		}
-		return time.UnixMilli(v), schema.Name == timePrefix+"Timestamp"
-	case string:
-		t, err := time.Parse(time.RFC3339Nano, v)
-		return t, err == nil && schema.Name == timePrefix+"ZonedTimestamp"
-	}
-	return time.Time{}, false
 }
 
 // Unwrap returns the new row from a change record's value, or nil if the row was deleted. It returns any other value
