@@ -109,7 +109,7 @@ func ReadAvro(config map[string]string, text string) (*connect.Schema, func(data
 func (avro) name() schema.Format { return schema.Avro }
 
 func (a avro) text(s *connect.Schema) (string, error) {
-	text, err := (&avroWriter{a, map[string]*connect.Schema{}}).schema(s)
+	text, err := (&avroWriter{a, map[string]*connect.Schema{}, map[string]int{}}).schema(s)
 	return string(text), err
 }
 
@@ -136,6 +136,7 @@ func (m members) MarshalJSON() ([]byte, error) {
 type avroWriter struct {
 	avro
 	defined map[string]*connect.Schema // the records defined so far, by full name
+	entries map[string]int             // how often each name was used for the entries of a map
 }
 
 func (w *avroWriter) schema(s *connect.Schema) (json.RawMessage, error) {
@@ -194,11 +195,7 @@ func (w *avroWriter) required(s *connect.Schema) (json.RawMessage, error) {
 			if err != nil {
 				return nil, err
 			}
-			precision, err := strconv.Atoi(s.Parameters[precisionParameter])
-			if err != nil {
-				precision = defaultPrecision
-			}
-			m = append(m, "scale", scale, "precision", precision)
+			m = append(m, "scale", scale, "precision", precisionOf(s))
 		}
 	case connect.TypeArray:
 		items, failed := w.schema(s.Items)
@@ -272,6 +269,12 @@ func (w *avroWriter) mapType(s *connect.Schema) (members, error) {
 	entry := members{"type", "record", "name", avroEntry, "namespace", avroSpace, "fields", []members{{"name", "key", "type", keys}, {"name", "value", "type", values}}}
 	if space, name := splitName(s.Name); name != "" {
 		entry[3], entry[5] = w.valid(name), space
+	}
+	full := fmt.Sprint(entry[5], ".", entry[3])
+	if w.entries[full]++; w.entries[full] > 1 { // a schema may define each name only once
+		entry[3] = fmt.Sprint(entry[3], w.entries[full])
+	}
+	if entry[3] != avroEntry || entry[5] != avroSpace {
 		entry = append(entry, "connect.internal.type", avroEntry)
 	}
 	return members{"type", "array", "items", entry}, nil

@@ -92,6 +92,9 @@ func (c *avroCoder) read(r *avroReader, t *schema.AvroType, s *connect.Schema) (
 		if err != nil {
 			return nil, err
 		}
+		if err := checkRange(s, n); err != nil {
+			return nil, err
+		}
 		switch s.Type {
 		case connect.TypeInt8:
 			return int8(n), nil
@@ -115,7 +118,11 @@ func (c *avroCoder) read(r *avroReader, t *schema.AvroType, s *connect.Schema) (
 		return math.Float64frombits(binary.LittleEndian.Uint64(b)), nil
 	case "string":
 		b, err := r.bytes()
-		return string(b), err
+		if err != nil {
+			return nil, err
+		}
+		text := string(b)
+		return text, CheckUTF8(text)
 	case "enum":
 		i, err := r.long()
 		if err != nil || i < 0 || i >= int64(len(t.Symbols())) {
@@ -197,7 +204,9 @@ func (c *avroCoder) readItems(r *avroReader, t *schema.AvroType, s *connect.Sche
 		if t.Kind() == "map" {
 			var name []byte
 			name, err = r.bytes()
-			key = string(name)
+			if key = string(name); err == nil {
+				err = CheckUTF8(key.(string))
+			}
 		} else {
 			values = items.Fields()[1].Type()
 			key, err = c.read(r, items.Fields()[0].Type(), s.Keys)

@@ -3,11 +3,13 @@ package convert
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/schema"
@@ -15,7 +17,7 @@ import (
 
 func (c *avroCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, error) {
 	if c.root.Kind() == "bytes" { // Confluent's serializers write top-level bytes without a length prefix
-		content, err := plain(s, value)
+		content, err := c.wire(c.root, s, value)
 		if data, ok := content.([]byte); ok && err == nil {
 			return append(b, data...), nil
 		}
@@ -36,7 +38,7 @@ func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, valu
 		}
 		return nil, errNull
 	}
-	if value, err = plain(s, value); err != nil {
+	if value, err = c.wire(t, s, value); err != nil {
 		return nil, err
 	}
 	switch v := value.(type) {
@@ -69,7 +71,7 @@ func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, valu
 	case string:
 		switch t.Kind() {
 		case "string":
-			return append(binary.AppendVarint(b, int64(len(v))), v...), nil
+			return append(binary.AppendVarint(b, int64(len(v))), v...), CheckUTF8(v)
 		case "enum":
 			i := slices.Index(t.Symbols(), v)
 			if i < 0 {
@@ -82,7 +84,7 @@ func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, valu
 		case "bytes":
 			return append(binary.AppendVarint(b, int64(len(v))), v...), nil
 		case "fixed":
-			return appendFixed(b, t, s, v)
+			return appendFixed(b, t, c.meanings[t].decimal, v)
 		}
 	case []any:
 		if t.Kind() == "array" {
@@ -98,11 +100,69 @@ func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, valu
 	return nil, fmt.Errorf("a value of type %T does not match the Avro type %s", value, cmp.Or(t.Name(), t.Kind()))
 }
 
+// wire returns the bytes or the number that stand for a decimal number or a time in the type t. It returns other values
+// unchanged.
+func (c *avroCoder) wire(t *schema.AvroType, s *connect.Schema, value any) (any, error) {
+	switch v := value.(type) {
+	case connect.Decimal:
+		m := c.meanings[t]
+		if !m.decimal {
+			return nil, fmt.Errorf("a decimal number does not match the Avro type %s", cmp.Or(t.Name(), t.Kind()))
+		}
+		d, exact := Rescale(v, m.scale)
+		if !exact || !hasDigits(d.Unscaled, m.precision) {
+			return nil, fmt.Errorf("the number %.100s does not fit into a decimal with precision %d and scale %d", v, m.precision, m.scale)
+		}
+		return DecimalBytes(d), nil
+	case []byte:
+		if c.meanings[t].decimal {
+			return nil, errors.New("bytes do not match the Avro type decimal")
+		}
+	case time.Time, int32, int64:
+		if s == nil || s.Name == "" {
+			break
+		}
+		number, err := plain(s, value)
+		to := c.meanings[t]
+		if _, isTime := number.(time.Time); err != nil || isTime || to.schema == nil || to.unit == timeUnits[s.Name] {
+			return number, err
+		}
+		n, ok := timeUnits[s.Name].in(to.unit, reflect.ValueOf(number).Int())
+		if !ok {
+			return nil, fmt.Errorf("the value %v of type %s does not fit the unit of the registered type", value, s.Name)
+		}
+		return n, nil
+	}
+	return value, nil
+}
+
+// appendAbsent appends the value for field i of the record type t, if the value has no such field: the field's default,
+// or else null.
+func (c *avroCoder) appendAbsent(b []byte, t *schema.AvroType, i int) ([]byte, error) {
+	if s := c.meanings[t].schema; s != nil && t.Fields()[i].Type().Kind() != "union" {
+		return c.append(b, t.Fields()[i].Type(), s.Fields[i].Schema, nil)
+	}
+	return c.append(b, t.Fields()[i].Type(), nil, nil)
+}
+
+// checkField returns an error if the record type t has no field for a value that is not null.
+func checkField(t *schema.AvroType, name string, value any) error {
+	if value == nil {
+		return nil
+	}
+	for _, f := range t.Fields() {
+		if f.Name() == name {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s: %w", name, errNoField)
+}
+
 // appendFixed appends bytes or a decimal number as an Avro "fixed" value. It sign-extends a number that is shorter than
 // the fixed size.
-func appendFixed(b []byte, t *schema.AvroType, s *connect.Schema, v []byte) ([]byte, error) {
+func appendFixed(b []byte, t *schema.AvroType, decimal bool, v []byte) ([]byte, error) {
 	size := t.Size()
-	if s != nil && s.Name == connect.DecimalName && len(v) < size {
+	if decimal && len(v) < size {
 		fill := byte(0)
 		if v[0] >= 0x80 {
 			fill = 0xff
@@ -136,16 +196,13 @@ func (c *avroCoder) appendMap(b []byte, t *schema.AvroType, s *connect.Schema, v
 	object, isObject := value.(map[string]any)
 	switch {
 	case t.Kind() == "record" && isObject:
-		for _, f := range t.Fields() {
-			var err error
-			if b, err = c.append(b, f.Type(), itemsOf(s), object[f.Name()]); err != nil {
-				return nil, fmt.Errorf("%s: %w", f.Name(), err)
-			}
-		}
-		return b, nil
+		return c.appendObject(b, t, itemsOf(s), object)
 	case t.Kind() == "map" && isObject:
 		keys := slices.Sorted(maps.Keys(object))
 		return appendBlock(b, len(keys), func(b []byte, i int) ([]byte, error) {
+			if err := CheckUTF8(keys[i]); err != nil {
+				return nil, err
+			}
 			b = append(binary.AppendVarint(b, int64(len(keys[i]))), keys[i]...)
 			return c.append(b, t.Types()[0], itemsOf(s), object[keys[i]])
 		})
@@ -172,19 +229,50 @@ func (c *avroCoder) appendMap(b []byte, t *schema.AvroType, s *connect.Schema, v
 	return appendBlock(b, len(entries), func(b []byte, i int) ([]byte, error) { return append(b, entries[i]...), nil })
 }
 
-func (c *avroCoder) appendRecord(b []byte, t *schema.AvroType, v *connect.Struct) (_ []byte, err error) {
-	own := v.Schema.Fields
+// appendObject appends a map as a record.
+func (c *avroCoder) appendObject(b []byte, t *schema.AvroType, items *connect.Schema, object map[string]any) (_ []byte, err error) {
+	used := 0
 	for i, f := range t.Fields() {
+		if value, ok := object[f.Name()]; ok {
+			used++
+			b, err = c.append(b, f.Type(), items, value)
+		} else {
+			b, err = c.appendAbsent(b, t, i)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Name(), err)
+		}
+	}
+	if used < len(object) {
+		for _, name := range slices.Sorted(maps.Keys(object)) {
+			if err := checkField(t, name, object[name]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return b, nil
+}
+
+func (c *avroCoder) appendRecord(b []byte, t *schema.AvroType, v *connect.Struct) (_ []byte, err error) {
+	own, used := v.Schema.Fields, 0
+	for place, f := range t.Fields() {
+		i := place
 		if i >= len(own) || c.valid(own[i].Name) != f.Name() { // the Avro type was not derived from this schema
 			i = slices.IndexFunc(own, func(one connect.Field) bool { return c.valid(one.Name) == f.Name() })
 		}
 		if i < 0 {
-			b, err = c.append(b, f.Type(), nil, nil)
+			b, err = c.appendAbsent(b, t, place)
 		} else {
+			used++
 			b, err = c.append(b, f.Type(), own[i].Schema, v.Values[i])
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Name(), err)
+		}
+	}
+	for i := 0; used < len(own) && i < len(own); i++ {
+		if err := checkField(t, c.valid(own[i].Name), v.Values[i]); err != nil {
+			return nil, err
 		}
 	}
 	return b, nil

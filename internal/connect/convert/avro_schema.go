@@ -1,6 +1,8 @@
 package convert
 
 import (
+	"cmp"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +15,7 @@ import (
 )
 
 func (a avro) open(s *schema.Schema, kept *cost) (coder, error) {
-	c := &avroCoder{avro: a, root: s.Avro()}
+	c := &avroCoder{avro: a, root: s.Avro(), meanings: map[*schema.AvroType]avroMeaning{}}
 	var err error
 	c.connect, err = c.schemaOf(c.root, nil)
 	*kept += c.spent
@@ -27,7 +29,16 @@ type avroCoder struct {
 	connect *connect.Schema
 	spent   cost // the estimated memory use of the schema
 
-	defaults jsonConverter // converts defaults, and adds up their estimated memory use
+	meanings map[*schema.AvroType]avroMeaning // of all types except unions and null
+	defaults jsonConverter                    // converts defaults, and adds up their estimated memory use
+}
+
+// avroMeaning says how readers interpret the values of a type.
+type avroMeaning struct {
+	schema           *connect.Schema
+	unit             timeUnit
+	decimal          bool
+	scale, precision int
 }
 
 func (c *avroCoder) record() string          { return c.root.Name() }
@@ -125,7 +136,21 @@ func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *c
 	if err != nil {
 		return nil, err
 	}
+	scale := s.Parameters[connect.ScaleParameter]
 	c.readAnnotations(t, s)
+	if s.Type == connect.TypeStruct && len(outer) > 1 { // all uses of a named record share its properties; see fieldsOf
+		s.Default = nil
+	}
+	m := avroMeaning{schema: s, unit: cmp.Or(timeUnits[logicalType], timeUnits[s.Name])}
+	if logicalType == "decimal" && s.Type == connect.TypeBytes { // Avro's own properties take precedence
+		s.Name, s.Parameters[connect.ScaleParameter] = connect.DecimalName, scale
+	}
+	if m.decimal = s.Name == connect.DecimalName; m.decimal {
+		m.scale, _ = scaleOf(s) // without a valid scale, reading fails
+		m.precision = precisionOf(s)
+		c.property(t, "precision", &m.precision)
+	}
+	c.meanings[t] = m
 	if len(s.Parameters) == 0 {
 		s.Parameters = nil
 	}
@@ -152,7 +177,10 @@ func (c *avroCoder) fieldsOf(t *schema.AvroType, s *connect.Schema, outer []*sch
 		if c.metadata && c.property(f, "doc", &doc) {
 			s.Parameters[avroSpace+".field.doc."+f.Name()] = doc
 		}
-		var value any
+		var value json.RawMessage
+		if inner.Type == connect.TypeStruct && inner.Name != avroUnion && c.metadata && c.property(f, "default", &value) {
+			inner.Default = c.defaultOf(inner, value) // each field has a default of its own
+		}
 		if f.Type().Kind() != "union" && c.property(f, "default", &value) {
 			annotated := inner.Default != nil
 			if inner.Default = c.defaultOf(inner, value); !annotated && inner.Default != nil {
@@ -215,36 +243,52 @@ func (c *avroCoder) readAnnotations(t *schema.AvroType, s *connect.Schema) {
 		}
 		maps.Copy(s.Parameters, parameters)
 	}
-	var value any
+	var value json.RawMessage
 	if c.property(t, "connect.default", &value) {
 		s.Default = c.defaultOf(s, value)
 	}
 }
 
 // defaultOf converts a default value from an Avro schema. It returns nil for defaults that it does not understand.
-func (c *avroCoder) defaultOf(s *connect.Schema, value any) any {
-	if text, ok := value.(string); ok && s.Type == connect.TypeBytes {
-		b := []byte{}
-		for _, r := range text {
-			b = append(b, byte(r))
-		}
-		result, err := logical(s, b)
-		if err != nil {
-			return nil
-		}
-		return result
-	}
-	text, err := json.Marshal(value)
-	if err != nil {
-		return nil
-	}
+func (c *avroCoder) defaultOf(s *connect.Schema, text json.RawMessage) any {
 	parsed, err := parseJSON(text)
 	if err != nil {
 		return nil
 	}
-	result, err := c.defaults.valueOf(s, parsed)
+	result, err := c.defaults.valueOf(s, withBase64(s, parsed))
 	if err != nil {
 		return nil
 	}
 	return result
+}
+
+// withBase64 rewrites the bytes in a parsed default, in place. Avro uses one character per byte, and JsonConverter uses
+// base64.
+func withBase64(s *connect.Schema, value any) any {
+	if s == nil {
+		return value
+	}
+	switch v := value.(type) {
+	case string:
+		if s.Type == connect.TypeBytes {
+			var b []byte
+			for _, r := range v {
+				b = append(b, byte(r))
+			}
+			return base64.StdEncoding.EncodeToString(b)
+		}
+	case []any:
+		for i := range v {
+			v[i] = withBase64(s.Items, v[i])
+		}
+	case map[string]any:
+		for name := range v {
+			inner := s.Items
+			if i := s.Field(name); i >= 0 {
+				inner = s.Fields[i].Schema
+			}
+			v[name] = withBase64(inner, v[name])
+		}
+	}
+	return value
 }

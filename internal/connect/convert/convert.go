@@ -76,7 +76,12 @@ func New(class string, config map[string]string, o Options) (Converter, error) {
 	if create == nil {
 		return nil, fmt.Errorf("unknown converter %q; use one of %s", class, strings.Join(classes(), ", "))
 	}
-	return create(config)
+	c, err := create(config)
+	if t, ok := c.(text); ok {
+		t.key = o.Key
+		return t, err
+	}
+	return c, err
 }
 
 // boolOption returns a boolean option.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -86,6 +87,9 @@ func differs(line recorded.Line) string {
 			"12345678901234567890": "Java returns a different number",
 		}[string(line.Bytes)]
 	case line.Kind == "decode" && class == "storage.SimpleHeaderConverter":
+		if slices.Contains([]string{"3.4e39", "1e3", "1e400", "007", "+5", "1.0", "1.", " 5", "5 "}, string(line.Bytes)) {
+			return "Java returns a number, which sinks write as a different text"
+		}
 		return map[string]string{
 			"null":       "Java throws a NullPointerException",
 			"2026-13-02": "Java returns a date in the next year",
@@ -94,6 +98,8 @@ func differs(line recorded.Line) string {
 		}[string(line.Bytes)]
 	case class == "storage.SimpleHeaderConverter" && strings.Contains(input, `"struct"`):
 		return "Java returns invalid JSON if there are dates, times, or maps whose keys are not strings"
+	case class == "storage.StringConverter" && strings.Contains(input, `["time",1767323045678]`):
+		return "Java drops the milliseconds"
 	case class == "storage.StringConverter" && strings.Contains(input, `["bytes"`):
 		return "Java returns the byte array's memory address"
 	case class == "storage.StringConverter" && strings.Contains(input, `["map",[[`):

@@ -14,13 +14,15 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
 )
 
 // header is Kafka Connect's SimpleHeaderConverter. Headers are text, and Decode guesses the type of their values. The
 // Java converter ignores any text after a value: for example, it parses "1,2" as 1. In such cases, this converter
-// returns the whole text as a string instead.
+// returns the whole text as a string instead. It does the same with a number that would be written differently, and it
+// returns bytes for a header that is not UTF-8.
 type header struct{}
 
 func (header) Encode(schema *connect.Schema, value any) ([]byte, error) {
@@ -34,7 +36,14 @@ func (header) Decode(data []byte) (*connect.Schema, any, error) {
 	if data == nil {
 		return nil, nil, nil
 	}
+	if !utf8.Valid(data) {
+		return binarySchema, data, nil
+	}
 	schema, value := ParseText(string(data))
+	// An id such as 007 or 12e4 is not the number that it resembles.
+	if schema == nil || (isNumber(schema) || schema.Name == connect.DecimalName) && FormatText(schema, value) != string(data) {
+		return &connect.Schema{Type: connect.TypeString}, string(data), nil
+	}
 	return schema, value, nil
 }
 
@@ -104,7 +113,7 @@ func appendText(b []byte, schema *connect.Schema, value any) (_ []byte, err erro
 		for i, f := range v.Schema.Fields {
 			names[i] = f.Name
 		}
-		return appendTexts(b, names, func(i int, name string) (*connect.Schema, any) { return v.Schema.Fields[i].Schema, v.Get(name) })
+		return appendTexts(b, names, func(i int, _ string) (*connect.Schema, any) { return v.Schema.Fields[i].Schema, v.Values[i] })
 	}
 	return new(jsonConverter).appendValue(b, nil, value)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
 	"slices"
@@ -24,18 +25,20 @@ const (
 
 var (
 	errNull       = errors.New("the value is null, but the schema is not optional")
+	errNoField    = errors.New("the schema has no such field, so the value would be lost; add the field to the schema")
 	errNoScale    = errors.New(`the decimal schema has no valid "scale" parameter`)
 	errNoEnvelope = errors.New(`expected an object with the fields "schema" and "payload"; set schemas.enable=false for plain JSON`)
 )
 
 // jsonConverter is Kafka Connect's JsonConverter. Unlike the Java converter, it returns an error if a value's type does
-// not match its schema, or if there is text after the value.
+// not match its schema, if an object has a property that its schema lacks, or if there is text after the value.
 type jsonConverter struct {
 	schemas       bool            // each record contains its schema
 	content       *connect.Schema // if not nil, the schema of all records; records then omit their schema
 	numeric       bool            // decimal numbers are JSON numbers instead of base64
 	defaultOfNull bool            // null is replaced with the schema's default
 	described     bool            // a JSON Schema describes the values; see jsonSchemas
+	checking      bool            // valueOf only checks types, so it loses nothing by ignoring unknown properties
 
 	encoded map[*connect.Schema][]byte
 	decoded map[string]*connect.Schema
@@ -150,7 +153,11 @@ func (c *jsonConverter) appendValue(b []byte, schema *connect.Schema, value any)
 	case bool:
 		t, b = connect.TypeBoolean, strconv.AppendBool(b, v)
 	case string:
-		t, b = connect.TypeString, appendString(b, v)
+		var err error
+		if b, err = appendData(b, v); err != nil {
+			return nil, err
+		}
+		t = connect.TypeString
 	case []byte:
 		t, b = connect.TypeBytes, appendBase64(b, v)
 	case connect.Decimal:
@@ -229,6 +236,8 @@ func epochValue(schema *connect.Schema, value any) (n int64, ok bool, err error)
 	}
 	n = t.UnixMilli()
 	switch {
+	case time.UnixMilli(n).Unix() != t.Unix(), schema.Name == connect.DateName && n/dayMs != int64(int32(n/dayMs)):
+		return 0, true, fmt.Errorf("the year %d is out of range", t.Year())
 	case schema.Name == connect.DateName && n%dayMs != 0:
 		return 0, true, fmt.Errorf("the date %s has a time of day", t.UTC().Format(time.RFC3339Nano))
 	case schema.Name == connect.DateName:
@@ -272,13 +281,19 @@ func (c *jsonConverter) appendMap(b []byte, schema *connect.Schema, value any) (
 	var entries [][]byte
 	object, isObject := value.(map[string]any)
 	for key, v := range object {
-		entry, err := c.appendValue(append(appendString(nil, key), ':'), itemsOf(schema), v)
+		entry, err := appendData(nil, key)
+		if err == nil {
+			entry, err = c.appendValue(append(entry, ':'), itemsOf(schema), v)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 		entries = append(entries, entry)
 	}
 	if !isObject {
+		if schema != nil && schema.Keys != nil && schema.Keys.Type == connect.TypeString {
+			return nil, errors.New("the keys of a JSON object must be strings, and cannot be null")
+		}
 		for key, v := range value.(map[any]any) {
 			var keys *connect.Schema
 			if schema != nil {
@@ -341,6 +356,9 @@ func appendBase64(b, data []byte) []byte {
 func (c *jsonConverter) Decode(data []byte) (*connect.Schema, any, error) {
 	if data == nil {
 		return nil, nil, nil
+	}
+	if err := checkJSONText(data); err != nil {
+		return nil, nil, err
 	}
 	c.spent = costOf(data)
 	if !c.schemas || c.content != nil {
@@ -442,19 +460,44 @@ func (c *jsonConverter) valueOf(schema *connect.Schema, value any) (any, error) 
 		if !ok {
 			return nil, jsonMismatch(schema, value)
 		}
-		s := connect.NewStruct(schema)
-		for i, f := range schema.Fields {
-			var err error
-			if s.Values[i], err = c.valueOf(f.Schema, object[f.Name]); err != nil {
-				return nil, fmt.Errorf("%s: %w", f.Name, err)
+		return c.structOf(schema, object)
+	case connect.TypeFloat64:
+		// In a JSON Schema, a number can have any number of digits.
+		if n, ok := value.(json.Number); ok && c.described && !c.checking {
+			if _, exact := floatOf(n); !exact {
+				return nil, fmt.Errorf("the number %.100s does not fit into a double", n)
 			}
 		}
-		return s, nil
 	}
 	return scalarOf(schema, value)
 }
 
-// branchOf returns the struct for a union value. It stores the value in the first field that accepts it.
+// structOf converts an object. It returns an error if the struct has no field for a property whose value is not null.
+func (c *jsonConverter) structOf(schema *connect.Schema, object map[string]any) (_ any, err error) {
+	s, used := connect.NewStruct(schema), 0
+	for i, f := range schema.Fields {
+		value, present := object[f.Name]
+		if present {
+			used++
+		} else if f.Schema != nil && f.Schema.Default != nil && c.described {
+			s.Values[i] = f.Schema.Default
+			continue
+		}
+		if s.Values[i], err = c.valueOf(f.Schema, value); err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Name, err)
+		}
+	}
+	if used < len(object) && !c.checking {
+		for _, name := range slices.Sorted(maps.Keys(object)) {
+			if object[name] != nil && schema.Field(name) < 0 {
+				return nil, fmt.Errorf("%s: %w", name, errNoField)
+			}
+		}
+	}
+	return s, nil
+}
+
+// branchOf returns the struct for a union value. It stores the value in the first field that can hold all of it.
 func (c *jsonConverter) branchOf(schema *connect.Schema, value any) (any, error) {
 	for i, f := range schema.Fields {
 		if v, err := c.valueOf(f.Schema, value); err == nil && v != nil {
@@ -530,7 +573,12 @@ func plainValue(value any) any {
 		if d, err := connect.ParseDecimal(string(v)); err == nil && d.Scale == 0 && !bytes.ContainsAny([]byte(v), ".eE") {
 			return d
 		}
-		f, _ := v.Float64() // a number that is too large becomes infinite
+		f, exact := floatOf(v)
+		if !exact {
+			if d, err := connect.ParseDecimal(string(v)); err == nil {
+				return d
+			}
+		}
 		return f
 	case []any:
 		for i := range v {
@@ -542,6 +590,26 @@ func plainValue(value any) any {
 		}
 	}
 	return value
+}
+
+// floatOf returns the float64 that is closest to a number. exact reports whether the number is a text form of that
+// float64: the shortest one, or the one with 17 digits, which many programs write.
+func floatOf(n json.Number) (f float64, exact bool) {
+	f, err := n.Float64()
+	if err != nil {
+		return f, false
+	}
+	var buffer [32]byte
+	if len(n) <= 15 && f != 0 && math.Abs(f) > 1e-300 || string(strconv.AppendFloat(buffer[:0], f, 'f', -1, 64)) == string(n) {
+		return f, true
+	}
+	d, err := connect.ParseDecimal(string(n))
+	if err != nil || d.Unscaled.Sign() == 0 || sameDigits(d, f, 64) {
+		return f, err == nil
+	}
+	long, _ := connect.ParseDecimal(strconv.FormatFloat(f, 'e', 16, 64))
+	long, ok := Rescale(long, d.Scale)
+	return f, ok && long.Unscaled.Cmp(d.Unscaled) == 0
 }
 
 // scalarOf converts a number, string or boolean.
@@ -602,9 +670,8 @@ func integerOf(schema *connect.Schema, number json.Number) (any, error) {
 		}
 		n = whole.Unscaled.Int64()
 	}
-	bits := [...]int{connect.TypeInt8: 8, connect.TypeInt16: 16, connect.TypeInt32: 32, connect.TypeInt64: 64}[schema.Type]
-	if n>>(bits-1) != 0 && n>>(bits-1) != -1 {
-		return nil, fmt.Errorf("the number %s is out of range for the schema type %s", number, typeNames[schema.Type])
+	if err := checkRange(schema, n); err != nil {
+		return nil, err
 	}
 	switch schema.Name {
 	case connect.DateName:

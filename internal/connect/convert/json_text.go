@@ -33,12 +33,20 @@ func plainPrefix[T string | []byte](s T) int {
 	return i
 }
 
+// appendString appends a name or a description. Invalid UTF-8 becomes U+FFFD.
 func appendString(b []byte, s string) []byte {
+	b, _ = appendData(b, s)
+	return b
+}
+
+// appendData appends a string like appendString, but also returns an error if it is not valid UTF-8.
+func appendData(b []byte, s string) (_ []byte, err error) {
+	whole := s
 	b = append(b, '"')
 	for {
 		n := plainPrefix(s)
 		if b, s = append(b, s[:n]...), s[n:]; s == "" {
-			return append(b, '"')
+			return append(b, '"'), err
 		}
 		r, size := utf8.DecodeRuneInString(s)
 		switch s = s[size:]; {
@@ -53,7 +61,9 @@ func appendString(b []byte, s string) []byte {
 		case r < ' ':
 			b = fmt.Appendf(b, `\u%04X`, r)
 		default:
-			b = utf8.AppendRune(b, r) // invalid bytes become U+FFFD
+			if b = utf8.AppendRune(b, r); size == 1 && err == nil {
+				err = CheckUTF8(whole)
+			}
 		}
 	}
 }

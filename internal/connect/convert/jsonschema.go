@@ -24,8 +24,10 @@ const (
 // a union, the data contains only the value of the field that is set. A map whose keys are not strings is an array of
 // objects with the fields "key" and "value".
 type jsonSchemas struct {
-	values   *jsonConverter
-	optional bool // treat properties that the "required" keyword does not list as optional fields
+	values *jsonConverter
+	// Properties that the "required" keyword does not list are optional fields. Converters write no such keyword, so
+	// by default this applies only to schemas from other programs, whose properties have no connect.index.
+	optional, foreignOptional bool
 }
 
 func newJSONSchemas(config map[string]string) (format, error) {
@@ -41,7 +43,15 @@ func newJSONSchemas(config map[string]string) (format, error) {
 	}
 	f := jsonSchemas{values: c.(*jsonConverter)}
 	f.values.described = true
-	f.optional, err = boolOption(config, "use.optional.for.nonrequired", false)
+	keepNull, err := boolOption(config, "ignore.default.for.nullables", false)
+	if err != nil {
+		return nil, err
+	}
+	f.values.defaultOfNull = f.values.defaultOfNull && !keepNull
+	if f.optional, err = boolOption(config, "use.optional.for.nonrequired", false); err != nil {
+		return nil, err
+	}
+	f.foreignOptional, err = boolOption(config, "use.optional.for.nonrequired", true)
 	return f, err
 }
 
@@ -190,7 +200,7 @@ type jsonSchemaNode struct {
 	Defs                 map[string]*jsonSchemaNode `json:"$defs"`
 	Title                string                     `json:"title"`
 	Description          string                     `json:"description"`
-	Default              any                        `json:"default"`
+	Default              json.RawMessage            `json:"default"`
 	ConnectType          string                     `json:"connect.type"`
 	Index                *int                       `json:"connect.index"`
 	Version              int                        `json:"connect.version"`
@@ -230,6 +240,7 @@ type jsonSchemaCoder struct {
 	root    *jsonSchemaNode
 	connect *connect.Schema
 	spent   cost // the cost of the schema
+	foreign bool // the schema was not derived from the values that the coder writes
 }
 
 func (f jsonSchemas) open(s *schema.Schema, kept *cost) (coder, error) {
@@ -248,10 +259,29 @@ func (c *jsonSchemaCoder) record() string          { return c.root.Title }
 func (c *jsonSchemaCoder) schema() *connect.Schema { return c.connect }
 
 func (c *jsonSchemaCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, error) {
-	return c.values.appendValue(b, s, value)
+	result, err := c.values.appendValue(b, s, value)
+	if err != nil || !c.foreign {
+		return result, err
+	}
+	c.values.checking = true
+	_, err = c.decode(result[len(b):])
+	c.values.checking = false
+	if err != nil {
+		return nil, fmt.Errorf("the value does not fit the registered schema: %w", err)
+	}
+	return result, nil
+}
+
+// expect prepares the coder for values whose own schema s is not the registered one.
+func (c *jsonSchemaCoder) expect(s *connect.Schema) error {
+	c.foreign = true
+	return sameMeaning(c.connect, s, c.values.numeric)
 }
 
 func (c *jsonSchemaCoder) decode(data []byte) (any, error) {
+	if err := checkJSONText(data); err != nil {
+		return nil, err
+	}
 	parsed, err := parseJSON(data)
 	if err != nil {
 		return nil, err
@@ -337,11 +367,9 @@ func (c *jsonSchemaCoder) schemaOf(n *jsonSchemaNode, depth int) (s *connect.Sch
 		return nil, fmt.Errorf("the schema has a missing or unknown type %q", kind)
 	}
 	if err == nil && n.Default != nil {
-		if text, err := json.Marshal(n.Default); err == nil {
-			c.spent += cost(10 * len(text))
-			if parsed, err := parseJSON(text); err == nil {
-				s.Default, _ = c.values.valueOf(s, parsed) // a default of the wrong type is ignored
-			}
+		c.spent += cost(10 * len(n.Default))
+		if parsed, err := parseJSON(n.Default); err == nil {
+			s.Default, _ = c.values.valueOf(s, parsed) // a default of the wrong type is ignored
 		}
 	}
 	return s, err
@@ -443,6 +471,14 @@ func (c *jsonSchemaCoder) propertiesOf(n *jsonSchemaNode, s *connect.Schema, dep
 		s.Items, err = c.schemaOf(n.AdditionalProperties.schema(), depth)
 		return err
 	}
+	more := n.AdditionalProperties
+	if len(n.Properties) == 0 && (more == nil && n.Properties == nil || more != nil && string(more.text) != "false") { // any name is allowed
+		s.Type, s.Keys = connect.TypeMap, &connect.Schema{Type: connect.TypeString}
+		if items := more.schema(); items != nil && (items.Type != nil || items.Ref != "" || len(items.Enum)+len(items.OneOf)+len(items.AnyOf)+len(items.AllOf) > 0) {
+			s.Items, err = c.schemaOf(items, depth)
+		}
+		return err
+	}
 	s.Type, s.Fields = connect.TypeStruct, []connect.Field{}
 	names := slices.SortedFunc(maps.Keys(n.Properties), func(a, b string) int {
 		if x, y := n.Properties[a].position(), n.Properties[b].position(); x != y {
@@ -455,7 +491,7 @@ func (c *jsonSchemaCoder) propertiesOf(n *jsonSchemaNode, s *connect.Schema, dep
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		if c.optional && !slices.Contains(n.Required, name) {
+		if (c.optional || c.foreignOptional && n.Properties[name].Index == nil) && !slices.Contains(n.Required, name) {
 			optional := *inner
 			optional.Optional = true
 			inner = &optional

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"fmt"
 	"math/big"
 	"strconv"
 	"strings"
@@ -89,4 +90,13 @@ func scaleOf(schema *connect.Schema) (int, error) {
 		return 0, errNoScale
 	}
 	return scale, nil
+}
+
+// checkRange returns an error if n does not fit the schema, which must have an integer type.
+func checkRange(schema *connect.Schema, n int64) error {
+	bits := [...]int{connect.TypeInt8: 8, connect.TypeInt16: 16, connect.TypeInt32: 32, connect.TypeInt64: 64}[schema.Type]
+	if n>>(bits-1) != 0 && n>>(bits-1) != -1 {
+		return fmt.Errorf("the number %d is out of range for the schema type %s", n, typeNames[schema.Type])
+	}
+	return nil
 }

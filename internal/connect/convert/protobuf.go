@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/schema"
 )
@@ -25,23 +27,37 @@ const (
 	// fieldMeta is the field number of the confluent.field_meta option, and metaParams is the number of its params
 	// field.
 	fieldMeta, metaParams = 1088, 2
+
+	// With connect.meta.data, metaName is the key for a schema's name, and metaParameter prefixes its parameters.
+	metaName, metaParameter = "connect.name", "connect.parameters."
 )
 
 // protobuf implements format. Each struct becomes a message with the fields in the same order.
 type protobuf struct {
 	enhanced bool // each struct is named after its message's fully qualified name
-	optional bool // null is preserved: nullable fields are optional in the message
 	scrub    bool // invalid names are sanitized
+	metadata bool // options carry the names and parameters of schemas
+	keepNull bool // null stays null in optional fields that have a default
+
+	// These fields follow from optional.for.nullables, which can be true, false or unset.
+	optional bool // true: only fields with presence are read as optional
+	presence bool // true, or unset while the converter registers schemas: nullable fields get the label "optional"
+	noZero   bool // true or unset: null is an error where readers would see 0, "" or an empty list
 }
 
 func newProtobuf(config map[string]string) (format, error) {
 	var p protobuf
-	for name, value := range map[string]*bool{"enhanced.protobuf.schema.support": &p.enhanced, "optional.for.nullables": &p.optional, "scrub.invalid.names": &p.scrub} {
+	for name, value := range map[string]*bool{"enhanced.protobuf.schema.support": &p.enhanced, "optional.for.nullables": &p.optional, "scrub.invalid.names": &p.scrub,
+		"connect.meta.data": &p.metadata, "ignore.default.for.nullables": &p.keepNull} {
 		var err error
 		if *value, err = boolOption(config, name, false); err != nil {
 			return nil, err
 		}
 	}
+	// The callers and the loop have already checked both options.
+	registers, _ := boolOption(config, "auto.register.schemas", true)
+	p.noZero, _ = boolOption(config, "optional.for.nullables", true)
+	p.presence, p.keepNull = p.optional || p.noZero && registers, p.keepNull || p.optional
 	if wrapper, err := boolOption(config, "wrapper.for.nullables", false); err != nil || wrapper {
 		return nil, cmp.Or(err, errors.New("wrapper.for.nullables is not supported; use optional.for.nullables"))
 	}
@@ -83,7 +99,13 @@ func (p protobuf) text(s *connect.Schema) (string, error) {
 	var b strings.Builder
 	b.WriteString("syntax = \"proto3\";\n")
 	if space, _ := splitName(s.Name); space != "" {
-		fmt.Fprintf(&b, "package %s;\n", space)
+		parts := strings.Split(space, ".")
+		for i, part := range parts {
+			if !protoreflect.Name(part).IsValid() {
+				parts[i] = p.valid(part)
+			}
+		}
+		fmt.Fprintf(&b, "package %s;\n", strings.Join(parts, "."))
 	}
 	for _, file := range slices.Sorted(maps.Keys(w.imports)) {
 		fmt.Fprintf(&b, "import %q;\n", file)
@@ -114,6 +136,10 @@ func (w *protobufWriter) messageName(s *connect.Schema, field string) string {
 
 func (w *protobufWriter) message(b *bytes.Buffer, s *connect.Schema, name string) error {
 	fmt.Fprintf(b, "message %s {\n", name)
+	if w.metadata && s.Name != "" {
+		w.imports["confluent/meta.proto"] = true
+		fmt.Fprintf(b, "option (confluent.message_meta) = { params: [{ key: %q, value: %q }] };\n", metaName, s.Name)
+	}
 	written := map[string]*connect.Schema{}
 	next := 1
 	for _, f := range s.Fields {
@@ -154,7 +180,7 @@ func (w *protobufWriter) field(b *bytes.Buffer, f connect.Field, next *int, writ
 		if s == nil || s.Type == connect.TypeArray || s.Type == connect.TypeMap {
 			return "", errors.New("a Protobuf value cannot contain arrays of arrays or maps")
 		}
-	case w.optional && s.Optional && mayBeOptional && s.Type != connect.TypeMap:
+	case w.presence && s.Optional && mayBeOptional && s.Type != connect.TypeMap:
 		label = "optional "
 	}
 	name := w.valid(f.Name)
@@ -174,6 +200,9 @@ func (w *protobufWriter) field(b *bytes.Buffer, f connect.Field, next *int, writ
 
 // options returns the field options that carry what the Protobuf type cannot express.
 func (w *protobufWriter) options(s *connect.Schema) string {
+	if s.Type == connect.TypeMap {
+		s = s.Items
+	}
 	var params []string
 	add := func(key, value string) {
 		if value != "" {
@@ -186,6 +215,14 @@ func (w *protobufWriter) options(s *connect.Schema) string {
 		add("scale", s.Parameters[connect.ScaleParameter])
 	case s.Type == connect.TypeInt8 || s.Type == connect.TypeInt16:
 		add("connect.type", typeNames[s.Type])
+	}
+	if _, isMessage := messageTypes[s.Name]; w.metadata && !isMessage && s.Type != connect.TypeStruct {
+		add(metaName, s.Name)
+		for _, name := range slices.Sorted(maps.Keys(s.Parameters)) {
+			if !strings.HasPrefix(name, protobufSpace) {
+				add(metaParameter+name, s.Parameters[name])
+			}
+		}
 	}
 	if len(params) == 0 {
 		return ""

@@ -3,9 +3,11 @@ package convert
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"strconv"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
@@ -67,6 +69,9 @@ type protobufReader struct{ spent cost }
 func (r *protobufReader) message(message protoreflect.Message, s *connect.Schema) (any, error) {
 	if err := r.spent.add(fieldCost * (1 + len(s.Fields))); err != nil {
 		return nil, err
+	}
+	if number, _, size := protowire.ConsumeTag(message.GetUnknown()); size > 0 {
+		return nil, fmt.Errorf("field number %d: %w", number, errNoField)
 	}
 	result := connect.NewStruct(s)
 	m := message.Descriptor()
@@ -163,14 +168,17 @@ func (r *protobufReader) single(f protoreflect.FieldDescriptor, v protoreflect.V
 	case int32:
 		switch s.Type {
 		case connect.TypeInt8:
-			return int8(value), nil
+			return int8(value), checkRange(s, int64(value))
 		case connect.TypeInt16:
-			return int16(value), nil
+			return int16(value), checkRange(s, int64(value))
 		}
 		return value, nil
 	case uint32:
 		return int64(value), nil
 	case uint64:
+		if value > math.MaxInt64 {
+			return nil, fmt.Errorf("the number %d is out of range for int64, the largest integer type of connectors", value)
+		}
 		return int64(value), nil
 	case protoreflect.EnumNumber:
 		if symbol := f.Enum().Values().ByNumber(value); symbol != nil {
@@ -214,7 +222,11 @@ func fromLogicalMessage(message protoreflect.Message, s *connect.Schema) (any, e
 		}
 		return result, nil
 	case connect.DateName:
-		return time.Date(numbers["year"], time.Month(numbers["month"]), numbers["day"], 0, 0, 0, 0, time.UTC), nil
+		t := time.Date(numbers["year"], time.Month(numbers["month"]), numbers["day"], 0, 0, 0, 0, time.UTC)
+		if int(t.Month()) != numbers["month"] || t.Day() != numbers["day"] { // Protobuf allows 0 for an unknown part
+			return nil, fmt.Errorf("%d-%02d-%02d is not a complete, valid date", numbers["year"], numbers["month"], numbers["day"])
+		}
+		return t, nil
 	case connect.TimeName:
 		return time.Date(1970, 1, 1, numbers["hours"], numbers["minutes"], numbers["seconds"], numbers["nanos"], time.UTC), nil
 	}

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -15,6 +16,9 @@ import (
 	"github.com/gregorhq/gregor/connect"
 )
 
+var errNoPresence = errors.New("the value is null, which this Protobuf field cannot express; " +
+	"use another converter, or set optional.for.nullables=false to write zeros and empty values instead")
+
 func (c *protobufCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, error) {
 	v, err := c.toMessage(c.main, value)
 	if err != nil {
@@ -28,13 +32,16 @@ func (c *protobufCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, 
 func (c *protobufCoder) toMessage(m protoreflect.MessageDescriptor, value any) (protoreflect.Message, error) {
 	message := dynamicpb.NewMessage(m)
 	set := func(name string, s *connect.Schema, value any) error {
-		if value == nil && s != nil && !c.optional {
+		if value == nil && s != nil && !(c.keepNull && s.Optional) {
 			value = s.Default
 		}
+		f := m.Fields().ByName(protoreflect.Name(c.valid(name)))
 		if value == nil {
+			if f != nil && !f.HasPresence() && c.noZero {
+				return fmt.Errorf("%s: %w", name, errNoPresence)
+			}
 			return nil
 		}
-		f := m.Fields().ByName(protoreflect.Name(c.valid(name)))
 		if f == nil {
 			return fmt.Errorf("the message %s has no field %q", m.FullName(), name)
 		}
@@ -115,9 +122,16 @@ func (c *protobufCoder) setField(message protoreflect.Message, f protoreflect.Fi
 // toField converts a value for a field, or for an element of a repeated field.
 func (c *protobufCoder) toField(f protoreflect.FieldDescriptor, s *connect.Schema, value any) (none protoreflect.Value, err error) {
 	switch v := value.(type) {
+	case nil:
+		return none, errors.New("a Protobuf list or map cannot contain null; use another converter")
 	case connect.Decimal, time.Time:
 		if f.Message() != nil {
 			return c.toLogicalMessage(f.Message(), s, v)
+		}
+		if d, ok := v.(connect.Decimal); ok && (f.Kind() == protoreflect.Uint64Kind || f.Kind() == protoreflect.Fixed64Kind) {
+			if whole, exact := Rescale(d, 0); exact && whole.Unscaled.IsUint64() {
+				return protoreflect.ValueOfUint64(whole.Unscaled.Uint64()), nil
+			}
 		}
 	case int8, int16, int32, int64:
 		n := reflect.ValueOf(v).Int()
@@ -133,7 +147,9 @@ func (c *protobufCoder) toField(f protoreflect.FieldDescriptor, s *connect.Schem
 				return protoreflect.ValueOfUint32(uint32(n)), nil
 			}
 		case protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
-			return protoreflect.ValueOfUint64(uint64(n)), nil
+			if n >= 0 {
+				return protoreflect.ValueOfUint64(uint64(n)), nil
+			}
 		}
 	case float32:
 		switch f.Kind() {
@@ -153,7 +169,7 @@ func (c *protobufCoder) toField(f protoreflect.FieldDescriptor, s *connect.Schem
 	case string:
 		switch f.Kind() {
 		case protoreflect.StringKind:
-			return protoreflect.ValueOfString(v), nil
+			return protoreflect.ValueOfString(v), CheckUTF8(v)
 		case protoreflect.EnumKind:
 			symbol := f.Enum().Values().ByName(protoreflect.Name(v))
 			if symbol == nil {
@@ -184,9 +200,11 @@ func (c *protobufCoder) toLogicalMessage(m protoreflect.MessageDescriptor, s *co
 	case connect.Decimal:
 		fields["value"], fields["precision"], fields["scale"] = DecimalBytes(v), int64(len(strings.TrimPrefix(v.Unscaled.String(), "-"))), int64(v.Scale)
 	case time.Time:
-		if s != nil {
-			if _, _, err := epochValue(s, v); err != nil {
-				return none, err
+		for name, message := range messageTypes { // the value must be valid in its own type and in the message's
+			if message[0] == string(m.FullName()) || s != nil && s.Name == name {
+				if _, _, err := epochValue(&connect.Schema{Name: name}, v); err != nil {
+					return none, err
+				}
 			}
 		}
 		v = v.UTC()

@@ -1,10 +1,12 @@
 package convert
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -69,6 +71,13 @@ func (c *protobufCoder) schemaOf(m protoreflect.MessageDescriptor, outer []proto
 	if c.enhanced {
 		s.Name = string(m.FullName())
 	}
+	meta, size := metaOf(m)
+	if err := c.spent.add(size); err != nil {
+		return nil, err
+	}
+	if _, isLogical := messageTypes[meta[metaName]]; meta[metaName] != "" && !isLogical {
+		s.Name = meta[metaName]
+	}
 	for i := range m.Oneofs().Len() {
 		union := m.Oneofs().Get(i)
 		if union.IsSynthetic() {
@@ -111,7 +120,7 @@ func unionField(union protoreflect.OneofDescriptor) string {
 }
 
 func (c *protobufCoder) fieldOf(f protoreflect.FieldDescriptor, outer []protoreflect.FullName) (connect.Field, error) {
-	s, err := c.typeOfField(f, outer)
+	s, err := c.typeOfField(f, f, outer)
 	if err != nil {
 		return connect.Field{}, fmt.Errorf("%s: %w", f.Name(), err)
 	}
@@ -127,9 +136,10 @@ func (c *protobufCoder) fieldOf(f protoreflect.FieldDescriptor, outer []protoref
 	return connect.Field{Name: string(f.Name()), Schema: s}, nil
 }
 
-// typeOfField returns the schema for a field, or for its elements if it is repeated.
-func (c *protobufCoder) typeOfField(f protoreflect.FieldDescriptor, outer []protoreflect.FullName) (*connect.Schema, error) {
-	meta, size := metaOf(f)
+// typeOfField returns the schema for a field, or for its elements if it is repeated. declared is the field that has
+// the options: the map field if f is the value of a map's entry, and otherwise f.
+func (c *protobufCoder) typeOfField(f, declared protoreflect.FieldDescriptor, outer []protoreflect.FullName) (*connect.Schema, error) {
+	meta, size := metaOf(declared)
 	if f.Enum() != nil {
 		size += partCost * f.Enum().Values().Len()
 	}
@@ -137,13 +147,31 @@ func (c *protobufCoder) typeOfField(f protoreflect.FieldDescriptor, outer []prot
 		return nil, err
 	}
 	if f.IsMap() {
-		keys, err := c.typeOfField(f.MapKey(), outer)
+		keys, err := c.typeOfField(f.MapKey(), f.MapKey(), outer)
 		if err != nil {
 			return nil, err
 		}
-		items, err := c.typeOfField(f.MapValue(), outer)
+		items, err := c.typeOfField(f.MapValue(), f, outer)
 		return &connect.Schema{Type: connect.TypeMap, Keys: keys, Items: items}, err
 	}
+	s, err := c.typeOfValue(f, meta, outer)
+	if _, isLogical := messageTypes[meta[metaName]]; err != nil || isLogical || f.Message() != nil {
+		return s, err
+	}
+	s.Name = cmp.Or(meta[metaName], s.Name)
+	for key, value := range meta {
+		if name, ok := strings.CutPrefix(key, metaParameter); ok {
+			if s.Parameters == nil {
+				s.Parameters = map[string]string{}
+			}
+			s.Parameters[name] = value
+		}
+	}
+	return s, nil
+}
+
+// typeOfValue returns the schema for one value of a field that is not a map. meta is the result of metaOf.
+func (c *protobufCoder) typeOfValue(f protoreflect.FieldDescriptor, meta map[string]string, outer []protoreflect.FullName) (*connect.Schema, error) {
 	switch f.Kind() {
 	case protoreflect.Int32Kind, protoreflect.Sint32Kind, protoreflect.Sfixed32Kind:
 		for _, t := range []connect.Type{connect.TypeInt8, connect.TypeInt16} {
@@ -191,8 +219,8 @@ func (c *protobufCoder) typeOfField(f protoreflect.FieldDescriptor, outer []prot
 	return &connect.Schema{Type: connect.TypeInt64}, nil
 }
 
-// metaOf returns the parameters in the confluent.field_meta option, and the size of all options.
-func metaOf(f protoreflect.FieldDescriptor) (params map[string]string, size int) {
+// metaOf returns the parameters in the confluent.field_meta or confluent.message_meta option, and the size of all options.
+func metaOf(f protoreflect.Descriptor) (params map[string]string, size int) {
 	options, err := proto.Marshal(f.Options())
 	if err != nil || len(options) == 0 {
 		return nil, 0

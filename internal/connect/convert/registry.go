@@ -239,6 +239,11 @@ func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 		if e.coder, err = t.load(ctx, found.Schema); err != nil {
 			return e, err
 		}
+		if c, ok := e.coder.(*jsonSchemaCoder); ok { // the other formats write each value as its registered type
+			if err := c.expect(s); err != nil {
+				return e, err
+			}
+		}
 	}
 	e.header = binary.BigEndian.AppendUint32([]byte{0}, uint32(id))
 	return e, nil

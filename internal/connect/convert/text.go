@@ -7,14 +7,18 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
 )
 
 // text is Kafka Connect's StringConverter.
-type text struct{ latin1 bool }
+type text struct{ latin1, key bool }
 
-var textSchema = &connect.Schema{Type: connect.TypeString, Optional: true}
+var (
+	textSchema   = &connect.Schema{Type: connect.TypeString, Optional: true}
+	binarySchema = &connect.Schema{Type: connect.TypeBytes, Optional: true}
+)
 
 func newText(config map[string]string) (Converter, error) {
 	encoding := config["converter.encoding"]
@@ -42,19 +46,26 @@ func (c text) Encode(_ *connect.Schema, value any) ([]byte, error) {
 	b := make([]byte, 0, len(s))
 	for _, r := range s {
 		if r > 0xff {
-			r = '?'
+			return nil, fmt.Errorf("ISO-8859-1 does not have the character %q; set converter.encoding=UTF-8", r)
 		}
 		b = append(b, byte(r))
 	}
 	return b, nil
 }
 
+// Decode returns a key that is not UTF-8 as bytes, instead of an error, because many sinks do not use the key at all.
 func (c text) Decode(data []byte) (*connect.Schema, any, error) {
 	if data == nil {
 		return textSchema, nil, nil
 	}
-	if !c.latin1 {
-		return textSchema, strings.ToValidUTF8(string(data), "\uFFFD"), nil
+	switch {
+	case c.latin1:
+	case utf8.Valid(data):
+		return textSchema, string(data), nil
+	case c.key:
+		return binarySchema, data, nil
+	default:
+		return nil, nil, fmt.Errorf("the value %.40q is not valid UTF-8; set converter.encoding, or use ByteArrayConverter", data)
 	}
 	runes := make([]rune, len(data))
 	for i, b := range data {
@@ -74,7 +85,7 @@ func javaString(value any) string {
 	case []byte:
 		return base64.StdEncoding.EncodeToString(v)
 	case time.Time:
-		return v.UTC().Format("Mon Jan 02 15:04:05 UTC 2006")
+		return v.UTC().Format("Mon Jan 02 15:04:05.999999999 UTC 2006") // Java drops the fraction
 	case []any:
 		items := make([]string, len(v))
 		for i, item := range v {

@@ -1,5 +1,5 @@
 // Package recorded reads the recorded results of running Java's Kafka Connect on many inputs. The converter and
-// transformation tests use them.
+// transformation tests use them. The package also generates random values for the tests of converters and file formats.
 package recorded
 
 import (
