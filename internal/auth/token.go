@@ -24,7 +24,17 @@ type TokenRules struct {
 }
 
 // TokenKeys are the public keys of an OAuth provider.
-type TokenKeys struct{ keys []jose.JSONWebKey }
+type TokenKeys struct {
+	keys    []jose.JSONWebKey
+	ignored []ignoredKey
+}
+
+// ignoredKey is a key that cannot verify signatures.
+type ignoredKey struct{ id, reason string }
+
+func (k ignoredKey) String() string {
+	return fmt.Sprintf("the key %.100q is ignored: %.200s", k.id, k.reason)
+}
 
 // ErrTokenKey is returned when no known key verifies a token's signature. The provider may have rotated its keys.
 var ErrTokenKey = errors.New("the token is not signed with a key from the OAuth provider")
@@ -48,19 +58,54 @@ func ParseTokenKeys(text []byte) (all TokenKeys, err error) {
 		return all, fmt.Errorf("invalid key set: %w", err)
 	}
 	for _, one := range set.Keys {
-		var key jose.JSONWebKey
-		if err := key.UnmarshalJSON(one); err != nil || !key.Valid() || !key.IsPublic() || key.Use == "enc" {
-			continue
+		if key, err := parseTokenKey(one); err != nil {
+			all.ignored = append(all.ignored, ignoredKey{key.KeyID, err.Error()})
+		} else {
+			all.keys = append(all.keys, key)
 		}
-		if public, ok := key.Key.(*rsa.PublicKey); ok && public.N.BitLen() < minRSABits {
-			continue
-		}
-		all.keys = append(all.keys, key)
+	}
+	if len(all.keys) == 0 && len(all.ignored) > 0 {
+		return all, fmt.Errorf("the key set contains no public signing key; %v", all.ignored[0])
 	}
 	if len(all.keys) == 0 {
 		return all, errors.New("the key set contains no public signing key")
 	}
 	return all, nil
+}
+
+// parseTokenKey parses one key. After an error, the result has only the key's id.
+//
+// Some providers pad base64 values, or attach certificates that Go rejects. The numbers of the key are enough to verify
+// a signature, and the node trusts them because of where they come from, so it drops the padding and the certificates.
+func parseTokenKey(text []byte) (key jose.JSONWebKey, err error) {
+	var fields map[string]any
+	if err := json.Unmarshal(text, &fields); err != nil {
+		return key, errors.New("it is not a JSON object")
+	}
+	for _, name := range []string{"x5c", "x5t", "x5t#S256", "x5u"} {
+		delete(fields, name)
+	}
+	for _, name := range []string{"n", "e", "x", "y"} {
+		if value, ok := fields[name].(string); ok {
+			fields[name] = strings.TrimRight(value, "=")
+		}
+	}
+	if text, err = json.Marshal(fields); err == nil {
+		err = key.UnmarshalJSON(text)
+	}
+	switch public, isRSA := key.Key.(*rsa.PublicKey); {
+	case err != nil:
+	case !key.Valid() || !key.IsPublic():
+		err = errors.New("it is not a valid public key")
+	case key.Use == "enc":
+		err = errors.New("it is for encryption")
+	case isRSA && public.N.BitLen() < minRSABits:
+		err = fmt.Errorf("it has %d bits, but needs at least %d", public.N.BitLen(), minRSABits)
+	default:
+		return key, nil
+	}
+	id, _ := fields["kid"].(string)
+	return jose.JSONWebKey{KeyID: id}, err
 }
 
 // Verify checks a token. It returns the user name and the token's expiry time, extended by the allowed skew.
@@ -70,6 +115,11 @@ func (r *TokenRules) Verify(token string, keys TokenKeys, now time.Time) (user s
 		return "", end, errors.New("the token is not a signed JWT, or uses an algorithm that is not allowed")
 	}
 	if !keys.verify(parsed) {
+		for _, key := range keys.ignored {
+			if key.id == parsed.Headers[0].KeyID {
+				return "", end, fmt.Errorf("%w; %v", ErrTokenKey, key)
+			}
+		}
 		return "", end, ErrTokenKey
 	}
 	var claims jwt.Claims

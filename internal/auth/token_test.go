@@ -180,3 +180,33 @@ func FuzzBearer(f *testing.F) {
 		}
 	})
 }
+
+// TestSloppyKeys uses keys with padded base64 and a certificate that does not parse. The error for a key that cannot be
+// used names the key.
+func TestSloppyKeys(t *testing.T) {
+	private, err := rsa.GenerateKey(rand.Reader, 2048)
+	if err != nil {
+		t.Fatal(err)
+	}
+	encode := base64.URLEncoding.EncodeToString
+	set, err := json.Marshal(map[string]any{"keys": []any{
+		map[string]any{"kty": "RSA", "kid": "padded", "e": "AQAB", "n": encode(private.N.Bytes()), "x5t": encode(make([]byte, 20)), "x5c": []string{"AAAA"}},
+		map[string]any{"kty": "RSA", "kid": "short", "e": "AQAB", "n": encode(private.N.Bytes()[:128])},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys, err := ParseTokenKeys(set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rules := TokenRules{Issuer: "issuer", Audience: []string{"kafka"}, UserClaim: "sub"}
+	claims := map[string]any{"iss": "issuer", "aud": "kafka", "sub": "alice", "iat": tokenTime.Unix(), "exp": tokenTime.Unix() + 60}
+	if user, _, err := rules.Verify(signToken(t, jose.RS256, private, "padded", claims), keys, tokenTime); user != "alice" {
+		t.Errorf("got %q, %v", user, err)
+	}
+	_, _, err = rules.Verify(signToken(t, jose.RS256, private, "short", claims), keys, tokenTime)
+	if !errors.Is(err, ErrTokenKey) || !strings.Contains(err.Error(), `the key "short" is ignored: it has 1024 bits`) {
+		t.Errorf("got %v", err)
+	}
+}
