@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 	"io"
+	"maps"
 
 	"github.com/klauspost/compress/s2"
 
@@ -35,7 +36,9 @@ func newAvro(w io.Writer, schema *connect.Schema, config connect.Config, mixed b
 	}
 	required := *schema
 	required.Optional = false // records never have a null value
-	text, encode, err := convert.Avro(config, &required)
+	options := maps.Clone(config)
+	options["ignore.default.for.nullables"] = "true" // the record's converter has already chosen between null and the default
+	text, encode, err := convert.Avro(options, &required)
 	if err != nil {
 		return nil, err
 	}

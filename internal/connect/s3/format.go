@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
@@ -44,15 +45,30 @@ func newFormat(config connect.Config) (*format, error) {
 			if !ok {
 				return nil, errors.New("ByteArrayFormat needs values of type bytes; use ByteArrayConverter as value.converter")
 			}
-			return b, nil
+			return b, checkSeparator(b, separator)
 		}), nil
 	default:
-		converter, err := convert.New("org.apache.kafka.connect.json.JsonConverter", map[string]string{"schemas.enable": "false", "decimal.format": config["json.decimal.format"]}, convert.Options{})
+		// The record's converter has already chosen between null and the default.
+		options := map[string]string{"schemas.enable": "false", "replace.null.with.default": "false", "decimal.format": config["json.decimal.format"]}
+		converter, err := convert.New("org.apache.kafka.connect.json.JsonConverter", options, convert.Options{})
 		if err != nil {
 			return nil, err
 		}
 		return lines(config, ".json", "\n", converter.Encode), nil
 	}
+}
+
+// checkSeparator returns an error if a reader would find a separator before the end of the record. That includes a
+// separator that begins in the record and ends in the separator after it.
+func checkSeparator(record []byte, separator string) error {
+	if separator == "" {
+		return nil
+	}
+	tail := record[max(len(record)-len(separator)+1, 0):]
+	if bytes.Contains(record, []byte(separator)) || strings.Index(string(tail)+separator, separator) < len(tail) {
+		return fmt.Errorf("the value contains the separator %q, so it would be read as several records; choose another format.bytearray.separator", separator)
+	}
+	return nil
 }
 
 // lines returns a format whose files have a separator after each record, and no schema.
@@ -186,7 +202,7 @@ func fitsInto(to, from *connect.Schema, mixed bool) bool {
 	if to == from || to == nil || from == nil {
 		return to == from
 	}
-	if to.Name != from.Name || to.Parameters[connect.ScaleParameter] != from.Parameters[connect.ScaleParameter] {
+	if to.Name != from.Name || !parametersFit(to, from, mixed) {
 		return false
 	}
 	if to.Type != from.Type || to.Optional != from.Optional {
@@ -209,6 +225,23 @@ func fitsInto(to, from *connect.Schema, mixed bool) bool {
 	}
 	for _, f := range to.Fields {
 		if from.Field(f.Name) < 0 && !f.Schema.Optional && f.Schema.Default == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// parametersFit is the part of fitsInto that compares the parameters that limit a type's values: the scale and
+// precision of decimals, and the symbols of enums.
+func parametersFit(to, from *connect.Schema, mixed bool) bool {
+	if to.Name == connect.DecimalName {
+		has, _ := strconv.Atoi(to.Parameters[precisionParameter]) // 0 if it is not known
+		needs, _ := strconv.Atoi(from.Parameters[precisionParameter])
+		wide := has == needs || mixed && needs > 0 && has > needs
+		return wide && to.Parameters[connect.ScaleParameter] == from.Parameters[connect.ScaleParameter]
+	}
+	for name := range from.Parameters {
+		if _, ok := to.Parameters[name]; !ok && strings.HasPrefix(name, "io.confluent.connect.avro.Enum") {
 			return false
 		}
 	}

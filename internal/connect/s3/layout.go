@@ -8,9 +8,11 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // layout decides which folder a record belongs to, and how files are named.
@@ -59,9 +61,12 @@ func (l *layout) time(r *connect.Record) (time.Time, error) {
 		return r.Timestamp, nil
 	case "RecordField":
 		name := l.config["timestamp.field"]
-		value, err := field(r.Value, name)
+		schema, value, err := field(r.Value, name)
 		if err != nil {
 			return time.Time{}, err
+		}
+		if kind := debezium.Logical(schema); kind != "" && kind != "json" {
+			return l.logicalTime(schema, value, name)
 		}
 		switch v := value.(type) {
 		case time.Time:
@@ -81,23 +86,38 @@ func (l *layout) time(r *connect.Record) (time.Time, error) {
 	}
 }
 
-// field returns the value of a field. Dots separate the names of nested fields.
-func field(value any, path string) (any, error) {
+// logicalTime returns the time in a field with a logical type. It reads Debezium's dates and timestamps without a zone
+// as local times, so that their folder has the same date.
+func (l *layout) logicalTime(schema *connect.Schema, value any, name string) (time.Time, error) {
+	t, ok := debezium.Time(schema, value)
+	if !ok || debezium.Logical(schema) == "time" {
+		return t, fmt.Errorf("value %v of field %s with type %s is not a finite date or timestamp", value, name, schema.Name)
+	}
+	if debezium.Zoneless(schema) || schema.Name == timePrefix+"Date" {
+		t = time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), l.zone)
+	}
+	return t, nil
+}
+
+// field returns the schema, if there is one, and the value of a field. Dots separate the names of nested fields.
+func field(value any, path string) (schema *connect.Schema, _ any, _ error) {
 	for name := range strings.SplitSeq(path, ".") {
 		found := false
 		switch v := value.(type) {
 		case *connect.Struct:
-			if found = v.Schema.Field(name) >= 0; found {
-				value = v.Get(name)
+			if i := v.Schema.Field(name); i >= 0 {
+				schema, value, found = v.Schema.Fields[i].Schema, v.Values[i], true
 			}
 		case map[string]any:
-			value, found = v[name]
+			if value, found = v[name]; schema != nil {
+				schema = schema.Items
+			}
 		}
 		if !found {
-			return nil, fmt.Errorf("the record has no field %s", path)
+			return nil, nil, fmt.Errorf("the record has no field %s", path)
 		}
 	}
-	return value, nil
+	return schema, value, nil
 }
 
 // folder returns the folder of a record inside the topic's folder.
@@ -110,7 +130,7 @@ func (l *layout) folder(r *connect.Record, t time.Time) (string, error) {
 	}
 	var folders []string
 	for _, name := range l.fields {
-		value, err := field(r.Value, name)
+		_, value, err := field(r.Value, name)
 		if err != nil {
 			return "", err
 		}
@@ -130,8 +150,9 @@ func (l *layout) folder(r *connect.Record, t time.Time) (string, error) {
 // escape replaces characters that would change the path, as Hive does. Query engines decode the escape sequences.
 func escape(s string) string {
 	var b strings.Builder
+	binary := !utf8.ValidString(s) // the names of files must be UTF-8
 	for i := range len(s) {
-		if c := s[i]; c < ' ' || c == 0x7f || strings.IndexByte(`"#%'*/:=?\{[]^`, c) >= 0 {
+		if c := s[i]; c < ' ' || binary && c >= utf8.RuneSelf || c == 0x7f || strings.IndexByte(`"#%'*/:=?\{[]^`, c) >= 0 {
 			fmt.Fprintf(&b, "%%%02X", c)
 		} else {
 			b.WriteByte(c)

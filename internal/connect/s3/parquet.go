@@ -2,6 +2,7 @@ package s3
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"github.com/parquet-go/parquet-go/compress/snappy"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
 const (
@@ -94,11 +96,15 @@ func newParquet(w io.Writer, schema *connect.Schema, codec compress.Codec, mixed
 	if root.width > parquet.MaxColumnIndex {
 		return nil, fmt.Errorf("a record with %d fields does not fit into a Parquet file", root.width)
 	}
+	names, err := json.Marshal(root.names(nil))
+	if err != nil {
+		return nil, err
+	}
 	page := min(max(pageMemory/root.width, minPage), maxPage)
 	return &parquetEncoder{
 		columns: c, root: root.children, values: make([][]parquet.Value, root.width), before: make([]int, root.width),
 		writer: parquet.NewGenericWriter[any](w, parquet.NewSchema("record", node), &parquet.WriterConfig{
-			CreatedBy: "gregor", Compression: codec, PageBufferSize: page,
+			CreatedBy: "gregor", Compression: codec, PageBufferSize: page, KeyValueMetadata: map[string]string{typesKey: string(names)},
 		}),
 	}, nil
 }
@@ -141,8 +147,10 @@ func newNode(schema *connect.Schema, column, lists int) (parquet.Node, *parquetN
 		}
 		return of
 	}
-	switch schema.Type {
-	case connect.TypeStruct:
+	switch node, n.leaf = newLogicalLeaf(schema); {
+	case node != nil:
+		n.width = 1
+	case schema.Type == connect.TypeStruct:
 		g := &group{}
 		for _, f := range schema.Fields {
 			of := child(f.Schema, lists)
@@ -155,12 +163,12 @@ func newNode(schema *connect.Schema, column, lists int) (parquet.Node, *parquetN
 			return nil, nil, errors.New("a Parquet file cannot have a struct without fields")
 		}
 		node = g
-	case connect.TypeArray:
+	case schema.Type == connect.TypeArray:
 		if of := child(schema.Items, lists+1); err == nil {
 			node = parquet.List(of)
 		}
-	case connect.TypeMap:
-		key, of := child(schema.Keys, lists+1), child(schema.Items, lists+1)
+	case schema.Type == connect.TypeMap:
+		key, of := child(requiredKey(schema.Keys), lists+1), child(schema.Items, lists+1)
 		if err == nil {
 			node = parquet.Map(key, of)
 		}
@@ -174,18 +182,24 @@ func newNode(schema *connect.Schema, column, lists int) (parquet.Node, *parquetN
 	return node, n, err
 }
 
+// requiredKey returns the schema that a map's keys have in a file. Parquet does not allow null as a key.
+func requiredKey(schema *connect.Schema) *connect.Schema {
+	if schema == nil {
+		return nil
+	}
+	required := *schema
+	required.Optional, required.Default = false, nil
+	return &required
+}
+
 // newLeaf returns the node for a primitive type, and a function that converts values of that type to Parquet values.
 func newLeaf(schema *connect.Schema) (parquet.Node, func(any) (parquet.Value, error), error) {
-	number32 := func(value any) (parquet.Value, error) {
-		n, err := number(schema, value)
-		return parquet.Int32Value(int32(n)), err
-	}
+	small := func(value any) (parquet.Value, error) { return number32(schema, value) }
 	number64 := func(value any) (parquet.Value, error) {
 		n, err := number(schema, value)
 		return parquet.Int64Value(n), err
 	}
-	switch schema.Name {
-	case connect.DecimalName:
+	if schema.Name == connect.DecimalName {
 		scale, digits, err := decimalSize(schema)
 		if err != nil {
 			return nil, nil, err
@@ -197,25 +211,14 @@ func newLeaf(schema *connect.Schema) (parquet.Node, func(any) (parquet.Value, er
 			}
 			return parquet.FixedLenByteArrayValue(twosComplement(n, decimalWidth)), nil
 		}, nil
-	case connect.DateName, debezium + "Date":
-		return parquet.Date(), number32, nil
-	case connect.TimeName, debezium + "Time":
-		return parquet.Time(parquet.Millisecond), number32, nil
-	case connect.TimestampName, debezium + "Timestamp":
-		return parquet.Timestamp(parquet.Millisecond), number64, nil
-	case debezium + "MicroTime":
-		return parquet.Time(parquet.Microsecond), number64, nil
-	case debezium + "MicroTimestamp":
-		return parquet.Timestamp(parquet.Microsecond), number64, nil
 	}
-	mismatch := func(value any) error { return fmt.Errorf("a value of type %T does not match the schema", value) }
 	switch schema.Type {
 	case connect.TypeInt8:
-		return parquet.Int(8), number32, nil
+		return parquet.Int(8), small, nil
 	case connect.TypeInt16:
-		return parquet.Int(16), number32, nil
+		return parquet.Int(16), small, nil
 	case connect.TypeInt32:
-		return parquet.Int(32), number32, nil
+		return parquet.Int(32), small, nil
 	case connect.TypeInt64:
 		return parquet.Int(64), number64, nil
 	case connect.TypeFloat32:
@@ -238,13 +241,14 @@ func newLeaf(schema *connect.Schema) (parquet.Node, func(any) (parquet.Value, er
 		}, nil
 	case connect.TypeString:
 		return parquet.Encoded(parquet.String(), &parquet.Plain), func(value any) (parquet.Value, error) {
-			if _, ok := value.(string); !ok {
+			text, ok := value.(string)
+			if !ok {
 				return parquet.Value{}, mismatch(value)
 			}
-			return parquet.ValueOf(value), nil
+			return parquet.ValueOf(value), convert.CheckUTF8(text)
 		}, nil
 	case connect.TypeBytes:
-		return parquet.Encoded(parquet.Leaf(parquet.ByteArrayType), &parquet.Plain), func(value any) (parquet.Value, error) {
+		return parquet.Encoded(parquet.Leaf(bytesType{parquet.ByteArrayType}), &parquet.Plain), func(value any) (parquet.Value, error) {
 			b, ok := value.([]byte)
 			if !ok {
 				return parquet.Value{}, mismatch(value)
@@ -351,6 +355,9 @@ func entriesOf(schema *connect.Schema, value any) ([][2]any, error) {
 		}
 	case map[any]any:
 		for key, item := range v {
+			if key == nil {
+				return nil, errors.New("a map in a Parquet file cannot have null as a key")
+			}
 			entries = append(entries, [2]any{key, item})
 		}
 		slices.SortFunc(entries, func(a, b [2]any) int { return cmp.Compare(fmt.Sprint(a[0]), fmt.Sprint(b[0])) })

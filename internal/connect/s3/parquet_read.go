@@ -2,9 +2,11 @@ package s3
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"math/big"
 	"strconv"
 	"time"
 
@@ -39,7 +41,7 @@ type parquetField struct {
 	children []*parquetField // a struct's fields, an array's element, or a map's key and value
 	present  int             // the definition level of a value that is not null
 	repeated int             // the repetition level of the elements of an array or a map
-	leaf     func(parquet.Value) any
+	leaf     func(parquet.Value) (any, error)
 }
 
 // guard turns a panic in the library, which a corrupt file can cause, into an error.
@@ -66,7 +68,13 @@ func openParquet(r io.ReaderAt, size int64) (_ decoder, err error) {
 		return nil, err
 	}
 	d := &parquetDecoder{groups: file.RowGroups(), buffer: make([]parquet.Row, rowBatch), values: make([][]parquet.Value, len(file.Schema().Columns()))}
-	d.root, err = newField(file.Root())
+	var names []string
+	if text, ok := file.Lookup(typesKey); ok {
+		if err := json.Unmarshal([]byte(text), &names); err != nil {
+			return nil, fmt.Errorf("invalid %s in its footer: %w", typesKey, err)
+		}
+	}
+	d.root, err = newField(file.Root(), names)
 	return d, err
 }
 
@@ -100,14 +108,20 @@ func (d *parquetDecoder) next() (schema *connect.Schema, value any, size int, er
 	return d.root.schema, value, size, err
 }
 
-// newField returns the field for a parquet.Column, which may be a group.
-func newField(c *parquet.Column) (*parquetField, error) {
+// newField returns the field for a parquet.Column, which may be a group. names are the columns' schema names, if the
+// file has them.
+func newField(c *parquet.Column, names []string) (*parquetField, error) {
 	f := &parquetField{present: c.MaxDefinitionLevel()}
 	if c.Leaf() {
-		var err error
-		f.column = c.Index()
-		if f.schema, f.leaf, err = readLeaf(c.Type()); err != nil {
-			return nil, err
+		if f.column = c.Index(); f.column < len(names) {
+			f.schema, f.leaf = readLogicalLeaf(names[f.column], c.Type().Kind())
+		}
+		if f.leaf == nil {
+			schema, read, err := readLeaf(c.Type())
+			if err != nil {
+				return nil, err
+			}
+			f.schema, f.leaf = schema, func(v parquet.Value) (any, error) { return read(v), nil }
 		}
 		f.schema.Optional = c.Optional()
 		return f, nil
@@ -132,7 +146,7 @@ func newField(c *parquet.Column) (*parquetField, error) {
 		if column.Repeated() {
 			return nil, fmt.Errorf("%s: repeated fields outside a list are not supported", column.Name())
 		}
-		child, err := newField(column)
+		child, err := newField(column, names)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", column.Name(), err)
 		}
@@ -164,7 +178,7 @@ func (f *parquetField) read(values [][]parquet.Value) (any, error) {
 	}
 	if f.leaf != nil {
 		f.skip(values)
-		return f.leaf(first), nil
+		return f.leaf(first)
 	}
 	if f.schema.Type == connect.TypeStruct {
 		s := connect.NewStruct(f.schema)
@@ -232,7 +246,7 @@ func readLeaf(t parquet.Type) (schema *connect.Schema, read func(parquet.Value) 
 		return of(connect.TypeString), func(v parquet.Value) any { return string(v.ByteArray()) }, nil
 	case *logical.DecimalType:
 		schema = connect.DecimalSchema(int(l.Scale))
-		schema.Parameters["connect.decimal.precision"] = strconv.Itoa(int(l.Precision))
+		schema.Parameters[precisionParameter] = strconv.Itoa(int(l.Precision))
 		return schema, func(v parquet.Value) any { return convert.DecimalOf(bigEndian(v), int(l.Scale)) }, nil
 	case *logical.DateType:
 		return connect.DateSchema(), func(v parquet.Value) any { return time.Unix(int64(v.Int32())*86400, 0).UTC() }, nil
@@ -240,12 +254,12 @@ func readLeaf(t parquet.Type) (schema *connect.Schema, read func(parquet.Value) 
 		if _, ok := l.Unit.Value.(*logical.MilliSeconds); ok {
 			return connect.TimeSchema(), func(v parquet.Value) any { return time.UnixMilli(int64(v.Int32())).UTC() }, nil
 		}
-		return &connect.Schema{Type: connect.TypeInt64, Name: debezium + unitName(l.Unit) + "Time", Version: 1}, readInt64, nil
+		return &connect.Schema{Type: connect.TypeInt64, Name: timePrefix + unitName(l.Unit) + "Time", Version: 1}, readInt64, nil
 	case *logical.TimestampType:
 		if _, ok := l.Unit.Value.(*logical.MilliSeconds); ok {
 			return connect.TimestampSchema(), func(v parquet.Value) any { return time.UnixMilli(v.Int64()).UTC() }, nil
 		}
-		return &connect.Schema{Type: connect.TypeInt64, Name: debezium + unitName(l.Unit) + "Timestamp", Version: 1}, readInt64, nil
+		return &connect.Schema{Type: connect.TypeInt64, Name: timePrefix + unitName(l.Unit) + "Timestamp", Version: 1}, readInt64, nil
 	case *logical.IntType:
 		switch {
 		case l.BitWidth == 8 && l.IsSigned:
@@ -254,6 +268,8 @@ func readLeaf(t parquet.Type) (schema *connect.Schema, read func(parquet.Value) 
 			return of(connect.TypeInt16), func(v parquet.Value) any { return int16(v.Int32()) }, nil
 		case l.BitWidth == 32 && !l.IsSigned:
 			return of(connect.TypeInt64), func(v parquet.Value) any { return int64(v.Uint32()) }, nil
+		case l.BitWidth == 64 && !l.IsSigned:
+			return connect.DecimalSchema(0), func(v parquet.Value) any { return connect.Decimal{Unscaled: new(big.Int).SetUint64(v.Uint64())} }, nil
 		}
 	}
 	switch t.Kind() {

@@ -51,10 +51,22 @@ func (f *file) memory() int {
 	return min(f.object.size, f.object.store.partSize) + f.encoder.buffered()
 }
 
+// complete finishes the file and uploads it. After an error, it can be called again.
+func (f *file) complete(ctx context.Context) error {
+	if f.encoder != nil {
+		if err := f.encoder.close(); err != nil {
+			return fmt.Errorf("%s: %w", f.object.name, err)
+		}
+		f.encoder = nil
+	}
+	return f.object.complete(ctx)
+}
+
 // add writes a record. After an error, it can be called again with the same record.
 func (p *partition) add(ctx context.Context, r *connect.Record) error {
 	if r.Value == nil {
 		if p.sink.config["behavior.on.null.values"] == "ignore" {
+			p.sink.host.Skip(p.id.Topic, fmt.Errorf("the record at offset %d of partition %d has no value", *r.Offset, p.id.Number))
 			return nil
 		}
 		return &invalidRecord{errors.New("the record has no value; behavior.on.null.values=ignore skips such records")}

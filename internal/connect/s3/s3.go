@@ -28,6 +28,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/memory"
 )
 
@@ -48,12 +49,15 @@ func sinkPlugin(version string, limit int64) *connect.Plugin {
 	store, files, folders := "S3", "Files", "Partitioner"
 	pool := memory.NewPool(limit)
 	return &connect.Plugin{
-		Class: "io.confluent.connect.s3.S3SinkConnector", Version: version,
+		Class: "io.confluent.connect.s3.S3SinkConnector", Version: version, Others: sinkOthers,
 		Sink: func(ctx context.Context, config connect.Config) (connect.Sink, error) {
 			return newSink(ctx, config, pool)
 		},
 		Options: slices.Concat(storeOptions, []connect.Option{
 			{Name: "s3.part.size", Type: connect.IntOption, Default: "5242880", Importance: "LOW", Group: store, Doc: "Larger files are uploaded in parts of at least this size. Each open file needs this much memory.", Check: atLeast(minPart)},
+			{Name: "s3.ssea.name", Importance: "LOW", Group: store, Doc: "Asks the store to encrypt the files, with AES256 or aws:kms.", Check: checkEncryption},
+			{Name: "s3.sse.kms.key.id", Importance: "LOW", Group: store, Doc: "The key for aws:kms. If unset, the store uses its default key."},
+			{Name: "s3.acl.canned", Importance: "LOW", Group: store, Doc: "The canned ACL for the files, such as bucket-owner-full-control."},
 
 			{Name: "format.class", Type: connect.ClassOption, Required: true, Importance: "HIGH", Group: files, Doc: "The format of the files.", Check: known(formats, "json.JsonFormat", "avro.AvroFormat", "parquet.ParquetFormat", "bytearray.ByteArrayFormat")},
 			{Name: "flush.size", Type: connect.IntOption, Default: "1000000", Importance: "HIGH", Group: files, Doc: "A partition's files are completed once they hold this many records.", Check: atLeast(1)},
@@ -69,7 +73,7 @@ func sinkPlugin(version string, limit int64) *connect.Plugin {
 			{Name: "parquet.codec", Default: "snappy", Allowed: []string{"none", "uncompressed", "snappy", "gzip", "zstd"}, Importance: "LOW", Group: files, Doc: "The compression codec for Parquet files."},
 			{Name: "json.decimal.format", Default: "BASE64", Allowed: []string{"BASE64", "NUMERIC"}, Importance: "LOW", Group: files, Doc: "The format of decimal numbers in JSON files."},
 			{Name: "format.bytearray.extension", Default: ".bin", Importance: "LOW", Group: files, Doc: "The file extension for ByteArrayFormat files."},
-			{Name: "format.bytearray.separator", Default: "\n", Importance: "LOW", Group: files, Doc: "The separator that follows each record in ByteArrayFormat files."},
+			{Name: "format.bytearray.separator", Default: "\n", Importance: "LOW", Group: files, Doc: "The separator that follows each record in ByteArrayFormat files. A record that contains it causes an error."},
 
 			{Name: "topics.dir", Default: "topics", Importance: "HIGH", Group: folders, Doc: "The folder for all files."},
 			{Name: "partitioner.class", Type: connect.ClassOption, Default: "DefaultPartitioner", Importance: "HIGH", Group: folders, Doc: "Divides the records of a topic among folders.", Check: known(partitioners, "DefaultPartitioner", "FieldPartitioner", "TimeBasedPartitioner", "HourlyPartitioner", "DailyPartitioner")},
@@ -105,6 +109,13 @@ func checkURL(s string) error {
 	return err
 }
 
+func checkEncryption(s string) error {
+	if s != "" && s != "AES256" && s != "aws:kms" {
+		return errors.New("use AES256 or aws:kms")
+	}
+	return nil
+}
+
 func atLeast(least int) func(string) error {
 	return func(s string) error {
 		if connect.Config.Int(connect.Config{"": s}, "") < least {
@@ -131,6 +142,7 @@ func known(prefix string, classes ...string) func(string) error {
 // sink writes the records of several partitions. It implements connect.Keeper.
 type sink struct {
 	config     connect.Config
+	host       worker.Host
 	store      *store
 	format     *format
 	layout     *layout
@@ -148,7 +160,7 @@ type sink struct {
 
 func newSink(ctx context.Context, config connect.Config, pool *memory.Pool) (connect.Sink, error) {
 	s := &sink{
-		config: config, memory: pool, partitions: map[connect.Partition]*partition{}, rejected: connect.Rejected{}, flushSize: config.Int("flush.size"),
+		config: config, host: worker.HostOf(ctx), memory: pool, partitions: map[connect.Partition]*partition{}, rejected: connect.Rejected{}, flushSize: config.Int("flush.size"),
 		interval: config.Milliseconds("rotate.interval.ms"), schedule: config.Milliseconds("rotate.schedule.interval.ms"),
 	}
 	var err error
@@ -206,15 +218,7 @@ func (s *sink) complete(ctx context.Context) error {
 		}
 		full = append(full, p)
 		for _, f := range p.files {
-			uploads.Go(func() error {
-				if f.encoder != nil {
-					if err := f.encoder.close(); err != nil {
-						return fmt.Errorf("%s: %w", f.object.name, err)
-					}
-					f.encoder = nil
-				}
-				return f.object.complete(ctx)
-			})
+			uploads.Go(func() error { return worker.Guard(func() error { return f.complete(ctx) }) })
 		}
 	}
 	if err := uploads.Wait(); err != nil {
@@ -253,7 +257,7 @@ func (s *sink) Forget(partitions []connect.Partition) {
 	for _, id := range partitions {
 		if p := s.partitions[id]; p != nil {
 			for _, f := range p.files {
-				requests.Go(func() error { return f.object.discard(ctx) })
+				requests.Go(func() error { return worker.Guard(func() error { return f.object.discard(ctx) }) })
 			}
 			p.clear()
 			delete(s.partitions, id)

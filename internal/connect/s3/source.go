@@ -36,7 +36,7 @@ const (
 func sourcePlugin(version string) *connect.Plugin {
 	files, folders := "Files", "Folders"
 	return &connect.Plugin{
-		Class: "io.confluent.connect.s3.source.S3SourceConnector", Version: version, Source: newSource, Tasks: worker.Numbered,
+		Class: "io.confluent.connect.s3.source.S3SourceConnector", Version: version, Source: newSource, Tasks: worker.Numbered, Others: sourceOthers,
 		Options: slices.Concat(storeOptions, []connect.Option{
 			{Name: "topics", Type: connect.ListOption, Importance: "HIGH", Group: files, Doc: "The topics to restore. If unset, the connector restores all topics that have files."},
 			{Name: "s3.poll.interval.ms", Type: connect.LongOption, Default: "60000", Group: files, Doc: "How often the connector looks for new files.", Check: atLeast(1)},
@@ -142,7 +142,7 @@ func (s *source) Poll(ctx context.Context) (records []connect.SourceRecord, err 
 		case err != io.EOF && s.config["behavior.on.error"] == "fail":
 			return nil, fmt.Errorf("read %s after %d records: %w; repair or remove the file, or set behavior.on.error=ignore", f.name(), f.records, err)
 		case err != io.EOF:
-			s.host.Logger.Error("ignoring the rest of a file", "file", f.name(), "records", f.records, "error", err)
+			s.host.Skip(f.topic, fmt.Errorf("the rest of %s after %d records: %w", f.name(), f.records, err))
 		}
 		records = append(records, s.advance(f, true))
 		s.open = nil

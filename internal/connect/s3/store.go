@@ -11,6 +11,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/gregorhq/gregor/connect"
 )
@@ -30,6 +31,7 @@ type store struct {
 	client   *minio.Core
 	bucket   string
 	partSize int
+	create   minio.PutObjectOptions // for the requests that create a file
 }
 
 func newStore(config connect.Config) (*store, error) {
@@ -58,7 +60,17 @@ func newStore(config connect.Config) (*store, error) {
 		return nil, err
 	}
 	client.SetAppInfo("gregor-connect", "1")
-	return &store{client, config["s3.bucket.name"], config.Int("s3.part.size")}, nil
+	s := &store{client: client, bucket: config["s3.bucket.name"], partSize: config.Int("s3.part.size")}
+	if acl := config["s3.acl.canned"]; acl != "" {
+		s.create.UserMetadata = map[string]string{"x-amz-acl": acl}
+	}
+	switch key := config["s3.sse.kms.key.id"]; {
+	case key != "" || config["s3.ssea.name"] == "aws:kms":
+		s.create.ServerSideEncryption, err = encrypt.NewSSEKMS(key, nil)
+	case config["s3.ssea.name"] == "AES256":
+		s.create.ServerSideEncryption = encrypt.NewSSE()
+	}
+	return s, err
 }
 
 // check verifies that the connector can log in and that the bucket exists. It also succeeds if the access key only
@@ -74,6 +86,14 @@ func (s *store) check(ctx context.Context) error {
 	return s.explain(found.Err)
 }
 
+// temporaryCodes are the errors that can go away by themselves, although their status blames the request: the
+// connection stalled or damaged the data, the login or the clock is about to be renewed, or the store is busy.
+var temporaryCodes = []string{
+	"RequestTimeout", "RequestError", "IncompleteBody", "BadDigest", "XAmzContentSHA256Mismatch",
+	"ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired", "RequestTimeTooSkewed",
+	"Throttling", "ThrottlingException", "KMS.ThrottlingException", "RequestLimitExceeded", "RequestThrottled", "SlowDown", "SlowDownRead", "SlowDownWrite",
+}
+
 // explain returns a *connect.RetryError if the problem can go away by itself, and otherwise an error that the user has
 // to resolve.
 func (s *store) explain(err error) error {
@@ -81,6 +101,11 @@ func (s *store) explain(err error) error {
 		return nil
 	}
 	switch response := minio.ToErrorResponse(err); {
+	case slices.Contains(temporaryCodes, response.Code):
+	case response.StatusCode == http.StatusMovedPermanently:
+		return fmt.Errorf("the bucket %s is at another address: %w; correct s3.region or store.url", s.bucket, err)
+	case response.StatusCode == http.StatusNotImplemented:
+		return fmt.Errorf("the store does not support a request for bucket %s: %w", s.bucket, err)
 	case response.Code == "NoSuchBucket":
 		return fmt.Errorf("the bucket %s does not exist; create it, or correct s3.bucket.name", s.bucket)
 	case slices.Contains([]string{"InvalidAccessKeyId", "SignatureDoesNotMatch"}, response.Code):
@@ -115,7 +140,7 @@ func (o *object) Write(b []byte) (int, error) {
 func (o *object) uploadPart(ctx context.Context) error {
 	s := o.store
 	if o.upload == "" {
-		id, err := s.client.NewMultipartUpload(ctx, s.bucket, o.name, minio.PutObjectOptions{})
+		id, err := s.client.NewMultipartUpload(ctx, s.bucket, o.name, s.create)
 		if err != nil {
 			return s.explain(err)
 		}
@@ -138,7 +163,7 @@ func (o *object) complete(ctx context.Context) error {
 		return nil
 	}
 	if o.upload == "" {
-		_, err := s.client.PutObject(ctx, s.bucket, o.name, bytes.NewReader(o.buffer.Bytes()), int64(o.buffer.Len()), "", "", minio.PutObjectOptions{})
+		_, err := s.client.PutObject(ctx, s.bucket, o.name, bytes.NewReader(o.buffer.Bytes()), int64(o.buffer.Len()), "", "", s.create)
 		o.done = err == nil
 		return s.explain(err)
 	}

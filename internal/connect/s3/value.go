@@ -6,12 +6,30 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/parquet-go/parquet-go"
+
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
-// debezium is the name prefix of Debezium's date and time types. Their values are numbers.
-const debezium = "io.debezium.time."
+// timePrefix is the name prefix of Debezium's date and time types. Their values are numbers.
+const timePrefix = "io.debezium.time."
+
+// precisionParameter is the schema parameter that holds a decimal's number of digits.
+const precisionParameter = "connect.decimal.precision"
+
+func mismatch(value any) error {
+	return fmt.Errorf("a value of type %T does not match the schema", value)
+}
+
+// number32 is like number, for a column of 32-bit integers.
+func number32(schema *connect.Schema, value any) (parquet.Value, error) {
+	n, err := number(schema, value)
+	if err == nil && n != int64(int32(n)) {
+		err = fmt.Errorf("the value %v is out of range for its column", value)
+	}
+	return parquet.Int32Value(int32(n)), err
+}
 
 // number converts an integer, date or time to the integer that is stored in files.
 func number(schema *connect.Schema, value any) (int64, error) {
@@ -48,10 +66,13 @@ func float(value any) (float64, error) {
 // decimalSize returns the scale and precision of a decimal schema.
 func decimalSize(schema *connect.Schema) (scale, digits int, err error) {
 	scale, err = strconv.Atoi(schema.Parameters[connect.ScaleParameter])
-	if err != nil || scale < 0 || scale > decimalDigits {
+	if err != nil || scale < -decimalDigits || scale > decimalDigits {
 		return 0, 0, fmt.Errorf("decimals with scale %q do not fit in the file", schema.Parameters[connect.ScaleParameter])
 	}
-	digits, err = strconv.Atoi(schema.Parameters["connect.decimal.precision"])
+	digits, err = strconv.Atoi(schema.Parameters[precisionParameter])
+	if scale < 0 { // Parquet has no negative scales, so the column holds the trailing zeros too
+		scale, digits = 0, digits-scale
+	}
 	if err != nil || digits > decimalDigits || digits < max(scale, 1) {
 		digits = decimalDigits
 	}
