@@ -17,6 +17,8 @@ import pyarrow.parquet as pq
 
 MICROS = {"ms": 1000, "us": 1}
 OPERATORS = {"<": pc.less, "=": pc.equal, ">": pc.greater}
+# Parquet's statistics leave out NaN. DuckDB trusts them unless it is told that there may be NaN.
+FILE = "read_parquet($2, can_have_nan = true)"
 
 
 def notation(value):
@@ -78,18 +80,16 @@ def check_pyarrow(path, rows):
 
 def check_duckdb(db, path, rows):
     """Returns the number of filters that it has checked."""
-    db.execute("CREATE OR REPLACE TABLE copy AS SELECT * FROM read_parquet(?)", [str(path)])
+    db.execute("CREATE OR REPLACE TABLE copy AS SELECT * FROM read_parquet(?, can_have_nan = true)", [str(path)])
     table, filters = pa.table(db.sql("SELECT * FROM copy")), 0
     compare_rows(f"{path.stem}: DuckDB", table, rows)
     for name, kind, *_ in db.sql("DESCRIBE copy").fetchall():
         if pa.types.is_nested(table[name].type):
             continue
-        # DuckDB sorts NaN last, but Parquet's statistics leave it out.
-        usable = f"NOT isnan({name})" if kind in ("FLOAT", "DOUBLE") else f"{name} IS NOT NULL"
-        for (pivot,) in db.sql(f"SELECT {name}::VARCHAR FROM copy WHERE {usable} LIMIT 1").fetchall():
+        for (pivot,) in db.sql(f"SELECT {name}::VARCHAR FROM copy WHERE {name} IS NOT NULL LIMIT 1").fetchall():
             for symbol in OPERATORS:
-                where = f"WHERE {name} {symbol} $1::VARCHAR::{kind} AND {usable}"
-                query = f"SELECT (SELECT count(*) FROM read_parquet($2) {where}), (SELECT count(*) FROM copy {where})"
+                where = f"WHERE {name} {symbol} $1::VARCHAR::{kind}"
+                query = f"SELECT (SELECT count(*) FROM {FILE} {where}), (SELECT count(*) FROM copy {where})"
                 got, want = db.execute(query, [pivot, str(path)]).fetchall()[0]
                 compare(f"{path.stem}: DuckDB: {name} {symbol} {pivot}", got, want)
                 filters += 1
