@@ -17,38 +17,55 @@ import (
 )
 
 func TestPostgreSQL(t *testing.T) {
-	s := postgresOf(connecttest.StartPostgres(t))
+	t.Parallel()
+	p := connecttest.StartPostgres(t)
+	s := postgresOf(p)
 	testDatabase(t, s)
-	t.Run("time zones", func(t *testing.T) { testTimeZones(t, s) })
+	testServer(t, s)
+	for name, test := range map[string]func(*testing.T, system){
+		"objects": testObjects, "change records": testPostgresChanges, "errors": testPostgresErrors, "names": testPostgresNames, "odd values": testPostgresValues,
+	} {
+		t.Run(name, func(t *testing.T) { test(t, s) })
+	}
+	t.Run("settings", func(t *testing.T) { testPostgresSettings(t, p) })
+	t.Run("commit order", func(t *testing.T) { testCommitOrder(t, p) })
 }
 
-// TestObjectsBecomeJSON checks that a nested struct is stored as JSON, whether the sink uses COPY or INSERT.
-func TestObjectsBecomeJSON(t *testing.T) {
-	p := connecttest.StartPostgres(t)
+// testObjects checks that a nested struct is stored as JSON, whether the sink uses COPY or INSERT.
+func testObjects(t *testing.T, s system) {
 	address := structOf(connect.Field{Name: "city", Schema: of(connect.TypeString)})
 	schema := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt32)}, connect.Field{Name: "address", Schema: address})
 	for i, mode := range []string{"insert", "upsert"} {
-		sink := openSink(t, postgresOf(p), map[string]string{"insert.mode": mode, "pk.mode": "record_value", "pk.fields": "id", "auto.create": "true"})
+		sink := openSink(t, s, map[string]string{"insert.mode": mode, "pk.mode": "record_value", "pk.fields": "id", "auto.create": "true"})
 		put(t, sink, record("objects", 0, nil, connect.NewStruct(schema).Set("id", int32(i)).Set("address", connect.NewStruct(address).Set("city", `"x"`))))
 	}
-	if rows, err := p.Query("SELECT address->>'city' FROM objects"); err != nil || strings.Join(rows, " ") != `"x" "x"` {
+	if rows, err := s.query("SELECT address->>'city' FROM objects"); err != nil || strings.Join(rows, " ") != `"x" "x"` {
 		t.Errorf("got %q, %v", rows, err)
 	}
 }
 
-func TestMariaDB(t *testing.T) { testDatabase(t, mariadbOf(connecttest.StartMariaDB(t))) }
+func TestMariaDB(t *testing.T) {
+	t.Parallel()
+	s := mariadbOf(connecttest.StartMariaDB(t))
+	testDatabase(t, s)
+	testServer(t, s)
+	t.Run("change records", func(t *testing.T) { testMariaDBChanges(t, s) })
+	t.Run("errors", func(t *testing.T) { testMariaDBErrors(t, s) })
+	t.Run("odd values", func(t *testing.T) { testMariaDBValues(t, s) })
+}
 
 func postgresOf(p *connecttest.Postgres) system {
-	return system{url: fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/postgres?sslmode=disable", p.Port), user: "postgres"}
+	return system{url: fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/postgres?sslmode=disable", p.Port), user: "postgres", query: p.Query}
 }
 
 func mariadbOf(m *connecttest.MariaDB) system {
-	return system{url: fmt.Sprintf("jdbc:mariadb://127.0.0.1:%d/test", m.Port), user: "root"}
+	return system{url: fmt.Sprintf("jdbc:mariadb://127.0.0.1:%d/test", m.Port), user: "root", query: m.Query}
 }
 
 // TestTableReachesOtherDatabase copies a table from PostgreSQL to MariaDB. Along the way, a column is added, both
 // servers crash, and the worker restarts.
 func TestTableReachesOtherDatabase(t *testing.T) {
+	t.Parallel()
 	from, to := connecttest.StartPostgres(t), connecttest.StartMariaDB(t)
 	from.Run("CREATE TABLE orders (id serial PRIMARY KEY, item text NOT NULL, price numeric(8,2))")
 	broker := gregortest.Start(t)

@@ -5,25 +5,25 @@
 package jdbc
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
-	"io"
-	"net"
+	"log/slog"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 	_ "time/tzdata" // for machines without a time zone database
 
-	"github.com/go-sql-driver/mysql"
-
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // dialect abstracts over the differences between databases.
 type dialect interface {
+	name() string
 	open(*address) (*sql.DB, error)
 	quote(name string) string
 	// placeholder returns the placeholder for a statement's nth parameter, counting from 1.
@@ -31,11 +31,15 @@ type dialect interface {
 	// columns returns the columns of a table, or none if it does not exist.
 	columns(context.Context, querier, table) ([]column, error)
 	// tables returns the tables in a schema, or in the default schema if schema is empty.
-	tables(ctx context.Context, db querier, schema string) ([]table, error)
+	tables(ctx context.Context, db querier, schema string) ([]listed, error)
+	// kindOf returns the kind of a column type, whose name is in lower case.
+	kindOf(dataType string) kind
+	// fold returns the same text for all names that refer to the same column.
+	fold(ctx context.Context, db querier, name string) (string, error)
 	// typeOf returns the type of a new column. The key argument says whether the column is part of the primary key.
 	typeOf(schema *connect.Schema, key bool) (string, error)
-	// write writes a batch.
-	write(context.Context, *sql.Conn, *batch) error
+	// write writes a batch. For an update, it returns the number of rows that it has found.
+	write(context.Context, *sql.Conn, *batch) (found int64, err error)
 	// atomic reports whether write writes all rows or none, even without a transaction.
 	atomic() bool
 	// classify returns which kind of problem a database error indicates.
@@ -50,30 +54,13 @@ type querier interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 }
 
-// problem is a kind of error.
-type problem int
-
-const (
-	permanent problem = iota
-	temporary         // a later attempt may succeed
-	badRecord         // the database does not accept one of the records
-)
-
-// classifyConnection classifies an error that does not come from the database itself, such as a closed connection.
-func classifyConnection(err error) problem {
-	var network net.Error
-	if errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn) {
-		return temporary
-	}
-	return permanent
-}
-
 // address holds the parsed connection.url and the credentials.
 type address struct {
 	host, database string // host can include a port
 	options        url.Values
 	user, password string
 	zone           *time.Location
+	keyed          bool // records bring their own primary keys
 }
 
 // table is a table name, optionally qualified with database and schema names.
@@ -100,11 +87,8 @@ func (t table) quoted(d dialect) string {
 	return strings.Join(parts, ".")
 }
 
-// column is a column of a table.
-type column struct {
-	name, dataType string // the type is in lower case
-	required       bool   // the column is NOT NULL
-}
+// The names of the dialects.
+const postgresName, mysqlName, sqliteName = "postgresql", "mysql", "sqlite"
 
 var databases = map[string]func() dialect{
 	"postgresql": func() dialect { return &postgres{} },
@@ -157,13 +141,18 @@ var connectionOptions = []connect.Option{
 	{Name: "connection.user", Importance: "HIGH", Group: "Database", Doc: "The user to log in as."},
 	{Name: "connection.password", Type: connect.PasswordOption, Importance: "HIGH", Group: "Database", Doc: "The user's password."},
 	{Name: "db.timezone", Default: "UTC", Group: "Database", Doc: "The time zone for columns that do not have their own.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},
+	{Name: "precision.loss", Default: "warn", Allowed: []string{"warn", "fail"}, Importance: "LOW", Group: "Database",
+		Doc: "What happens to a number or time with more digits than its destination holds: it is rounded, with one warning for each column (warn), or it is an error of its record (fail)."},
 }
 
 // database is an open database.
 type database struct {
 	dialect
 	*sql.DB
-	zone *time.Location
+	zone   *time.Location
+	logger *slog.Logger
+	exact  bool            // precision.loss=fail
+	warned map[string]bool // the warnings that have been logged
 }
 
 // open connects to the database that a configuration names.
@@ -178,11 +167,17 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	if a.zone, err = time.LoadLocation(config["db.timezone"]); err != nil {
 		return nil, err
 	}
+	a.keyed = config["pk.mode"] != "none"
 	db, err := d.open(a)
 	if err != nil {
 		return nil, fmt.Errorf("invalid connection.url: %w", err)
 	}
-	found := &database{d, db, a.zone}
+	found := &database{d, db, a.zone, cmp.Or(worker.HostOf(ctx).Logger, slog.New(slog.DiscardHandler)), config["precision.loss"] == "fail", map[string]bool{}}
+	for name := range a.options {
+		if !slices.Contains(urlParameters[d.name()], name) {
+			found.warn("ignoring a parameter of connection.url", "parameter", name)
+		}
+	}
 	if err := db.PingContext(ctx); err != nil {
 		db.Close()
 		return nil, found.explain(fmt.Errorf("connect to the database: %w", err))
@@ -190,9 +185,38 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	return found, nil
 }
 
+// urlParameters lists the parameters of connection.url that each dialect understands.
+var urlParameters = map[string][]string{
+	postgresName: {"user", "password", "ssl", "sslmode", "sslrootcert", "currentSchema"},
+	mysqlName:    {"user", "password", "sslmode", "sslMode", "requireSSL", "verifyServerCertificate"},
+}
+
+// warn logs a warning, unless the task has already logged the same one.
+func (db *database) warn(message string, attributes ...any) {
+	if key := fmt.Sprint(message, attributes); !db.warned[key] {
+		db.warned[key] = true
+		db.logger.Warn(message, attributes...)
+	}
+}
+
+// rounds handles a value that is about to lose digits, as precision.loss says. The reason must not contain the value.
+func (db *database) rounds(c *column, reason error) error {
+	if db.exact {
+		return reason
+	}
+	if !c.rounded {
+		c.rounded = true
+		db.warn("values lose precision; set precision.loss=fail to reject them", "table", c.table, "column", c.name, "reason", reason.Error())
+	}
+	return nil
+}
+
 // explain wraps err in a RetryError if the problem is transient. Otherwise, it returns err unchanged.
 func (db *database) explain(err error) error {
 	if err != nil && db.classify(err) == temporary {
+		// After a failover, an open connection may lead to a server that stays read-only.
+		db.SetMaxIdleConns(0)
+		db.SetMaxIdleConns(2)
 		return &connect.RetryError{Err: err}
 	}
 	return err

@@ -20,12 +20,63 @@ import (
 )
 
 // system is a database under test.
-type system struct{ url, user string }
+type system struct {
+	url, user string
+	query     func(statements string) ([]string, error) // columns are separated by "|"
+}
+
+// run runs statements, and returns the rows of the last one, separated by spaces.
+func (s system) run(t *testing.T, statements string) string {
+	t.Helper()
+	rows, err := s.query(statements)
+	if err != nil {
+		t.Fatalf("%s: %v", statements, err)
+	}
+	return strings.Join(rows, " ")
+}
+
+func (s system) expect(t *testing.T, query, want string) {
+	t.Helper()
+	if got := s.run(t, query); got != want {
+		t.Errorf("%s:\n got %s\nwant %s", query, got, want)
+	}
+}
+
+func newSQLite(t *testing.T) system {
+	file := filepath.Join(t.TempDir(), "test.db")
+	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=busy_timeout(10000)")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	return system{url: "jdbc:sqlite:" + file, query: func(statements string) (all []string, err error) {
+		if !strings.HasPrefix(statements, "SELECT") {
+			_, err := db.Exec(statements)
+			return nil, err
+		}
+		rows, err := db.Query(statements)
+		if err != nil {
+			return nil, err
+		}
+		defer rows.Close()
+		names, _ := rows.Columns()
+		for rows.Next() {
+			row, into := make([]string, len(names)), make([]any, len(names))
+			for i := range row {
+				into[i] = &row[i]
+			}
+			if err := rows.Scan(into...); err != nil {
+				return nil, err
+			}
+			all = append(all, strings.Join(row, "|"))
+		}
+		return all, rows.Err()
+	}}
+}
 
 func TestSQLite(t *testing.T) {
-	s := system{url: "jdbc:sqlite:" + filepath.Join(t.TempDir(), "test.db")}
-	testDatabase(t, s)
-	t.Run("time zones", func(t *testing.T) { testTimeZones(t, s) })
+	t.Parallel()
+	testDatabase(t, newSQLite(t))
 }
 
 // TestSQLiteNumbers reads numbers that are larger or more precise than their column types suggest.
@@ -54,6 +105,13 @@ func testDatabase(t *testing.T, s system) {
 	t.Run("positions", func(t *testing.T) { testPositions(t, s) })
 	t.Run("two tables", func(t *testing.T) { testTwoTables(t, s) })
 	t.Run("equal timestamps", func(t *testing.T) { testSameTimes(t, s) })
+	t.Run("time zones", func(t *testing.T) { testTimeZones(t, s) })
+	t.Run("whole seconds", func(t *testing.T) { testWholeSeconds(t, s) })
+	t.Run("repeated ids", func(t *testing.T) { testRepeatedIDs(t, s) })
+	t.Run("selected tables", func(t *testing.T) { testSelection(t, s) })
+	t.Run("unsent values", func(t *testing.T) { testUnsent(t, s) })
+	t.Run("generated columns", func(t *testing.T) { testGenerated(t, s) })
+	t.Run("deletion first", func(t *testing.T) { testDeletionFirst(t, s) })
 }
 
 // complete returns a configuration with all defaults, as a worker does.
@@ -377,8 +435,7 @@ func testSameTimes(t *testing.T, s system) {
 }
 
 // testTimeZones checks that a source reads times in db.timezone if they have no time zone of their own, and that it
-// resumes correctly from a position with such a time. The test does not run on MariaDB, because a new MariaDB server
-// knows only UTC.
+// resumes correctly from a position with such a time.
 func testTimeZones(t *testing.T, s system) {
 	schema := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt64)}, connect.Field{Name: "changed", Schema: connect.TimestampSchema()})
 	for table, zone := range map[string]string{"east": "Asia/Tokyo", "west": "America/New_York"} {

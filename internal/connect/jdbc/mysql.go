@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -45,10 +44,19 @@ func (mysqlDialect) open(a *address) (*sql.DB, error) {
 		c.Addr = net.JoinHostPort(strings.Trim(a.host, "[]"), "3306")
 	}
 	c.Timeout, c.InterpolateParams, c.Logger = 10*time.Second, true, &mysql.NopLogger{}
-	// Strict mode makes the database reject values that it would otherwise silently alter.
-	c.Params = map[string]string{"time_zone": "'" + a.zone.String() + "'", "sql_mode": "CONCAT(@@sql_mode, ',STRICT_ALL_TABLES')"}
-	if a.zone == time.UTC {
-		c.Params["time_zone"] = "'+00:00'" // named zones need time zone tables, which a new server lacks
+	c.ClientFoundRows, c.MaxAllowedPacket = true, 0 // 0 asks the server
+	if err := c.Apply(mysql.Charset("utf8mb4", "")); err != nil {
+		return nil, err
+	}
+	// Strict mode makes the database reject values that it would otherwise silently alter. The two other modes alter
+	// strings. Without autocommit, a source would see the same snapshot forever. For the time zone, see sessionZone.
+	modes := ",STRICT_ALL_TABLES"
+	if a.keyed {
+		modes += ",NO_AUTO_VALUE_ON_ZERO"
+	}
+	c.Params = map[string]string{
+		"time_zone": "'+00:00'", "autocommit": "1",
+		"sql_mode": "CONCAT(REPLACE(REPLACE(@@sql_mode, 'EMPTY_STRING_IS_NULL', 'STRICT_ALL_TABLES'), 'PAD_CHAR_TO_FULL_LENGTH', 'STRICT_ALL_TABLES'), '" + modes + "')",
 	}
 	mode := cmp.Or(a.options.Get("sslmode"), a.options.Get("sslMode"), legacyTLSMode(a.options))
 	if c.TLSConfig = mysqlTLSModes[strings.ToLower(mode)]; c.TLSConfig == "" {
@@ -61,25 +69,54 @@ func (mysqlDialect) open(a *address) (*sql.DB, error) {
 	return sql.OpenDB(connector), nil
 }
 
+func (mysqlDialect) name() string             { return mysqlName }
 func (mysqlDialect) quote(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" }
 func (mysqlDialect) placeholder(int) string   { return "?" }
 func (mysqlDialect) now() string              { return "CURRENT_TIMESTAMP(6)" }
 func (mysqlDialect) atomic() bool             { return false }
 
-func (mysqlDialect) columns(ctx context.Context, db querier, t table) ([]column, error) {
-	return readColumns(ctx, db, `SELECT column_name, data_type, is_nullable = 'NO' FROM information_schema.columns
-		WHERE table_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND table_name = ? ORDER BY ordinal_position`, t.schema(), t.name())
+func (d mysqlDialect) columns(ctx context.Context, db querier, t table) ([]column, error) {
+	// The server opens only the one table if both names are plain constants.
+	schema, args := "DATABASE()", []any{t.name()}
+	if t.schema() != "" {
+		schema, args = "?", append(args, t.schema())
+	}
+	return readColumns(ctx, db, d, t, nil, `SELECT column_name, data_type, COALESCE(numeric_scale, datetime_precision), is_nullable = 'NO', column_key = 'PRI',
+		COALESCE(generation_expression, '') <> '' FROM information_schema.columns WHERE table_name = ? AND table_schema = `+schema+` ORDER BY ordinal_position`, args...)
 }
 
-func (mysqlDialect) tables(ctx context.Context, db querier, schema string) ([]table, error) {
-	return readTables(ctx, db, `SELECT table_schema, table_name FROM information_schema.tables
-		WHERE table_type = 'BASE TABLE' AND table_schema = COALESCE(NULLIF(?, ''), DATABASE()) ORDER BY 2`, schema)
+func (mysqlDialect) tables(ctx context.Context, db querier, schema string) ([]listed, error) {
+	return readTables(ctx, db, `SELECT IF(table_type = 'VIEW', 'VIEW', 'TABLE'), table_schema, table_name FROM information_schema.tables
+		WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED', 'VIEW') AND table_schema = COALESCE(NULLIF(?, ''), DATABASE()) ORDER BY 3`, schema)
+}
+
+var mysqlKinds = map[string]kind{
+	"char": textKind, "varchar": textKind, "decimal": decimalKind, "float": singleKind, "bit": bitsKind, "json": jsonKind,
+	"date": dateKind, "time": clockKind, "datetime": localKind, "timestamp": zonedKind,
+	"geometry": geometryKind, "point": geometryKind, "linestring": geometryKind, "polygon": geometryKind, "multipoint": geometryKind,
+	"multilinestring": geometryKind, "multipolygon": geometryKind, "geometrycollection": geometryKind, "geomcollection": geometryKind,
+}
+
+func (mysqlDialect) kindOf(dataType string) kind { return mysqlKinds[dataType] }
+
+func (mysqlDialect) fold(_ context.Context, _ querier, name string) (string, error) {
+	return strings.ToLower(name), nil
 }
 
 func (mysqlDialect) typeOf(schema *connect.Schema, key bool) (string, error) {
 	switch debezium.Logical(schema) {
 	case "decimal":
-		return "DECIMAL(65," + schema.Parameters[connect.ScaleParameter] + ")", nil
+		return fmt.Sprintf("DECIMAL(65,%d)", max(connect.Config(schema.Parameters).Int(connect.ScaleParameter), 0)), nil
+	case "numeric":
+		return "DECIMAL(65,30)", nil
+	case "bits":
+		if length := connect.Config(schema.Parameters).Int("length"); length > 0 && length <= 64 {
+			return fmt.Sprintf("BIT(%d)", length), nil
+		}
+	case "point":
+		return "POINT", nil
+	case "geometry":
+		return "GEOMETRY", nil
 	case "date":
 		return "DATE", nil
 	case "time":
@@ -106,9 +143,10 @@ func (mysqlDialect) typeOf(schema *connect.Schema, key bool) (string, error) {
 		return "TINYINT", nil
 	case connect.TypeString:
 		if key {
-			return "VARCHAR(256)", nil // a longer string cannot be a key
+			// A longer string cannot be a key. With the default collation, "a" and "Ä" would be the same key.
+			return "VARCHAR(256) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", nil
 		}
-		return "LONGTEXT", nil
+		return "LONGTEXT CHARACTER SET utf8mb4", nil
 	case connect.TypeBytes:
 		if key {
 			return "VARBINARY(256)", nil
@@ -118,8 +156,8 @@ func (mysqlDialect) typeOf(schema *connect.Schema, key bool) (string, error) {
 	return "JSON", nil
 }
 
-func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, b *batch) error {
-	return writeRows(ctx, conn, d, b, 1000, func(names []string) string {
+func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, error) {
+	return writeRows(ctx, conn, d, b, func(names []string) string {
 		var set []string
 		for _, name := range names[b.keys:] {
 			set = append(set, name+" = VALUES("+name+")")
@@ -131,114 +169,84 @@ func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, b *batch) error
 	})
 }
 
-func (mysqlDialect) classify(err error) problem {
-	var refused *mysql.MySQLError
-	if !errors.As(err, &refused) {
-		return classifyConnection(err)
-	}
-	// Too many connections, server shutdown, lock wait timeout, deadlock.
-	if slices.Contains([]uint16{1040, 1053, 1205, 1213}, refused.Number) {
-		return temporary
-	}
-	// The SQLSTATE classes 22 and 23 mean invalid values and violated constraints. Other errors that a bad record
-	// causes can have a more general class, so match them by error number: missing values, invalid or overlong strings,
-	// and failed CHECK constraints.
-	if class := string(refused.SQLState[:2]); class == "22" || class == "23" || slices.Contains([]uint16{1264, 1265, 1364, 1366, 1406, 3819, 4025}, refused.Number) {
-		return badRecord
-	}
-	return permanent
-}
+// An INSERT statement ends after this many parameters, or bytes of strings.
+const statementParameters, statementBytes = 1000, 1 << 20
 
-// writeRows writes a batch with statements that have a parameter for each value. The argument named "most" is the
-// maximum number of parameters in one INSERT statement. An upsert ends with the clause that onConflict returns for the
-// quoted column names.
-func writeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, most int, onConflict func(names []string) string) error {
-	names := make([]string, len(b.names))
-	var equal, set []string
-	for i, name := range b.names {
-		names[i] = d.quote(name)
-		if i < b.keys {
-			equal = append(equal, names[i]+" = ?")
-		} else {
-			set = append(set, names[i]+" = ?")
-		}
+// writeRows writes a batch with statements that have a parameter for each value. An upsert ends with the clause that
+// onConflict returns for the quoted column names.
+func writeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, onConflict func(names []string) string) (int64, error) {
+	names := make([]string, len(b.columns))
+	for i, c := range b.columns {
+		names[i] = d.quote(c.name)
 	}
-	target := b.table.quoted(d)
 	if b.deleted || b.update {
-		statement := fmt.Sprintf("DELETE FROM %s WHERE %s", target, strings.Join(equal, " AND "))
-		if b.update {
-			statement = fmt.Sprintf("UPDATE %s SET %s WHERE %s", target, strings.Join(set, ", "), strings.Join(equal, " AND "))
-		}
-		if b.update && len(set) == 0 {
-			return nil
-		}
-		prepared, err := conn.PrepareContext(ctx, statement)
-		if err != nil {
-			return err
-		}
-		defer prepared.Close()
-		for _, row := range b.rows {
-			if _, err := prepared.ExecContext(ctx, slices.Concat(row[b.keys:], row[:b.keys])...); err != nil {
-				return err
-			}
-		}
-		return nil
+		return changeRows(ctx, conn, d, b, names)
 	}
 	ending := ""
 	if b.upsert {
 		ending = onConflict(names)
 	}
 	one := "(" + strings.TrimSuffix(strings.Repeat("?, ", len(names)), ", ") + ")"
-	for rows := range slices.Chunk(b.rows, max(most/len(names), 1)) {
-		statement := "INSERT INTO " + target + " (" + strings.Join(names, ", ") + ") VALUES " + strings.TrimSuffix(strings.Repeat(one+", ", len(rows)), ", ") + ending
-		if _, err := conn.ExecContext(ctx, statement, slices.Concat(rows...)...); err != nil {
-			return err
+	for rest := b.rows; len(rest) > 0; {
+		count := rowsInStatement(rest)
+		statement := "INSERT INTO " + b.table.quoted(d) + " (" + strings.Join(names, ", ") + ") VALUES " + strings.TrimSuffix(strings.Repeat(one+", ", count), ", ") + ending
+		if _, err := conn.ExecContext(ctx, statement, slices.Concat(rest[:count]...)...); err != nil {
+			return 0, err
 		}
+		rest = rest[count:]
 	}
-	return nil
+	return 0, nil
 }
 
-// readColumns reads the names and types of columns, and whether they are NOT NULL.
-func readColumns(ctx context.Context, db querier, query string, args ...any) ([]column, error) {
-	rows, err := db.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var columns []column
-	for rows.Next() {
-		var c column
-		if err := rows.Scan(&c.name, &c.dataType, &c.required); err != nil {
-			return nil, err
+// rowsInStatement returns how many of the rows the next INSERT statement takes.
+func rowsInStatement(rows [][]any) int {
+	size := 0
+	for i, row := range rows {
+		for _, value := range row {
+			switch v := value.(type) {
+			case string:
+				size += len(v)
+			case []byte:
+				size += len(v)
+			}
 		}
-		c.dataType = strings.ToLower(c.dataType)
-		columns = append(columns, c)
+		if i > 0 && (size > statementBytes || (i+1)*len(row) > statementParameters) {
+			return i
+		}
 	}
-	return columns, rows.Err()
+	return len(rows)
 }
 
-// readTables reads table names. Each result column holds one part of the qualified name.
-func readTables(ctx context.Context, db querier, query string, args ...any) ([]table, error) {
-	rows, err := db.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	parts, err := rows.Columns()
-	if err != nil {
-		return nil, err
-	}
-	var tables []table
-	for rows.Next() {
-		t := make(table, len(parts))
-		into := make([]any, len(parts))
-		for i := range t {
-			into[i] = &t[i]
+// changeRows updates or deletes rows one by one, and returns how many it has found.
+func changeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, names []string) (found int64, err error) {
+	var equal, set []string
+	for i, c := range b.columns {
+		switch {
+		case i >= b.keys:
+			set = append(set, names[i]+" = ?")
+		case c.kind == decimalKind: // MySQL would compare it with a string as two floating-point numbers
+			equal = append(equal, fmt.Sprintf("%s = CAST(? AS DECIMAL(65,%d))", names[i], c.digits))
+		default:
+			equal = append(equal, names[i]+" = ?")
 		}
-		if err := rows.Scan(into...); err != nil {
-			return nil, err
-		}
-		tables = append(tables, t)
 	}
-	return tables, rows.Err()
+	if len(set) == 0 { // there is nothing to change
+		set = []string{names[0] + " = " + names[0]}
+	}
+	statement := fmt.Sprintf("DELETE FROM %s WHERE %s", b.table.quoted(d), strings.Join(equal, " AND "))
+	if !b.deleted {
+		statement = fmt.Sprintf("UPDATE %s SET %s WHERE %s", b.table.quoted(d), strings.Join(set, ", "), strings.Join(equal, " AND "))
+	}
+	for _, row := range b.rows {
+		result, err := conn.ExecContext(ctx, statement, slices.Concat(row[b.keys:], row[:b.keys])...)
+		if err != nil {
+			return 0, err
+		}
+		n, err := result.RowsAffected()
+		if err != nil {
+			return 0, err
+		}
+		found += min(n, 1)
+	}
+	return found, nil
 }

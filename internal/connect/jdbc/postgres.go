@@ -1,31 +1,19 @@
 package jdbc
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
-	"encoding/hex"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"math"
 	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// copyChunk is how many bytes of COPY data are sent at a time.
-const copyChunk = 16 << 10
-
-// postgres is the dialect for PostgreSQL. It inserts rows with COPY. For upserts, updates and deletes, it uses one
-// statement that carries all rows as JSON. In both cases, the database converts the text to the column types.
+// postgres is the dialect for PostgreSQL.
 type postgres struct{}
 
 func (*postgres) open(a *address) (*sql.DB, error) {
@@ -49,41 +37,95 @@ func (*postgres) open(a *address) (*sql.DB, error) {
 		return nil, err
 	}
 	config.RuntimeParams["TimeZone"] = a.zone.String()
+	config.RuntimeParams["client_encoding"] = "UTF8"
 	config.RuntimeParams["application_name"] = "gregor-connect"
 	if schema := a.options.Get("currentSchema"); schema != "" {
 		config.RuntimeParams["search_path"] = schema
 	}
 	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // tables can change between two queries
-	return stdlib.OpenDB(*config, stdlib.OptionAfterConnect(func(_ context.Context, c *pgx.Conn) error {
-		// By default, the driver interprets timestamps that have no time zone as UTC.
-		c.TypeMap().RegisterType(&pgtype.Type{Name: "timestamp", OID: pgtype.TimestampOID, Codec: &pgtype.TimestampCodec{ScanLocation: a.zone}})
-		return nil
+	return stdlib.OpenDB(*config, stdlib.OptionAfterConnect(func(ctx context.Context, c *pgx.Conn) error {
+		_, err := c.Exec(ctx, postgresSettings)
+		return err
 	})), nil
 }
+
+// postgresSettings pins the settings that change the text of values. They are not startup parameters, because PgBouncer
+// refuses most of those.
+const postgresSettings = `SELECT set_config(name, value, false) FROM (VALUES ('DateStyle', 'ISO'), ('IntervalStyle', 'postgres'), ('bytea_output', 'hex'),
+	('extra_float_digits', '3'), ('lc_monetary', 'C'), ('xmloption', 'content'), ('array_nulls', 'on')) v (name, value) WHERE current_setting(name, true) IS NOT NULL`
 
 // keyword quotes a value in a connection string.
 func keyword(s string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(s) + "'"
 }
 
+func (*postgres) name() string             { return postgresName }
 func (*postgres) quote(name string) string { return pgx.Identifier{name}.Sanitize() }
 func (*postgres) placeholder(n int) string { return "$" + strconv.Itoa(n) }
 func (*postgres) now() string              { return "CURRENT_TIMESTAMP" }
 func (*postgres) atomic() bool             { return true }
 
+// postgresColumns follows each column's domains and arrays down to the underlying type.
+const postgresColumns = `WITH RECURSIVE c AS (
+		SELECT attnum, atttypid AS type, atttypmod AS modifier, '' AS delimiter, 0 AS depth FROM pg_attribute
+		WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped
+	UNION ALL
+		SELECT attnum, CASE typtype WHEN 'd' THEN typbasetype ELSE typelem END, CASE typtype WHEN 'd' THEN typtypmod ELSE modifier END,
+			CASE typtype WHEN 'd' THEN delimiter ELSE typdelim::text END, depth + 1
+		FROM c JOIN pg_type ON oid = type WHERE typtype = 'd' OR typcategory = 'A' AND typelem <> 0)
+	SELECT DISTINCT ON (attnum) attname, CASE typtype WHEN 'b' THEN typname::text ELSE '' END, NULL::int, attnotnull,
+		EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisprimary AND attnum = ANY (indkey)),
+		COALESCE(to_jsonb(a) ->> 'attgenerated', '') <> '', COALESCE(to_jsonb(a) ->> 'attidentity', '') = 'a',
+		delimiter, modifier, relkind = 'v' OR row_security_active(attrelid), format_type(reltype, NULL)
+	FROM c JOIN pg_attribute a USING (attnum) JOIN pg_type t ON t.oid = type JOIN pg_class r ON r.oid = attrelid
+	WHERE attrelid = to_regclass($1) ORDER BY attnum, depth DESC`
+
 func (d *postgres) columns(ctx context.Context, db querier, t table) ([]column, error) {
-	return readColumns(ctx, db, `SELECT attname, format_type(atttypid, NULL), attnotnull FROM pg_attribute
-		WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`, t.quoted(d))
+	more := func(c *column) []any { return []any{&c.identity, &c.delimiter, &c.modifier, &c.noCopy, &c.rowType} }
+	columns, err := readColumns(ctx, db, d, t, more, postgresColumns, t.quoted(d))
+	for i := range columns {
+		switch c := &columns[i]; {
+		case c.kind == decimalKind && c.modifier >= 0:
+			c.digits = ((c.modifier-4)&0x7ff ^ 1024) - 1024 // the scale has 11 bits, with a sign
+		case c.kind == moneyKind:
+			c.digits = 2
+		case c.kind == clockKind || c.kind == localKind || c.kind == zonedKind || c.kind == intervalKind:
+			c.digits = min(c.modifier&0xffff, 6)
+		}
+	}
+	return columns, err
 }
 
-func (*postgres) tables(ctx context.Context, db querier, schema string) ([]table, error) {
-	return readTables(ctx, db, `SELECT current_database(), table_schema, table_name FROM information_schema.tables
-		WHERE table_type = 'BASE TABLE' AND table_schema = COALESCE(NULLIF($1, ''), current_schema()) ORDER BY 3`, schema)
+func (*postgres) tables(ctx context.Context, db querier, schema string) ([]listed, error) {
+	return readTables(ctx, db, `SELECT CASE relkind WHEN 'r' THEN 'TABLE' WHEN 'p' THEN 'PARTITIONED TABLE' WHEN 'v' THEN 'VIEW'
+		WHEN 'm' THEN 'MATERIALIZED VIEW' ELSE 'FOREIGN TABLE' END, current_database(), nspname, relname
+		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind IN ('r', 'p', 'v', 'm', 'f')
+		AND nspname = COALESCE(NULLIF($1, ''), current_schema()) AND has_any_column_privilege(c.oid, 'SELECT') ORDER BY relname`, schema)
+}
+
+var postgresKinds = map[string]kind{
+	"numeric": decimalKind, "money": moneyKind, "float4": singleKind, "date": dateKind, "time": clockKind, "timestamp": localKind, "timestamptz": zonedKind,
+	"interval": intervalKind, "json": jsonKind, "jsonb": jsonKind, "hstore": hstoreKind, "bit": bitsKind, "varbit": bitsKind,
+	"point": pointKind, "geometry": geometryKind, "geography": geometryKind,
+}
+
+func (*postgres) kindOf(dataType string) kind { return postgresKinds[dataType] }
+
+// fold shortens a name as the database does. The limit is 63 bytes in the database's encoding.
+func (*postgres) fold(ctx context.Context, db querier, name string) (string, error) {
+	if len(name) < 64 {
+		return name, nil
+	}
+	short, err := readTables(ctx, db, "SELECT '', $1::text::name", name)
+	if err != nil {
+		return "", err
+	}
+	return short[0].name(), nil
 }
 
 func (d *postgres) typeOf(schema *connect.Schema, _ bool) (string, error) {
 	switch debezium.Logical(schema) {
-	case "decimal":
+	case "decimal", "numeric":
 		return "DECIMAL", nil
 	case "date":
 		return "DATE", nil
@@ -93,6 +135,14 @@ func (d *postgres) typeOf(schema *connect.Schema, _ bool) (string, error) {
 		return "TIMESTAMP", nil
 	case "zoned":
 		return "TIMESTAMPTZ", nil
+	case "zonedtime":
+		return "TIMETZ", nil
+	case "interval":
+		return "INTERVAL", nil
+	case "bits":
+		return "VARBIT", nil
+	case "point":
+		return "POINT", nil
 	case "json":
 		return "JSONB", nil
 	case "uuid":
@@ -116,163 +166,11 @@ func (d *postgres) typeOf(schema *connect.Schema, _ bool) (string, error) {
 	case connect.TypeBytes:
 		return "BYTEA", nil
 	case connect.TypeArray:
-		if schema.Items != nil && schema.Items.Type != connect.TypeArray && schema.Items.Type != connect.TypeStruct && schema.Items.Type != connect.TypeMap {
+		if kind := debezium.Logical(schema.Items); kind == "numeric" || kind == "point" ||
+			schema.Items != nil && schema.Items.Type != connect.TypeArray && schema.Items.Type != connect.TypeStruct && schema.Items.Type != connect.TypeMap {
 			item, err := d.typeOf(schema.Items, false)
 			return item + "[]", err
 		}
 	}
 	return "JSONB", nil
-}
-
-func (d *postgres) write(ctx context.Context, conn *sql.Conn, b *batch) error {
-	names := make([]string, len(b.names))
-	for i, name := range b.names {
-		names[i] = d.quote(name)
-	}
-	list, target := strings.Join(names, ", "), b.table.quoted(d)
-	if !b.upsert && !b.update && !b.deleted {
-		return copyRows(ctx, conn, target, list, b.rows)
-	}
-	var equal, set []string
-	for i, name := range names {
-		if i < b.keys {
-			equal = append(equal, "t."+name+" = r."+name)
-		} else if b.upsert {
-			set = append(set, name+" = EXCLUDED."+name)
-		} else {
-			set = append(set, name+" = r."+name)
-		}
-	}
-	rows := "json_populate_recordset(NULL::" + target + ", $1::text::json) r"
-	var statement string
-	switch {
-	case b.deleted:
-		statement = fmt.Sprintf("DELETE FROM %s t USING %s WHERE %s", target, rows, strings.Join(equal, " AND "))
-	case b.upsert:
-		action := "NOTHING"
-		if len(set) > 0 {
-			action = "UPDATE SET " + strings.Join(set, ", ")
-		}
-		statement = fmt.Sprintf("INSERT INTO %s (%s) SELECT %s FROM %s ON CONFLICT (%s) DO %s", target, list, list, rows, strings.Join(names[:b.keys], ", "), action)
-	case len(set) > 0:
-		statement = fmt.Sprintf("UPDATE %s t SET %s FROM %s WHERE %s", target, strings.Join(set, ", "), rows, strings.Join(equal, " AND "))
-	default: // there is nothing to change
-		return nil
-	}
-	text, err := jsonRows(b)
-	if err == nil {
-		_, err = conn.ExecContext(ctx, statement, text)
-	}
-	return err
-}
-
-// jsonRows returns the rows of a batch as a JSON array of objects.
-func jsonRows(b *batch) (string, error) {
-	names := make([][]byte, len(b.names))
-	for i, name := range b.names {
-		names[i], _ = json.Marshal(name)
-	}
-	text := []byte{'['}
-	for n, row := range b.rows {
-		if n > 0 {
-			text = append(text, ',')
-		}
-		for i, value := range row {
-			text = append(append(append(text, "{,"[min(i, 1)]), names[i]...), ':')
-			switch v := value.(type) {
-			case string:
-				if isJSON(b.types[i]) { // values.convert has validated the JSON
-					value = json.RawMessage(v)
-				}
-			case []byte:
-				value = `\x` + hex.EncodeToString(v)
-			case float64:
-				if math.IsInf(v, 0) || math.IsNaN(v) {
-					value = fmt.Sprint(v)
-				}
-			}
-			encoded, err := json.Marshal(value)
-			if err != nil {
-				return "", err
-			}
-			text = append(text, encoded...)
-		}
-		text = append(text, '}')
-	}
-	return string(append(text, ']')), nil
-}
-
-// copyRows adds rows to a table.
-func copyRows(ctx context.Context, conn *sql.Conn, target, columns string, rows [][]any) error {
-	return conn.Raw(func(driver any) error {
-		_, err := driver.(*stdlib.Conn).Conn().PgConn().CopyFrom(ctx, &copyReader{rows: rows}, "COPY "+target+" ("+columns+") FROM STDIN")
-		return err
-	})
-}
-
-// copyReader encodes rows while the database works on earlier ones.
-type copyReader struct {
-	rows   [][]any
-	buffer bytes.Buffer
-}
-
-func (r *copyReader) Read(to []byte) (int, error) {
-	for r.buffer.Len() < copyChunk && len(r.rows) > 0 {
-		for i, value := range r.rows[0] {
-			if i > 0 {
-				r.buffer.WriteByte('\t')
-			}
-			appendCopied(&r.buffer, value)
-		}
-		r.buffer.WriteByte('\n')
-		r.rows = r.rows[1:]
-	}
-	return r.buffer.Read(to)
-}
-
-// appendCopied appends a value in COPY's text format.
-func appendCopied(b *bytes.Buffer, value any) {
-	switch v := value.(type) {
-	case nil:
-		b.WriteString(`\N`)
-	case int64:
-		b.Write(strconv.AppendInt(b.AvailableBuffer(), v, 10))
-	case float64:
-		if math.IsInf(v, 0) {
-			fmt.Fprint(b, v)
-		} else {
-			b.Write(strconv.AppendFloat(b.AvailableBuffer(), v, 'g', -1, 64))
-		}
-	case bool:
-		b.Write(strconv.AppendBool(b.AvailableBuffer(), v))
-	case []byte:
-		b.WriteString(`\\x`)
-		b.Write(hex.AppendEncode(b.AvailableBuffer(), v))
-	case string:
-		// Four single-byte searches are much faster than one call to strings.ContainsAny.
-		if strings.Contains(v, `\`) || strings.Contains(v, "\t") || strings.Contains(v, "\n") || strings.Contains(v, "\r") {
-			_, _ = copyEscapes.WriteString(b, v) // writing to a bytes.Buffer cannot fail
-		} else {
-			b.WriteString(v)
-		}
-	}
-}
-
-var copyEscapes = strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`)
-
-func (*postgres) classify(err error) problem {
-	var refused *pgconn.PgError
-	if !errors.As(err, &refused) {
-		if pgconn.SafeToRetry(err) {
-			return temporary
-		}
-		return classifyConnection(err)
-	}
-	switch refused.Code[:2] {
-	case "22", "23": // invalid values, violated constraints
-		return badRecord
-	case "08", "40", "53", "55", "57": // connections, deadlocks, resources, locks, server shutdown
-		return temporary
-	}
-	return permanent
 }

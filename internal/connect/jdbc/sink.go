@@ -3,6 +3,7 @@ package jdbc
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,18 +12,21 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 func sinkPlugin(version string) *connect.Plugin {
 	writes, tables := "Writes", "Tables"
 	return &connect.Plugin{
-		Class: "io.confluent.connect.jdbc.JdbcSinkConnector", Version: version, Sink: newSink,
+		Class: "io.confluent.connect.jdbc.JdbcSinkConnector", Version: version, Sink: newSink, Others: sinkOthers,
 		Options: slices.Concat(connectionOptions, []connect.Option{
 			{Name: "insert.mode", Default: "insert", Allowed: []string{"insert", "upsert", "update"}, Importance: "HIGH", Group: writes, Doc: "Whether to insert rows, insert or replace them, or only update existing ones."},
 			{Name: "delete.enabled", Type: connect.BoolOption, Default: "false", Group: writes, Doc: "Whether a record without a value deletes the row with its key. Requires pk.mode=record_key."},
 			{Name: "batch.size", Type: connect.IntOption, Default: "3000", Group: writes, Doc: "The maximum number of rows in a transaction.", Check: atLeastOne},
 			{Name: "replace.null.with.default", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: writes,
 				Doc: "Whether a null field is written as the field's default, if it has one."},
+			{Name: "unavailable.value.placeholder", Default: string(debezium.DefaultPlaceholder), Importance: "LOW", Group: writes,
+				Doc: "The placeholder for a large value that a change record lacks. An upsert or update leaves such a column as it is."},
 			{Name: "table.name.format", Default: "${topic}", Group: tables, Doc: "The table for a record. ${topic} stands for the topic."},
 			{Name: "pk.mode", Default: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"},
 				Importance: "HIGH", Group: tables,
@@ -55,10 +59,12 @@ type sink struct {
 	update  bool
 	deletes bool
 	size    int
-	known   map[string]map[string]string // column types, by table and column
-	tables  map[string]string            // table names, by topic
-	columns []cell                       // reused by sink.row
-	fields  []cell                       // reused by sink.row
+	unsent  debezium.Placeholder
+	host    worker.Host
+	known   map[string]*target // by table
+	tables  map[string]string  // table names, by topic
+	columns []cell             // reused by sink.row
+	fields  []cell             // reused by sink.row
 
 	// After an error, Put receives the same records again, so the sink remembers which of them it has already handled.
 	done     int              // how many records have been written or rejected
@@ -72,7 +78,8 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	s := &sink{
 		config: config, keys: config.List("pk.fields"), only: config.List("fields.whitelist"), keyMode: config["pk.mode"], deletes: config.Bool("delete.enabled"),
 		upsert: config["insert.mode"] == "upsert", update: config["insert.mode"] == "update", size: config.Int("batch.size"),
-		known: map[string]map[string]string{}, tables: map[string]string{}, rejected: connect.Rejected{},
+		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: worker.HostOf(ctx),
+		known: map[string]*target{}, tables: map[string]string{}, rejected: connect.Rejected{},
 	}
 	if s.keyMode == "kafka" && len(s.keys) == 0 {
 		s.keys = kafkaFields
@@ -89,7 +96,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	if s.db, err = open(ctx, config); err != nil {
 		return nil, err
 	}
-	s.values = &values{s.db.zone, convert.NewPlain(), !config.Bool("replace.null.with.default")}
+	s.values = &values{db: s.db, objects: convert.NewPlain(), keepNull: !config.Bool("replace.null.with.default")}
 	return s, nil
 }
 
@@ -105,6 +112,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	rejected := s.rejected
 	s.done, s.rejected = 0, connect.Rejected{}
 	if len(rejected) > 0 {
+		clear(s.known)
 		return rejected
 	}
 	return nil
@@ -116,7 +124,8 @@ func (s *sink) put(ctx context.Context, records []*connect.Record, from, to int)
 		return nil
 	}
 	err := s.transaction(ctx, records, from, to)
-	if err != nil && s.db.classify(err) != badRecord {
+	var failed *writeError
+	if err != nil && (!errors.As(err, &failed) || failed.err != errNoRow && s.db.classify(err) != badRecord) {
 		return err
 	}
 	if err != nil && to-from > 1 {
@@ -127,15 +136,106 @@ func (s *sink) put(ctx context.Context, records []*connect.Record, from, to int)
 		return s.put(ctx, records, middle, to)
 	}
 	if err != nil {
-		s.rejected[from] = err
+		s.reject(ctx, records[from], from, failed)
 	}
 	s.done = to
 	return nil
 }
 
+// writeError is an error that records may have caused, unlike one in creating or inspecting a table.
+type writeError struct {
+	batch *batch
+	err   error
+}
+
+func (e *writeError) Error() string {
+	return fmt.Sprintf("write to the table %s: %v", e.batch.table, e.err)
+}
+func (e *writeError) Unwrap() error { return e.err }
+
+// errNoRow means that a record lacks some values, and the table has no row that could supply them.
+var errNoRow = errors.New("the table has no row with this key")
+
+// reject handles a record that the database has not taken.
+func (s *sink) reject(ctx context.Context, r *connect.Record, index int, failed *writeError) {
+	if failed.err != errNoRow {
+		s.rejected[index] = failed
+		if d, ok := s.db.dialect.(*postgres); ok {
+			if c := d.blame(ctx, s.db, failed.batch); c != nil {
+				s.rejected[index] = fmt.Errorf("field %s: %w", c.name, failed)
+			}
+		}
+		return
+	}
+	err := unsentError(failed.batch.unsent, fmt.Sprintf("the table %s has no row with this key", failed.batch.table))
+	if hasHeader(r, "__debezium.oldkey") { // the row has a new key, and the sink has deleted the old one
+		s.rejected[index] = err
+		return
+	}
+	// This must not stop the task. After a crash, the sink receives updates again whose rows it has since deleted.
+	if r.Offset != nil && r.Partition != nil {
+		err = fmt.Errorf("record at offset %d, partition %d: %w", *r.Offset, *r.Partition, err)
+	}
+	s.host.Skip(cmp.Or(r.Origin, r.Topic), err)
+}
+
+func unsentError(fields []string, obstacle string) error {
+	return fmt.Errorf("field %s: the source did not send the unchanged value, and %s; set REPLICA IDENTITY FULL on the source table", strings.Join(fields, ", field "), obstacle)
+}
+
+// hasHeader reports whether a record has a header whose name begins with prefix.
+func hasHeader(r *connect.Record, prefix string) bool {
+	return slices.ContainsFunc(r.Headers, func(h connect.Header) bool { return strings.HasPrefix(h.Name, prefix) })
+}
+
 // transaction writes records[from:to] in one transaction.
 func (s *sink) transaction(ctx context.Context, records []*connect.Record, from, to int) error {
-	var batches []*batch
+	s.values.session = s.db.sessionZone()
+	batches, err := s.batches(ctx, records, from, to)
+	if err != nil || len(batches) == 0 {
+		return err
+	}
+	conn, err := s.db.connect(ctx, s.values.session)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if len(batches) == 1 && s.db.atomic() && !batches[0].mustExist {
+		return s.write(ctx, conn, batches[0])
+	}
+	if _, err := conn.ExecContext(ctx, "BEGIN"); err != nil {
+		return err
+	}
+	for _, b := range batches {
+		if err = s.write(ctx, conn, b); err != nil {
+			break
+		}
+	}
+	if err == nil {
+		if _, err = conn.ExecContext(ctx, "COMMIT"); err != nil { // some constraints are only checked now
+			err = &writeError{batches[0], err}
+		}
+	}
+	if err != nil {
+		// If COMMIT failed, the transaction may already be gone.
+		_, _ = conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
+	}
+	return err
+}
+
+func (s *sink) write(ctx context.Context, conn *sql.Conn, b *batch) error {
+	found, err := s.db.write(ctx, conn, b)
+	if err == nil && b.mustExist && found < int64(len(b.rows)) {
+		err = errNoRow
+	}
+	if err != nil {
+		return &writeError{b, err}
+	}
+	return nil
+}
+
+// batches converts records[from:to], and rejects those that it cannot convert.
+func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to int) (batches []*batch, err error) {
 	latest := map[string]*batch{} // by table
 	for i := from; i < to; i++ {
 		if s.rejected[i] != nil {
@@ -149,46 +249,22 @@ func (s *sink) transaction(ctx context.Context, records []*connect.Record, from,
 		b := latest[r.table]
 		if b == nil || !b.takes(r) {
 			if b, err = s.newBatch(ctx, r); err != nil {
-				return err
+				return nil, err
+			} else if b == nil {
+				continue
 			}
 			batches = append(batches, b)
 			latest[r.table] = b
 		}
+		s.values.record = records[i]
 		if err := b.add(s.values, r); err != nil {
 			s.rejected[i] = err
 		}
 	}
-	if len(batches) == 0 {
-		return nil
-	}
-	conn, err := s.db.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	if len(batches) == 1 && s.db.atomic() {
-		if err := s.db.write(ctx, conn, batches[0]); err != nil {
-			return fmt.Errorf("write to the table %s: %w", batches[0].table, err)
-		}
-		return nil
-	}
-	if _, err := conn.ExecContext(ctx, "BEGIN"); err != nil {
-		return err
-	}
 	for _, b := range batches {
-		if err = s.db.write(ctx, conn, b); err != nil {
-			err = fmt.Errorf("write to the table %s: %w", b.table, err)
-			break
-		}
+		b.rows = slices.DeleteFunc(b.rows, func(row []any) bool { return row == nil })
 	}
-	if err == nil {
-		_, err = conn.ExecContext(ctx, "COMMIT")
-	}
-	if err != nil {
-		// If COMMIT failed, the transaction may already be gone.
-		_, _ = conn.ExecContext(context.WithoutCancel(ctx), "ROLLBACK")
-	}
-	return err
+	return slices.DeleteFunc(batches, func(b *batch) bool { return len(b.rows) == 0 }), nil
 }
 
 // row is a change to a row of a table. It is valid until the next call to sink.row.
@@ -197,6 +273,7 @@ type row struct {
 	columns []cell // primary key columns first
 	keys    int    // the number of primary key columns
 	deleted bool
+	unsent  []string // the columns that hold the placeholder for an unchanged value
 }
 
 // cell is a value for a column.
@@ -235,6 +312,9 @@ func (s *sink) row(r *connect.Record) (*row, error) {
 		isKey := slices.ContainsFunc(key, func(c cell) bool { return c.name == f.name })
 		if !isKey && (len(s.only) == 0 || slices.Contains(s.only, f.name)) {
 			result.columns = append(result.columns, f)
+			if s.unsent.Is(f.value) {
+				result.unsent = append(result.unsent, f.name)
+			}
 		}
 	}
 	s.columns = result.columns
@@ -300,155 +380,4 @@ func cells(to []cell, value any) ([]cell, error) {
 		return to, nil
 	}
 	return nil, fmt.Errorf("the record has no fields, only a value of type %T; use a converter for objects, such as JsonConverter", value)
-}
-
-// batch contains changes of the same kind to one table.
-type batch struct {
-	table        table
-	names, types []string // of the columns
-	keys         int      // how many columns belong to the primary key; they come first
-	upsert       bool
-	update       bool
-	deleted      bool
-	rows         [][]any
-	index        map[string]int // row index by key; a later change replaces an earlier one
-}
-
-func (b *batch) takes(r *row) bool {
-	return b.deleted == r.deleted && slices.EqualFunc(b.names, r.columns, func(name string, c cell) bool { return name == c.name })
-}
-
-func (b *batch) add(values *values, r *row) error {
-	converted := make([]any, len(r.columns))
-	for i, c := range r.columns {
-		var err error
-		if converted[i], err = values.convert(c.schema, c.value, b.types[i]); err != nil {
-			return fmt.Errorf("%s: %w", c.name, err)
-		}
-	}
-	if b.index != nil {
-		key := keyText(converted[:b.keys])
-		if i, ok := b.index[key]; ok {
-			b.rows[i] = converted
-			return nil
-		}
-		b.index[key] = len(b.rows)
-	}
-	b.rows = append(b.rows, converted)
-	return nil
-}
-
-// keyText returns a string that uniquely identifies a primary key.
-func keyText(values []any) string {
-	var text []byte
-	for _, v := range values {
-		switch v.(type) {
-		case string, []byte:
-			text = fmt.Appendf(text, "%q ", v)
-		default: // %q would turn a number into a character
-			text = fmt.Appendf(text, "%v ", v)
-		}
-	}
-	return string(text)
-}
-
-// newBatch returns a batch for changes like r. It creates the table, or adds columns, if that is necessary and allowed.
-func (s *sink) newBatch(ctx context.Context, r *row) (*batch, error) {
-	b := &batch{table: parseTable(r.table), keys: r.keys, upsert: s.upsert, update: s.update, deleted: r.deleted}
-	if s.upsert || s.update || r.deleted {
-		b.index = map[string]int{}
-	}
-	types, err := s.prepare(ctx, b.table, r)
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range r.columns {
-		b.names, b.types = append(b.names, c.name), append(b.types, types[c.name])
-	}
-	return b, nil
-}
-
-// prepare returns a table's column types by column name. It first makes sure that the table has all of r's columns.
-func (s *sink) prepare(ctx context.Context, t table, r *row) (map[string]string, error) {
-	types := s.known[r.table]
-	for attempt := 0; ; attempt++ {
-		if types == nil {
-			found, err := s.db.columns(ctx, s.db, t)
-			if err != nil {
-				return nil, fmt.Errorf("read the columns of the table %s: %w", t, err)
-			}
-			types = map[string]string{}
-			for _, c := range found {
-				types[c.name] = c.dataType
-			}
-			s.known[r.table] = types
-		}
-		var missing []cell
-		for _, c := range r.columns {
-			if _, ok := types[c.name]; !ok {
-				missing = append(missing, c)
-			}
-		}
-		if len(missing) == 0 {
-			return types, nil
-		}
-		statements, err := s.change(t, r, missing, len(types) == 0)
-		if err != nil {
-			return nil, err
-		}
-		for _, statement := range statements {
-			// Another task may make the same change first. This statement then fails, but the table ends up correct, so
-			// errors are ignored on the first attempt.
-			if _, err := s.db.ExecContext(ctx, statement); err != nil && attempt > 0 {
-				return nil, fmt.Errorf("%s: %w", statement, err)
-			}
-		}
-		types = nil
-	}
-}
-
-// change returns the statements that create a table, or add columns to it.
-func (s *sink) change(t table, r *row, missing []cell, create bool) ([]string, error) {
-	names := make([]string, len(missing))
-	for i, c := range missing {
-		names[i] = c.name
-	}
-	switch {
-	case create && !s.config.Bool("auto.create"):
-		return nil, fmt.Errorf("the table %s does not exist; create it, or set auto.create=true", t)
-	case !create && !s.config.Bool("auto.evolve"):
-		return nil, fmt.Errorf("the table %s lacks the columns %s; add them, or set auto.evolve=true", t, strings.Join(names, ", "))
-	}
-	var parts, keys []string
-	for i, c := range missing {
-		key := create && i < r.keys
-		if c.schema == nil {
-			return nil, fmt.Errorf("the type of column %s in table %s is unknown, because the records have no schema; create the column yourself, or use a converter with schemas, for example JsonConverter with value.converter.schemas.enable=true", c.name, t)
-		}
-		dataType, err := s.db.typeOf(c.schema, key)
-		if err != nil {
-			return nil, fmt.Errorf("column %s in table %s: %w", c.name, t, err)
-		}
-		if !create && !c.schema.Optional && c.schema.Default == nil {
-			return nil, fmt.Errorf("the table %s lacks the column %s, which cannot be added, because existing rows have no value for it; make the field optional, or give it a default", t, c.name)
-		}
-		part := s.db.quote(c.name) + " " + dataType
-		if key || create && !c.schema.Optional {
-			part += " NOT NULL"
-		}
-		if key {
-			keys = append(keys, s.db.quote(c.name))
-		}
-		if !create {
-			part = "ALTER TABLE " + t.quoted(s.db) + " ADD " + part
-		}
-		parts = append(parts, part)
-	}
-	if !create {
-		return parts, nil
-	}
-	if len(keys) > 0 {
-		parts = append(parts, "PRIMARY KEY ("+strings.Join(keys, ", ")+")")
-	}
-	return []string{"CREATE TABLE " + t.quoted(s.db) + " (" + strings.Join(parts, ", ") + ")"}, nil
 }

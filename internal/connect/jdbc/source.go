@@ -16,22 +16,27 @@ import (
 func sourcePlugin(version string) *connect.Plugin {
 	mode, tables := "Mode", "Tables"
 	return &connect.Plugin{
-		Class: "io.confluent.connect.jdbc.JdbcSourceConnector", Version: version, Source: newSource, Tasks: divide,
+		Class: "io.confluent.connect.jdbc.JdbcSourceConnector", Version: version, Source: newSource, Tasks: divide, Others: sourceOthers,
 		Options: slices.Concat(connectionOptions, []connect.Option{
 			{Name: "mode", Required: true, Allowed: []string{"bulk", "incrementing", "timestamp", "timestamp+incrementing"}, Importance: "HIGH", Group: mode, Doc: "How to find rows: bulk copies whole tables each time, incrementing finds new rows by an increasing number, and timestamp finds new and changed rows by the time of their last change. timestamp+incrementing uses both columns."},
 			{Name: "incrementing.column.name", Importance: "HIGH", Group: mode, Doc: "The column whose value increases with each new row."},
 			{Name: "timestamp.column.name", Type: connect.ListOption, Importance: "HIGH", Group: mode, Doc: "The last-modified timestamp columns. The first non-null value is used."},
 			{Name: "timestamp.initial", Type: connect.LongOption, Group: mode, Doc: "Begin with rows that changed after this time, in milliseconds since 1970; -1 means now."},
-			{Name: "timestamp.delay.interval.ms", Type: connect.LongOption, Default: "0", Importance: "HIGH", Group: mode, Doc: "Wait this long before reading changed rows, because a transaction that is still open can contain rows with an older timestamp."},
+			{Name: "timestamp.delay.interval.ms", Type: connect.LongOption, Default: "0", Importance: "HIGH", Group: mode, Doc: "Wait this long before reading new or changed rows, because a transaction that is still open can contain rows with an older timestamp or a smaller number."},
 			{Name: "validate.non.null", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: mode, Doc: "Whether to reject a table whose incrementing or timestamp columns are nullable. The connector does not find rows without a value in these columns."},
 			{Name: "topic.prefix", Required: true, Importance: "HIGH", Group: tables, Doc: "The topic name is this prefix followed by the table name. If query is set, the prefix is the whole name."},
 			{Name: "table.whitelist", Type: connect.ListOption, Group: tables, Doc: "The tables to read. By default, the connector reads all tables in the schema."},
 			{Name: "table.blacklist", Type: connect.ListOption, Group: tables, Doc: "The tables to exclude."},
+			{Name: "table.include.list", Type: connect.ListOption, Group: tables, Doc: "Regular expressions for the tables to read, such as public.orders.*.", Check: checkExpressions},
+			{Name: "table.exclude.list", Type: connect.ListOption, Group: tables, Doc: "Regular expressions for the tables to exclude.", Check: checkExpressions},
+			{Name: "table.types", Type: connect.ListOption, Default: "TABLE", Importance: "LOW", Group: tables, Doc: "The types of tables to read: " + strings.Join(tableTypes, ", ") + ". TABLE includes partitioned tables."},
 			{Name: "schema.pattern", Group: tables, Doc: "The schema that contains the tables. The default is the connection's schema."},
 			{Name: "query", Group: tables, Doc: "Read the result of this query instead of tables. It cannot have a WHERE clause, unless mode=bulk."},
 			{Name: "poll.interval.ms", Type: connect.IntOption, Default: "5000", Importance: "HIGH", Group: mode, Doc: "How often to look for new rows."},
 			{Name: "table.poll.interval.ms", Type: connect.LongOption, Default: "60000", Group: tables, Doc: "How often to look for new tables."},
 			{Name: "batch.max.rows", Type: connect.IntOption, Default: "1000", Importance: "LOW", Group: mode, Doc: "The maximum number of rows to write at a time.", Check: atLeastOne},
+			{Name: "time.handling.mode", Default: "connect", Allowed: []string{"connect", "string"}, Group: tables,
+				Doc: "How to represent dates and times: with Kafka Connect's types, which count milliseconds (connect), or as text, which holds every value exactly (string)."},
 			{Name: "numeric.mapping", Default: "none", Importance: "LOW", Group: tables,
 				Allowed: []string{"none", "precision_only", "best_fit", "best_fit_eager_double"},
 				Doc: "How to convert decimal columns with up to 18 digits: none keeps them as decimals, " +
@@ -66,6 +71,7 @@ type source struct {
 	readers   []*reader // one for each table, or a single one for the query; see turn
 	listed    time.Time // when the source last looked for tables
 	schemas   map[string]*connect.Schema
+	selection *selection
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
@@ -77,6 +83,9 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 		return nil, fmt.Errorf("mode=%s needs incrementing.column.name", config["mode"])
 	}
 	var err error
+	if s.selection, err = newSelection(config); err != nil {
+		return nil, err
+	}
 	if s.db, err = open(ctx, config); err != nil {
 		return nil, err
 	}
@@ -103,25 +112,12 @@ func (s *source) Close() error {
 // list looks for tables that the source does not read yet, and adds readers for them.
 func (s *source) list(ctx context.Context) error {
 	s.listed = time.Now()
-	found, err := s.db.tables(ctx, s.db, s.config["schema.pattern"])
+	found, err := s.selection.tables(ctx, s.db)
 	if err != nil {
 		return fmt.Errorf("list the tables: %w", err)
 	}
-	only, not := s.config.List("table.whitelist"), s.config.List("table.blacklist")
-	for _, name := range only {
-		t := parseTable(name)
-		if slices.ContainsFunc(found, func(f table) bool { return f.is(name) }) || t.schema() == "" {
-			continue
-		}
-		others, err := s.db.tables(ctx, s.db, t.schema())
-		if err != nil {
-			return fmt.Errorf("list the tables: %w", err)
-		}
-		found = append(found, others...)
-	}
 	for _, t := range found {
-		if len(only) > 0 && !slices.ContainsFunc(only, t.is) || slices.ContainsFunc(not, t.is) || !s.owns(t) ||
-			slices.ContainsFunc(s.readers, func(r *reader) bool { return slices.Equal(r.table, t) }) {
+		if !s.owns(t) || slices.ContainsFunc(s.readers, func(r *reader) bool { return slices.Equal(r.table, t) }) {
 			continue
 		}
 		r := s.newReader(t)
@@ -131,12 +127,6 @@ func (s *source) list(ctx context.Context) error {
 		s.readers = append([]*reader{r}, s.readers...)
 	}
 	return nil
-}
-
-// is reports whether name refers to the table. The name may omit the schema and the database.
-func (t table) is(name string) bool {
-	parts := parseTable(name)
-	return len(parts) <= len(t) && slices.Equal(t[len(t)-len(parts):], parts)
 }
 
 // owns reports whether this task reads the table.
@@ -163,11 +153,13 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		}
 		r.due = time.Now().Add(s.config.Milliseconds("poll.interval.ms"))
 		if err := r.start(ctx); err != nil {
+			r.stop()
 			return nil, s.db.explain(fmt.Errorf("read %s: %w", r, err))
 		}
 	}
 	records, err := r.next(s.config.Int("batch.max.rows"))
 	if err != nil {
+		r.stop()
 		return nil, s.db.explain(fmt.Errorf("read %s: %w", r, err))
 	}
 	return records, nil

@@ -3,16 +3,19 @@ package jdbc
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"net/url"
 	"path/filepath"
 	"strings"
+	"sync"
+	"time"
 
-	driver "modernc.org/sqlite"
-	codes "modernc.org/sqlite/lib"
+	sqlitedriver "modernc.org/sqlite"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 type sqlite struct{}
@@ -21,26 +24,87 @@ func (sqlite) open(a *address) (*sql.DB, error) {
 	if a.database == "" || strings.HasPrefix(a.database, ":") {
 		return nil, errors.New("the file name is missing")
 	}
+	if err := registerTime(); err != nil {
+		return nil, err
+	}
+	zones.Store(a.zone.String(), a.zone)
 	name := strings.NewReplacer("%", "%25", "?", "%3f", "#", "%23").Replace(filepath.Clean(a.database))
 	return sql.Open("sqlite", "file:"+name+"?_pragma=busy_timeout(10000)&_timezone="+url.QueryEscape(a.zone.String()))
 }
 
+// zones holds the values of db.timezone by name, for the function gregor_time.
+var zones sync.Map
+
+// registerTime defines the SQL function gregor_time. SQLite has no type for times, and its own functions know neither
+// time zones nor microseconds.
+var registerTime = sync.OnceValue(func() error {
+	return sqlitedriver.RegisterDeterministicScalarFunction("gregor_time", 2, func(_ *sqlitedriver.FunctionContext, args []driver.Value) (micros driver.Value, err error) {
+		err = worker.Guard(func() error {
+			zone, ok := zones.Load(textOf(args[1]))
+			if args[0] == nil || !ok {
+				return nil
+			}
+			t, err := parseTime(args[0], zone.(*time.Location))
+			micros = t.UnixMicro()
+			return err
+		})
+		return micros, err
+	})
+})
+
+// sqliteTime returns an expression for the microseconds since 1970 of a time in any format that parseTime knows.
+func sqliteTime(expression string, zone *time.Location) string {
+	return "gregor_time(" + expression + ", '" + strings.ReplaceAll(zone.String(), "'", "''") + "')"
+}
+
+func (sqlite) name() string             { return sqliteName }
 func (sqlite) quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 func (sqlite) placeholder(int) string   { return "?" }
 func (sqlite) now() string              { return "strftime('%Y-%m-%d %H:%M:%fZ', 'now')" }
 func (sqlite) atomic() bool             { return false }
 
-func (sqlite) columns(ctx context.Context, db querier, t table) ([]column, error) {
-	return readColumns(ctx, db, `SELECT name, type, "notnull" OR pk AND type = 'INTEGER' FROM pragma_table_info(?)`, t.name())
+func (d sqlite) columns(ctx context.Context, db querier, t table) ([]column, error) {
+	return readColumns(ctx, db, d, t, nil, `SELECT name, type, NULL, "notnull" OR pk AND type = 'INTEGER', pk > 0, hidden > 1
+		FROM pragma_table_xinfo(?) WHERE hidden <> 1`, t.name())
 }
 
-func (sqlite) tables(ctx context.Context, db querier, _ string) ([]table, error) {
-	return readTables(ctx, db, "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite~_%' ESCAPE '~' ORDER BY 1")
+func (sqlite) tables(ctx context.Context, db querier, _ string) ([]listed, error) {
+	return readTables(ctx, db, "SELECT upper(type), name FROM sqlite_schema WHERE type IN ('table', 'view') AND name NOT LIKE 'sqlite~_%' ESCAPE '~' ORDER BY 2")
 }
+
+func (sqlite) kindOf(dataType string) kind {
+	switch name, _, _ := strings.Cut(dataType, "("); strings.TrimSpace(name) {
+	case "date":
+		return dateKind
+	case "time":
+		return clockKind
+	case "numeric", "decimal", "integer", "int", "bigint":
+		return affineKind
+	case "json", "jsonb":
+		return jsonKind
+	}
+	return otherKind
+}
+
+// fold ignores the case of ASCII letters.
+func (sqlite) fold(_ context.Context, _ querier, name string) (string, error) {
+	return strings.Map(func(r rune) rune {
+		if r >= 'A' && r <= 'Z' {
+			r += 'a' - 'A'
+		}
+		return r
+	}, name), nil
+}
+
+// sqliteDigits is how many digits SQLite keeps of a number that is not an integer.
+const sqliteDigits = 15
 
 func (sqlite) typeOf(schema *connect.Schema, _ bool) (string, error) {
 	switch debezium.Logical(schema) {
 	case "decimal":
+		if connect.Config(schema.Parameters).Int("connect.decimal.precision") > sqliteDigits {
+			return "TEXT", nil
+		}
 		return "NUMERIC", nil
 	case "date", "time", "timestamp", "zoned":
 		return strings.ToUpper(strings.Replace(debezium.Logical(schema), "zoned", "timestamp", 1)), nil
@@ -56,8 +120,8 @@ func (sqlite) typeOf(schema *connect.Schema, _ bool) (string, error) {
 	return "TEXT", nil
 }
 
-func (d sqlite) write(ctx context.Context, conn *sql.Conn, b *batch) error {
-	return writeRows(ctx, conn, d, b, 1000, func(names []string) string {
+func (d sqlite) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, error) {
+	return writeRows(ctx, conn, d, b, func(names []string) string {
 		var set []string
 		for _, name := range names[b.keys:] {
 			set = append(set, name+" = excluded."+name)
@@ -68,18 +132,4 @@ func (d sqlite) write(ctx context.Context, conn *sql.Conn, b *batch) error {
 		}
 		return " ON CONFLICT (" + strings.Join(names[:b.keys], ", ") + ") DO " + action
 	})
-}
-
-func (sqlite) classify(err error) problem {
-	var refused *driver.Error
-	if !errors.As(err, &refused) {
-		return permanent
-	}
-	switch refused.Code() & 0xff {
-	case codes.SQLITE_CONSTRAINT, codes.SQLITE_MISMATCH, codes.SQLITE_TOOBIG:
-		return badRecord
-	case codes.SQLITE_BUSY, codes.SQLITE_LOCKED, codes.SQLITE_FULL:
-		return temporary
-	}
-	return permanent
 }

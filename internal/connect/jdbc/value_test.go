@@ -11,7 +11,7 @@ func TestTimestampMatchesLayout(t *testing.T) {
 		for _, at := range []time.Time{
 			{}, time.Unix(0, 0), time.Unix(-1, 999), time.Unix(1.7e9, 120_000_000), time.Unix(1.7e9, 999_999_999), time.Unix(4e11, 1000), time.Unix(-7e10, 0),
 		} {
-			if got, want := (&values{zone: zone}).timestamp(at), at.In(zone).Format(timestampLayout); got != want {
+			if got, want := (&database{dialect: sqlite{}}).timestampText(wallClock(at, zone), ""), at.In(zone).Format(timestampLayout); got != want {
 				t.Errorf("got %s, want %s", got, want)
 			}
 		}

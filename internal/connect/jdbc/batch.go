@@ -1,0 +1,224 @@
+package jdbc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// batch contains changes of the same kind to one table.
+type batch struct {
+	table     table
+	fields    []string  // the names of a row's cells
+	unsent    []string  // the fields that hold the placeholder for an unchanged value
+	columns   []*column // the columns to write
+	cells     []int     // for each column, the index of its cell
+	keys      int       // how many columns belong to the primary key; they come first
+	upsert    bool
+	update    bool
+	deleted   bool
+	mustExist bool  // an update that stands in for an upsert
+	refusal   error // why no row can be written
+	rows      [][]any
+	index     map[string]int // row index by key; a later change sets the earlier row to nil
+}
+
+func (b *batch) takes(r *row) bool {
+	return b.deleted == r.deleted && slices.Equal(b.unsent, r.unsent) &&
+		slices.EqualFunc(b.fields, r.columns, func(name string, c cell) bool { return name == c.name })
+}
+
+func (b *batch) add(values *values, r *row) error {
+	if b.refusal != nil {
+		return b.refusal
+	}
+	converted := make([]any, len(b.columns))
+	for i, column := range b.columns {
+		c := &r.columns[b.cells[i]]
+		var err error
+		if converted[i], err = values.convert(c.schema, c.value, column); err != nil {
+			return fmt.Errorf("field %s: %w", c.name, err)
+		}
+	}
+	if b.index != nil {
+		key := keyText(converted[:b.keys])
+		if i, ok := b.index[key]; ok {
+			b.rows[i] = nil
+		}
+		b.index[key] = len(b.rows)
+	}
+	b.rows = append(b.rows, converted)
+	return nil
+}
+
+// keyText returns a string that uniquely identifies a primary key.
+func keyText(values []any) string {
+	var text []byte
+	for _, v := range values {
+		switch v.(type) {
+		case string, []byte:
+			text = fmt.Appendf(text, "%q ", v)
+		default: // %q would turn a number into a character
+			text = fmt.Appendf(text, "%v ", v)
+		}
+	}
+	return string(text)
+}
+
+// newBatch returns a batch for changes like r, or nil if there is nothing to do. It creates the table, or adds columns,
+// if that is necessary and allowed.
+func (s *sink) newBatch(ctx context.Context, r *row) (*batch, error) {
+	b := &batch{table: parseTable(r.table), unsent: r.unsent, keys: r.keys, upsert: s.upsert, update: s.update && !r.deleted, deleted: r.deleted}
+	changes := s.upsert || s.update || r.deleted
+	if changes && s.db.atomic() { // one statement cannot change a row twice
+		b.index = map[string]int{}
+	}
+	if s.upsert && len(r.unsent) > 0 { // an INSERT would check the missing columns before it finds the existing row
+		b.upsert, b.update, b.mustExist = false, true, true
+	}
+	columns, err := s.prepare(ctx, b.table, r)
+	if columns == nil {
+		return nil, err
+	}
+	for i, c := range r.columns {
+		b.fields = append(b.fields, c.name)
+		if j := slices.Index(columns[:i], columns[i]); j >= 0 {
+			b.refusal = fmt.Errorf("the fields %s and %s both mean the column %s; rename one with the ReplaceField transformation", b.fields[j], c.name, columns[i].name)
+		}
+		unsent := slices.Contains(r.unsent, c.name)
+		if i >= r.keys && columns[i].generated || unsent && changes {
+			continue
+		}
+		// In a new row of a history table, the placeholder overwrites nothing, but only text can show what it is.
+		if _, text := c.value.(string); unsent && (!text || columns[i].kind != otherKind && columns[i].kind != textKind) {
+			b.refusal = unsentError([]string{c.name}, "insert.mode=insert has no earlier row to take it from")
+		} else if unsent {
+			s.db.warn("inserting the placeholder for an unchanged value; set REPLICA IDENTITY FULL on the source table", "table", r.table, "column", c.name)
+		}
+		b.columns, b.cells = append(b.columns, columns[i]), append(b.cells, i)
+	}
+	if len(b.columns) == 0 {
+		b.refusal = errors.New("the record has no fields to write, because all its columns are generated")
+	}
+	return b, nil
+}
+
+// target holds the columns of a table.
+type target struct {
+	folded  map[string]*column // by the result of dialect.fold
+	byField map[string]*column
+}
+
+func (s *sink) target(ctx context.Context, t table) (*target, error) {
+	if known := s.known[t.String()]; known != nil {
+		return known, nil
+	}
+	found, err := s.db.columns(ctx, s.db, t)
+	if err != nil {
+		return nil, fmt.Errorf("read the columns of the table %s: %w", t, err)
+	}
+	known := &target{map[string]*column{}, map[string]*column{}}
+	for i, c := range found {
+		name, err := s.db.fold(ctx, s.db, c.name)
+		if err != nil {
+			return nil, err
+		}
+		known.folded[name], known.byField[c.name] = &found[i], &found[i]
+	}
+	s.known[t.String()] = known
+	return known, nil
+}
+
+// prepare returns the column for each of r's cells. It first makes sure that the table has all of them. It returns nil
+// for a deletion from a table that has yet to be created, because a deletion tells only the key's columns.
+func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) {
+	for attempt := 0; ; attempt++ {
+		known, err := s.target(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		columns := make([]*column, len(r.columns))
+		var missing []cell
+		for i, c := range r.columns {
+			if columns[i] = known.byField[c.name]; columns[i] != nil {
+				continue
+			}
+			name, err := s.db.fold(ctx, s.db, c.name)
+			if err != nil {
+				return nil, err
+			}
+			if columns[i] = known.folded[name]; columns[i] == nil {
+				missing = append(missing, c)
+			} else {
+				known.byField[c.name] = columns[i]
+			}
+		}
+		if len(missing) == 0 {
+			return columns, nil
+		}
+		delete(s.known, t.String())
+		create := len(known.folded) == 0
+		if create && r.deleted && s.config.Bool("auto.create") {
+			return nil, nil
+		}
+		statements, err := s.change(t, r, missing, create)
+		if err != nil {
+			return nil, err
+		}
+		for _, statement := range statements {
+			// Another task may make the same change first. This statement then fails, but the table ends up correct, so
+			// errors are ignored on the first attempt.
+			if _, err := s.db.ExecContext(ctx, statement); err != nil && attempt > 0 {
+				return nil, fmt.Errorf("%s: %w", statement, err)
+			}
+		}
+	}
+}
+
+// change returns the statements that create a table, or add columns to it.
+func (s *sink) change(t table, r *row, missing []cell, create bool) ([]string, error) {
+	names := make([]string, len(missing))
+	for i, c := range missing {
+		names[i] = c.name
+	}
+	switch {
+	case create && !s.config.Bool("auto.create"):
+		return nil, fmt.Errorf("the table %s does not exist; create it, or set auto.create=true", t)
+	case !create && !s.config.Bool("auto.evolve"):
+		return nil, fmt.Errorf("the table %s lacks the columns %s; add them, or set auto.evolve=true", t, strings.Join(names, ", "))
+	}
+	var parts, keys []string
+	for i, c := range missing {
+		key := create && i < r.keys
+		if c.schema == nil {
+			return nil, fmt.Errorf("the type of column %s in table %s is unknown, because the records have no schema; create the column yourself, or use a converter with schemas, for example JsonConverter with value.converter.schemas.enable=true", c.name, t)
+		}
+		dataType, err := s.db.typeOf(c.schema, key)
+		if err != nil {
+			return nil, fmt.Errorf("column %s in table %s: %w", c.name, t, err)
+		}
+		if !create && !c.schema.Optional && c.schema.Default == nil {
+			return nil, fmt.Errorf("the table %s lacks the column %s, which cannot be added, because existing rows have no value for it; make the field optional, or give it a default", t, c.name)
+		}
+		part := s.db.quote(c.name) + " " + dataType
+		if key || create && !c.schema.Optional {
+			part += " NOT NULL"
+		}
+		if key {
+			keys = append(keys, s.db.quote(c.name))
+		}
+		if !create {
+			part = "ALTER TABLE " + t.quoted(s.db) + " ADD " + part
+		}
+		parts = append(parts, part)
+	}
+	if !create {
+		return parts, nil
+	}
+	if len(keys) > 0 {
+		parts = append(parts, "PRIMARY KEY ("+strings.Join(keys, ", ")+")")
+	}
+	return []string{"CREATE TABLE " + t.quoted(s.db) + " (" + strings.Join(parts, ", ") + ")"}, nil
+}

@@ -1,0 +1,134 @@
+package jdbc
+
+import (
+	"database/sql/driver"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/jackc/pgx/v5/pgconn"
+	sqlitedriver "modernc.org/sqlite"
+	codes "modernc.org/sqlite/lib"
+)
+
+// problem is a kind of error.
+type problem int
+
+const (
+	permanent problem = iota
+	temporary         // a later attempt may succeed
+	badRecord         // the database does not accept one of the records, or not all of them in one statement
+)
+
+// classifyConnection classifies an error that does not come from the database itself, such as a closed connection.
+func classifyConnection(err error) problem {
+	var network net.Error
+	if errors.As(err, &network) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn) {
+		return temporary
+	}
+	return permanent
+}
+
+// postgresProblems classifies SQLSTATE codes, and classes of them. A code takes precedence over its class.
+var postgresProblems = map[string]problem{
+	"08":    temporary, // connections
+	"25006": temporary, // the server is read-only, as during a failover
+	"25P03": temporary, // idle_in_transaction_session_timeout
+	"25P04": temporary, // transaction_timeout
+	"26":    temporary, // a connection pool has lost a prepared statement
+	"40":    temporary, // deadlocks and serialization failures
+	"53":    temporary, // disk space, memory and connections
+	"55006": temporary, // an object is in use
+	"55P03": temporary, // a lock is not available
+	"57":    temporary, // canceled statements and shutdowns
+	"58000": temporary, // system errors
+	"58030": temporary, // I/O errors
+	"72":    temporary, // the snapshot is too old
+
+	"21":    badRecord, // two rows of one upsert have keys that the database finds equal
+	"22":    badRecord, // invalid values
+	"23":    badRecord, // violated constraints
+	"27":    badRecord, // a trigger has changed another row of the same statement
+	"44":    badRecord, // a view's CHECK OPTION
+	"54000": badRecord, // a row or an index entry is too large
+	"54001": badRecord, // a document is nested too deeply
+	"P0":    badRecord, // a trigger has raised an exception
+}
+
+func (*postgres) classify(err error) problem {
+	var refused *pgconn.PgError
+	if !errors.As(err, &refused) {
+		if pgconn.SafeToRetry(err) {
+			return temporary
+		}
+		return classifyConnection(err)
+	}
+	switch {
+	case refused.Code == "42601" && refused.Position == 0 && refused.InternalPosition == 0:
+		return badRecord // a syntax error that is not in a statement, but in a value such as a tsquery
+	case refused.Code == "42501" && refused.Routine == "ExecWithCheckOptions":
+		return badRecord // row-level security
+	}
+	if p, ok := postgresProblems[refused.Code]; ok {
+		return p
+	}
+	return postgresProblems[refused.Code[:min(2, len(refused.Code))]]
+}
+
+// mysqlTemporary and mysqlBadRecord list the error numbers of MariaDB and MySQL whose SQLSTATE does not tell the problem.
+var (
+	mysqlTemporary = []uint16{
+		1021, 1037, 1038, 1041, 1114, 1135, 1206, // disk space, memory and threads
+		1040, 1203, 1226, 1461, // too many connections, queries or prepared statements
+		1047, 1053, 3032, // the server is starting, shutting down or offline
+		1152, 1154, 1156, 1157, 1158, 1159, 1160, 1161, 1184, 1927, // broken and killed connections
+		1020, 1205, 1213, 1412, 1615, 1637, 1689, 3058, 3572, // conflicts with other transactions and with ALTER TABLE
+		1180, 1181, 3100, 3101, // a cluster has refused to commit
+		1290, 1792, 1836, 1874, // the server is read-only, as during a failover
+		1317, 1969, 3024, // interrupted statements
+	}
+	mysqlBadRecord = []uint16{
+		1264, 1265, 1292, 1366, 1367, 1406, 1416, 1525, 1690, 3037, 3643, // invalid values
+		1267, 1270, 1300, 1977, 3854, 3988, // characters that the column's character set lacks
+		1118, 1153, 1301, // too large
+		1364,             // a missing value
+		1369, 3819, 4025, // failed checks
+		1526, 1748, // no partition for the row
+		1644,                         // a trigger has signaled an error
+		3751, 3752, 3903, 3904, 3907, // values that a functional index cannot hold
+	}
+)
+
+func (mysqlDialect) classify(err error) problem {
+	var refused *mysql.MySQLError
+	if errors.Is(err, mysql.ErrPktTooLarge) {
+		return badRecord
+	} else if !errors.As(err, &refused) {
+		return classifyConnection(err)
+	}
+	switch class := string(refused.SQLState[:2]); {
+	case slices.Contains(mysqlTemporary, refused.Number), class == "40":
+		return temporary
+	case slices.Contains(mysqlBadRecord, refused.Number), class == "22", class == "23", class == "45",
+		refused.Number == 1105 && strings.Contains(refused.Message, "max_allowed_packet"):
+		return badRecord
+	}
+	return permanent
+}
+
+func (sqlite) classify(err error) problem {
+	var refused *sqlitedriver.Error
+	if !errors.As(err, &refused) {
+		return permanent
+	}
+	switch refused.Code() & 0xff {
+	case codes.SQLITE_CONSTRAINT, codes.SQLITE_MISMATCH, codes.SQLITE_TOOBIG:
+		return badRecord
+	case codes.SQLITE_BUSY, codes.SQLITE_LOCKED, codes.SQLITE_FULL, codes.SQLITE_NOMEM, codes.SQLITE_IOERR, codes.SQLITE_INTERRUPT, codes.SQLITE_PROTOCOL, codes.SQLITE_SCHEMA:
+		return temporary
+	}
+	return permanent
+}
