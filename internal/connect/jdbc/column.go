@@ -12,6 +12,7 @@ type column struct {
 	dataType    string // in lower case; for a PostgreSQL domain or array, the underlying type
 	kind        kind
 	digits      int  // the number of digits after the decimal point, or anyDigits
+	precision   int  // the number of all digits of a decimal column of MySQL; otherwise 0
 	required    bool // the column is NOT NULL
 	key         bool // the column is part of the primary key
 	generated   bool // the database computes the column's values

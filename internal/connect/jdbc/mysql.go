@@ -81,8 +81,10 @@ func (d mysqlDialect) columns(ctx context.Context, db querier, t table) ([]colum
 	if t.schema() != "" {
 		schema, args = "?", append(args, t.schema())
 	}
-	return readColumns(ctx, db, d, t, nil, `SELECT column_name, data_type, COALESCE(numeric_scale, datetime_precision), is_nullable = 'NO', column_key = 'PRI',
-		COALESCE(generation_expression, '') <> '' FROM information_schema.columns WHERE table_name = ? AND table_schema = `+schema+` ORDER BY ordinal_position`, args...)
+	more := func(c *column) []any { return []any{&c.precision} }
+	return readColumns(ctx, db, d, t, more, `SELECT column_name, data_type, COALESCE(numeric_scale, datetime_precision), is_nullable = 'NO', column_key = 'PRI',
+		COALESCE(generation_expression, '') <> '', IF(data_type = 'decimal', numeric_precision, 0)
+		FROM information_schema.columns WHERE table_name = ? AND table_schema = `+schema+` ORDER BY ordinal_position`, args...)
 }
 
 func (mysqlDialect) tables(ctx context.Context, db querier, schema string) ([]listed, error) {

@@ -66,10 +66,11 @@ func (r *reader) describe(rows *sql.Rows, known []column) error {
 }
 
 func (r *reader) readColumn(t *sql.ColumnType, known []column) readColumn {
-	c := readColumn{column: column{name: t.Name(), digits: anyDigits}, schema: schemaOf(t, r.config["numeric.mapping"])}
+	c := readColumn{column: column{name: t.Name(), digits: anyDigits}}
 	if i := slices.IndexFunc(known, func(k column) bool { return k.name == c.name }); i >= 0 {
 		c.column = known[i]
 	}
+	c.schema = schemaOf(t, c.precision, r.config["numeric.mapping"])
 	c.table, c.kind = r.table.String(), r.db.kindOf(strings.ToLower(t.DatabaseTypeName()))
 	if r.db.name() == sqliteName && c.schema.Name == "" { // SQLite column types don't limit the range
 		switch c.schema.Type {
@@ -98,8 +99,9 @@ func (r *reader) indexOf(name string) (int, error) {
 	return i, nil
 }
 
-// schemaOf returns the schema for a result column. The numeric argument is the value of numeric.mapping.
-func schemaOf(t *sql.ColumnType, numeric string) *connect.Schema {
+// schemaOf returns the schema for a result column. The precision is that of column, because MySQL's driver counts one
+// digit too few for an unsigned number. The numeric argument is the value of numeric.mapping.
+func schemaOf(t *sql.ColumnType, precision int, numeric string) *connect.Schema {
 	name := strings.ToUpper(t.DatabaseTypeName())
 	name, _, _ = strings.Cut(name, "(")
 	unsigned := strings.HasPrefix(name, "UNSIGNED ")
@@ -151,7 +153,7 @@ func schemaOf(t *sql.ColumnType, numeric string) *connect.Schema {
 		if scale > 1023 { // PostgreSQL's driver ignores the sign of the 11 bits
 			scale -= 2048
 		}
-		return decimalSchema(int(digits), int(scale), numeric)
+		return decimalSchema(max(int(digits), precision), int(scale), numeric)
 	}
 	return &connect.Schema{Type: connect.TypeString}
 }
