@@ -210,3 +210,11 @@ func TestUnusualScales(t *testing.T) {
 		}
 	}
 }
+
+func TestProtobufNamesTheFieldWithAnInvalidName(t *testing.T) {
+	s := &connect.Schema{Type: connect.TypeStruct, Fields: []connect.Field{{Name: "a-b", Schema: &connect.Schema{Type: connect.TypeInt32}}}}
+	_, err := convert.ForTopic(newConverter(t, "Protobuf", startRegistry(t)), "t").Encode(s, connect.NewStruct(s).Set("a-b", int32(1)))
+	if got := outcome(nil, nil, err); !strings.HasPrefix(got, "error: a-b: ") {
+		t.Errorf("got %s", got)
+	}
+}

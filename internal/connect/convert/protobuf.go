@@ -184,6 +184,9 @@ func (w *protobufWriter) field(b *bytes.Buffer, f connect.Field, next *int, writ
 		label = "optional "
 	}
 	name := w.valid(f.Name)
+	if !protoreflect.Name(name).IsValid() {
+		return "", errors.New("a Protobuf field cannot have this name; rename the field, or set scrub.invalid.names=true")
+	}
 	kind, err := w.typeOf(b, s, name, written)
 	if err != nil {
 		return "", err

@@ -69,6 +69,9 @@ func (c *protobufCoder) toMessage(m protoreflect.MessageDescriptor, value any) (
 				}
 				continue
 			}
+			if v.Values[i] == nil && f.Name == "extensions" && strings.HasPrefix(v.Schema.Name, "io.debezium.data.geometry.") {
+				continue // null in every geometry, and means the same as an empty map
+			}
 			if err := set(f.Name, f.Schema, v.Values[i]); err != nil {
 				return nil, err
 			}
