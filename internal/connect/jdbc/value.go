@@ -171,7 +171,11 @@ func (v *values) text(s string, c *column) (any, error) {
 	case c.kind == hstoreKind && strings.HasPrefix(s, "{") && json.Valid([]byte(s)):
 		return hstore(s)
 	case c.kind == zonedKind && v.db.name() == mysqlName: // the session is not in db.timezone, and takes no offset
-		if t, err := parseTime(s, v.db.zone); err == nil && strings.Contains(s, "-") {
+		zone := v.db.zone
+		if hasHeader(v.record, "__debezium.") { // column.text.list
+			zone = time.UTC
+		}
+		if t, err := parseTime(s, zone); err == nil && strings.Contains(s, "-") {
 			s = v.db.instantText(t, v.session)
 		}
 	}
