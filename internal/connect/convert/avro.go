@@ -430,6 +430,9 @@ func logical(s *connect.Schema, value any) (any, error) {
 
 // avroJSON returns a default in the form that Avro schemas use: bytes become a string with one character per byte.
 func avroJSON(s *connect.Schema, value any) (any, error) {
+	if value == nil && s != nil && s.Optional {
+		return nil, nil
+	}
 	value, err := plain(s, value)
 	if err != nil {
 		return nil, err

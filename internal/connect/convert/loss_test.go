@@ -218,3 +218,17 @@ func TestProtobufNamesTheFieldWithAnInvalidName(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestAvroDefaultCanContainNull(t *testing.T) {
+	items := connect.DecimalSchema(2)
+	items.Optional = true
+	row := rowOf(&connect.Schema{Type: connect.TypeArray, Items: items, Default: []any{nil}}, []any{nil})
+	c := convert.ForTopic(newConverter(t, "Avro", startRegistry(t)), "t")
+	data, err := c.Encode(row.Schema, row)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := outcome(c.Decode(data)), outcome(row.Schema, row, nil); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
