@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"net/url"
 	"reflect"
 	"regexp"
@@ -150,10 +151,27 @@ func (w *avroWriter) schema(s *connect.Schema) (json.RawMessage, error) {
 	if err != nil || !s.Optional {
 		return base, err
 	}
-	if s.Default != nil { // a field's default must match the first branch
+	if hasAvroDefault(s) { // a field's default must match the first branch
 		return json.Marshal([]any{base, "null"})
 	}
 	return json.Marshal([]any{"null", base})
+}
+
+// hasAvroDefault reports whether s has a default that an Avro schema can state. JSON has no NaN and no infinity.
+func hasAvroDefault(s *connect.Schema) bool { return s.Default != nil && allFinite(s.Default) }
+
+func allFinite(value any) bool {
+	switch v := value.(type) {
+	case float32:
+		return allFinite(float64(v))
+	case float64:
+		return !math.IsNaN(v) && !math.IsInf(v, 0)
+	case []any:
+		return !slices.ContainsFunc(v, func(item any) bool { return !allFinite(item) })
+	case *connect.Struct:
+		return allFinite(v.Values)
+	}
+	return true
 }
 
 func (w *avroWriter) union(s *connect.Schema) (json.RawMessage, error) {
@@ -238,7 +256,7 @@ func (w *avroWriter) annotate(m members, s *connect.Schema) (members, error) {
 	if len(parameters) > 0 {
 		m = append(m, "connect.parameters", parameters)
 	}
-	if s.Default != nil && s.Parameters[avroDefault] == "" {
+	if hasAvroDefault(s) && s.Parameters[avroDefault] == "" {
 		value, err := avroJSON(s, s.Default)
 		if err != nil {
 			return nil, fmt.Errorf("invalid default: %w", err)
@@ -343,7 +361,7 @@ func (w *avroWriter) record(s *connect.Schema) (members, error) {
 		if doc := s.Parameters[avroSpace+".field.doc."+f.Name]; doc != "" {
 			field = append(field, "doc", doc)
 		}
-		if f.Schema.Default != nil {
+		if hasAvroDefault(f.Schema) {
 			value, err := avroJSON(f.Schema, f.Schema.Default)
 			if err != nil {
 				return nil, fmt.Errorf("%s: invalid default: %w", f.Name, err)

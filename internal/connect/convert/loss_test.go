@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -219,16 +220,20 @@ func TestProtobufNamesTheFieldWithAnInvalidName(t *testing.T) {
 	}
 }
 
-func TestAvroDefaultCanContainNull(t *testing.T) {
-	items := connect.DecimalSchema(2)
+func TestAvroAcceptsUnusualDefaults(t *testing.T) {
+	url, items := startRegistry(t), connect.DecimalSchema(2)
 	items.Optional = true
-	row := rowOf(&connect.Schema{Type: connect.TypeArray, Items: items, Default: []any{nil}}, []any{nil})
-	c := convert.ForTopic(newConverter(t, "Avro", startRegistry(t)), "t")
-	data, err := c.Encode(row.Schema, row)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, want := outcome(c.Decode(data)), outcome(row.Schema, row, nil); got != want {
-		t.Errorf("got %s, want %s", got, want)
+	for i, row := range []*connect.Struct{
+		rowOf(&connect.Schema{Type: connect.TypeArray, Items: items, Default: []any{nil}}, []any{nil}),
+		rowOf(&connect.Schema{Type: connect.TypeFloat64, Optional: true, Default: math.NaN()}, 1.5),
+	} {
+		c := convert.ForTopic(newConverter(t, "Avro", url), fmt.Sprint("t", i))
+		data, err := c.Encode(row.Schema, row)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := outcome(c.Decode(data)), outcome(row.Schema, row, nil); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
