@@ -161,6 +161,12 @@ func testPostgresChanges(t *testing.T, s system) {
 	})
 	put(t, openSink(t, s, map[string]string{"auto.create": "true"}), record("created", 0, nil, connect.NewStruct(structOf(connect.Field{Name: "v", Schema: numeric})).Set("v", number)))
 	s.expect(t, "SELECT v, pg_typeof(v) FROM created", "12.345|numeric")
+	s.run(t, "CREATE TABLE large (id int PRIMARY KEY, n int, ia int[], fa float8[] NOT NULL); INSERT INTO large VALUES (1, 0, '{1}', '{2.5}')")
+	unsent := func(items connect.Type) any {
+		return debezium.DefaultPlaceholder.Value(&connect.Schema{Type: connect.TypeArray, Items: of(items)})
+	}
+	put(t, openSink(t, s, upserts()), object("large", "id", int64(1), "n", int64(1), "ia", unsent(connect.TypeInt32), "fa", unsent(connect.TypeFloat64)))
+	s.expect(t, "SELECT * FROM large", "1|1|{1}|{2.5}")
 	untyped := object("insert_0", "id", int64(2), "v", int64(86400e6))
 	untyped.Headers = []connect.Header{{Name: "__debezium.context.connectorName"}}
 	expectRejected(t, openSink(t, s, nil), 0, "field v: the converter has dropped the type", untyped)

@@ -54,7 +54,7 @@ func (v *values) scalar(schema *connect.Schema, value any, c *column) (any, erro
 	}
 	switch x := value.(type) {
 	case string:
-		if c.kind == otherKind && c.digits == anyDigits {
+		if (c.kind == otherKind || c.kind == textKind) && c.digits == anyDigits {
 			return value, nil // returning x would allocate a new interface value
 		}
 		return v.text(x, c)
