@@ -20,8 +20,8 @@ var castTypes = map[string]connect.Type{
 	"float32": connect.TypeFloat32, "float64": connect.TypeFloat64, "boolean": connect.TypeBoolean, "string": connect.TypeString,
 }
 
-// newCast converts fields, or whole values, to another type. Like Java, it drops the high bits of integers that are too
-// large.
+// newCast converts fields, or whole values, to another type. As in Java, an integer type drops the fraction. A number
+// that is too large for the type is an error, although Java would change it.
 func newCast(o *options, p part) function {
 	types := map[string]connect.Type{} // by field; the empty name stands for the whole value
 	for _, item := range o.requiredList("spec") {
@@ -31,7 +31,7 @@ func newCast(o *options, p part) function {
 		}
 		t, ok := castTypes[strings.ToLower(strings.TrimSpace(typeName))]
 		if !ok || types[""] != 0 || !hasField && len(types) > 0 {
-			o.invalid("spec", o.config["spec"], "use a type, or a list such as id:int64,name:string; the types are int8, int16, int32, int64, float32, float64, boolean and string")
+			o.invalid("spec", o.get("spec"), "use a type, or a list such as id:int64,name:string; the types are int8, int16, int32, int64, float32, float64, boolean and string")
 			return nil
 		}
 		types[strings.TrimSpace(name)] = t
@@ -135,21 +135,34 @@ func cast(schema *connect.Schema, t connect.Type, value any) (any, error) {
 	switch t {
 	case connect.TypeString:
 		return convert.FormatText(schema, value), nil
-	case connect.TypeFloat32:
-		return float32(toFloat(value)), nil
-	case connect.TypeFloat64:
-		return toFloat(value), nil
 	case connect.TypeBoolean:
-		return toInteger(value, 64) != 0, nil
-	case connect.TypeInt8:
-		return int8(toInteger(value, 32)), nil
-	case connect.TypeInt16:
-		return int16(toInteger(value, 32)), nil
-	case connect.TypeInt32:
-		return int32(toInteger(value, 32)), nil
+		n, ok := toInteger(value)
+		return n != 0 || !ok, nil
+	case connect.TypeFloat32, connect.TypeFloat64:
+		f := toFloat(value)
+		_, decimal := value.(connect.Decimal)
+		if t == connect.TypeFloat64 && !(decimal && math.IsInf(f, 0)) {
+			return f, nil
+		} else if !math.IsInf(float64(float32(f)), 0) || math.IsInf(f, 0) && !decimal {
+			return float32(f), nil
+		}
+	default:
+		switch n, ok := toInteger(value); {
+		case !ok:
+		case t == connect.TypeInt64:
+			return n, nil
+		case t == connect.TypeInt32 && n == int64(int32(n)):
+			return int32(n), nil
+		case t == connect.TypeInt16 && n == int64(int16(n)):
+			return int16(n), nil
+		case t == connect.TypeInt8 && n == int64(int8(n)):
+			return int8(n), nil
+		}
 	}
-	return toInteger(value, 64), nil
+	return nil, errRange
 }
+
+var errRange = errors.New("the number is out of range for the new type")
 
 func parseAs(t connect.Type, s string) (any, error) {
 	invalid := func(err error) error {
@@ -163,16 +176,16 @@ func parseAs(t connect.Type, s string) (any, error) {
 	case connect.TypeString:
 		return s, nil
 	case connect.TypeBoolean:
+		if !strings.EqualFold(s, "true") && !strings.EqualFold(s, "false") {
+			return nil, invalid(errors.New("it is neither true nor false"))
+		}
 		return strings.EqualFold(s, "true"), nil
 	case connect.TypeFloat32, connect.TypeFloat64:
 		f, err := strconv.ParseFloat(strings.TrimSpace(s), 64)
-		if err != nil && !errors.Is(err, strconv.ErrRange) {
+		if err != nil {
 			return nil, invalid(err)
 		}
-		if t == connect.TypeFloat32 {
-			return float32(f), nil
-		}
-		return f, nil
+		return cast(nil, t, f)
 	}
 	bits := map[connect.Type]int{connect.TypeInt8: 8, connect.TypeInt16: 16, connect.TypeInt32: 32, connect.TypeInt64: 64}[t]
 	n, err := strconv.ParseInt(s, 10, bits)
@@ -184,8 +197,6 @@ func parseAs(t connect.Type, s string) (any, error) {
 
 func toFloat(value any) float64 {
 	switch v := value.(type) {
-	case bool:
-		return float64(toInteger(v, 64))
 	case connect.Decimal:
 		f, _ := strconv.ParseFloat(v.String(), 64)
 		return f
@@ -193,54 +204,41 @@ func toFloat(value any) float64 {
 	if v := reflect.ValueOf(value); v.CanFloat() {
 		return v.Float()
 	}
-	return float64(toInteger(value, 64))
+	n, _ := toInteger(value)
+	return float64(n)
 }
 
-// toInteger returns the integer part of a number. As in Java, an integer loses its high bits, and a floating-point
-// number that is too large for the given number of bits is clamped to the integer range.
-func toInteger(value any, bits int) int64 {
+// toInteger returns the integer part of a number. ok is false if it does not fit.
+func toInteger(value any) (n int64, ok bool) {
 	switch v := value.(type) {
 	case bool:
 		if v {
-			return 1
+			return 1, true
 		}
-		return 0
+		return 0, true
 	case connect.Decimal:
 		return integerPart(v)
 	}
 	v := reflect.ValueOf(value)
 	if v.CanInt() {
-		return v.Int()
+		return v.Int(), true
 	}
 	f := v.Float()
-	largest := int64(1)<<(bits-1) - 1
-	switch {
-	case math.IsNaN(f):
-		return 0
-	case f >= float64(largest):
-		return largest
-	case f <= float64(-largest-1):
-		return -largest - 1
-	}
-	return int64(f)
+	return int64(f), f >= math.MinInt64 && f < math.MaxInt64
 }
 
-// integerPart returns the lowest 64 bits of the integer part.
-func integerPart(d connect.Decimal) int64 {
+func integerPart(d connect.Decimal) (n int64, ok bool) {
 	switch {
-	case d.Scale <= -64 || d.Scale > d.Unscaled.BitLen(): // a multiple of 10^64 (low 64 bits zero), or less than 1
-		return 0
-	case d.Scale == 0:
-		return lowBits(d.Unscaled)
+	case d.Unscaled.Sign() == 0 || d.Scale > d.Unscaled.BitLen(): // less than 1
+		return 0, true
+	case d.Scale <= -64:
+		return 0, false
 	}
-	factor := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(max(d.Scale, -d.Scale))), nil)
+	whole := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(max(d.Scale, -d.Scale))), nil)
 	if d.Scale < 0 {
-		return lowBits(factor.Mul(factor, d.Unscaled))
+		whole.Mul(whole, d.Unscaled)
+	} else {
+		whole.Quo(d.Unscaled, whole)
 	}
-	return lowBits(factor.Quo(d.Unscaled, factor))
-}
-
-func lowBits(n *big.Int) int64 {
-	low := new(big.Int).And(n, new(big.Int).SetUint64(math.MaxUint64)) // And treats negative numbers as two's complement
-	return int64(low.Uint64())
+	return whole.Int64(), whole.IsInt64()
 }

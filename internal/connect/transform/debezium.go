@@ -30,10 +30,11 @@ func newExtractNewRecordState(o *options) function {
 	n := &newState{
 		deletes: o.oneOf("delete.tombstone.handling.mode", "tombstone", "drop", "rewrite", "rewrite-with-tombstone", "delete-to-tombstone"),
 		fields:  eventFields(o, "add.fields"), headers: eventFields(o, "add.headers"),
-		routeBy: o.config["route.by.field"], schemas: derived{},
+		routeBy: o.get("route.by.field"), schemas: derived{},
 	}
+	o.defaults() // a null stays null here either way, and the converter decides what it becomes
 	for _, name := range []string{"drop.fields.header.name", "delete.handling.mode", "drop.tombstones"} {
-		if value := o.config[name]; value != "" {
+		if value := o.get(name); value != "" {
 			o.invalid(name, value, "this option is not supported; for deleted rows, use delete.tombstone.handling.mode")
 		}
 	}
@@ -42,7 +43,7 @@ func newExtractNewRecordState(o *options) function {
 
 // eventFields parses a list such as op,table,source.ts_ms:changed.
 func eventFields(o *options, option string) (list []eventField) {
-	for _, item := range splitList(o.config[option]) {
+	for _, item := range splitList(o.get(option)) {
 		path, alias, _ := strings.Cut(item, ":")
 		f := eventField{name: path, as: o.text(option+".prefix", "__") + cmp.Or(alias, strings.ReplaceAll(path, ".", "_"))}
 		if parent, name, nested := strings.Cut(path, "."); nested {
@@ -78,15 +79,21 @@ func (f eventField) get(event *connect.Struct) (*connect.Schema, any, error) {
 	return &optional, value, nil
 }
 
+// changeEvent returns a record's value if it is one of Debezium's change events.
+func changeEvent(r *connect.Record) (*connect.Struct, bool) {
+	event, ok := r.Value.(*connect.Struct)
+	return event, ok && r.ValueSchema != nil && strings.HasSuffix(r.ValueSchema.Name, ".Envelope") && event.Schema.Field("op") >= 0 &&
+		event.Schema.Field("before") >= 0 && event.Schema.Field("after") >= 0
+}
+
 func (n *newState) rewrites() bool { return strings.HasPrefix(n.deletes, "rewrite") }
 
 func (n *newState) apply(r *connect.Record) (*connect.Record, error) {
-	event, ok := r.Value.(*connect.Struct)
+	event, ok := changeEvent(r)
 	switch {
 	case r.Value == nil && n.deletes != "rewrite-with-tombstone":
 		return nil, nil // the event before this tombstone already represents the deletion
-	case !ok || r.ValueSchema == nil || !strings.HasSuffix(r.ValueSchema.Name, ".Envelope") || event.Schema.Field("op") < 0 ||
-		event.Schema.Field("before") < 0 || event.Schema.Field("after") < 0:
+	case !ok:
 		return r, nil // a heartbeat, for example
 	}
 	deleted, side := event.Get("op") == "d", "after"
@@ -94,8 +101,10 @@ func (n *newState) apply(r *connect.Record) (*connect.Record, error) {
 		side = "before"
 	}
 	row, _ := event.Get(side).(*connect.Struct)
-	if deleted && n.deletes == "drop" || !deleted && row == nil { // truncations have no row
+	if deleted && n.deletes == "drop" {
 		return nil, nil
+	} else if !deleted && row == nil {
+		return nil, Skip("the event has no row; its table was probably truncated")
 	}
 	changed := part(false).set(r, nil, nil)
 	for _, f := range n.headers {

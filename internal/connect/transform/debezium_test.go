@@ -1,6 +1,7 @@
 package transform_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -42,7 +43,7 @@ func TestExtractNewRecordState(t *testing.T) {
 		}
 		var got string
 		for _, r := range records {
-			if result, err := chain.Apply(&r.Record); err != nil {
+			if result, err := chain.Apply(&r.Record); err != nil && !errors.As(err, new(transform.Skip)) {
 				t.Fatalf("%s: %v", options, err)
 			} else if result != nil {
 				got += summary(result, &r.Record) + ";"

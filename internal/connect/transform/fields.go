@@ -15,7 +15,7 @@ func newExtractField(o *options, p part) function {
 	if o.oneOf("field.syntax.version", "V1", "V2") == "V2" {
 		var err error
 		if path, err = parsePath(path[0]); err != nil {
-			o.invalid("field", o.config["field"], err.Error())
+			o.invalid("field", o.get("field"), err.Error())
 		}
 	}
 	withDefaults := o.defaults()
@@ -72,7 +72,7 @@ func parsePath(s string) ([]string, error) {
 
 // newFlatten moves the fields of nested structs and maps to the top level.
 func newFlatten(o *options, p part) function {
-	delimiter := o.text("delimiter", ".")
+	delimiter, withDefaults := o.text("delimiter", "."), o.defaults()
 	schemas := derived{}
 	return func(r *connect.Record) (*connect.Record, error) {
 		schema, value := p.get(r)
@@ -85,8 +85,7 @@ func newFlatten(o *options, p part) function {
 		}
 		if s == nil {
 			flat := map[string]any{}
-			flattenMap(flat, "", delimiter, m)
-			return p.set(r, nil, flat), nil
+			return p.set(r, nil, flat), flattenMap(flat, "", delimiter, m)
 		}
 		schema, err = schemas.get(s.Schema, func(old *connect.Schema) (*connect.Schema, error) {
 			flat, err := flattenFields(nil, "", delimiter, old, false, old.Default)
@@ -98,18 +97,31 @@ func newFlatten(o *options, p part) function {
 		if err != nil {
 			return nil, err
 		}
-		return p.set(r, schema, &connect.Struct{Schema: schema, Values: flattenValues(nil, s.Schema, s)}), nil
+		return p.set(r, schema, &connect.Struct{Schema: schema, Values: withDefaults.flattenValues(nil, s.Schema, s)}), nil
 	}
 }
 
-func flattenMap(flat map[string]any, prefix, delimiter string, m map[string]any) {
+func flattenMap(flat map[string]any, prefix, delimiter string, m map[string]any) (err error) {
 	for name, value := range m {
 		if inner, ok := value.(map[string]any); ok {
-			flattenMap(flat, prefix+name+delimiter, delimiter, inner)
+			err = flattenMap(flat, prefix+name+delimiter, delimiter, inner)
 		} else {
-			flat[prefix+name] = value
+			err = putOnce(flat, prefix+name, value)
+		}
+		if err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+// putOnce adds a field to a map, unless that would replace another one.
+func putOnce(m map[string]any, name string, value any) error {
+	if _, taken := m[name]; taken {
+		return fmt.Errorf("there is already a field %q", name)
+	}
+	m[name] = value
+	return nil
 }
 
 // flattenFields appends the fields of a struct's schema to flat. The optional argument says whether the struct can be
@@ -137,15 +149,15 @@ func flattenFields(flat []connect.Field, prefix, delimiter string, schema *conne
 }
 
 // flattenValues appends the values of a struct, which can be nil.
-func flattenValues(flat []any, schema *connect.Schema, s *connect.Struct) []any {
+func (d defaults) flattenValues(flat []any, schema *connect.Schema, s *connect.Struct) []any {
 	for i, f := range schema.Fields {
 		var value any
 		if s != nil {
-			value = defaults(true).value(s, i)
+			value = d.value(s, i)
 		}
 		if f.Schema.Type == connect.TypeStruct {
 			inner, _ := value.(*connect.Struct)
-			flat = flattenValues(flat, f.Schema, inner)
+			flat = d.flattenValues(flat, f.Schema, inner)
 		} else {
 			flat = append(flat, value)
 		}
@@ -156,9 +168,9 @@ func flattenValues(flat []any, schema *connect.Schema, s *connect.Struct) []any 
 func newHeaderFrom(o *options, p part) function {
 	names, headers := o.requiredList("fields"), o.requiredList("headers")
 	if len(names) != len(headers) {
-		o.invalid("headers", o.config["headers"], "specify one header per field")
+		o.invalid("headers", o.get("headers"), "specify one header per field")
 	}
-	if _, ok := o.config["operation"]; !ok {
+	if _, ok := o.lookup("operation"); !ok {
 		o.required("operation")
 	}
 	move := o.oneOf("operation", "move", "copy") == "move"
@@ -214,7 +226,7 @@ func newInsertField(o *options, p part) function {
 	var inserted []insertedField
 	fromSink := false
 	add := func(option string, schema connect.Schema, value func(*connect.Record) any) bool {
-		name := o.config[option]
+		name := o.get(option)
 		if name == "" {
 			return false
 		}
@@ -236,7 +248,8 @@ func newInsertField(o *options, p part) function {
 		}
 		return r.Timestamp
 	})
-	if add("static.field", connect.Schema{Type: connect.TypeString}, func(*connect.Record) any { return o.config["static.value"] }) {
+	static := o.get("static.value")
+	if add("static.field", connect.Schema{Type: connect.TypeString}, func(*connect.Record) any { return static }) {
 		o.required("static.value")
 	}
 	if len(inserted) == 0 {
@@ -288,7 +301,7 @@ func newInsertField(o *options, p part) function {
 
 func newMaskField(o *options, p part) function {
 	names := o.requiredList("fields")
-	replacement, replace := o.config["replacement"]
+	replacement, replace := o.lookup("replacement")
 	if replace {
 		o.required("replacement")
 	}
@@ -378,17 +391,17 @@ func maskWith(replacement string, value any) (any, error) {
 
 func newReplaceField(o *options, p part) function {
 	change := fieldChange{names: map[string]string{}}
-	for _, pair := range splitList(o.config["renames"]) {
+	for _, pair := range splitList(o.get("renames")) {
 		from, to, ok := strings.Cut(pair, ":")
 		if !ok || from == "" || to == "" {
-			o.invalid("renames", o.config["renames"], "use a list such as old:new,id:key")
+			o.invalid("renames", o.get("renames"), "use a list such as old:new,id:key")
 		}
 		change.names[from] = to
 	}
-	for _, name := range splitList(o.config["exclude"]) {
+	for _, name := range splitList(o.get("exclude") + "," + o.get("blacklist")) {
 		change.names[name] = ""
 	}
-	change.only = splitList(o.config["include"])
+	change.only = splitList(o.get("include") + "," + o.get("whitelist")) // the names before Kafka 2.7
 	withDefaults := o.defaults()
 	return func(r *connect.Record) (*connect.Record, error) {
 		schema, value := p.get(r)
@@ -427,8 +440,10 @@ func (c *fieldChange) apply(r *connect.Record, p part, s *connect.Struct, m map[
 	if s == nil {
 		result := make(map[string]any, len(m))
 		for name, value := range m {
-			if name = c.newName(name); name != "" {
-				result[name] = value
+			if name = c.newName(name); name == "" {
+				continue
+			} else if err := putOnce(result, name, value); err != nil {
+				return nil, err
 			}
 		}
 		return p.set(r, nil, result), nil
@@ -458,8 +473,8 @@ func (c *fieldChange) apply(r *connect.Record, p part, s *connect.Struct, m map[
 }
 
 func newSetSchemaMetadata(o *options, p part) function {
-	name, version := o.config["schema.name"], 0
-	if text := o.config["schema.version"]; text != "" {
+	name, version := o.get("schema.name"), 0
+	if text := o.get("schema.version"); text != "" {
 		var err error
 		if version, err = strconv.Atoi(text); err != nil {
 			o.invalid("schema.version", text, "use a number")

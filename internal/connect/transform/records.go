@@ -52,8 +52,7 @@ const matchTimeout = time.Second
 
 // wholeName compiles a regular expression that matches whole names. It uses regexp2, because Java's regular expressions
 // allow lookahead and lookbehind, which package regexp does not support.
-func wholeName(o *options, option string) *regexp2.Regexp {
-	expression := o.required(option)
+func wholeName(o *options, option, expression string) *regexp2.Regexp {
 	// Check the expression on its own first. An invalid one such as a)|(b would become valid inside the group below.
 	if _, err := regexp2.Compile(expression, regexp2.None); err != nil {
 		o.invalid(option, expression, err.Error())
@@ -65,7 +64,7 @@ func wholeName(o *options, option string) *regexp2.Regexp {
 }
 
 func newTopicNameMatches(o *options) predicate {
-	pattern := wholeName(o, "pattern")
+	pattern := wholeName(o, "pattern", o.required("pattern"))
 	matches := map[string]bool{}
 	return func(r *connect.Record) bool {
 		result, ok := matches[r.Topic]
@@ -80,19 +79,24 @@ func newTopicNameMatches(o *options) predicate {
 // maxTopics is the number of topics for which a transformation caches the result of a regular expression.
 const maxTopics = 1000
 
-func remember[V any](results map[string]V, topic string, result V) {
+func remember[K comparable, V any](results map[K]V, key K, result V) {
 	if len(results) >= maxTopics {
 		clear(results)
 	}
-	results[topic] = result
+	results[key] = result
 }
 
 func newRegexRouter(o *options) function {
-	pattern := wholeName(o, "regex")
-	replacement, ok := o.config["replacement"]
+	pattern := wholeName(o, "regex", o.required("regex"))
+	replacement, ok := o.lookup("replacement")
 	if !ok {
 		o.required("replacement")
 	}
+	return router(pattern, replacement)
+}
+
+// router returns a transformation that renames the topics that match a pattern.
+func router(pattern *regexp2.Regexp, replacement string) function {
 	topics := map[string]string{}
 	return func(r *connect.Record) (*connect.Record, error) {
 		topic, ok := topics[r.Topic]
@@ -153,7 +157,7 @@ func newTimestampRouter(o *options) function {
 	topicFormat := o.text("topic.format", "${topic}-${timestamp}")
 	format, err := parseDateFormat(o.text("timestamp.format", "yyyyMMdd"))
 	if err != nil {
-		o.invalid("timestamp.format", o.config["timestamp.format"], err.Error())
+		o.invalid("timestamp.format", o.get("timestamp.format"), err.Error())
 	}
 	return func(r *connect.Record) (*connect.Record, error) {
 		if r.Timestamp.IsZero() {

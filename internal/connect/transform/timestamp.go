@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -13,18 +14,20 @@ type timestampConverter struct {
 	target    string
 	format    *dateFormat   // nil if the option is not set
 	precision time.Duration // the unit of numeric timestamps
+	explicit  bool          // the configuration names that unit
 }
 
 func newTimestampConverter(o *options, p part) function {
-	field := o.config["field"]
+	field := o.get("field")
 	o.required("target.type")
 	c := timestampConverter{target: o.oneOf("target.type", "string", "unix", "Date", "Time", "Timestamp")}
 	c.precision = map[string]time.Duration{"seconds": time.Second, "microseconds": time.Microsecond, "nanoseconds": time.Nanosecond}[o.oneOf(
 		"unix.precision", "milliseconds", "seconds", "microseconds", "nanoseconds")]
+	_, c.explicit = o.lookup("unix.precision")
 	if c.precision == 0 {
 		c.precision = time.Millisecond
 	}
-	if pattern := o.config["format"]; pattern != "" {
+	if pattern := o.get("format"); pattern != "" {
 		var err error
 		if c.format, err = parseDateFormat(pattern); err != nil {
 			o.invalid("format", pattern, err.Error())
@@ -103,7 +106,7 @@ func (c timestampConverter) convert(schema *connect.Schema, value any) (any, err
 	if value == nil {
 		return nil, nil
 	}
-	t, err := c.parse(value)
+	t, err := c.parse(schema, value)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +117,12 @@ func (c timestampConverter) convert(schema *connect.Schema, value any) (any, err
 		if c.precision == time.Second {
 			return t.Unix(), nil
 		}
-		return t.UnixMilli() * int64(time.Millisecond/c.precision), nil
+		factor := int64(time.Millisecond / c.precision)
+		n := t.UnixMilli() * factor
+		if n/factor != t.UnixMilli() {
+			return nil, errRange
+		}
+		return n, nil
 	case "Date":
 		return t.UTC().Truncate(day), nil
 	case "Time":
@@ -123,7 +131,15 @@ func (c timestampConverter) convert(schema *connect.Schema, value any) (any, err
 	return t, nil
 }
 
-func (c timestampConverter) parse(value any) (time.Time, error) {
+// debeziumUnits contains the units of Debezium's numeric timestamps, by schema name.
+var debeziumUnits = map[string]time.Duration{
+	"io.debezium.time.Timestamp": time.Millisecond, "io.debezium.time.MicroTimestamp": time.Microsecond, "io.debezium.time.NanoTimestamp": time.Nanosecond,
+}
+
+func (c timestampConverter) parse(schema *connect.Schema, value any) (time.Time, error) {
+	if schema != nil && !c.explicit {
+		c.precision = cmp.Or(debeziumUnits[schema.Name], c.precision)
+	}
 	switch v := value.(type) {
 	case time.Time:
 		return v, nil

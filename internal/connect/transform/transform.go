@@ -70,12 +70,35 @@ type Error struct {
 func (e *Error) Error() string { return e.Class + ": " + e.Err.Error() }
 func (e *Error) Unwrap() error { return e.Err }
 
+// Skip is the error for a record that a transformation drops although the user may expect it to arrive. It does not
+// stop a task, but the worker counts and logs the record.
+type Skip string
+
+func (s Skip) Error() string { return string(s) }
+
 // New returns the transformations that a connector's configuration describes.
-func New(config map[string]string) (Chain, error) {
+func New(config map[string]string) (Chain, error) { return build(config, map[string]bool{}) }
+
+// Unused returns the keys for transformations and predicates that have no effect.
+func Unused(config map[string]string) (keys []string) {
+	read := map[string]bool{}
+	if _, err := build(config, read); err != nil {
+		return nil // an invalid transformation may not have read all its options
+	}
+	for key := range config {
+		if (strings.HasPrefix(key, "transforms.") || strings.HasPrefix(key, "predicates.")) && !read[key] {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// build is like New, and adds the keys that it has used to read.
+func build(config map[string]string, read map[string]bool) (Chain, error) {
 	conditions := map[string]predicate{}
 	var errs []error
 	for _, name := range splitList(config["predicates"]) {
-		o := newOptions(config, "predicates."+name+".")
+		o := &options{prefix: "predicates." + name + ".", config: config, read: read}
 		class := o.required("type")
 		create := predicates[strings.TrimPrefix(class, javaPackage+"predicates.")]
 		if create == nil {
@@ -87,12 +110,12 @@ func New(config map[string]string) (Chain, error) {
 	}
 	var chain Chain
 	for _, name := range splitList(config["transforms"]) {
-		o := newOptions(config, "transforms."+name+".")
+		o := &options{prefix: "transforms." + name + ".", config: config, read: read}
 		s := step{class: o.required("type"), negate: o.bool("negate", false)}
 		if s.apply = create(s.class, o); s.apply == nil {
 			o.invalid("type", s.class, "use one of "+strings.Join(Classes(), ", "))
 		}
-		if condition := o.config["predicate"]; condition != "" {
+		if condition := o.get("predicate"); condition != "" {
 			if s.only = conditions[condition]; s.only == nil {
 				o.invalid("predicate", condition, "it is not one of the connector's predicates")
 			}
@@ -109,6 +132,9 @@ func New(config map[string]string) (Chain, error) {
 func create(class string, o *options) function {
 	if class == newStateClass || class == "ExtractNewRecordState" {
 		return newExtractNewRecordState(o)
+	}
+	if class == outboxClass || class == "EventRouter" {
+		return newOutbox(o)
 	}
 	name, partName, hasPart := strings.Cut(strings.TrimPrefix(class, javaPackage), "$")
 	if newFunction := functions[name]; newFunction != nil && !hasPart {
@@ -131,7 +157,7 @@ func Classes() []string {
 		names[i] = javaPackage + names[i]
 	}
 	slices.Sort(names)
-	return append(names, newStateClass)
+	return append(names, newStateClass, outboxClass)
 }
 
 // Apply returns the changed record, or nil if a transformation dropped it. It does not modify its argument. All errors
@@ -155,19 +181,18 @@ func (c Chain) Apply(r *connect.Record) (*connect.Record, error) {
 // options reads a transformation's configuration and collects errors.
 type options struct {
 	prefix string
-	config map[string]string // without the prefix
+	config map[string]string
+	read   map[string]bool // the keys that have been looked up
 	errs   []error
 }
 
-func newOptions(config map[string]string, prefix string) *options {
-	o := &options{prefix: prefix, config: map[string]string{}}
-	for key, value := range config {
-		if name, ok := strings.CutPrefix(key, prefix); ok {
-			o.config[name] = value
-		}
-	}
-	return o
+func (o *options) lookup(name string) (value string, ok bool) {
+	o.read[o.prefix+name] = true
+	value, ok = o.config[o.prefix+name]
+	return value, ok
 }
+
+func (o *options) get(name string) string { return o.text(name, "") }
 
 func (o *options) invalid(name, value, reason string) {
 	o.errs = append(o.errs, fmt.Errorf("invalid value %q for %s%s: %s", value, o.prefix, name, reason))
@@ -175,7 +200,7 @@ func (o *options) invalid(name, value, reason string) {
 
 // required returns the value of an option. If it is empty, required adds an error.
 func (o *options) required(name string) string {
-	value := o.config[name]
+	value := o.get(name)
 	if value == "" {
 		o.errs = append(o.errs, fmt.Errorf("%s%s is missing", o.prefix, name))
 	}
@@ -183,7 +208,7 @@ func (o *options) required(name string) string {
 }
 
 func (o *options) bool(name string, ifUnset bool) bool {
-	switch value := strings.ToLower(strings.TrimSpace(o.config[name])); value {
+	switch value := strings.ToLower(strings.TrimSpace(o.get(name))); value {
 	case "":
 		return ifUnset
 	case "true", "false":
@@ -197,7 +222,7 @@ func (o *options) bool(name string, ifUnset bool) bool {
 // oneOf returns the value of an option, or the first of the allowed values if the option is not set. It adds an error
 // if the value is not allowed.
 func (o *options) oneOf(name string, allowed ...string) string {
-	value, ok := o.config[name]
+	value, ok := o.lookup(name)
 	if !ok {
 		return allowed[0]
 	}
@@ -208,7 +233,7 @@ func (o *options) oneOf(name string, allowed ...string) string {
 }
 
 func (o *options) requiredList(name string) []string {
-	list := splitList(o.config[name])
+	list := splitList(o.get(name))
 	if len(list) == 0 {
 		o.required(name)
 	}
@@ -226,7 +251,7 @@ func splitList(s string) []string {
 }
 
 func (o *options) text(name, ifUnset string) string {
-	if value, ok := o.config[name]; ok {
+	if value, ok := o.lookup(name); ok {
 		return value
 	}
 	return ifUnset

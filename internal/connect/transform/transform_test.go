@@ -1,6 +1,8 @@
 package transform_test
 
 import (
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,6 +34,14 @@ func TestTransformationsMatchJava(t *testing.T) {
 			continue
 		}
 		got, err := chain.Apply(input)
+		if errors.As(err, new(transform.Skip)) {
+			err = nil
+		}
+		if name := strings.TrimSuffix(strings.TrimSuffix(name, "$Value"), "$Key"); name == "Cast" && err != nil &&
+			(strings.Contains(err.Error(), "out of range for the new type") || strings.Contains(err.Error(), "neither true nor false")) {
+			compared-- // Java changes such values; see TestValuesAreNotChangedInSilence
+			continue
+		}
 		if recorded.RecordText(input) != before {
 			t.Errorf("%s %v: changed its input %s", name, line.Config, before)
 		}
@@ -62,6 +72,11 @@ func differs(line recorded.Line) string {
 		return "Java changes only the schemas of structs"
 	case strings.HasPrefix(name, "Cast$") && !strings.Contains(line.Config["spec"], ":") && strings.Contains(string(line.Input), `{"schema":{"type":"int64","optional":false,"name":"org.apache.kafka.connect.data.Timestamp"`):
 		return "Java keeps the logical type's name even though the type no longer matches it"
+	case line.Config["table.field.event.timestamp"] == "zoned" || line.Config["table.fields.additional.error.on.missing"] == "false":
+		return "Debezium fails, although the configuration is clear"
+	case line.Config["table.expand.json.payload"] == "true" && slices.ContainsFunc([]string{`[]}`, `[[]]`, `[null]`, `{\"x\":null}`, `{\"q\":2}`, `0.1234567890`},
+		func(part string) bool { return strings.Contains(string(line.Input), part) }):
+		return "Debezium loses a part of the payload, or orders merged fields by their hashes; see TestExpandedPayloadsStayWhole"
 	}
 	return ""
 }

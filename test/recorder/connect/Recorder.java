@@ -52,6 +52,7 @@ public class Recorder {
         out.close();
         out = new GZIPOutputStream(new FileOutputStream(args[0] + "/transforms.jsonl.gz"));
         transforms();
+        OutboxRecorder.all();
         out.close();
     }
 
