@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"net/http"
 	"os"
@@ -89,11 +90,27 @@ const fileMemory = 10
 
 // connectors returns the connectors that a worker provides. version is the Kafka Connect version.
 func connectors(version string) []*connect.Plugin {
+	return connectorsWithin(version, math.MaxInt64)
+}
+
+// connectorsWithin is like connectors, for a process that has a memory limit. Buffers get at most a fifth of that.
+func connectorsWithin(version string, limit int64) []*connect.Plugin {
 	memory, _ := daemon.AvailableMemory()
 	return slices.Concat(
 		file.Plugins(version), jdbc.Plugins(version), mysql.Plugins(), mirror.Plugins(version), search.Plugins(version), httpsink.Plugins(version), mqtt.Plugins(version), mongodb.Plugins(version),
-		[]*connect.Plugin{postgres.Plugin(), redis.Plugin(version), datagen.Plugin(version)}, s3.Plugins(version, memory/100*fileMemory),
+		[]*connect.Plugin{postgres.Plugin(), redis.Plugin(version), datagen.Plugin(version)}, s3.Plugins(version, min(memory/100*fileMemory, limit/5)),
 	)
+}
+
+// childCommand is the argument with which a node starts this program again, to run connectors. It is not for users.
+const childCommand = "connector-process"
+
+// serveConnectors runs connectors for the node that has started this process.
+func serveConnectors() error {
+	daemon.TuneHeap()
+	ballast := make([]byte, ballastSize)
+	defer runtime.KeepAlive(ballast)
+	return worker.ServeChild(connectorsWithin, ballastSize)
 }
 
 // workerProperties returns the worker's settings. If name is empty, no file is read.

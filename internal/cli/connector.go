@@ -176,11 +176,12 @@ func (s *connectorSession) send(ctx context.Context, method, address string, bod
 
 // connectorState is the state of a connector as the commands show it.
 type connectorState struct {
-	Name  string      `json:"name"`
-	Type  string      `json:"type"`
-	State string      `json:"state"`
-	Error string      `json:"error"`
-	Tasks []taskState `json:"tasks"`
+	Name     string      `json:"name"`
+	Type     string      `json:"type"`
+	State    string      `json:"state"`
+	Error    string      `json:"error"`
+	Tasks    []taskState `json:"tasks"`
+	Warnings []string    `json:"warnings"`
 }
 
 type taskState struct {
@@ -200,12 +201,21 @@ type reportedState struct {
 		State, Trace, Progress string
 		Worker                 string `json:"worker_id"`
 	}
+	Waiting  []int `json:"waiting_tasks"`
+	Warnings []struct{ Message string }
 }
 
 func (r reportedState) state() connectorState {
-	c := connectorState{r.Name, r.Type, strings.ToLower(r.Connector.State), r.Connector.Trace, []taskState{}}
+	c := connectorState{r.Name, r.Type, strings.ToLower(r.Connector.State), r.Connector.Trace, []taskState{}, []string{}}
 	for _, t := range r.Tasks {
 		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace, t.Progress})
+	}
+	for _, id := range r.Waiting {
+		c.Tasks = append(c.Tasks, taskState{Task: id, State: "unassigned"})
+	}
+	slices.SortFunc(c.Tasks, func(a, b taskState) int { return a.Task - b.Task })
+	for _, w := range r.Warnings {
+		c.Warnings = append(c.Warnings, w.Message)
 	}
 	return c
 }
@@ -237,7 +247,7 @@ func connectorList(f *connectorFlags) *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List connectors and their states",
-		Long:    `JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress).`,
+		Long:    `JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress), warnings.`,
 		Example: `  gregor connector list
   gregor connector list -o json`,
 		Args:              noArguments,
@@ -270,7 +280,7 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 		Use:     "status CONNECTOR",
 		Aliases: []string{"describe"},
 		Short:   "Show the state of a connector and its tasks, with errors and progress",
-		Long:    `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress).`,
+		Long:    `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings.`,
 		Example: `  gregor connector status orders`,
 		Args:    exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
@@ -283,6 +293,9 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 			fmt.Fprintf(w, "%s is a %s and is %s.\n", c.Name, c.Type, c.State)
 			if c.Error != "" {
 				fmt.Fprintf(w, "%s\n", c.Error)
+			}
+			for _, warning := range c.Warnings {
+				fmt.Fprintf(w, "warning: %s\n", warning)
 			}
 			if len(c.Tasks) == 0 {
 				return nil
@@ -342,6 +355,11 @@ JSON fields: name, config.`,
 		}
 		if err != nil {
 			return err
+		}
+		var reported reportedState
+		_ = s.call(http.MethodGet, "/"+url.PathEscape(created.Name)+"/status", nil, &reported) // Kafka Connect may have none yet
+		for _, w := range reported.Warnings {
+			fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor: warning:", w.Message)
 		}
 		return printResult(s.cmd, s.flags.output, created, func(w *strings.Builder) error {
 			done := "replaced"

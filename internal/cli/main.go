@@ -26,6 +26,9 @@ import (
 
 // Main runs a command line and returns the exit status.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	if len(args) == 1 && args[0] == childCommand {
+		return report(serveConnectors(), stderr)
+	}
 	var root *cobra.Command
 	if len(args) > 0 && args[0] == "start" {
 		root = newRoot(startCommand()) // building the other commands would delay the start by a few milliseconds

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/kafka"
@@ -55,16 +55,23 @@ type connectors struct {
 	running bool
 }
 
-// newConnectors returns this node's worker. files is the directory that connectors may access, and path is the list of
-// plugin directories.
-func (d *Daemon) newConnectors(plugins []*connect.Plugin, files, path string) *connectors {
+// newConnectors returns this node's worker.
+func (d *Daemon) newConnectors(own Config, l config.Layers) *connectors {
 	options, _, _, err := worker.ParseOptions(map[string]string{
 		"group.id": "gregor-connect", "config.storage.topic": connectorsTopic, "offset.storage.topic": "_connect-offsets", "status.storage.topic": "_connect-status",
 		"offset.storage.partitions": "5", "status.storage.partitions": "1",
-		"config.providers": "file", "config.providers.file.class": "FileConfigProvider", "plugin.path": path,
+		"config.providers": "file", "config.providers.file.class": "FileConfigProvider", "plugin.path": l.String("plugin.path"),
 	})
 	must.NoError(err, "connector settings")
-	options.Logger, options.Plugins, options.Version, options.Files = d.logger, plugins, kafka.Level+".0", files
+	options.Logger, options.Plugins, options.Version, options.Files = d.logger, own.Connectors, kafka.Level+".0", l.String(worker.FilesSetting)
+	if own.ConnectorArgs != nil {
+		memory := l.Int(worker.MemorySetting)
+		if memory < 0 {
+			available, _ := AvailableMemory()
+			memory = available / 2
+		}
+		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: memory, ClientID: ownClients + "connect", Dial: d.dialAsNode}
+	}
 	options.Registry = convert.Registry{URL: "http://registry", Transport: ownRegistry{d}}
 	c := &connectors{daemon: d, options: options, stopped: make(chan struct{})}
 	c.options.Idle, c.options.Start, c.options.Transport = c.idle, c.start, c
@@ -75,7 +82,10 @@ func (d *Daemon) newConnectors(plugins []*connect.Plugin, files, path string) *c
 // connect tells the worker the address at which all nodes can reach this node.
 func (c *connectors) connect(own metadata.Endpoint) {
 	c.options.Client = c.daemon.clientsAsNode(own).As(ownClients + "connect")
-	c.options.URL = "http://" + peer.Address{Host: own.Host, Port: own.Port}.String()
+	address := peer.Address{Host: own.Host, Port: own.Port}.String()
+	if c.options.URL = "http://" + address; c.options.Children != nil {
+		c.options.Children.Broker = address
+	}
 }
 
 // idle reports whether the cluster has never had connectors.

@@ -13,14 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/connect/file"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // withConnectors returns the configuration of a node whose connectors may use the files in a directory.
 func withConnectors(c Config, files string) Config {
-	c.Connectors = file.Plugins("4.4.0")
+	c.Connectors, c.ConnectorArgs = testConnectors("4.4.0", 0), []string{childArgument}
 	c.Static["group.initial.rebalance.delay.ms"] = "0"
 	if files != "" {
 		c.Static[worker.FilesSetting] = files
@@ -123,16 +122,16 @@ func TestConnectorMetrics(t *testing.T) {
 	until(t, http.DefaultClient, d, "", "GET /connectors/write/status", "", "FAILED")
 	d.connectors.mu.RLock() // simulate a concurrent metrics request
 	defer d.connectors.mu.RUnlock()
-	_, page := get(t, http.DefaultClient, d.HTTPURL()+"/metrics", "", "")
 	for _, want := range []string{
 		`kafka_connect_worker_connector_count 2`, `kafka_connect_worker_task_count 2`, `kafka_connect_connector_status{connector="read",status="running"} 1`,
 		`kafka_connect_connector_task_status{connector="read",status="running",task="0"} 1`, `kafka_connect_source_task_source_record_write_total{connector="read",task="0"} 2`,
 		`kafka_connect_connector_task_status{connector="write",status="failed",task="0"} 1`, `kafka_connect_task_error_total_record_errors{connector="write",task="0"} 1`,
-		`gregor_connector_last_commit_timestamp_seconds{connector="write",task="0"} 0`,
+		`gregor_connector_last_commit_timestamp_seconds{connector="write",task="0"} 0`, `gregor_connector_processes 1`, `gregor_connector_process_crashes_total 0`,
 	} {
-		if !strings.Contains(page, want+"\n") {
-			t.Errorf("the metrics page is missing %s", want)
-		}
+		waitUntil(t, "the metrics page has "+want, func() bool {
+			_, page := get(t, http.DefaultClient, d.HTTPURL()+"/metrics", "", "")
+			return strings.Contains(page, want+"\n")
+		})
 	}
 }
 

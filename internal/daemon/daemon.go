@@ -25,7 +25,6 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/gateway"
 	"github.com/gregorhq/gregor/internal/memory"
 	"github.com/gregorhq/gregor/internal/metadata"
@@ -92,6 +91,9 @@ type Config struct {
 	// Connectors lists the connector plugins that the node can run. If it is empty or HTTP is off, the node does not
 	// run any of the cluster's connectors.
 	Connectors []*connect.Plugin
+	// ConnectorArgs are the arguments that make this program call worker.ServeChild. If they are nil, connectors run in
+	// the node's own process.
+	ConnectorArgs []string
 	// Secure makes a new cluster secure, which means that it uses TLS and requires logins. A node in a secure cluster
 	// stays secure even if Secure is false.
 	Secure bool
@@ -175,7 +177,7 @@ func Start(ctx context.Context, c Config) (*Daemon, error) {
 	if err == nil {
 		d.server = d.newServer(c.FS, layers)
 		if len(c.Connectors) > 0 && c.HTTP != "off" {
-			d.connectors = d.newConnectors(c.Connectors, layers.String(worker.FilesSetting), layers.String("plugin.path"))
+			d.connectors = d.newConnectors(c, layers)
 		}
 		err = d.serveHTTP(c.HTTP, layers, listens)
 	}

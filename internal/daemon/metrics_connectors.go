@@ -83,6 +83,8 @@ func (c *collector) connectors(e *emitter) {
 	}
 	send(descWorkerConnectors, prometheus.GaugeValue, float64(len(m.Connectors)))
 	send(descWorkerTasks, prometheus.GaugeValue, float64(len(m.Tasks)))
+	e.count("connector_processes", "Child processes that run this node's connectors.", int64(m.Processes))
+	e.count("connector_process_crashes_total", "Connector processes that have crashed or were killed.", m.Crashes)
 	names := slices.Sorted(maps.Keys(m.Connectors))
 	for _, name := range names[:min(len(names), maxConnectMetrics)] {
 		if utf8.ValidString(name) { // an invalid label would fail the whole scrape

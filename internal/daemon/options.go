@@ -27,22 +27,23 @@ const DefaultHTTP = "127.0.0.1:9464"
 // Options are the settings of a process. If several fields set the same key, the order of precedence is Set, then the
 // fields for individual keys (such as DataDir), then Environ, then File.
 type Options struct {
-	DataDir    string
-	LogDirs    []string          // further entries of log.dirs
-	LogLevel   *slog.LevelVar    // as in Config
-	Listen     []string          // HOST:PORT or NAME://HOST:PORT
-	Advertise  []string          // HOST:PORT for all listeners, or NAME://HOST:PORT
-	HTTP       string            // HOST:PORT; "" for the default, "off" for none
-	NodeID     int               // -1 if not set
-	Join       []string          // HOST:PORT of nodes in the cluster to join
-	Secure     bool              // make a new cluster secure
-	Insecure   bool              // let clients on other machines use a new cluster without a login
-	File       string            // a Kafka server.properties
-	Set        []string          // key=value
-	Environ    []string          // as from os.Environ; GREGOR_SET has key=value pairs
-	Connectors []*connect.Plugin // as in Config
-	Version    string            // as in Config
-	Flags      []string          // flags that environment variables can set, for "did you mean" hints
+	DataDir       string
+	LogDirs       []string          // further entries of log.dirs
+	LogLevel      *slog.LevelVar    // as in Config
+	Listen        []string          // HOST:PORT or NAME://HOST:PORT
+	Advertise     []string          // HOST:PORT for all listeners, or NAME://HOST:PORT
+	HTTP          string            // HOST:PORT; "" for the default, "off" for none
+	NodeID        int               // -1 if not set
+	Join          []string          // HOST:PORT of nodes in the cluster to join
+	Secure        bool              // make a new cluster secure
+	Insecure      bool              // let clients on other machines use a new cluster without a login
+	File          string            // a Kafka server.properties
+	Set           []string          // key=value
+	Environ       []string          // as from os.Environ; GREGOR_SET has key=value pairs
+	Connectors    []*connect.Plugin // as in Config
+	ConnectorArgs []string          // as in Config
+	Version       string            // as in Config
+	Flags         []string          // flags that environment variables can set, for "did you mean" hints
 
 	KafkaEnv          bool   // KAFKA_ variables in Environ set keys too, and take precedence over GREGOR_ variables
 	Create            bool   // as in Config

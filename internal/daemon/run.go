@@ -62,7 +62,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	if err != nil {
 		return err
 	}
-	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors,
+	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors, ConnectorArgs: o.ConnectorArgs,
 		Secure: o.Secure, Insecure: o.Insecure, Create: o.Create, AdminPasswordFile: o.AdminPasswordFile,
 		LogLevel: o.LogLevel, KafkaEnv: o.KafkaEnv,
 		Version: o.Version})

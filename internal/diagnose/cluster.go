@@ -3,7 +3,6 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,6 +50,8 @@ func (s *Snapshot) Problems() []Problem {
 	for i := range s.Connectors {
 		add(s.connector(&s.Connectors[i]))
 		add(s.noTasks(&s.Connectors[i]))
+		add(s.waitingTasks(&s.Connectors[i]))
+		add(s.ignoredOptions(&s.Connectors[i]))
 	}
 	for i := range s.Transactions {
 		add(s.longTransaction(&s.Transactions[i]))
@@ -284,51 +285,6 @@ func (s *Snapshot) clock(n *Node) *Problem {
 	p := s.nodeProblem("clock_differs", Warning, n, "has a clock that is", Duration(ahead.Abs())+direction, "")
 	p.Cause = "Timestamps, retention and the expiry of tokens depend on which node leads."
 	p.remedy(Remedy{Text: "Synchronize the clocks of all nodes, for example with chrony."})
-	return p
-}
-
-func (s *Snapshot) connector(c *Connector) *Problem {
-	failed := slices.DeleteFunc(slices.Clone(c.Tasks), func(t Task) bool { return t.State != "FAILED" })
-	about, path := Subject{"connector", c.Name}, "/connectors/"+url.PathEscape(c.Name)
-	restart := Remedy{Text: "Remove the cause, and then restart what has failed.", Label: "Restart",
-		Command: Command("connector", "restart", c.Name),
-		Request: &Request{"POST", "/connect" + path + "/restart?includeTasks=true&onlyFailed=true"}}
-	var p *Problem
-	switch {
-	case c.State == "FAILED":
-		p = s.problem("connector_failed", Critical, about, c.Name+" has ", "failed", "")
-		p.Cause = sentence(c.Trace)
-	case len(failed) == 0:
-		return nil
-	case len(failed) == 1:
-		p = s.problem("connector_failed", Critical, about, c.Name+" has a ", "failed task", "")
-		restart.Label = "Restart task"
-	default:
-		p = s.problem("connector_failed", Critical, about, c.Name+" has ", Count(len(failed), "failed task"), "")
-		restart.Label = "Restart tasks"
-	}
-	if p.Cause == "" {
-		p.Cause = fmt.Sprintf("Task %d: %s", failed[0].ID, sentence(failed[0].Trace))
-		if n := len(c.Tasks) - len(failed); n > 0 {
-			p.Cause += fmt.Sprintf(" %s %s not failed.", Count(n, "other task"), Verb(n, "has", "have"))
-		}
-	}
-	p.remedy(restart)
-	p.remedy(Remedy{Text: "Check the connector's settings.", Label: "See the connector", Link: path})
-	return p
-}
-
-// noTasks reports a running connector without tasks. A task has no status until it has started, and it keeps trying to
-// start while the other system refuses connections.
-func (s *Snapshot) noTasks(c *Connector) *Problem {
-	if c.State != "RUNNING" || len(c.Tasks) > 0 || s.Time.Sub(c.Changed) < taskStartTime {
-		return nil
-	}
-	p := s.problem("connector_without_tasks", Warning, Subject{"connector", c.Name},
-		c.Name+" has ", "no running tasks", "")
-	p.Cause = "It copies no records. Its tasks may be unable to reach the other system, or it has found nothing to copy."
-	p.remedy(Remedy{Text: "Check the connector's settings, and look for its name in the nodes' logs.",
-		Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
 	return p
 }
 

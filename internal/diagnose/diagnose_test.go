@@ -90,6 +90,13 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 				{Name: "new", State: "RUNNING", Changed: s.Time}, {Name: "stopped", State: "STOPPED"},
 				{Name: "fine", State: "RUNNING", Tasks: []Task{{0, "RUNNING", ""}}}}
 		}, []string{"warning: sink has no running tasks"}},
+		{func(s *Snapshot) {
+			tasks := []Task{{0, "RUNNING", ""}, {1, "UNASSIGNED", ""}}
+			s.Connectors = []Connector{{Name: "sink", State: "RUNNING", Tasks: tasks}, {Name: "new", State: "RUNNING", Tasks: tasks, Changed: s.Time}}
+		}, []string{"warning: sink has 1 task that does not run", "Task 1 is unassigned"}},
+		{func(s *Snapshot) {
+			s.Connectors = []Connector{{Name: "sink", State: "PAUSED", Ignored: []string{"mode has no effect: it is always exact"}}}
+		}, []string{"warning: sink ignores 1 option", "The option mode has no effect: it is always exact."}},
 		{func(s *Snapshot) { s.Transactions = []Transaction{{ID: "a'; rm x", Started: s.Time.Add(-time.Hour)}} },
 			[]string{"open for 60 min", `gregor txn abort 'a'\''; rm x'`}},
 	} {

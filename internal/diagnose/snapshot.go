@@ -195,9 +195,20 @@ func AddKnown(a, b float64) float64 {
 type Connector struct {
 	Name, State, Trace string
 	Tasks              []Task
-	// Changed is when the connector appeared, or its state or number of tasks changed. It is zero if that was before the
-	// first snapshot.
+	Ignored            []string // why options that would change the connector's data have no effect
+	// Changed is when the connector appeared, or its state or its number of tasks or of waiting tasks changed. It is zero
+	// if that was before the first snapshot.
 	Changed time.Time
+}
+
+// Waiting returns the tasks that should run, but that no worker is running.
+func (c *Connector) Waiting() (tasks []Task) {
+	for _, t := range c.Tasks {
+		if t.State == "UNASSIGNED" || t.State == "RESTARTING" {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
 }
 
 // Task is a task of a connector.

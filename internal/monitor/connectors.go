@@ -18,12 +18,26 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 		Status struct {
 			Connector struct{ State, Trace string }
 			Tasks     []diagnose.Task
+			Waiting   []int `json:"waiting_tasks"`
+			Warnings  []struct {
+				Message string
+				Refused bool
+			}
 		}
 	}
 	err = json.Unmarshal(body, &byName)
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name].Status
-		all = append(all, diagnose.Connector{Name: name, State: s.Connector.State, Trace: s.Connector.Trace, Tasks: s.Tasks})
+		c := diagnose.Connector{Name: name, State: s.Connector.State, Trace: s.Connector.Trace, Tasks: s.Tasks}
+		for _, id := range s.Waiting {
+			c.Tasks = append(c.Tasks, diagnose.Task{ID: id, State: "UNASSIGNED"})
+		}
+		for _, w := range s.Warnings {
+			if w.Refused {
+				c.Ignored = append(c.Ignored, w.Message)
+			}
+		}
+		all = append(all, c)
 	}
 	return all, err
 }
@@ -41,7 +55,8 @@ func dateConnectors(v, previous *View) {
 			return strings.Compare(old.Name, name)
 		})
 		c.Changed = v.Time
-		if found && previous.Connectors[j].State == c.State && len(previous.Connectors[j].Tasks) == len(c.Tasks) {
+		if found && previous.Connectors[j].State == c.State && len(previous.Connectors[j].Tasks) == len(c.Tasks) &&
+			len(previous.Connectors[j].Waiting()) == len(c.Waiting()) {
 			c.Changed = previous.Connectors[j].Changed
 		}
 	}

@@ -1,9 +1,24 @@
-package plugin
+package child
 
-import "syscall"
+import (
+	"os"
+	"syscall"
+)
 
-// attributes puts a plugin's process in its own process group, so that it can be killed together with its children. The
-// kernel also kills the plugin when the worker's process exits for any reason.
+// attributes puts a process in its own process group, so that it can be killed together with its children. The kernel
+// also kills it when this process exits for any reason.
 func attributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
+
+// executable returns a path to the running program. It leads to this version even if an upgrade has replaced the file.
+func executable() (string, error) {
+	const self = "/proc/self/exe"
+	if _, err := os.Stat(self); err != nil {
+		return programOnDisk()
+	}
+	return self, nil
+}
+
+// volunteer asks the kernel to kill this process rather than its parent if the machine runs out of memory.
+func volunteer() { _ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) }

@@ -1,9 +1,13 @@
 //go:build !linux
 
-package plugin
+package child
 
 import "syscall"
 
-// attributes puts a plugin's process in its own process group, so that it can be killed together with its children. If
-// the worker's process is killed, plugins see EOF on their standard input.
+// attributes puts a process in its own process group, so that it can be killed together with its children. If this
+// process is killed, the child notices that its input has ended.
 func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+
+func executable() (string, error) { return programOnDisk() }
+
+func volunteer() {}

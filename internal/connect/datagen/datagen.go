@@ -28,6 +28,8 @@ func Plugin(version string) *connect.Plugin {
 			{Name: "iterations", Type: connect.LongOption, Default: "-1", Importance: "HIGH", Doc: "The number of records that each task writes; -1 means no limit."},
 			{Name: "random.seed", Type: connect.LongOption, Default: "0", Importance: "LOW", Doc: "Connectors with the same seed generate the same records."},
 		},
+		Others: []connect.OtherOptions{{Treatment: connect.Refused, Reason: "Gregor generates only the kinds of records in quickstart",
+			Names: []string{"schema.string", "schema.filename", "schema.keyfield"}}},
 	}
 }
 

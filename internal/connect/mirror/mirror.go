@@ -39,12 +39,12 @@ const jobTimeout = 5 * time.Minute
 func Plugins(version string) []*connect.Plugin {
 	const javaPackage = "org.apache.kafka.connect.mirror."
 	return []*connect.Plugin{
-		{Class: javaPackage + "MirrorSourceConnector", Version: version, Options: options(nil, sourceOptions, syncOptions, topicOptions), Check: check, Tasks: worker.Numbered,
+		{Class: javaPackage + "MirrorSourceConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, topicOptions), Check: check, Tasks: worker.Numbered,
 			Source: start((*task).openSource, (*task).copyTopics)},
-		{Class: javaPackage + "MirrorCheckpointConnector", Version: version, Options: options(nil, sourceOptions, syncOptions, groupOptions), Check: check,
+		{Class: javaPackage + "MirrorCheckpointConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, groupOptions), Check: check,
 			Source: start((*task).openSource, (*task).copyGroups)},
-		{Class: javaPackage + "MirrorHeartbeatConnector", Version: version, Options: options(nil, heartbeatOptions), Source: start((*task).emitHeartbeats)},
-		{Class: "MirrorConnector", Version: version, Options: options(moving, sourceOptions, syncOptions, topicOptions, groupOptions), Check: check, Tasks: worker.Numbered,
+		{Class: javaPackage + "MirrorHeartbeatConnector", Version: version, Others: others, Options: options(nil, heartbeatOptions), Source: start((*task).emitHeartbeats)},
+		{Class: "MirrorConnector", Version: version, Others: others, Options: options(moving, sourceOptions, syncOptions, topicOptions, groupOptions), Check: check, Tasks: worker.Numbered,
 			Source: start((*task).openSource, (*task).copyTopics, (*task).copyGroups)},
 	}
 }

@@ -171,7 +171,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 				if i < 0 || i >= len(sent) {
 					return s.fail(fmt.Errorf("rejected record %d in a batch of size %d", i, len(sent)))
 				}
-				s.rejected[sent[i]] = errors.New(s.output.hide.Replace(reason))
+				s.rejected[sent[i]] = errors.New(s.hide.Replace(reason))
 			}
 		}
 		s.next = next

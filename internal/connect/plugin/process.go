@@ -19,6 +19,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/child"
 )
 
 const (
@@ -27,9 +28,6 @@ const (
 	// maxProcesses limits the number of plugin processes per worker, so that a connector with a huge number of tasks
 	// cannot bring down the node.
 	maxProcesses = 500
-	// maxLine is the maximum length of a logged line from the plugin's stderr. If the process fails, the resulting
-	// error includes the last lastLines lines of stderr.
-	maxLine, lastLines = 2000, 10
 )
 
 // environment lists the variables that are passed to plugins. Other variables may contain the node's secrets.
@@ -38,14 +36,16 @@ var environment = []string{"PATH", "HOME", "TMPDIR", "LANG", "TZ"}
 // process is a running plugin. It answers one request at a time.
 type process struct {
 	name     string
-	command  *exec.Cmd
+	running  *child.Process
+	state    *os.ProcessState // nil while it runs
 	in       io.WriteCloser
 	out      *bufio.Reader
-	kill     func() // kills the process and its children; must be called before command.Wait
+	kill     func() // kills the process and its children
 	ended    func() // allows the worker to start another process
 	timeout  time.Duration
 	position func(source map[string]any) map[string]any // nil if the plugin has no positions
-	output   *output
+	output   *child.Output
+	hide     *strings.Replacer
 	failure  error // why the process exited; nil while it runs
 }
 
@@ -62,14 +62,18 @@ func (p *program) start(logger *slog.Logger, secrets []string, timeout time.Dura
 		}
 	}()
 	c := exec.Command(p.path)
-	c.Dir, c.Env, c.SysProcAttr, c.WaitDelay = string(filepath.Separator), []string{}, attributes(), time.Second
+	c.Dir, c.Env = string(filepath.Separator), []string{}
 	for _, name := range environment {
 		if value, ok := os.LookupEnv(name); ok {
 			c.Env = append(c.Env, name+"="+value)
 		}
 	}
-	started := &process{name: filepath.Base(p.path), command: c, timeout: timeout, output: &output{logger: logger, hide: newHider(secrets)}, ended: func() { <-p.processes }}
-	c.Stderr = started.output
+	started := &process{name: filepath.Base(p.path), timeout: timeout, hide: newHider(secrets), ended: func() { <-p.processes }}
+	started.output = &child.Output{Each: func(line string) string {
+		line = started.hide.Replace(line)
+		logger.Debug("plugin output", "line", line)
+		return line
+	}}
 	in, err := c.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -78,12 +82,12 @@ func (p *program) start(logger *slog.Logger, secrets []string, timeout time.Dura
 	if err != nil {
 		return nil, err
 	}
-	if err := c.Start(); err != nil {
+	if started.running, err = child.Start(c, started.output); err != nil {
 		return nil, err
 	}
 	started.in, started.out = in, bufio.NewReader(out)
 	started.kill = sync.OnceFunc(func() {
-		_ = syscall.Kill(-c.Process.Pid, syscall.SIGKILL)
+		started.running.Kill()
 		in.Close()
 		out.Close() // a child that has left the process group may still use the pipe
 	})
@@ -123,7 +127,7 @@ func (p *process) call(ctx context.Context, request *message, data []byte) (*mes
 	case answer.Error == "":
 		return answer, data, nil
 	}
-	err = errors.New(p.output.hide.Replace(answer.Error))
+	err = errors.New(p.hide.Replace(answer.Error))
 	if answer.Retry {
 		err = &connect.RetryError{Err: err}
 	}
@@ -140,17 +144,17 @@ func (p *process) exchange(m *message, data []byte) (*message, []byte, error) {
 // fail kills the process, and returns an error that says why. If cause is nil, the error contains the exit status.
 func (p *process) fail(cause error) error {
 	p.kill()
-	_ = p.command.Wait()
+	p.state = p.running.End()
 	p.ended()
 	rest, _ := p.out.Peek(p.out.Buffered())
 	if printed, _, _ := bytes.Cut(rest, []byte{0}); utf8.Valid(printed) { // stray output
 		_, _ = p.output.Write(printed)
 	}
-	text := fmt.Sprintf("exited (%v)", p.command.ProcessState)
+	text := fmt.Sprintf("exited (%v)", p.state)
 	if cause != nil {
-		text = p.output.hide.Replace(cause.Error())
+		text = p.hide.Replace(cause.Error())
 	}
-	if last := p.output.end(); last != "" {
+	if last := p.output.Last(); last != "" {
 		text += "; its last output was:\n" + last
 	}
 	p.failure = fmt.Errorf("plugin %s %s", p.name, text)
@@ -166,47 +170,8 @@ func (p *process) Close() error {
 	_, _, err := p.call(context.Background(), &message{Request: stop}, nil)
 	if p.failure == nil {
 		_ = p.fail(nil)
-	} else if p.command.ProcessState.Success() {
+	} else if p.state.Success() {
 		return nil
 	}
 	return err
-}
-
-// output logs the lines that a plugin writes to its standard error, and keeps the last ones.
-type output struct {
-	logger *slog.Logger
-	hide   *strings.Replacer
-	line   []byte
-	last   []string
-}
-
-func (o *output) Write(b []byte) (int, error) {
-	for piece := range bytes.Lines(b) {
-		if len(o.line) <= maxLine {
-			o.line = append(o.line, piece...)
-		}
-		if bytes.HasSuffix(piece, []byte("\n")) {
-			o.endLine()
-		}
-	}
-	return len(b), nil
-}
-
-func (o *output) endLine() {
-	line := strings.TrimRight(string(o.line), "\r\n")
-	o.line = o.line[:0]
-	if len(line) > maxLine { // drop the text: hide would not recognize a secret that is cut off
-		line = "(a long line)"
-	}
-	line = o.hide.Replace(line)
-	o.logger.Debug("plugin output", "line", line)
-	o.last = append(o.last[max(0, len(o.last)+1-lastLines):], line)
-}
-
-// end returns the last lines. The process must have exited.
-func (o *output) end() string {
-	if len(o.line) > 0 {
-		o.endLine()
-	}
-	return strings.Join(o.last, "\n")
 }

@@ -133,9 +133,9 @@ func (p problems) Error() string {
 
 // check returns a connector's configuration with defaults applied and placeholders resolved, along with any errors in
 // it. secrets contains the resolved placeholder values.
-func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *connect.Plugin, secrets []string, found problems) {
+func (o *Options) check(raw map[string]string) (config connect.Config, plugin *connect.Plugin, secrets []string, found problems) {
 	config, found = connect.Config{}, problems{}
-	for key, value := range w.options.Defaults {
+	for key, value := range o.Defaults {
 		// The options of the worker's converter do not apply to a different converter.
 		if converter, _, own := strings.Cut(key, ".converter."); own && raw[converter+".converter"] != "" {
 			continue
@@ -144,7 +144,7 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 	}
 	provided := map[string]bool{} // whether an option's value contains placeholders
 	for key, value := range raw {
-		resolved, hidden, err := w.provide(value)
+		resolved, hidden, err := o.provide(value)
 		secrets = append(secrets, hidden...)
 		if err != nil {
 			found.add(key, value, err.Error())
@@ -165,15 +165,15 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 		}
 		found.add(option, value, reason)
 	}
-	plugin = w.options.plugin(config)
+	plugin = o.plugin(config)
 	if plugin == nil && config["connector.class"] != "" {
 		var classes []string
-		for _, p := range w.options.Plugins {
+		for _, p := range o.Plugins {
 			classes = append(classes, p.Class)
 		}
 		invalid("connector.class", "there is no such connector; the connectors are "+strings.Join(classes, ", "))
 	}
-	for key := range w.options.Defaults {
+	for key := range o.Defaults {
 		if raw[key] == "" && plugin != nil && hasOption(plugin, key) {
 			delete(config, key) // the connector's default applies
 		}
@@ -192,7 +192,7 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 			invalid(option.Name, reason)
 		}
 		if option.File != nil {
-			if err := w.options.checkFile(option.File(value)); err != nil {
+			if err := o.checkFile(option.File(value)); err != nil {
 				invalid(option.Name, err.Error())
 			}
 		}
@@ -204,16 +204,21 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 		(slices.Contains(config.List("topics"), topic) || matchesAny([]string{config["topics.regex"]}, topic)) {
 		invalid("errors.deadletterqueue.topic.name", "the sink would read its own dead letters; use another topic")
 	}
-	if plugin != nil && plugin.Source != nil && config["exactly.once.support"] == "required" && !w.options.ExactlyOnce {
+	if plugin != nil && plugin.Source != nil && config["exactly.once.support"] == "required" && !o.ExactlyOnce {
 		found.add("exactly.once.support", "required", "this worker does not use transactions; start it with exactly.once.source.support=enabled")
 	}
 	for _, option := range []string{"key.converter", "value.converter", "header.converter"} {
-		if _, err := newConverter(config, option, w.options.Registry); err != nil {
+		if _, err := newConverter(config, option, o.Registry); err != nil {
 			invalid(option, err.Error())
 		}
 	}
 	if _, err := transform.New(config); err != nil {
 		invalid("transforms", err.Error())
+	}
+	for _, w := range warnings(plugin, config) {
+		if w.treatment == connect.Protective {
+			found[w.Option] = append(found[w.Option], w.refusal())
+		}
 	}
 	return config, plugin, secrets, found
 }
@@ -221,15 +226,16 @@ func (w *Worker) check(raw map[string]string) (config connect.Config, plugin *co
 // checkFully is like check, but also lets the connector check its configuration. It returns an error if the connector
 // could not run its check.
 func (w *Worker) checkFully(ctx context.Context, raw map[string]string) (problems, error) {
-	config, p, secrets, found := w.check(raw)
+	config, p, _, found := w.options.check(raw)
+	w.refuseNew(p, config, raw, found)
 	if p == nil || p.Check == nil || slices.ContainsFunc(p.Options, func(o connect.Option) bool { return found[o.Name] != nil }) {
 		return found, nil
 	}
-	own, err := p.Check(w.contextFor(ctx, config["name"], secrets), config)
+	own, err := w.do(ctx, job{Kind: checkJob, Task: taskID{Connector: raw["name"]}, Config: raw}, nil)
 	if err != nil {
 		return nil, fmt.Errorf("check the configuration: %w", err)
 	}
-	for option, reason := range own {
+	for option, reason := range own.Problems {
 		if !hasOption(p, option) { // user interfaces only show errors for known options
 			option, reason = "connector.class", option+": "+reason
 		}
@@ -318,12 +324,12 @@ func realPath(name string) (string, error) {
 
 // resolve returns the complete configuration of a connector, or an error if it is not valid. Callers must pass the
 // returned context to the connector's functions.
-func (w *Worker) resolve(ctx context.Context, raw map[string]string) (context.Context, connect.Config, *connect.Plugin, error) {
-	config, p, secrets, found := w.check(raw)
+func (o *Options) resolve(ctx context.Context, raw map[string]string) (context.Context, connect.Config, *connect.Plugin, error) {
+	config, p, secrets, found := o.check(raw)
 	if len(found) > 0 {
 		return ctx, nil, nil, found
 	}
-	return w.contextFor(ctx, config["name"], secrets), config, p, nil
+	return o.contextFor(ctx, config["name"], secrets), config, p, nil
 }
 
 // placeholder matches ${provider:path:key} and ${provider:key}.
@@ -332,14 +338,14 @@ var placeholder = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // provide replaces the placeholders in a value. secrets contains the resolved values.
-func (w *Worker) provide(value string) (result string, secrets []string, failure error) {
+func (o *Options) provide(value string) (result string, secrets []string, failure error) {
 	result = placeholder().ReplaceAllStringFunc(value, func(match string) string {
 		parts := placeholder().FindStringSubmatch(match)
-		provider := w.options.Providers[parts[1]]
+		provider := o.Providers[parts[1]]
 		if provider == nil {
 			return match
 		}
-		resolved, err := "", w.options.checkFile(parts[2])
+		resolved, err := "", o.checkFile(parts[2])
 		if err == nil {
 			resolved, err = provider(parts[2], parts[3])
 		}

@@ -53,9 +53,9 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 
 // contextFor returns a context for calling a connector's functions. The secrets are the resolved values of the
 // placeholders in its configuration.
-func (w *Worker) contextFor(ctx context.Context, connector string, secrets []string) context.Context {
-	host := Host{Client: w.options.Client, Logger: w.logger.With("connector", connector)}
-	for _, t := range w.options.stateTopics() {
+func (o *Options) contextFor(ctx context.Context, connector string, secrets []string) context.Context {
+	host := Host{Client: o.Client, Logger: o.Logger.With("connector", connector)}
+	for _, t := range o.stateTopics() {
 		host.topics = append(host.topics, t.name)
 	}
 	return context.WithValue(plugin.WithSecrets(ctx, secrets), hostKey{}, host)

@@ -14,8 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/gregorhq/gregor/connect"
 )
 
 // plan is an attempt to divide a connector's work into tasks.
@@ -65,7 +63,7 @@ func (w *Worker) startPlan(name string, c *connector) {
 	w.plans[name] = p
 	w.stopped.Go(func() {
 		defer w.wake()
-		err := Guard(func() error { return w.planTasks(ctx, name, p.config) })
+		err := w.planTasks(ctx, name, p.config)
 		if err != nil && ctx.Err() == nil && !errors.Is(err, errNotLeading) {
 			w.logger.Error("connector failed", "connector", name, "error", err)
 			w.mu.Lock()
@@ -77,43 +75,19 @@ func (w *Worker) startPlan(name string, c *connector) {
 
 // planTasks asks a connector for its task configurations and writes them.
 func (w *Worker) planTasks(ctx context.Context, name string, raw map[string]string) error {
-	ctx, config, plugin, err := w.resolve(ctx, raw)
+	planned, err := w.do(ctx, job{Kind: planJob, Task: taskID{Connector: name}, Config: raw}, nil)
 	if err != nil {
 		return err
 	}
-	most := config.Int("tasks.max")
-	var tasks []connect.Config
-	switch {
-	case plugin.Tasks != nil:
-		if tasks, err = plugin.Tasks(ctx, config, most); err != nil {
-			return err
-		}
-		if len(tasks) > most {
-			return fmt.Errorf("the connector needs %d tasks, but tasks.max is %d", len(tasks), most)
-		}
-	case plugin.Source != nil:
-		tasks = []connect.Config{nil}
-	default:
-		tasks = make([]connect.Config, most)
-	}
-	// The records contain only the options that the connector has set for each task. A task inherits all other options
-	// from the connector's configuration, which is stored unresolved. That way, the topic contains placeholders rather
-	// than the secrets they resolve to.
 	var records []*kgo.Record
-	for i, task := range tasks {
-		properties := map[string]string{"task.class": plugin.Class}
-		for key, value := range task {
-			if value != config[key] {
-				properties[key] = value
-			}
-		}
+	for i, properties := range planned.Tasks {
 		r, err := configRecord("task-"+name+"-"+strconv.Itoa(i), map[string]any{"properties": properties})
 		if err != nil {
 			return err
 		}
 		records = append(records, r)
 	}
-	commit, err := configRecord("commit-"+name, map[string]any{"tasks": len(tasks)})
+	commit, err := configRecord("commit-"+name, map[string]any{"tasks": len(planned.Tasks)})
 	if err != nil {
 		return err
 	}
@@ -140,7 +114,7 @@ func (w *Worker) fence(ctx context.Context, connector string, tasks int) error {
 		return nil
 	}
 	for i := range tasks {
-		if err := w.initProducer(ctx, w.transactionalID(taskID{connector, i})); err != nil {
+		if err := w.initProducer(ctx, w.options.transactionalID(taskID{connector, i})); err != nil {
 			return fmt.Errorf("stop the previous tasks: %w", err)
 		}
 	}
@@ -167,8 +141,8 @@ func (w *Worker) initProducer(ctx context.Context, id string) error {
 	}
 }
 
-func (w *Worker) transactionalID(t taskID) string {
-	return fmt.Sprintf("%s-%s-%d", w.options.Group, t.Connector, t.Task)
+func (o *Options) transactionalID(t taskID) string {
+	return fmt.Sprintf("%s-%s-%d", o.Group, t.Connector, t.Task)
 }
 
 func configRecord(key string, value any) (*kgo.Record, error) {

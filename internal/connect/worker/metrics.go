@@ -12,6 +12,8 @@ import (
 type Metrics struct {
 	Connectors map[string]string // the states of all connectors, if the worker leads its group
 	Tasks      []TaskMetrics     // the tasks that belong to the worker
+	Processes  int               // the child processes that run connectors
+	Crashes    int64             // how many of them have died
 }
 
 // TaskMetrics describes a task.
@@ -79,12 +81,14 @@ func (r *Recent) advance(now time.Time) {
 	}
 }
 
-func (r *Recent) add(value float64) {
+func (r *Recent) add(value float64) { r.addAll(values{value, 1}) }
+
+func (r *Recent) addAll(v values) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.advance(time.Now())
-	r.current.sum += value
-	r.current.count++
+	r.current.sum += v.sum
+	r.current.count += v.count
 }
 
 // since adds the elapsed time, in milliseconds.
@@ -117,6 +121,9 @@ func (w *Worker) Metrics() Metrics {
 	defer w.mu.Unlock()
 	state := func(key string) string { return strings.ToLower(cmp.Or(w.reported[key].State, unassigned)) }
 	m := Metrics{Connectors: map[string]string{}}
+	if w.children != nil {
+		m.Processes, m.Crashes = w.children.Counts()
+	}
 	for name, c := range w.state.connectors {
 		if w.leading && c.config != nil {
 			m.Connectors[name] = state("connector-" + name)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -31,7 +32,7 @@ func (w *Worker) getOffsets(r *http.Request) (answer, error) {
 		isSink = w.kind(c.config) == "sink"
 		for _, key := range slices.Sorted(maps.Keys(w.state.positions[name])) {
 			if p := w.state.positions[name][key]; p.position != nil {
-				entries = append(entries, offsetEntry{p.source, p.position})
+				entries = append(entries, offsetEntry{p.source, withoutPrivate(p.position)})
 			}
 		}
 		return answer{}, nil
@@ -201,4 +202,14 @@ func number(value any) (int64, error) {
 		return n, nil
 	}
 	return 0, fmt.Errorf("%v is not an integer", value)
+}
+
+// PrivateField begins the name of a position's field that the REST API does not show, so that the offsets of a
+// connector look like those of the connector that it imitates.
+const PrivateField = "gregor."
+
+func withoutPrivate(position map[string]any) map[string]any {
+	position = maps.Clone(position)
+	maps.DeleteFunc(position, func(name string, _ any) bool { return strings.HasPrefix(name, PrivateField) })
+	return position
 }

@@ -131,12 +131,17 @@ func (p *pipeline) fromKafka(r *kgo.Record) (*connect.Record, error) {
 }
 
 func (p *pipeline) transform(r *connect.Record) (*connect.Record, error) {
-	r, err := p.chain.Apply(r)
-	var failed *transform.Error
-	if errors.As(err, &failed) {
-		return nil, &recordError{transforming, failed.Class, err}
+	result, err := p.chain.Apply(r)
+	failed, ok := errors.AsType[*transform.Error](err)
+	if !ok {
+		return result, err
 	}
-	return r, err
+	if _, skip := failed.Err.(transform.Skip); skip {
+		p.activity.Skipped.Add(1)
+		p.skipped.add(r.Topic, err)
+		return nil, nil
+	}
+	return nil, &recordError{transforming, failed.Class, err}
 }
 
 func (p *pipeline) failed(stage string, err error) error {

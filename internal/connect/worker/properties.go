@@ -73,7 +73,9 @@ func ParseOptions(file map[string]string) (o Options, listen string, ignored []s
 	default:
 		return o, "", nil, fmt.Errorf("invalid value %q for exactly.once.source.support: use enabled or disabled", support)
 	}
-	if o.Providers, err = Providers(config); err != nil {
+	o.ProviderSettings = maps.Clone(config)
+	maps.DeleteFunc(o.ProviderSettings, func(key, _ string) bool { return !strings.HasPrefix(key, "config.providers") })
+	if o.Providers, err = Providers(o.ProviderSettings); err != nil {
 		return o, "", nil, err
 	}
 	if listen, err = listener(config["listeners"]); err != nil {

@@ -131,17 +131,27 @@ func (s status) reported(id *int) reportedStatus {
 }
 
 func (w *Worker) statusOf(name string, c *connector) map[string]any {
-	tasks := []reportedStatus{}
+	tasks, waiting := []reportedStatus{}, []int(nil)
 	for i := range c.tasks {
 		if s, ok := w.state.statuses[taskID{name, i}.statusKey()]; ok {
 			tasks = append(tasks, s.reported(&i))
+		} else {
+			waiting = append(waiting, i)
 		}
 	}
 	s, ok := w.state.statuses["connector-"+name]
 	if !ok {
 		s.State = unassigned
 	}
-	return map[string]any{"name": name, "connector": s.reported(nil), "tasks": tasks, "type": w.kind(c.config)}
+	all := map[string]any{"name": name, "connector": s.reported(nil), "tasks": tasks, "type": w.kind(c.config)}
+	// Only Gregor has the fields below, so they are left out unless there is something to say.
+	if len(tasks) > 0 && len(waiting) > 0 {
+		all["waiting_tasks"] = waiting
+	}
+	if list := w.warningsOf(c); len(list) > 0 {
+		all["warnings"] = list
+	}
+	return all
 }
 
 func (w *Worker) getStatus(r *http.Request) (answer, error) {
@@ -175,6 +185,22 @@ func (w *Worker) change(r *http.Request, name string, decide func(c *connector) 
 		}
 		return decide(c)
 	})
+}
+
+// changeAndAbort is like change. If the change removes the connector's tasks, it then aborts their transactions, which a
+// task on a crashed worker would leave open.
+func (w *Worker) changeAndAbort(r *http.Request, name string, removesTasks bool, decide func(c *connector) ([]*kgo.Record, error)) error {
+	var before connectorInfo
+	err := w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+		if c != nil {
+			before = w.infoOf(name, c)
+		}
+		return decide(c)
+	})
+	if err == nil && removesTasks {
+		w.abortTasks(r.Context(), before.Config, before.Tasks...)
+	}
+	return err
 }
 
 // records returns a record for each key-value pair. It returns an error if a value cannot be encoded as JSON.
@@ -304,7 +330,7 @@ func (w *Worker) patchConfig(r *http.Request) (answer, error) {
 
 func (w *Worker) deleteConnector(r *http.Request) (answer, error) {
 	name := r.PathValue("name")
-	return answer{status: http.StatusNoContent}, w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+	return answer{status: http.StatusNoContent}, w.changeAndAbort(r, name, true, func(c *connector) ([]*kgo.Record, error) {
 		if c == nil {
 			return nil, refuse(http.StatusNotFound, "Connector %s not found", name)
 		}
@@ -316,7 +342,7 @@ func (w *Worker) deleteConnector(r *http.Request) (answer, error) {
 func (w *Worker) setTarget(target string, status int) func(*http.Request) (answer, error) {
 	return func(r *http.Request) (answer, error) {
 		name := r.PathValue("name")
-		return answer{status: status}, w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
+		return answer{status: status}, w.changeAndAbort(r, name, target == stopped, func(c *connector) ([]*kgo.Record, error) {
 			switch {
 			case c == nil:
 				return nil, refuse(http.StatusNotFound, "Unknown connector %s", name)

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"maps"
 	"net/http"
 	"slices"
 
@@ -105,6 +106,12 @@ func (w *Worker) validate(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	// User interfaces only show errors for known options.
+	for _, key := range slices.Sorted(maps.Keys(found)) {
+		if !slices.ContainsFunc(options(p), func(o connect.Option) bool { return o.Name == key }) {
+			found["connector.class"] = append(found["connector.class"], found[key]...)
+		}
+	}
 	list, groups := definitions(p)
 	type value struct {
 		Name        string   `json:"name"`
@@ -125,5 +132,9 @@ func (w *Worker) validate(r *http.Request) (answer, error) {
 		count += len(v.Errors)
 		configs = append(configs, map[string]any{"definition": list[i], "value": v})
 	}
-	return ok(map[string]any{"name": p.Class, "error_count": count, "groups": groups, "configs": configs})
+	result := map[string]any{"name": p.Class, "error_count": count, "groups": groups, "configs": configs}
+	if list := slices.DeleteFunc(w.options.warningsFor(config), func(w warning) bool { return found[w.Option] != nil }); len(list) > 0 {
+		result["warnings"] = list // only Gregor has this field
+	}
+	return ok(result)
 }

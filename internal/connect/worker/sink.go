@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,7 +69,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	if config["topics.regex"] != "" {
 		options = append(options, kgo.ConsumeRegex())
 	}
-	if s.client, err = t.worker.options.Client(options...); err != nil {
+	if s.client, err = t.options.Client(options...); err != nil {
 		return err
 	}
 	t.running()
@@ -93,7 +94,12 @@ func (t *task) leave(ctx context.Context, group, instance, member string) {
 	}
 	leave := kmsg.NewPtrLeaveGroupRequest()
 	leave.Group, leave.Members = group, []kmsg.LeaveGroupRequestMember{{MemberID: member, InstanceID: &instance}}
-	if _, err := leave.RequestWith(ctx, t.worker.client); err != nil {
+	client, err := t.options.Client()
+	if err == nil {
+		defer client.Close()
+		_, err = leave.RequestWith(ctx, client)
+	}
+	if err != nil {
 		t.logger.Warn("cannot leave the consumer group, so its partitions will not be reassigned until the session times out", "group", group, "error", err)
 	}
 }
@@ -110,13 +116,16 @@ func (s *sinkRun) forget(partitions map[string][]int32) {
 		}
 	}
 	if k, ok := s.sink.(connect.Keeper); ok {
-		k.Forget(forgotten)
+		s.flushError = cmp.Or(s.flushError, Guard(func() error {
+			k.Forget(forgotten)
+			return nil
+		}))
 	}
 }
 
 // copy writes records to the sink until the context is canceled.
 func (s *sinkRun) copy(ctx context.Context) error {
-	due := time.Now().Add(s.worker.options.CommitInterval)
+	due := time.Now().Add(s.options.CommitInterval)
 	keeper, _ := s.sink.(connect.Keeper)
 	for ctx.Err() == nil {
 		wait, cancel := context.WithDeadline(ctx, due)
@@ -139,7 +148,7 @@ func (s *sinkRun) copy(ctx context.Context) error {
 			if err := s.commit(ctx); err != nil {
 				s.logger.Warn("cannot commit offsets", "error", err)
 			}
-			due = time.Now().Add(s.worker.options.CommitInterval)
+			due = time.Now().Add(s.options.CommitInterval)
 		}
 		s.client.AllowRebalance()
 		s.mu.Lock()
@@ -250,8 +259,9 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 // reject skips a record that cannot be written, and writes it to the dead letter queue if there is one. It returns an
 // error if the task has to stop.
 func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
-	if !s.pipeline.tolerate(err, r.Topic, r) {
-		return fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
+	located := fmt.Errorf("record at offset %d of %s, partition %d: %w", r.Offset, r.Topic, r.Partition, err)
+	if !s.pipeline.tolerate(located, r.Topic, r) {
+		return located
 	}
 	topic := s.config["errors.deadletterqueue.topic.name"]
 	var cause *recordError
@@ -289,11 +299,14 @@ func (s *sinkRun) commit(ctx context.Context) error {
 		return nil
 	}
 	if f, ok := s.sink.(connect.Flusher); ok && s.flushError == nil {
-		s.flushError = f.Flush(ctx)
+		s.flushError = Guard(func() error { return f.Flush(ctx) }) // the client calls commit too, on a goroutine of its own
 	}
 	var kept map[connect.Partition]int64
 	if k, ok := s.sink.(connect.Keeper); ok && s.flushError == nil {
-		kept, s.flushError = k.Kept(ctx)
+		s.flushError = Guard(func() (err error) {
+			kept, err = k.Kept(ctx)
+			return err
+		})
 	}
 	if s.flushError != nil {
 		return s.flushError

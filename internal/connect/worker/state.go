@@ -58,6 +58,8 @@ type connector struct {
 
 	written map[int]map[string]string // task configurations; they take effect with the next commit record
 	applied map[string]string         // the config from which the task configurations were generated
+
+	warned []warning // about config; nil until they are needed
 }
 
 type status struct {
@@ -73,6 +75,7 @@ type status struct {
 // connect.SourceRecord).
 type sourcePosition struct {
 	key      []byte // the record's original key; Java may order the same fields differently than Gregor does
+	value    []byte
 	source   map[string]any
 	position map[string]any
 }
@@ -138,7 +141,7 @@ func (s *state) applyConfig(key string, value []byte) error {
 		if c.config == nil { // the tasks are left over from a deleted connector with the same name
 			c.tasks, c.written = nil, map[int]map[string]string{}
 		}
-		c.config, c.planned = v.Properties, false
+		c.config, c.planned, c.warned = v.Properties, false, nil
 	case "target-state-":
 		if value != nil {
 			s.connector(name).target = v.State
@@ -242,7 +245,7 @@ func (s *state) applyPosition(key, value []byte) error {
 	if s.positions[connector] == nil {
 		s.positions[connector] = map[string]sourcePosition{}
 	}
-	s.positions[connector][canonical(source)] = sourcePosition{key, source, position}
+	s.positions[connector][canonical(source)] = sourcePosition{key, value, source, position}
 	return nil
 }
 
@@ -287,11 +290,4 @@ func marshal(value any) ([]byte, error) {
 	e.SetEscapeHTML(false)
 	err := e.Encode(value)
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
-}
-
-// position returns the position at which a connector resumes reading a source, or nil.
-func (s *state) position(connector string, source map[string]any) map[string]any {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.positions[connector][canonical(source)].position
 }

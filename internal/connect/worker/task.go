@@ -1,13 +1,13 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"reflect"
 	"runtime/debug"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,15 +19,15 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 )
 
 // task runs one task of a connector.
 type task struct {
-	worker            *Worker
-	id                taskID
-	generation        int
-	connector, config map[string]string // as stored in the config topic, with unresolved placeholders
-	logger            *slog.Logger
+	options *Options
+	ask     func(question) (reply, error)
+	id      taskID
+	logger  *slog.Logger
 
 	activity *Activity
 	skipped  skipLog
@@ -36,7 +36,9 @@ type task struct {
 	limits   sync.Map        // by topic: max.message.bytes, as an int32
 
 	transaction transaction
-	progressAt  time.Time // when the task last reported its progress
+	keys        map[string][]byte // by canonical source partition: the key of the record that stores its position
+	progress    string            // the last progress that the task has reported
+	progressAt  time.Time         // and when
 }
 
 // kafkaError is an error that may go away when the task restarts.
@@ -57,14 +59,8 @@ func Guard(f func() error) (err error) {
 }
 
 // run runs the task until it fails or the context is canceled.
-func (t *task) run(ctx context.Context) error {
-	merged := map[string]string{}
-	for _, properties := range []map[string]string{t.connector, t.config} {
-		for key, value := range properties {
-			merged[key] = value
-		}
-	}
-	ctx, config, plugin, err := t.worker.resolve(ctx, merged)
+func (t *task) run(ctx context.Context, raw map[string]string) error {
+	ctx, config, plugin, err := t.options.resolve(ctx, raw)
 	if err != nil {
 		return err
 	}
@@ -73,8 +69,8 @@ func (t *task) run(ctx context.Context) error {
 	ctx = t.withSkip(ctx)
 	t.transaction.longest = timeoutOf(config) * 3 / 4
 	for {
-		t.topics = map[string]bool{}
-		if t.pipeline, err = newPipeline(config, t.worker.options.Registry, t.logger, t.activity); err != nil {
+		t.topics, t.keys = map[string]bool{}, map[string][]byte{}
+		if t.pipeline, err = newPipeline(config, t.options.Registry, t.logger, t.activity); err != nil {
 			return err
 		}
 		t.pipeline.skipped = &t.skipped
@@ -93,18 +89,14 @@ func (t *task) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(t.worker.options.HeartbeatInterval + time.Second):
+		case <-time.After(t.options.HeartbeatInterval + time.Second):
 			// The wait is longer than a heartbeat interval, so if the task has been assigned to another worker, this
 			// worker has found out by now.
 		}
 	}
 }
 
-func (t *task) running() {
-	t.worker.mu.Lock()
-	defer t.worker.mu.Unlock()
-	t.worker.report(t.id.statusKey(), running, nil)
-}
+func (t *task) running() { _, _ = t.ask(question{Kind: askRunning}) }
 
 // progressInterval is the minimum time between two progress reports. Each report is a record in the status topic.
 const progressInterval = time.Second
@@ -116,27 +108,37 @@ func (t *task) reportProgress(source connect.Source) {
 	if !ok {
 		return
 	}
-	text, w, key := reporter.Progress(), t.worker, t.id.statusKey()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if s := w.reported[key]; s.State == running && s.Progress != text && (text == "" || time.Since(t.progressAt) >= progressInterval) {
-		s.Progress, t.progressAt = text, time.Now()
-		w.writeStatus(key, s)
+	if text := reporter.Progress(); text != t.progress && (text == "" || time.Since(t.progressAt) >= progressInterval) {
+		t.progress, t.progressAt = text, time.Now()
+		_, _ = t.ask(question{Kind: askProgress, Text: text})
 	}
 }
 
-// track records that the connector uses a topic, so that the REST API lists it among the connector's topics.
+// track tells the worker that the task uses a topic.
 func (t *task) track(topic string) error {
-	s := t.worker.state
-	s.mu.Lock()
-	known := slices.Contains(s.topics[t.id.Connector], topic)
-	s.mu.Unlock()
-	if known {
-		return nil
-	}
-	value, err := marshal(map[string]any{"topic": map[string]any{"name": topic, "connector": t.id.Connector, "task": t.id.Task, "discoverTimestamp": time.Now().UnixMilli()}})
-	t.worker.produceStatus("status-topic-"+topic+":connector-"+t.id.Connector, value)
+	_, err := t.ask(question{Kind: askTrack, Text: topic})
 	return err
+}
+
+// position returns the position at which the task resumes reading a source partition, or nil.
+func (t *task) position(source map[string]any) (position map[string]any) {
+	if stored, _ := t.ask(question{Kind: askPosition, Text: canonical(source)}); stored.Value != nil {
+		_ = parseNumbers(stored.Value, &position) // the worker keeps only valid positions
+	}
+	return position
+}
+
+// positionKey returns the key of the record that stores the position for a source partition. id is its canonical form.
+func (t *task) positionKey(id string, source map[string]any) ([]byte, error) {
+	if key := t.keys[id]; key != nil {
+		return key, nil
+	}
+	stored, err := t.ask(question{Kind: askPosition, Text: id})
+	if err == nil && stored.Key == nil {
+		stored.Key, err = marshal([]any{t.id.Connector, source})
+	}
+	t.keys[id] = stored.Key
+	return stored.Key, err
 }
 
 // newTopic describes a topic that a connector creates.
@@ -201,18 +203,17 @@ func (t *task) limit(topic string) int32 {
 
 // source copies records from an external system to Kafka.
 func (t *task) source(ctx context.Context, config connect.Config, plugin *connect.Plugin) error {
-	w := t.worker
 	options := []kgo.Opt{kgo.RecordPartitioner(newPartitioner()), kgo.ProducerBatchCompression(compression(config)), kgo.ProducerBatchMaxBytesFn(t.limit)}
-	if w.options.ExactlyOnce {
-		options = append(options, kgo.TransactionalID(w.transactionalID(t.id)), kgo.TransactionTimeout(timeoutOf(config)))
+	if t.options.ExactlyOnce {
+		options = append(options, kgo.TransactionalID(t.options.transactionalID(t.id)), kgo.TransactionTimeout(timeoutOf(config)))
 	}
-	client, err := w.options.Client(options...)
+	client, err := t.options.Client(options...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	defer t.abort(client)
-	if w.options.ExactlyOnce {
+	if t.options.ExactlyOnce {
 		_, _, err := client.ProducerID(ctx) // fences any previous instance, even on another worker
 		if errors.Is(err, kerr.InvalidTransactionTimeout) {
 			return fmt.Errorf("the brokers do not allow a transaction timeout of %d ms; set producer.override.transaction.timeout.ms to at most their transaction.max.timeout.ms: %w",
@@ -220,18 +221,13 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 		} else if err != nil {
 			return &kafkaError{err}
 		}
-		// An open transaction of another task would hide source positions written after it in the offsets topic.
-		if err := w.topics.AwaitTransactions(ctx, w.options.OffsetTopic); err != nil {
-			return &kafkaError{err}
-		}
 	}
-	if err := w.topics.Sync(ctx); err != nil { // reads the positions that the task's previous instance wrote
+	if state, err := t.ask(question{Kind: askCatchUp}); err != nil {
 		return &kafkaError{err}
-	}
-	if !t.current() {
+	} else if state.Outdated {
 		return nil
 	}
-	source, err := plugin.Source(ctx, config, func(source map[string]any) map[string]any { return w.state.position(t.id.Connector, source) })
+	source, err := plugin.Source(ctx, config, t.position)
 	if err != nil {
 		return err
 	}
@@ -264,15 +260,6 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 	return nil
 }
 
-// current reports whether the task still belongs to the current configuration of its connector.
-func (t *task) current() bool {
-	s := t.worker.state
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	c := s.connectors[t.id.Connector]
-	return c.runs(t.id.Task) && c.generation == t.generation
-}
-
 var errNoTopic = errors.New("the connector returned a record without a topic")
 
 // write writes a batch of records and their source positions. With transactions, both become visible together.
@@ -299,6 +286,7 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 		read++
 		k, err := t.pipeline.toKafka(&r.Record)
 		if err != nil {
+			err = fmt.Errorf("%s: %w", describeRecord(r), err)
 			if !t.pipeline.tolerate(err, r.Topic, r.Value) {
 				return err
 			}
@@ -341,6 +329,26 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 	return nil
 }
 
+// describeRecord names a source's record in an error, by its key, or else by its first field or its position.
+func describeRecord(r *connect.SourceRecord) string {
+	row, _ := r.Value.(*connect.Struct)
+	if row != nil && strings.HasSuffix(row.Schema.Name, ".Envelope") { // a change event
+		after, _ := row.Get("after").(*connect.Struct)
+		before, _ := row.Get("before").(*connect.Struct)
+		row = cmp.Or(after, before)
+	}
+	switch {
+	case r.Key != nil:
+		return fmt.Sprintf("record with the key %.200s for %s", convert.FormatText(r.KeySchema, r.Key), r.Topic)
+	case row != nil && len(row.Values) > 0 && row.Values[0] != nil:
+		first := row.Schema.Fields[0]
+		return fmt.Sprintf("record with %s=%.200s for %s", first.Name, convert.FormatText(first.Schema, row.Values[0]), r.Topic)
+	case r.Position != nil:
+		return fmt.Sprintf("record at %.200s for %s", canonical(r.Position), r.Topic)
+	}
+	return "record for " + r.Topic
+}
+
 // lastOfEachSource returns the last record from each source. The task stores only these records' positions.
 func lastOfEachSource(polled []connect.SourceRecord) map[string]connect.SourceRecord {
 	latest := map[string]connect.SourceRecord{}
@@ -372,7 +380,7 @@ func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records 
 	for _, r := range records {
 		cause := rejected[r]
 		if cause == nil {
-			if t.worker.options.ExactlyOnce { // the transaction was aborted
+			if t.options.ExactlyOnce { // the transaction was aborted
 				again = append(again, r)
 			}
 			continue

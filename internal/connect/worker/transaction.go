@@ -54,7 +54,7 @@ var errRejectedInSnapshot = errors.New("a snapshot record was rejected; restarti
 // commit aborts the transaction. If transactions are disabled, the other records stay in their topics, but no positions
 // are stored.
 func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Record, latest map[string]connect.SourceRecord, provisional bool) (rejected map[*kgo.Record]error, err error) {
-	txn, transactional := &t.transaction, t.worker.options.ExactlyOnce
+	txn, transactional := &t.transaction, t.options.ExactlyOnce
 	if transactional && txn.began.IsZero() {
 		if err := client.BeginTransaction(); err != nil {
 			return nil, &kafkaError{err}
@@ -106,9 +106,9 @@ func (t *task) commit(ctx context.Context, client *kgo.Client, records []*kgo.Re
 
 func (t *task) writePositions(ctx context.Context, client *kgo.Client, latest map[string]connect.SourceRecord) (err error) {
 	var positions []*kgo.Record
-	for _, r := range latest {
-		p := &kgo.Record{Topic: t.worker.options.OffsetTopic, Partition: anyPartition}
-		if p.Key, err = t.worker.state.positionKey(t.id.Connector, r.Source); err != nil {
+	for id, r := range latest {
+		p := &kgo.Record{Topic: t.options.OffsetTopic, Partition: anyPartition}
+		if p.Key, err = t.positionKey(id, r.Source); err != nil {
 			return err
 		}
 		if p.Value, err = marshal(r.Position); err != nil {
@@ -121,7 +121,7 @@ func (t *task) writePositions(ctx context.Context, client *kgo.Client, latest ma
 		return &kafkaError{err}
 	}
 	for _, cause := range rejected { // the records must not be committed without their position
-		return fmt.Errorf("write the source position to %s: %w", t.worker.options.OffsetTopic, cause)
+		return fmt.Errorf("write the source position to %s: %w", t.options.OffsetTopic, cause)
 	}
 	return nil
 }

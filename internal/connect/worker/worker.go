@@ -22,25 +22,28 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/connect/child"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 	"github.com/gregorhq/gregor/internal/server"
 	"github.com/gregorhq/gregor/internal/sorting"
 )
 
-// Options configure a worker.
+// Options configure a worker. A child process gets them as JSON, and makes its own for the fields that are left out.
 type Options struct {
-	Logger  *slog.Logger
-	Plugins []*connect.Plugin
+	Logger  *slog.Logger      `json:"-"`
+	Plugins []*connect.Plugin `json:"-"`
+	// Children is nil if connectors run in the worker's own process.
+	Children *Children
 	// Client returns a client for the cluster.
-	Client admin.Connect
+	Client admin.Connect `json:"-"`
 	// URL is where the other workers of the group reach this one. Transport sends requests to them; nil for plain HTTP.
 	URL       string
-	Transport http.RoundTripper
+	Transport http.RoundTripper `json:"-"`
 	// Idle reports whether no connector has ever been created, in which case the worker need not run. Start is called
 	// when a request needs the worker to run. Both are nil if the worker always runs.
-	Idle  func() bool
-	Start func()
+	Idle  func() bool `json:"-"`
+	Start func()      `json:"-"`
 	// Registry is the schema registry for converters that do not name one.
 	Registry convert.Registry
 	// Files is the directory in which connectors may access files. "" allows no files, and "/" allows all files.
@@ -59,7 +62,8 @@ type Options struct {
 	CommitInterval                        time.Duration     // how often sinks commit offsets
 	RebalanceDelay                        time.Duration     // how long to delay reassigning a missing worker's tasks
 	SessionTimeout, HeartbeatInterval     time.Duration
-	Providers                             map[string]func(path, key string) (string, error) // by name: values for ${name:path:key}
+	Providers                             map[string]func(path, key string) (string, error) `json:"-"` // by name: values for ${name:path:key}
+	ProviderSettings                      map[string]string                                 // the settings from which Providers was made
 }
 
 type stateTopic struct {
@@ -93,6 +97,8 @@ type Worker struct {
 	mux     *http.ServeMux
 	http    http.Handler
 	bodies  *server.Bodies
+
+	children *child.Pool // nil without Options.Children
 
 	joinedOnce sync.Once
 	ready      chan struct{} // closed when the worker has joined its group for the first time
@@ -148,6 +154,9 @@ func New(ctx context.Context, options Options) (*Worker, error) {
 		running: map[taskID]*run{}, plans: map[string]*plan{}, reported: map[string]status{}, statuses: map[int32]*kgo.Record{},
 	}
 	w.configs.worker = w
+	if c := options.Children; c != nil {
+		w.children = child.NewPool(child.Options{Args: c.Args, Logger: w.logger, Accept: w.accept})
+	}
 	w.background, w.end = context.WithCancel(context.Background())
 	w.member = &member{client: client, options: options, rejoin: make(chan struct{}, 1), balance: &balancer{delay: options.RebalanceDelay}}
 	// Prevent other sites from creating connectors through a user's browser (CSRF).
@@ -155,8 +164,13 @@ func New(ctx context.Context, options Options) (*Worker, error) {
 	return w, nil
 }
 
-// Close releases the connections of a worker that is not running.
-func (w *Worker) Close() { w.client.Close() }
+// Close releases the connections and processes of a worker that is not running.
+func (w *Worker) Close() {
+	if w.children != nil {
+		w.children.Close()
+	}
+	w.client.Close()
+}
 
 // apply applies records from the three topics.
 func (w *Worker) apply(records []*kgo.Record) {
@@ -376,6 +390,9 @@ func (c *connector) runs(task int) bool {
 
 // reportEnd writes the status of a task that has stopped.
 func (w *Worker) reportEnd(id taskID, c *connector) {
+	if c == nil && w.children != nil {
+		w.children.Forget(id.Connector)
+	}
 	switch {
 	case c == nil || c.target == stopped || id.Task >= len(c.tasks):
 		w.deleteStatus(id.statusKey())
@@ -401,18 +418,21 @@ func (w *Worker) start(id taskID, c *connector) {
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &run{generation: c.generation, cancel: cancel, done: make(chan struct{}), activity: &Activity{}}
 	w.running[id] = r
-	t := &task{worker: w, id: id, activity: r.activity, generation: c.generation, connector: c.config, config: c.tasks[id.Task], logger: w.logger.With("connector", id.Connector, "task", id.Task)}
+	j := job{Kind: taskJob, Task: id, Generation: c.generation, Config: merged(c.config, c.tasks[id.Task])}
+	if id.Task == 0 {
+		w.logWarnings(id.Connector, c)
+	}
 	go func() {
 		defer w.wake()
 		defer close(r.done)
-		err := Guard(func() error { return t.run(ctx) })
+		_, err := w.do(ctx, j, r.activity)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if err == nil || ctx.Err() != nil {
 			r.generation = -1 // restart the task if it has since been reassigned to this worker
 			return
 		}
-		t.logger.Error("task failed", "error", err)
+		w.logger.Error("task failed", "connector", id.Connector, "task", id.Task, "error", err)
 		r.failed = true
 		w.report(id.statusKey(), failed, err)
 	}()

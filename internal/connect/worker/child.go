@@ -1,0 +1,160 @@
+package worker
+
+// The child's side of running jobs in child processes. children.go has the other side.
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/connect/child"
+	"github.com/gregorhq/gregor/internal/connect/plugin"
+)
+
+// setup is what a child learns first.
+type setup struct {
+	Options Options
+	Level   int // a slog.Level
+}
+
+// ServeChild runs the jobs of the worker that has started this process, until that worker has gone. plugins returns the
+// built-in connectors, given the Kafka Connect version and the process's memory limit. ballast is the size of
+// allocations that the process never touches.
+func ServeChild(plugins func(version string, memory int64) []*connect.Plugin, ballast int64) error {
+	link, err := child.Parent()
+	if err != nil {
+		return err
+	}
+	ctx := context.Background()
+	conn, err := link.Open(ctx, homeKind)
+	if err != nil {
+		return err
+	}
+	home, level := newLines(conn), new(slog.LevelVar)
+	var s setup
+	if err := home.receive(&s); err != nil {
+		return err
+	}
+	o := &s.Options
+	child.LimitMemory(o.Children.MemoryBytes, ballast)
+	level.Set(slog.Level(s.Level))
+	go func() {
+		for changed := 0; home.receive(&changed) == nil; {
+			level.Set(slog.Level(changed))
+		}
+	}()
+	o.Logger = slog.New(logSender{to: home, level: level})
+	if o.Providers, err = Providers(o.ProviderSettings); err != nil {
+		return err
+	}
+	o.Client = admin.Clients(o.Children.Broker, dialThrough(link)).As(o.Children.ClientID)
+	if o.Registry.URL != "" {
+		o.Registry.Transport = &http.Transport{IdleConnTimeout: time.Minute, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return link.Open(ctx, registryKind)
+		}}
+	}
+	o.Plugins = plugin.Load(ctx, o.Logger, o.PluginPath, plugins(o.Version, o.Children.MemoryBytes))
+	link.Serve(func(ctx context.Context, conn net.Conn) { o.serveJob(ctx, newLines(conn)) })
+	return nil
+}
+
+// countInterval is how often a task in a child tells the worker what it has done.
+const countInterval = 200 * time.Millisecond
+
+// serveJob runs the job that arrives on a connection.
+func (o *Options) serveJob(ctx context.Context, l *lines) {
+	var first message
+	if l.receive(&first) != nil || first.Job == nil {
+		return
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	replies, ended := make(chan message, 1), make(chan struct{})
+	go func() {
+		for {
+			var m message
+			if l.receive(&m) != nil {
+				select {
+				case <-ended:
+					return
+				default: // without its worker, a task could mistake a missing position for an empty one
+					os.Exit(1)
+				}
+			}
+			if m.Stop {
+				stop()
+			} else {
+				replies <- m
+			}
+		}
+	}()
+	var asking sync.Mutex
+	ask := func(q question) (reply, error) {
+		asking.Lock()
+		defer asking.Unlock()
+		select {
+		case <-ended:
+			return reply{}, errors.New("the task has ended")
+		default:
+		}
+		_ = l.send(message{Question: &q}) // the reader above notices a broken connection
+		m := <-replies
+		return *m.Reply, m.err()
+	}
+	activity, counted := &Activity{}, func() {}
+	if first.Job.Kind == taskJob {
+		counted = activity.sendEvery(countInterval, func(c *counts) { _, _ = ask(question{Kind: askCount, Counts: c}) })
+	}
+	result, err := o.perform(ctx, *first.Job, activity, ask)
+	counted()
+	asking.Lock()
+	defer asking.Unlock()
+	close(ended)
+	_ = l.send(message{Outcome: &result, Error: errorText(err)})
+}
+
+// dialTimeout limits how long a child waits for the worker to connect it to a broker.
+const dialTimeout = 30 * time.Second
+
+// dialThrough returns a function that connects to brokers with the help of the worker.
+func dialThrough(link *child.Link) admin.Dial {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		conn, err := dial(ctx, link, address)
+		if err != nil { // Kafka clients recognize this type, and try another broker
+			return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+		}
+		return conn, nil
+	}
+}
+
+func dial(ctx context.Context, link *child.Link, address string) (net.Conn, error) {
+	conn, err := link.Open(ctx, dialKind)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	var answer byte
+	var socket net.Conn
+	if err = newLines(conn).send(address); err == nil {
+		answer, socket, err = child.ReceiveSocket(conn)
+	}
+	if err == nil && answer == dialedForward {
+		return conn, nil
+	}
+	defer conn.Close()
+	if err != nil || socket != nil {
+		return socket, err
+	}
+	text, _ := io.ReadAll(conn)
+	return nil, errors.New(string(text))
+}

@@ -1,0 +1,257 @@
+package worker
+
+// The worker's side of running jobs in child processes. child.go has the other side.
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/connect/child"
+)
+
+// MemorySetting is the node setting that supplies Children.MemoryBytes.
+const MemorySetting = "connector.memory.bytes"
+
+// Children makes a worker run connector code in child processes, where it cannot harm the worker's own process.
+type Children struct {
+	// Args are the arguments that make the running program call ServeChild.
+	Args        []string
+	MemoryBytes int64 // the limit for each process
+	// A child creates its clients from these fields, instead of calling Options.Client. It leaves connecting to Dial,
+	// so it never sees the keys with which the worker's process authenticates.
+	Broker, ClientID string
+	Dial             admin.Dial `json:"-"`
+}
+
+// The kinds of connections that a child opens.
+const (
+	homeKind     = 'h' // the worker sends its options and then the log level whenever it changes; the child sends its log
+	dialKind     = 'd' // the child sends a broker's address, and gets one of the answers below
+	registryKind = 'r' // the child sends HTTP requests for the schema registry
+)
+
+// The answers on a connection of dialKind.
+const (
+	dialedSocket  = 's' // the socket comes with this byte
+	dialedForward = 'f' // the worker forwards the connection's bytes
+	dialedError   = 'e' // the text of the error follows
+)
+
+// message travels on the connection of a job. After the job itself, the worker sends replies and perhaps Stop. The
+// child sends one question at a time, and finally the outcome.
+type message struct {
+	Job      *job      `json:",omitempty"`
+	Reply    *reply    `json:",omitempty"`
+	Stop     bool      `json:",omitempty"`
+	Question *question `json:",omitempty"`
+	Outcome  *outcome  `json:",omitempty"`
+	Error    string    `json:",omitempty"` // with Reply or Outcome
+}
+
+func (m message) err() error {
+	if m.Error == "" {
+		return nil
+	}
+	return errors.New(m.Error)
+}
+
+// maxMessage limits what a child can make the worker read at once, and maxText the length of errors and log values.
+const maxMessage, maxText = 64 << 20, 64 << 10
+
+// lines exchanges JSON values, one per line. Only send can be called concurrently.
+type lines struct {
+	conn net.Conn
+	in   *bufio.Scanner
+	mu   sync.Mutex
+}
+
+func newLines(conn net.Conn) *lines {
+	l := &lines{conn: conn, in: bufio.NewScanner(conn)}
+	l.in.Buffer(nil, maxMessage)
+	return l
+}
+
+func (l *lines) send(v any) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return json.NewEncoder(l.conn).Encode(v)
+}
+
+func (l *lines) receive(into any) error {
+	if !l.in.Scan() {
+		return errors.Join(io.ErrUnexpectedEOF, l.in.Err())
+	}
+	return json.Unmarshal(l.in.Bytes(), into)
+}
+
+// errorText returns the text in which an error travels.
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	text := trace(err)
+	if text == "" {
+		return "an error without a message"
+	}
+	return text[:min(len(text), maxText)]
+}
+
+// doInChild runs a job in a child.
+func (w *Worker) doInChild(ctx context.Context, j job, activity *Activity) (outcome, error) {
+	var last message
+	run := child.Job{Connector: j.Task.Connector, Talk: func(ctx context.Context, conn net.Conn) bool {
+		var ended bool
+		last, ended = w.talk(ctx, newLines(conn), j, activity)
+		return ended
+	}}
+	if j.Kind == taskJob {
+		run.Interrupted = func() {
+			activity.Retries.Add(1)
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.report(j.Task.statusKey(), restarting, nil)
+		}
+	}
+	if err := w.children.Run(ctx, run); err != nil {
+		if j.Kind == taskJob && ctx.Err() == nil {
+			w.abortTasks(ctx, j.Config, j.Task)
+		}
+		return outcome{}, err
+	}
+	return *last.Outcome, last.err()
+}
+
+// talk sends a job to a child and answers its questions. It returns the message with the outcome.
+func (w *Worker) talk(ctx context.Context, l *lines, j job, activity *Activity) (last message, ended bool) {
+	if l.send(message{Job: &j}) != nil {
+		return last, false
+	}
+	defer context.AfterFunc(ctx, func() { _ = l.send(message{Stop: true}) })()
+	for {
+		var m message
+		if l.receive(&m) != nil {
+			return last, false
+		}
+		if m.Question == nil {
+			return m, m.Outcome != nil
+		}
+		var r reply
+		var err error
+		if m.Question.Counts != nil {
+			activity.add(m.Question.Counts)
+		} else {
+			r, err = w.reply(ctx, j, *m.Question)
+		}
+		if l.send(message{Reply: &r, Error: errorText(err)}) != nil {
+			return last, false
+		}
+	}
+}
+
+// accept serves a connection that a child has opened.
+func (w *Worker) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
+	switch kind {
+	case homeKind:
+		w.serveHome(ctx, newLines(conn))
+	case dialKind:
+		w.serveDial(ctx, conn)
+	case registryKind:
+		w.serveRegistry(ctx, conn)
+	}
+}
+
+// levelInterval is how often the worker checks whether a child has to change its log level.
+const levelInterval = time.Second
+
+func (w *Worker) serveHome(ctx context.Context, l *lines) {
+	level := w.lowestLevel(ctx)
+	options := w.options
+	options.Registry.Transport = nil
+	if l.send(setup{options, int(level)}) != nil {
+		return
+	}
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(levelInterval):
+			}
+			if now := w.lowestLevel(ctx); now != level {
+				level = now
+				_ = l.send(int(level))
+			}
+		}
+	}()
+	for {
+		var entry logEntry
+		if l.receive(&entry) != nil {
+			return
+		}
+		entry.log(ctx, w.logger)
+	}
+}
+
+// lowestLevel returns the most verbose level that the worker logs.
+func (w *Worker) lowestLevel(ctx context.Context) slog.Level {
+	for _, l := range levels {
+		if w.logger.Enabled(ctx, l.level) {
+			return l.level
+		}
+	}
+	return levels[len(levels)-1].level
+}
+
+// serveDial connects a child to a broker. A plain connection is handed over, so its bytes do not pass through here.
+func (w *Worker) serveDial(ctx context.Context, conn *net.UnixConn) {
+	var address string
+	if newLines(conn).receive(&address) != nil {
+		return
+	}
+	broker, err := w.options.Children.Dial(ctx, "tcp", address)
+	if err != nil {
+		_, _ = io.WriteString(conn, string(dialedError)+err.Error())
+		return
+	}
+	defer broker.Close()
+	if plain, ok := broker.(*net.TCPConn); ok {
+		if child.SendSocket(conn, dialedSocket, plain) == nil {
+			_, _ = conn.Read(make([]byte, 1)) // until the child has the socket
+		}
+		return
+	}
+	if _, err := conn.Write([]byte{dialedForward}); err != nil {
+		return
+	}
+	go func() {
+		_, _ = io.Copy(conn, broker)
+		conn.Close()
+	}()
+	_, _ = io.Copy(broker, conn)
+}
+
+func (w *Worker) serveRegistry(ctx context.Context, conn net.Conn) {
+	for in := bufio.NewReader(conn); ; {
+		request, err := http.ReadRequest(in)
+		if err != nil {
+			return
+		}
+		response, err := w.options.Registry.Transport.RoundTrip(request.WithContext(ctx))
+		if err != nil {
+			return
+		}
+		response.ProtoMajor, response.ProtoMinor, response.ContentLength, response.TransferEncoding = 1, 1, -1, []string{"chunked"}
+		if response.Write(conn) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,179 @@
+package worker
+
+// Everything that calls a connector's code is a job. A job uses only the worker's options and a function through which
+// it asks the worker questions, so it runs the same way in the worker's process and in a child (see children.go).
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+)
+
+// The kinds of jobs.
+const (
+	checkJob = "check" // connect.Plugin.Check
+	planJob  = "plan"  // connect.Plugin.Tasks
+	taskJob  = "task"
+)
+
+type job struct {
+	Kind       string
+	Task       taskID // only the connector is set unless the job is a task
+	Generation int
+	Config     map[string]string // as stored in the config topic, with unresolved placeholders
+}
+
+// outcome is the result of a job.
+type outcome struct {
+	Problems map[string]string   `json:",omitempty"` // of a check, by option
+	Tasks    []map[string]string `json:",omitempty"` // of a plan: the options that differ from the connector's
+}
+
+// do runs a job. activity is nil unless the job is a task.
+func (w *Worker) do(ctx context.Context, j job, activity *Activity) (outcome, error) {
+	if w.children != nil {
+		return w.doInChild(ctx, j, activity)
+	}
+	return w.options.perform(ctx, j, activity, func(q question) (reply, error) { return w.reply(ctx, j, q) })
+}
+
+// perform runs a job in this process.
+func (o *Options) perform(ctx context.Context, j job, activity *Activity, ask func(question) (reply, error)) (result outcome, err error) {
+	err = Guard(func() (err error) {
+		switch j.Kind {
+		case checkJob:
+			config, p, secrets, _ := o.check(j.Config)
+			if p == nil {
+				return fmt.Errorf("the connector %s is no longer installed", config["connector.class"])
+			}
+			result.Problems, err = p.Check(o.contextFor(ctx, config["name"], secrets), config)
+		case planJob:
+			result.Tasks, err = o.plan(ctx, j.Config)
+		default:
+			t := &task{options: o, ask: ask, id: j.Task, activity: activity, logger: o.Logger.With("connector", j.Task.Connector, "task", j.Task.Task)}
+			err = t.run(ctx, j.Config)
+		}
+		return err
+	})
+	return result, err
+}
+
+// plan asks a connector for its task configurations.
+//
+// The result contains only the options that the connector has set for each task. A task inherits all other options from
+// the connector's configuration, which is stored unresolved. That way, the config topic contains placeholders rather
+// than the secrets they resolve to.
+func (o *Options) plan(ctx context.Context, raw map[string]string) (own []map[string]string, err error) {
+	ctx, config, plugin, err := o.resolve(ctx, raw)
+	if err != nil {
+		return nil, err
+	}
+	most := config.Int("tasks.max")
+	var tasks []connect.Config
+	switch {
+	case plugin.Tasks != nil:
+		if tasks, err = plugin.Tasks(ctx, config, most); err != nil {
+			return nil, err
+		}
+		if len(tasks) > most {
+			return nil, fmt.Errorf("the connector needs %d tasks, but tasks.max is %d", len(tasks), most)
+		}
+	case plugin.Source != nil:
+		tasks = []connect.Config{nil}
+	default:
+		tasks = make([]connect.Config, most)
+	}
+	for _, task := range tasks {
+		properties := map[string]string{"task.class": plugin.Class}
+		for key, value := range task {
+			if value != config[key] {
+				properties[key] = value
+			}
+		}
+		own = append(own, properties)
+	}
+	return own, nil
+}
+
+// merged returns the configuration of a task.
+func merged(connector, task map[string]string) map[string]string {
+	all := maps.Clone(connector)
+	maps.Copy(all, task)
+	return all
+}
+
+// The kinds of questions, and what their Text is.
+const (
+	askRunning  = "running"  // the task has started
+	askProgress = "progress" // see connect.Reporter
+	askTrack    = "track"    // a topic that the task uses
+	askCatchUp  = "catch up" // read the positions that the task's previous instance wrote
+	askPosition = "position" // the canonical form of a source partition
+	askCount    = "count"    // from a child; see question.Counts
+)
+
+// question is what a task asks of its worker.
+type question struct {
+	Kind   string
+	Text   string  `json:",omitempty"`
+	Counts *counts `json:",omitempty"`
+}
+
+type reply struct {
+	Outdated   bool   `json:",omitempty"` // the task no longer belongs to the configuration of its connector
+	Key, Value []byte `json:",omitempty"` // of the record that stores a position
+}
+
+// reply answers a task's question.
+func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err error) {
+	id, s := j.Task, w.state
+	switch q.Kind {
+	case askRunning:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.report(id.statusKey(), running, nil)
+	case askProgress:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if status := w.reported[id.statusKey()]; status.State == running {
+			status.Progress = q.Text
+			w.writeStatus(id.statusKey(), status)
+		}
+	case askTrack:
+		err = w.track(id, q.Text)
+	case askCatchUp:
+		if err = w.catchUp(ctx); err == nil {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			c := s.connectors[id.Connector]
+			r.Outdated = !c.runs(id.Task) || c.generation != j.Generation
+		}
+	case askPosition:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		p := s.positions[id.Connector][q.Text]
+		r.Key, r.Value = p.key, p.value
+	default:
+		err = errors.New("unknown question " + q.Kind)
+	}
+	return r, err
+}
+
+// track records that a connector uses a topic, so that the REST API lists it among the connector's topics.
+func (w *Worker) track(id taskID, topic string) error {
+	s := w.state
+	s.mu.Lock()
+	known := slices.Contains(s.topics[id.Connector], topic)
+	s.mu.Unlock()
+	if known {
+		return nil
+	}
+	value, err := marshal(map[string]any{"topic": map[string]any{"name": topic, "connector": id.Connector, "task": id.Task, "discoverTimestamp": time.Now().UnixMilli()}})
+	w.produceStatus("status-topic-"+topic+":connector-"+id.Connector, value)
+	return err
+}

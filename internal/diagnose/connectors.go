@@ -1,0 +1,81 @@
+package diagnose
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+func (s *Snapshot) connector(c *Connector) *Problem {
+	failed := slices.DeleteFunc(slices.Clone(c.Tasks), func(t Task) bool { return t.State != "FAILED" })
+	about, path := Subject{"connector", c.Name}, "/connectors/"+url.PathEscape(c.Name)
+	restart := Remedy{Text: "Remove the cause, and then restart what has failed.", Label: "Restart",
+		Command: Command("connector", "restart", c.Name),
+		Request: &Request{"POST", "/connect" + path + "/restart?includeTasks=true&onlyFailed=true"}}
+	var p *Problem
+	switch {
+	case c.State == "FAILED":
+		p = s.problem("connector_failed", Critical, about, c.Name+" has ", "failed", "")
+		p.Cause = sentence(c.Trace)
+	case len(failed) == 0:
+		return nil
+	case len(failed) == 1:
+		p = s.problem("connector_failed", Critical, about, c.Name+" has a ", "failed task", "")
+		restart.Label = "Restart task"
+	default:
+		p = s.problem("connector_failed", Critical, about, c.Name+" has ", Count(len(failed), "failed task"), "")
+		restart.Label = "Restart tasks"
+	}
+	if p.Cause == "" {
+		p.Cause = fmt.Sprintf("Task %d: %s", failed[0].ID, sentence(failed[0].Trace))
+		if n := len(c.Tasks) - len(failed); n > 0 {
+			p.Cause += fmt.Sprintf(" %s %s not failed.", Count(n, "other task"), Verb(n, "has", "have"))
+		}
+	}
+	p.remedy(restart)
+	p.remedy(Remedy{Text: "Check the connector's settings.", Label: "See the connector", Link: path})
+	return p
+}
+
+// noTasks reports a running connector without tasks. A task has no status until it has started, and it keeps trying to
+// start while the other system refuses connections.
+func (s *Snapshot) noTasks(c *Connector) *Problem {
+	if c.State != "RUNNING" || len(c.Tasks) > 0 || s.Time.Sub(c.Changed) < taskStartTime {
+		return nil
+	}
+	p := s.problem("connector_without_tasks", Warning, Subject{"connector", c.Name},
+		c.Name+" has ", "no running tasks", "")
+	p.Cause = "It copies no records. Its tasks may be unable to reach the other system, or it has found nothing to copy."
+	p.remedy(Remedy{Text: "Check the connector's settings, and look for its name in the nodes' logs.",
+		Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+	return p
+}
+
+// waitingTasks reports tasks that no worker has taken, or that do not get as far as running.
+func (s *Snapshot) waitingTasks(c *Connector) *Problem {
+	waiting := c.Waiting()
+	if c.State != "RUNNING" || len(waiting) == 0 || s.Time.Sub(c.Changed) < taskStartTime {
+		return nil
+	}
+	p := s.problem("connector_tasks_waiting", Warning, Subject{"connector", c.Name},
+		c.Name+" has ", Count(len(waiting), "task")+" that "+Verb(len(waiting), "does", "do")+" not run", "")
+	p.Cause = fmt.Sprintf("Task %d is %s and copies no records. It may be unable to reach the other system, or no node has taken it.",
+		waiting[0].ID, strings.ToLower(waiting[0].State))
+	p.remedy(Remedy{Text: "Look for the connector's name in the nodes' logs, remove the cause, and restart the connector.",
+		Command: Command("connector", "restart", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+	return p
+}
+
+// ignoredOptions reports a stored connector with options that a new one must not have.
+func (s *Snapshot) ignoredOptions(c *Connector) *Problem {
+	if len(c.Ignored) == 0 {
+		return nil
+	}
+	p := s.problem("connector_ignores_options", Warning, Subject{"connector", c.Name},
+		c.Name+" ", "ignores "+Count(len(c.Ignored), "option"), "")
+	p.Cause = "Its records may not be what its configuration asks for. The option " + strings.Join(c.Ignored, ". The option ") + "."
+	p.remedy(Remedy{Text: "Check that you can do without, and remove the options from the configuration.",
+		Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+	return p
+}
