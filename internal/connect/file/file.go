@@ -2,14 +2,9 @@
 package file
 
 import (
-	"bufio"
 	"bytes"
 	"context"
-	"errors"
-	"io"
-	"io/fs"
 	"os"
-	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
@@ -33,110 +28,6 @@ func Plugins(version string) []*connect.Plugin {
 			},
 		},
 	}
-}
-
-// pollPause is how often the source checks a file for new lines.
-const pollPause = 200 * time.Millisecond
-
-// maxLine is the maximum line length. It is below the brokers' default maximum record size.
-const maxLine = 1_000_000
-
-// maxBatch is the size, in bytes, at which a batch is full.
-const maxBatch = 8 << 20
-
-var errLongLine = errors.New("the file has a line longer than 1,000,000 bytes")
-
-// source reads lines. Its position is the number of bytes before the next line.
-type source struct {
-	name, topic string
-	id          map[string]any // the source partition
-	batch       int
-	position    int64
-	file        *os.File // nil while the file does not exist
-	reader      *bufio.Reader
-}
-
-var lineSchema = &connect.Schema{Type: connect.TypeString}
-
-func newSource(_ context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
-	s := &source{name: config["file"], topic: config["topic"], batch: max(config.Int("batch.size"), 1)}
-	s.id, s.reader = map[string]any{"filename": s.name}, bufio.NewReaderSize(nil, maxLine+1)
-	s.position, _ = positions(s.id)["position"].(int64)
-	return s, nil
-}
-
-func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
-	for {
-		records, err := s.read()
-		if len(records) > 0 || err != nil {
-			return records, err
-		}
-		select {
-		case <-ctx.Done():
-			return nil, nil
-		case <-time.After(pollPause):
-		}
-	}
-}
-
-// read returns the next lines. If the file has been replaced by a new one with the same name, read first finishes the
-// old file, and then continues with the beginning of the new one.
-func (s *source) read() (records []connect.SourceRecord, err error) {
-	if s.file == nil {
-		if s.file, err = os.Open(s.name); errors.Is(err, fs.ErrNotExist) {
-			return nil, nil
-		} else if err != nil {
-			return nil, err
-		}
-	}
-	opened, err := s.file.Stat()
-	if err != nil {
-		return nil, err
-	}
-	if opened.Size() < s.position { // the file was truncated
-		s.position = 0
-	}
-	named, err := os.Stat(s.name)
-	replaced := err == nil && !os.SameFile(opened, named)
-	if records, err = s.lines(); len(records) > 0 || err != nil || !replaced {
-		return records, err
-	}
-	err = s.file.Close()
-	s.file, s.position = nil, 0
-	// Store the position now, so that the next task does not apply the old file's position to the new file.
-	return []connect.SourceRecord{{Source: s.id, Position: map[string]any{"position": s.position}}}, err
-}
-
-// lines returns a batch of the complete lines after the position.
-func (s *source) lines() (records []connect.SourceRecord, err error) {
-	if _, err := s.file.Seek(s.position, io.SeekStart); err != nil {
-		return nil, err
-	}
-	s.reader.Reset(s.file)
-	for start := s.position; len(records) < s.batch && s.position-start < maxBatch; {
-		line, err := s.reader.ReadSlice('\n')
-		if err == io.EOF { // the line is not complete yet
-			break
-		} else if errors.Is(err, bufio.ErrBufferFull) {
-			return nil, errLongLine
-		} else if err != nil {
-			return nil, err
-		}
-		s.position += int64(len(line))
-		text := string(bytes.TrimSuffix(line[:len(line)-1], []byte("\r")))
-		records = append(records, connect.SourceRecord{
-			Record: connect.Record{Topic: s.topic, ValueSchema: lineSchema, Value: text},
-			Source: s.id, Position: map[string]any{"position": s.position},
-		})
-	}
-	return records, nil
-}
-
-func (s *source) Close() error {
-	if s.file == nil {
-		return nil
-	}
-	return s.file.Close()
 }
 
 // sink appends record values to a file.

@@ -1,0 +1,196 @@
+package file
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+	"unicode/utf16"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/worker"
+)
+
+// pollPause is how often the source checks a file for new lines.
+const pollPause = 200 * time.Millisecond
+
+// maxLine is the maximum line length. It is below the brokers' default maximum record size.
+const maxLine = 1_000_000
+
+// maxBatch is the size, in bytes, at which a batch is full.
+const maxBatch = 8 << 20
+
+var errLongLine = errors.New("the file has a line longer than 1,000,000 bytes")
+
+// source reads lines. Its position is the number of bytes before the next line.
+type source struct {
+	name, topic string
+	id          map[string]any // the source partition
+	batch       int
+	logger      *slog.Logger
+	position    int64
+	mark        mark     // of the file to which the position belongs
+	file        *os.File // nil while the file does not exist
+	reader      *bufio.Reader
+	skipping    bool // the position is inside a line that is too long
+}
+
+var lineSchema = &connect.Schema{Type: connect.TypeString}
+
+func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
+	s := &source{name: config["file"], topic: config["topic"], batch: max(config.Int("batch.size"), 1), logger: cmp.Or(worker.HostOf(ctx).Logger, slog.Default())}
+	s.id, s.reader = map[string]any{"filename": s.name}, bufio.NewReaderSize(nil, maxLine+2)
+	stored := positions(s.id)
+	s.position, _ = stored["position"].(int64)
+	s.mark = parseMark(stored[markField])
+	return s, nil
+}
+
+func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
+	for {
+		records, err := s.read()
+		if len(records) > 0 || err != nil {
+			return records, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, nil
+		case <-time.After(pollPause):
+		}
+	}
+}
+
+// read returns the next lines. If the file has been replaced by a new one with the same name, read first finishes the
+// old file, and then continues with the beginning of the new one.
+func (s *source) read() (records []connect.SourceRecord, err error) {
+	if s.file != nil && !s.mark.isIn(s.file) { // the file was truncated, perhaps after it had been copied
+		_ = s.Close()
+	}
+	if s.file == nil {
+		if err := s.open(); err != nil || s.file == nil {
+			return nil, err
+		}
+	}
+	opened, err := s.file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	if opened.Size() < s.position {
+		s.position = 0
+	}
+	// Until the new file has content, its writer may still have the old one open.
+	named, err := os.Stat(s.name)
+	replaced := err == nil && !os.SameFile(opened, named) && named.Size() > 0
+	if records, err = s.lines(replaced); len(records) > 0 || err != nil || !replaced {
+		return records, err
+	}
+	s.warnOfOthers(opened)
+	err = s.Close()
+	s.position, s.mark, s.skipping = 0, mark{}, false
+	// Store the position now, so that the next task does not look for the old file.
+	return []connect.SourceRecord{{Source: s.id, Position: map[string]any{"position": s.position}}}, err
+}
+
+// lines returns a batch of the lines after the position. The last line needs a line break unless the file is final.
+func (s *source) lines(final bool) (records []connect.SourceRecord, err error) {
+	if _, err := s.file.Seek(s.position, io.SeekStart); err != nil {
+		return nil, err
+	}
+	s.reader.Reset(s.file)
+	order := byteOrder(s.file)
+	for start := s.position; len(records) < s.batch && (len(records) == 0 || s.position-start < maxBatch); {
+		line, err := readLine(s.reader, order)
+		long := errors.Is(err, bufio.ErrBufferFull)
+		if err == io.EOF && (!final || len(line) == 0) {
+			break
+		} else if err != nil && err != io.EOF && !long {
+			return nil, err
+		}
+		r := connect.SourceRecord{Record: connect.Record{Topic: s.topic}}
+		if long {
+			r.Err = fmt.Errorf("%s, at byte %d: %w", s.name, s.position, errLongLine)
+		} else {
+			r.ValueSchema, r.Value = lineSchema, lineText(line, order, s.position == 0)
+		}
+		skipped := s.skipping
+		s.position, s.skipping = s.position+int64(len(line)), long
+		if !long { // a restart must not begin inside a line
+			r.Source, r.Position = s.id, map[string]any{"position": s.position}
+		}
+		if !skipped {
+			records = append(records, r)
+		} else if !long {
+			records = append(records, connect.SourceRecord{Source: r.Source, Position: r.Position})
+		}
+	}
+	if len(records) == 0 {
+		return nil, nil
+	}
+	s.mark, err = markOf(s.file, s.position)
+	for i := len(records) - 1; i >= 0; i-- {
+		if last := records[i].Position; last != nil {
+			last[markField] = s.mark.String()
+			break
+		}
+	}
+	return records, err
+}
+
+// byteOrder returns the byte order of a UTF-16 file, or nil for any other file.
+func byteOrder(file *os.File) binary.ByteOrder {
+	var start [2]byte
+	_, _ = file.ReadAt(start[:], 0)
+	switch start {
+	case [2]byte{0xff, 0xfe}:
+		return binary.LittleEndian
+	case [2]byte{0xfe, 0xff}:
+		return binary.BigEndian
+	}
+	return nil
+}
+
+// readLine is like r.ReadSlice('\n'), but also reads UTF-16.
+func readLine(r *bufio.Reader, order binary.ByteOrder) ([]byte, error) {
+	if order == nil {
+		return r.ReadSlice('\n')
+	}
+	for n := 2; ; n += 2 {
+		line, err := r.Peek(n)
+		if err != nil || order.Uint16(line[n-2:]) == '\n' {
+			_, _ = r.Discard(len(line))
+			return line, err
+		}
+	}
+}
+
+// lineText returns a line without its line break, and the first line without a byte order mark.
+func lineText(line []byte, order binary.ByteOrder, first bool) string {
+	if order != nil {
+		units := make([]uint16, len(line)/2)
+		for i := range units {
+			units[i] = order.Uint16(line[2*i:])
+		}
+		line = []byte(string(utf16.Decode(units)))
+	}
+	text := string(bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r")))
+	if first {
+		return strings.TrimPrefix(text, "\ufeff")
+	}
+	return text
+}
+
+func (s *source) Close() error {
+	file := s.file
+	if s.file = nil; file == nil {
+		return nil
+	}
+	return file.Close()
+}
