@@ -115,7 +115,7 @@ broker_stop() {
 	wait "$BROKER" 2>/dev/null
 	BROKER=
 	# The data can be large, and the logs are enough to explain a failure.
-	[ -n "${KEEP:-}" ] || rm -rf "$TEMPORARY"/*.data
+	[ -n "${KEEP:-}" ] || rm -rf "$NODES_DIR"
 }
 
 # The functions below are for cases with several nodes.
