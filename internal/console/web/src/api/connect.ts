@@ -16,6 +16,9 @@ export interface Status {
   type: string
   connector: Part
   tasks: Part[]
+  /** The numbers of the tasks that have no status yet, if others have one. */
+  waiting_tasks?: number[]
+  warnings?: { option: string; message: string; refused?: boolean }[]
 }
 
 export type Config = Record<string, string>
@@ -46,6 +49,12 @@ export interface Validation {
 }
 
 export const failures = (s: Status) => [s.connector, ...s.tasks].filter((part) => part.state === 'FAILED')
+
+/** tasksOf returns all tasks, including those that have not started. */
+export const tasksOf = (s: Status): Part[] =>
+  [...s.tasks, ...(s.waiting_tasks ?? []).map((id) => ({ id, state: 'UNASSIGNED', worker_id: '' }))].sort(
+    (a, b) => a.id! - b.id!,
+  )
 
 export function stateOf(s: Status): [word: string, tone: Tone] {
   const failed = failures(s).length

@@ -2,7 +2,7 @@ import { useQuery } from '@tanstack/react-query'
 import { Pause, Pencil, Play, Rewind, RotateCw, Square, Trash2 } from 'lucide-react'
 import { Fragment } from 'react'
 import { request, send, useLive, useSession } from '../api/client'
-import { type Config, failures, type Status, stateOf, withoutSecret } from '../api/connect'
+import { type Config, failures, type Status, stateOf, tasksOf, withoutSecret } from '../api/connect'
 import * as f from '../lib/format'
 import { pretty } from '../lib/json'
 import { go, Link, path, useParam } from '../lib/router'
@@ -42,6 +42,7 @@ function Loaded({ status }: { status: Status }) {
         {session.can('alter') && <Actions name={name} word={word} />}
       </Head>
       {failures(status).length > 0 && <Trouble status={status} />}
+      <Warnings status={status} />
       <div className="two">
         <div className="stack">
           <Tasks status={status} />
@@ -114,6 +115,22 @@ function Actions({ name, word }: { name: string; word: string }) {
   )
 }
 
+function Warnings({ status: { warnings } }: { status: Status }) {
+  if (!warnings) return null
+  return (
+    <Section title="Settings without effect">
+      <div className="notes">
+        {warnings.map((w) => (
+          <div className="note" key={w.option}>
+            <span className={`state ${w.refused ? 'warn' : 'off'}`} role="img" aria-label="warning" />
+            <div className="wrap">{w.message}</div>
+          </div>
+        ))}
+      </div>
+    </Section>
+  )
+}
+
 function Settings({ config }: { config: Config }) {
   return (
     <Section title="Settings">
@@ -138,7 +155,7 @@ function Tasks({ status }: { status: Status }) {
       ) : (
         <Table
           label="Tasks"
-          rows={status.tasks}
+          rows={tasksOf(status)}
           id={(t) => t.id!}
           columns={[
             { title: 'Task', className: 'strong', cell: (t) => t.id },
