@@ -94,7 +94,7 @@ released: ## add new commands, flags, configs, JSON fields, routes, metrics and 
 streams-kills: build ## kill and restart instances of a streams application for DURATION (10m); SEED=n repeats a run, EXACTLY_ONCE=1 uses transactions
 	test/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
 
-connect-kills: build ## kill nodes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
+connect-kills: build ## kill nodes, their connector processes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
 	SYSTEMS=postgres test/integration -timeout 3h -v ./test/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
 
 compat: build ## test with other Kafka clients; CASES=name,… selects cases, QUICK=1 runs only the quick ones

@@ -1,6 +1,7 @@
 package connecttest
 
 import (
+	"bytes"
 	"fmt"
 	"net/http"
 	"os"
@@ -71,6 +72,22 @@ func (p *Process) Signal(s os.Signal) { _ = p.command.Process.Signal(s) }
 
 // PID returns the process id.
 func (p *Process) PID() int { return p.command.Process.Pid }
+
+// Children returns the ids of the processes that the process has started. It works only on Linux.
+func (p *Process) Children() (pids []int) {
+	stats, _ := filepath.Glob("/proc/[0-9]*/stat")
+	for _, name := range stats {
+		text, _ := os.ReadFile(name)
+		var pid, parent int
+		var state string
+		_, _ = fmt.Sscan(string(text), &pid)
+		_, _ = fmt.Sscan(string(text[bytes.LastIndexByte(text, ')')+1:]), &state, &parent)
+		if parent == p.PID() && state != "Z" {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
 
 func freeAddress(t testing.TB) string { return fmt.Sprintf("127.0.0.1:%d", FreePort(t)) }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/test/bench/prewarm"
 )
 
-// side is one of the two workers being compared.
+// side is one of the workers being compared.
 type side struct {
 	*connecttest.Process
 	name    string
@@ -27,18 +27,23 @@ type side struct {
 // cost is a worker's throughput and its CPU time per row, in seconds.
 type cost struct{ rowsPerSecond, cpuPerRow float64 }
 
-// cdc compares PostgresConnector in "gregor connect" with Debezium in Kafka Connect.
+// cdc compares PostgresConnector in "gregor connect" with Debezium in Kafka Connect, and with itself in the child
+// process of a node.
 func (b *bench) cdc() {
 	db := connecttest.StartPostgres(b)
 	ours := side{connecttest.StartGregorConnect(b, *gregor, b.node.Address), "gregor", nil}
 	// By default, Debezium sends one 16 KB batch at a time, and sleeps for 500 ms whenever its queue is empty.
 	theirs := side{connecttest.StartKafkaConnect(b, b.node.Address), "debezium", map[string]string{
 		"poll.interval.ms": "20", "producer.override.batch.size": "1000000", "producer.override.linger.ms": "10"}}
-	sides := []side{ours, theirs}
+	sides := []side{ours, theirs, {b.node, "node", nil}}
 	b.capture(db, sides, "warm", scaled(50_000)) // warms up the JIT compiler
 	snapshot, stream := b.capture(db, sides, "orders", scaled(200_000))
 	b.compare("snapshot", snapshot[0], snapshot[1])
 	b.compare("stream", stream[0], stream[1])
+	for i, phase := range [][]cost{snapshot, stream} {
+		b.AtLeast("PostgreSQL CDC, "+[]string{"snapshot", "stream"}[i]+": rows/s on a node against gregor connect", 0.9, phase[2].rowsPerSecond/phase[0].rowsPerSecond, "×",
+			fmt.Sprintf("%.0f and %.0f rows/s", phase[2].rowsPerSecond, phase[0].rowsPerSecond))
+	}
 	memory := []float64{b.peakMB(ours.PID()), b.peakMB(theirs.PID())}
 	b.AtMost("PostgreSQL CDC: peak memory against Debezium", 0.2, memory[0]/memory[1], "×", fmt.Sprintf("%.0f MB and %.0f MB", memory[0], memory[1]))
 }

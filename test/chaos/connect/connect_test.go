@@ -11,6 +11,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
@@ -101,12 +102,25 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 	for until := time.Now().Add(*duration); time.Now().Before(until); {
 		work(pause(10 * time.Second))
 		n := nodes[random.IntN(len(nodes))]
-		switch fault := []string{"killed a node", "killed a node", "paused a node", "killed the database", "restarted a connector"}[random.IntN(5)]; fault {
+		switch fault := []string{"killed a node", "killed a node", "paused a node", "killed the database", "restarted a connector",
+			"killed a connector process", "killed a connector process"}[random.IntN(7)]; fault {
 		case "killed a node":
+			children := n.Children()
 			n.Kill()
 			work(pause(10 * time.Second))
+			for _, pid := range children {
+				connecttest.Eventually(t, func() bool { return !runs(pid) }, "a connector process has outlived its node")
+			}
 			n.Start()
 			faults[fault]++
+		case "killed a connector process":
+			var all []int
+			for _, n := range nodes {
+				all = append(all, n.Children()...)
+			}
+			if len(all) > 0 && syscall.Kill(all[random.IntN(len(all))], syscall.SIGKILL) == nil {
+				faults[fault]++
+			}
 		case "paused a node":
 			n.Signal(syscall.SIGSTOP)
 			work(pause(15 * time.Second))
@@ -129,6 +143,12 @@ func TestCopiesEqualTablesAfterFaults(t *testing.T) {
 	for _, table := range tables {
 		compare(t, database, table)
 	}
+}
+
+// runs reports whether a process exists and has not exited.
+func runs(pid int) bool {
+	command, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	return len(command) > 0
 }
 
 func merge(maps ...map[string]string) map[string]string {
