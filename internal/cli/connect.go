@@ -102,8 +102,8 @@ func connectorsWithin(version string, limit int64) []*connect.Plugin {
 	)
 }
 
-// childCommand is the argument with which a node starts this program again, to run connectors. It is not for users.
-const childCommand = "connector-process"
+// ChildCommand is the argument with which a node starts this program again, to run connectors. It is not for users.
+const ChildCommand = "connector-process"
 
 // serveConnectors runs connectors for the node that has started this process.
 func serveConnectors() error {

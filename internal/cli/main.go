@@ -26,7 +26,7 @@ import (
 
 // Main runs a command line and returns the exit status.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	if len(args) == 1 && args[0] == childCommand {
+	if len(args) == 1 && args[0] == ChildCommand {
 		return report(serveConnectors(), stderr)
 	}
 	var root *cobra.Command

@@ -29,7 +29,7 @@ const runMain = "CLI_TEST_RUN_MAIN"
 
 // TestMain isolates the tests from the user's saved connections and environment variables.
 func TestMain(m *testing.M) {
-	if os.Getenv(runMain) != "" || len(os.Args) == 2 && os.Args[1] == childCommand {
+	if os.Getenv(runMain) != "" || len(os.Args) == 2 && os.Args[1] == ChildCommand {
 		os.Exit(Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	dir, err := os.MkdirTemp("", "gregor-cli-")

@@ -61,7 +61,7 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 					return err
 				}
 			}
-			o.Connectors, o.ConnectorArgs, o.Version = connectors(kafka.Level+".0"), []string{childCommand}, softwareVersion()
+			o.Connectors, o.ConnectorArgs, o.Version = connectors(kafka.Level+".0"), []string{ChildCommand}, softwareVersion()
 			o.LogLevel = &log.current
 			var started func(*daemon.Daemon, string)
 			if log.forPeople(cmd.ErrOrStderr()) {

@@ -1,0 +1,16 @@
+package released
+
+import (
+	"os"
+	"testing"
+
+	"github.com/gregorhq/gregor/internal/cli"
+)
+
+// TestMain lets the nodes in this process start the test binary again, to run their connectors.
+func TestMain(m *testing.M) {
+	if len(os.Args) == 2 && os.Args[1] == cli.ChildCommand {
+		os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	}
+	os.Exit(m.Run())
+}
