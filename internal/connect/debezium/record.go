@@ -2,10 +2,8 @@ package debezium
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -32,6 +30,10 @@ var headerSchema = &connect.Schema{Type: connect.TypeString}
 // Changes turns database changes into records.
 type Changes struct {
 	Source            map[string]any // the source partition of all records
+	Placeholder       Placeholder    // empty if the database always sends whole rows
+	config            connect.Config
+	masks             []*mask
+	invalid           error // why the masks are invalid
 	connector, prefix string
 	tombstones        bool
 	skipped           string // skipped.operations
@@ -48,6 +50,8 @@ func NewChanges(config connect.Config, connector string, more ...connect.Field) 
 		Source: map[string]any{"server": prefix}, connector: connector, prefix: prefix, tombstones: config.Bool("tombstones.on.delete"), skipped: config["skipped.operations"],
 		heartbeat: heartbeat{interval: config.Milliseconds("heartbeat.interval.ms"), last: time.Now()},
 	}
+	c.config, c.Placeholder = config, Placeholder(config["unavailable.value.placeholder"])
+	c.masks, c.invalid = parseMasks(config)
 	for _, h := range [][2]string{{"connectorLogicalName", prefix}, {"taskId", "0"}, {"connectorName", connector}} {
 		c.headers = append(c.headers, connect.Header{Name: "__debezium.context." + h[0], Schema: headerSchema, Value: h[1]})
 	}
@@ -77,61 +81,6 @@ func (c *Changes) Origin(at time.Time, snapshot, database string) *connect.Struc
 		Set("ts_ms", at.UnixMilli()).Set("ts_us", at.UnixMicro()).Set("ts_ns", at.UnixNano())
 }
 
-// Table describes the records for the rows of a table.
-type Table struct {
-	Topic    string
-	Row      *connect.Schema
-	key      *connect.Schema // nil if the table has no primary key
-	columns  []int           // the indexes of the primary key columns in Row
-	envelope *connect.Schema
-}
-
-// invalidTopic matches characters that are not allowed in topic names.
-var invalidTopic = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`[^a-zA-Z0-9._-]`)
-})
-
-// NewTable returns the description of a table with the given columns and primary key.
-func (c *Changes) NewTable(container, name string, columns []connect.Field, key []string) (*Table, error) {
-	t := &Table{Topic: invalidTopic().ReplaceAllString(c.prefix+"."+container+"."+name, "_")}
-	t.Row = &connect.Schema{Type: connect.TypeStruct, Optional: true, Name: t.Topic + ".Value", Fields: columns}
-	if len(key) > 0 {
-		t.key = &connect.Schema{Type: connect.TypeStruct, Name: t.Topic + ".Key"}
-	}
-	for _, column := range key {
-		i := t.Row.Field(column)
-		if i < 0 {
-			return nil, fmt.Errorf("the column %s of %s.%s is excluded, but it is part of the primary key", column, container, name)
-		}
-		t.columns = append(t.columns, i)
-		t.key.Fields = append(t.key.Fields, columns[i])
-	}
-	t.envelope = &connect.Schema{
-		Type: connect.TypeStruct, Name: t.Topic + ".Envelope", Version: 2,
-		Fields: []connect.Field{
-			{Name: "before", Schema: t.Row}, {Name: "after", Schema: t.Row}, {Name: "source", Schema: c.origin},
-			{Name: "transaction", Schema: transactionSchema}, Field("op", connect.TypeString),
-			Optional("ts_ms", connect.TypeInt64), Optional("ts_us", connect.TypeInt64), Optional("ts_ns", connect.TypeInt64),
-		},
-	}
-	return t, nil
-}
-
-// Key returns the primary key of a row. It returns nil if the table has none, or if the row lacks part of the key: with
-// REPLICA IDENTITY USING INDEX, PostgreSQL only sends the columns of that index for an old row.
-func (t *Table) Key(row *connect.Struct) any {
-	if t.key == nil || row == nil {
-		return nil
-	}
-	key := connect.NewStruct(t.key)
-	for i, column := range t.columns {
-		if key.Values[i] = row.Values[column]; key.Values[i] == nil {
-			return nil
-		}
-	}
-	return key
-}
-
 // record returns the record for a row change. key is nil if the table has no primary key, or if the key is
 // not known.
 func (c *Changes) record(t *Table, op string, key any, before, after, origin *connect.Struct) connect.SourceRecord {
@@ -155,13 +104,16 @@ func (c *Changes) record(t *Table, op string, key any, before, after, origin *co
 // Records returns the records for a change. op is "c" (create), "u" (update), "d" (delete) or "t" (truncate), as in the
 // skipped.operations option, or "r" (read) for a row that existed before the connector started. oldKey is the row's
 // primary key before the change, or nil if it is not known. An update that changes the primary key is reported as a
-// deletion followed by a creation.
+// deletion followed by a creation. Records masks the rows and the key in place.
 func (c *Changes) Records(t *Table, op string, before, after *connect.Struct, oldKey any, origin *connect.Struct) []connect.SourceRecord {
+	old, _ := oldKey.(*connect.Struct)
+	c.rewrite(t, before, old)
+	c.rewrite(t, after, nil)
 	key := t.Key(after)
 	switch {
 	case op == "d":
 		return c.deletion(t, oldKey, before, origin)
-	case op == "u" && oldKey != nil && key != nil && !equalKeys(oldKey, key):
+	case op == "u" && KeyChanged(oldKey, key):
 		records := c.deletion(t, oldKey, before, origin, connect.Header{Name: "__debezium.newkey", Schema: t.key, Value: key})
 		created := c.record(t, "c", key, nil, after, &connect.Struct{Schema: origin.Schema, Values: slices.Clone(origin.Values)})
 		created.Headers = append(c.headers[:len(c.headers):len(c.headers)], connect.Header{Name: "__debezium.oldkey", Schema: t.key, Value: oldKey})
@@ -182,12 +134,16 @@ func (c *Changes) deletion(t *Table, key any, before, origin *connect.Struct, mo
 	return []connect.SourceRecord{deleted, tombstone}
 }
 
-func equalKeys(a, b any) bool {
+// KeyChanged reports whether two results of Table.Key are known, and differ.
+func KeyChanged(a, b any) bool {
+	if a == nil || b == nil {
+		return false
+	}
 	x, y := a.(*connect.Struct), b.(*connect.Struct)
 	for i := range x.Values {
-		if fmt.Sprint(x.Values[i]) != fmt.Sprint(y.Values[i]) {
-			return false
+		if (x.Values[i] == nil) != (y.Values[i] == nil) || fmt.Sprint(x.Values[i]) != fmt.Sprint(y.Values[i]) {
+			return true
 		}
 	}
-	return true
+	return false
 }

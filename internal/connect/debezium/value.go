@@ -58,8 +58,13 @@ func Zero(s *connect.Schema) any {
 		return "1970-01-01T00:00:00.000000Z"
 	case s.Name == "io.debezium.time.ZonedTime":
 		return "00:00:00Z"
+	case s.Name == "io.debezium.time.Interval":
+		return "P0Y0M0DT0H0M0S"
 	case s.Name == connect.DecimalName:
-		return connect.Decimal{Unscaled: new(big.Int)}
+		scale, _ := strconv.Atoi(s.Parameters[connect.ScaleParameter])
+		return connect.Decimal{Unscaled: new(big.Int), Scale: scale}
+	case s.Name == VariableScaleSchema.Name:
+		return connect.NewStruct(s).Set("scale", int32(0)).Set("value", []byte{0})
 	}
 	switch s.Type {
 	case connect.TypeInt8:

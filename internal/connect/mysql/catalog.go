@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -15,13 +16,13 @@ import (
 
 // catalog reads table definitions.
 type catalog struct {
-	db           *sql.DB
-	mariadb      bool
-	encrypted    bool               // the connections use TLS
-	decimals     string             // decimal.handling.mode
-	exactBigints bool               // bigint.unsigned.handling.mode=precise
-	charsets     map[uint64]charset // by collation ID
-	decoders     map[string]decoder // by character set name
+	db        *sql.DB
+	mariadb   bool
+	encrypted bool               // the connections use TLS
+	decimals  string             // decimal.handling.mode
+	bigints   string             // bigint.unsigned.handling.mode
+	charsets  map[uint64]charset // by collation ID
+	decoders  map[string]decoder // by character set name
 }
 
 type tableName struct{ database, name string }
@@ -129,16 +130,24 @@ func (c *catalog) tables(ctx context.Context, allows func(database, table string
 // columns returns the current columns of a table, and the names of its primary key columns.
 func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, key []string, err error) {
 	rows, err := query(ctx, c.db, `SELECT column_name, data_type, column_type, is_nullable, COALESCE(numeric_precision, datetime_precision, character_octet_length, 0),
-		COALESCE(numeric_scale, 0), character_set_name, column_default IS NOT NULL, column_default, extra
+		COALESCE(numeric_scale, 0), character_set_name, column_default IS NOT NULL, column_default, extra,
+		generation_expression, column_key, COALESCE(character_maximum_length, 0)
 		FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`, t.database, t.name)
 	if err != nil {
 		return nil, nil, err
 	}
+	var primary []string
 	for _, r := range rows {
 		size, _ := strconv.Atoi(r[4])
 		scale, _ := strconv.Atoi(r[5])
 		d := newDefinition(r[0], strings.ToLower(r[1]), r[2], size, scale, r[6])
-		d.optional = r[3] == "YES"
+		d.optional, d.endsPeriod = r[3] == "YES", r[10] == "ROW END"
+		if r[1] == "char" || r[1] == "varchar" || r[1] == "binary" || r[1] == "varbinary" {
+			d.length, _ = strconv.Atoi(r[12])
+		}
+		if r[11] == "PRI" {
+			primary = append(primary, d.name)
+		}
 		if r[7] == "1" {
 			d.ifUnset, d.hasDefault = c.constant(r[8], r[9])
 			if !d.optional && strings.HasPrefix(strings.ToLower(r[8]), "current_timestamp") {
@@ -147,22 +156,30 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 		}
 		all = append(all, d)
 	}
-	// If a table has no primary key, the first unique index whose columns are never NULL serves as the key. The binary
-	// log follows the same rule.
-	rows, err = query(ctx, c.db, `SELECT index_name, column_name, nullable = 'YES' OR sub_part IS NOT NULL AND index_name <> 'PRIMARY' FROM information_schema.statistics
-		WHERE table_schema = ? AND table_name = ? AND non_unique = 0 ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`, t.database, t.name)
-	unusable := map[string]bool{}
-	for _, r := range rows {
-		unusable[r[0]] = unusable[r[0]] || r[2] == "1"
-	}
-	index := ""
-	for _, r := range rows {
-		if !unusable[r[0]] && (index == "" || index == r[0]) {
-			index = r[0]
-			key = append(key, r[1])
-		}
-	}
+	key, err = c.key(ctx, t, all, withoutPeriod(primary, all))
 	return all, key, err
+}
+
+// key returns the columns that the catalog marks as primary, in the order of their index. If a table has no primary key,
+// the server marks the first unique index whose columns are never NULL. The binary log follows the same rule, unless that
+// index is a hash of long values.
+func (c *catalog) key(ctx context.Context, t tableName, columns []definition, primary []string) ([]string, error) {
+	rows, err := query(ctx, c.db, `SELECT index_name, column_name FROM information_schema.statistics JOIN information_schema.tables USING (table_schema, table_name)
+		WHERE statistics.table_schema = ? AND statistics.table_name = ? AND tables.table_schema = ? AND tables.table_name = ?
+		AND non_unique = 0 AND (index_type <> 'HASH' OR engine = 'MEMORY')
+		ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`, t.database, t.name, t.database, t.name)
+	var key []string
+	for i, r := range rows {
+		if key = append(key, r[1]); i+1 < len(rows) && rows[i+1][0] == r[0] {
+			continue
+		}
+		key = withoutPeriod(key, columns)
+		if r[0] == "PRIMARY" || slices.Equal(slices.Sorted(slices.Values(key)), slices.Sorted(slices.Values(primary))) {
+			return key, err
+		}
+		key = nil
+	}
+	return nil, err
 }
 
 // number matches a numeric default.
@@ -176,7 +193,7 @@ func (c *catalog) constant(ifUnset, extra string) (text string, isConstant bool)
 		return ifUnset, !strings.Contains(extra, "DEFAULT_GENERATED")
 	}
 	if inner, ok := strings.CutPrefix(ifUnset, "'"); ok {
-		return strings.NewReplacer("''", "'", `\\`, `\`).Replace(strings.TrimSuffix(inner, "'")), true
+		return unescape(strings.TrimSuffix(inner, "'")), true
 	}
 	return ifUnset, number().MatchString(ifUnset) || strings.HasPrefix(ifUnset, "b'")
 }
@@ -185,60 +202,92 @@ func (c *catalog) constant(ifUnset, extra string) (text string, isConstant bool)
 type table struct {
 	*debezium.Table
 	tableName
-	columns []column // the columns that records contain
+	columns   []column // the columns that records contain
+	periodEnd int      // the index of the column that ends a row's period, or -1
 }
 
-// newTable returns a table containing the given columns, minus any that the filter excludes.
-func (s *source) newTable(ctx context.Context, name tableName, definitions []definition, key []string) (*table, error) {
-	t := &table{tableName: name}
-	var fields []connect.Field
+// newTable returns a table containing the given columns, minus any that are hidden or that the filter excludes.
+func (s *source) newTable(ctx context.Context, name tableName, definitions []definition, key []string) (t *table, err error) {
+	t = &table{tableName: name, periodEnd: slices.IndexFunc(definitions, func(d definition) bool { return d.endsPeriod })}
+	described := debezium.Definition{Container: name.database, Name: name.name}
+	var names []string
 	for i, d := range definitions {
-		if !s.filter.Column(name.database, name.name, d.name) {
+		if d.hidden {
 			continue
 		}
-		c, err := s.catalog.column(ctx, d)
+		if names = append(names, d.name); !s.filter.Column(name.database, name.name, d.name) {
+			continue
+		}
+		c, err := s.catalog.column(ctx, d, s.filter.AsText(name.database, name.name, d.name))
 		if err != nil {
 			return nil, fmt.Errorf("column %s of %s: %w", d.name, name, err)
 		}
 		c.index = i
 		t.columns = append(t.columns, c)
-		fields = append(fields, connect.Field{Name: d.name, Schema: c.schema})
+		described.Columns = append(described.Columns, connect.Field{Name: d.name, Schema: c.schema})
+		described.Lengths = append(described.Lengths, d.length)
 	}
-	var err error
-	t.Table, err = s.changes.NewTable(name.database, name.name, fields, key)
+	if described.Key, err = s.filter.Key(name.database, name.name, names, key); err != nil {
+		return nil, err
+	}
+	t.Table, err = s.changes.Define(described)
 	return t, err
 }
 
-// row converts a row. If logged is true, the row comes from the binary log; otherwise it comes from a query.
-func (t *table) row(values []any, logged bool) (*connect.Struct, error) {
-	s := connect.NewStruct(t.Row)
-	for i, c := range t.columns {
-		value := values[c.index]
-		if value == nil {
-			continue
-		}
-		var err error
-		if logged {
-			value, err = c.fromLog(value)
-		}
-		if err == nil {
-			s.Values[i], err = c.decode(value)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("column %s of %s: %w", c.name, t, err)
+// fromLog converts a row in the binary log, in place, to what a query would return. The row can be nil.
+func (t *table) fromLog(values []any) (err error) {
+	for i := range t.columns {
+		if c := &t.columns[i]; values != nil && values[c.index] != nil {
+			if values[c.index], err = c.fromLog(values[c.index]); err != nil {
+				return fmt.Errorf("column %s of %s: %w", c.name, t, err)
+			}
 		}
 	}
-	return s, nil
+	return nil
+}
+
+// row converts a row that a query returned, or nil. If some values cannot be converted, it returns the others, and the
+// first error.
+func (t *table) row(values []any) (s *connect.Struct, fault *debezium.ColumnError) {
+	if values == nil {
+		return nil, nil
+	}
+	s = connect.NewStruct(t.Row)
+	for i := range t.columns {
+		c := &t.columns[i]
+		if values[c.index] == nil {
+			continue
+		}
+		if v, err := c.decode(values[c.index]); err == nil {
+			s.Values[i] = v
+		} else if fault == nil {
+			fault = &debezium.ColumnError{Column: i, Err: err}
+		}
+	}
+	return s, fault
+}
+
+// records returns the records for a change. old and row are the row before and after it; either can be nil.
+func (s *source) records(t *table, op string, old, row []any, origin *connect.Struct) []connect.SourceRecord {
+	before, fault := t.row(old)
+	if fault != nil {
+		return []connect.SourceRecord{s.changes.Refuse(t.Table, op, before, origin, fault)}
+	}
+	after, fault := t.row(row)
+	if fault != nil {
+		return []connect.SourceRecord{s.changes.Refuse(t.Table, op, after, origin, fault)}
+	}
+	return s.changes.Records(t.Table, op, before, after, t.Key(before), origin)
 }
 
 // complete takes column definitions that were read from the binary log, and adds what only the catalog provides:
 // defaults and some type names. It also converts ENUM and SET labels to UTF-8. The table may have been altered since
 // the log entry was written, so complete adds nothing to a column whose definition in the catalog differs from its
-// definition in the log.
-func (c *catalog) complete(ctx context.Context, name tableName, logged []definition) error {
+// definition in the log. It takes and returns the names of the key columns.
+func (c *catalog) complete(ctx context.Context, name tableName, logged []definition, key []string) ([]string, error) {
 	present, _, err := c.columns(ctx, name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	stored := map[string]definition{}
 	for _, d := range present {
@@ -247,11 +296,11 @@ func (c *catalog) complete(ctx context.Context, name tableName, logged []definit
 	for i := range logged {
 		d := &logged[i]
 		if err := c.decodeAll(ctx, d.collation, d.labels); err != nil {
-			return err
+			return nil, err
 		}
 		if p, ok := stored[d.stored()]; ok {
-			d.kind, d.ifUnset, d.hasDefault = p.kind, p.ifUnset, p.hasDefault
+			d.kind, d.ifUnset, d.hasDefault, d.length = p.kind, p.ifUnset, p.hasDefault, p.length
 		}
 	}
-	return nil
+	return markHidden(logged, present, key), nil
 }

@@ -14,15 +14,16 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // tls returns the TLS configuration, or nil if TLS is disabled.
 func (s *source) tls() (*tls.Config, error) {
 	mode, keys := s.config["database.ssl.mode"], s.config["database.ssl.keystore"]
-	if mode == "disabled" {
+	if mode == "disabled" || mode == "disable" {
 		return nil, nil
 	}
-	settings := admin.TLS{CA: s.config["database.ssl.truststore"], Cert: keys, Key: keys, SkipVerify: mode == "preferred" || mode == "required", SkipHostname: mode == "verify_ca"}
+	settings := admin.TLS{CA: s.config["database.ssl.truststore"], Cert: keys, Key: keys, SkipVerify: mode == "preferred" || mode == "required" || mode == "trust", SkipHostname: mode == "verify_ca" || mode == "verify-ca"}
 	config, err := settings.Config()
 	if err != nil {
 		return nil, err
@@ -37,7 +38,12 @@ func (s *source) openCatalog(ctx context.Context) (*catalog, error) {
 	c.User, c.Passwd, c.Net, c.Addr = s.config["database.user"], s.config["database.password"], "tcp", net.JoinHostPort(s.config["database.hostname"], s.config["database.port"])
 	c.Timeout, c.Logger = 10*time.Second, &driver.NopLogger{}
 	// During a snapshot, the server must wait for as long as the connector takes to write rows to Kafka.
-	c.Params = map[string]string{"time_zone": "'+00:00'", "net_write_timeout": "86400"}
+	c.Params = map[string]string{
+		"net_write_timeout": "86400",
+		// The results of queries must not depend on the server's defaults.
+		"time_zone": "'+00:00'", "sql_mode": "''", "sql_select_limit": "18446744073709551615", "autocommit": "1",
+		"character_set_client": "utf8mb4", "character_set_connection": "utf8mb4", "character_set_results": "utf8mb4",
+	}
 	var err error
 	if c.TLS, err = s.tls(); err != nil {
 		return nil, err
@@ -47,7 +53,7 @@ func (s *source) openCatalog(ctx context.Context) (*catalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := &catalog{db: sql.OpenDB(connector), decimals: s.config["decimal.handling.mode"], exactBigints: s.config["bigint.unsigned.handling.mode"] == "precise", decoders: map[string]decoder{}}
+	found := &catalog{db: sql.OpenDB(connector), decimals: s.config["decimal.handling.mode"], bigints: debezium.Mode(s.config, "bigint.unsigned.handling.mode"), decoders: map[string]decoder{}}
 	var version string
 	if err = found.db.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version); err == nil {
 		found.mariadb = strings.Contains(version, "MariaDB")

@@ -23,13 +23,23 @@ type definition struct {
 	ifUnset    string // the column's default value, if it is a constant rather than an expression
 	hasDefault bool
 
-	collation uint64 // of the strings in the binary log
+	length     int  // the most characters of a string, or 0; only the catalog provides it
+	endsPeriod bool // the column says until when a row of a system-versioned table was current
+
+	// Only the binary log provides these.
+	collation          uint64 // of the strings
+	compressed, hidden bool
 }
 
 // label matches a value in the definition of an enumeration.
 var label = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`'((?:[^']|'')*)'`)
 })
+
+// unescape returns the text of a string literal in information_schema.
+func unescape(s string) string {
+	return strings.NewReplacer("''", "'", `\'`, "'", `\\`, `\`, `\n`, "\n", `\r`, "\r", `\0`, "\x00", `\Z`, "\x1a").Replace(s)
+}
 
 // newDefinition returns the definition of a column from the values in information_schema.columns. full is the complete
 // type, including its size and other attributes.
@@ -44,7 +54,7 @@ func newDefinition(name, kind, full string, size, scale int, charset string) def
 		d.size = size
 	case "enum", "set":
 		for _, m := range label().FindAllStringSubmatch(full, -1) {
-			d.labels = append(d.labels, strings.ReplaceAll(m[1], "''", "'"))
+			d.labels = append(d.labels, unescape(m[1]))
 		}
 	case "float":
 		if strings.Contains(full, ",") { // like Debezium, treat FLOAT(7,3) as DOUBLE

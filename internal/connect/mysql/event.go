@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,6 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
-
-	"github.com/gregorhq/gregor/connect"
 )
 
 // handle processes an event. It adds the resulting change records to the batch.
@@ -164,10 +163,13 @@ func (s *stream) describe(ctx context.Context, e *replication.TableMapEvent, eve
 			return errNoNames
 		}
 		definitions, key := loggedColumns(e)
-		if err := s.source.catalog.complete(ctx, name, definitions); err != nil {
+		for i, code := range typeCodes(event) {
+			definitions[i].compressed = isCompressed(code)
+		}
+		key, err := s.source.catalog.complete(ctx, name, definitions, key)
+		if err != nil {
 			return err
 		}
-		var err error
 		if t, err = s.source.newTable(ctx, name, definitions, key); err != nil {
 			return err
 		}
@@ -270,25 +272,30 @@ func (s *stream) rows(h *replication.EventHeader, e *replication.RowsEvent) erro
 			return fmt.Errorf("the binary log contains only a partial row of %s; set binlog_row_image=FULL and binlog_row_value_options='' for all sessions, and reset the connector's offsets to copy all rows again", t)
 		}
 		s.now.rows++
-		var before, after *connect.Struct
-		var err error
+		var before, after []any
 		if op != "c" {
-			if before, err = t.row(e.Rows[i], true); err != nil {
-				return err
-			}
+			before = t.current(e.Rows[i])
 		}
 		if op != "d" {
-			if after, err = t.row(e.Rows[i+images-1], true); err != nil {
-				return err
-			}
+			after = t.current(e.Rows[i+images-1])
 		}
-		s.add(h, t, op, before, after)
+		if err := cmp.Or(t.fromLog(before), t.fromLog(after)); err != nil {
+			return err
+		}
+		switch { // in a system-versioned table, this can differ from op
+		case before != nil && after != nil:
+			s.add(h, t, "u", before, after)
+		case before != nil:
+			s.add(h, t, "d", before, nil)
+		case after != nil:
+			s.add(h, t, "c", nil, after)
+		}
 	}
 	return nil
 }
 
 // add adds the records for a change to the batch, unless the connector wrote them before its restart.
-func (s *stream) add(h *replication.EventHeader, t *table, op string, before, after *connect.Struct) {
+func (s *stream) add(h *replication.EventHeader, t *table, op string, before, after []any) {
 	n, r := &s.now, s.resume
 	if n.events < r.events || n.events == r.events && n.rows <= r.rows {
 		s.returned(len(s.source.batch.Records) + 1) // drop all savepoints: records in Kafka cannot be rolled back
@@ -304,7 +311,7 @@ func (s *stream) add(h *replication.EventHeader, t *table, op string, before, af
 	if s.gtid != nil {
 		m.gtid = s.gtid.String()
 	}
-	records := s.source.changes.Records(t.Table, op, before, after, t.Key(before), s.source.origin(t, m))
+	records := s.source.records(t, op, before, after, s.source.origin(t, m))
 	for i := range records {
 		records[i].Position = n.position()
 	}

@@ -61,7 +61,7 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	d.Run(string(before))
 	broker := gregortest.Start(t)
 	url, _ := startWorker(t, broker.Addr())
-	follow(t, d, url, map[string]string{"skipped.operations": "none"})
+	follow(t, d, url, map[string]string{"skipped.operations": "none", "bigint.unsigned.handling.mode": "long"})
 	connecttest.ExpectRecords(t, broker.Addr(), `^m\..*`, want, 8, func() { d.Run(string(changes)) }, varying...)
 }
 
@@ -76,7 +76,7 @@ func TestLogMatchesQueries(t *testing.T) {
 		d.Run("UPDATE types SET js = JSON_OBJECT('a', 1.25) WHERE id = 1")
 		broker := gregortest.Start(t)
 		url, _ := startWorker(t, broker.Addr())
-		follow(t, d, url, map[string]string{"table.include.list": "test\\.types"})
+		follow(t, d, url, map[string]string{"table.include.list": "test\\.types", "bigint.unsigned.handling.mode": "precise"})
 		waitForStream(t, d)
 		d.Run("UPDATE types SET ti = 7 WHERE id = 1")
 		copied := map[any]map[string]any{}

@@ -6,13 +6,16 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // Plugins returns the connectors. They differ only in their names, which also appear in the records that they write.
@@ -29,7 +32,7 @@ func plugin(class, name string) *connect.Plugin {
 		return connect.Option{Name: name, Group: database, Doc: doc, File: connect.FileName}
 	}
 	return &connect.Plugin{
-		Class: class, Version: debezium.Version,
+		Class: class, Version: debezium.Version, Check: debezium.Check("database"), Others: others(),
 		Source: func(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 			return newSource(ctx, name, config, positions)
 		},
@@ -39,11 +42,11 @@ func plugin(class, name string) *connect.Plugin {
 			{Name: "database.user", Required: true, Importance: "HIGH", Group: database, Doc: "A user with permission to read the tables and the binary log."},
 			{Name: "database.password", Type: connect.PasswordOption, Importance: "HIGH", Group: database, Doc: "The user's password."},
 			{Name: "database.server.id", Type: connect.LongOption, Group: database, Doc: "An ID that is unique among all servers and binary log clients. By default, it is derived from topic.prefix."},
-			{Name: "database.ssl.mode", Default: "preferred", Allowed: []string{"disabled", "preferred", "required", "verify_ca", "verify_identity"}, Group: database, Doc: "Whether to use TLS, and how to verify the server's certificate."},
+			{Name: "database.ssl.mode", Default: "preferred", Allowed: []string{"disabled", "preferred", "required", "verify_ca", "verify_identity", "disable", "trust", "verify-ca", "verify-full"}, Group: database, Doc: "Whether to use TLS, and how to verify the server's certificate. The last four values are MariaDB's names for disabled, required, verify_ca and verify_identity."},
 			file("database.ssl.truststore", "A PEM file with the CA certificates that the connector trusts."),
 			file("database.ssl.keystore", "A PEM file with the connector's certificate and its key."),
 			{Name: "snapshot.mode", Default: "initial", Allowed: []string{"initial", "always", "initial_only", "no_data", "when_needed"}, Group: database, Doc: "When to copy existing rows: at the first start (initial), at each start (always), once, without following changes afterwards (initial_only), never (no_data), or at the first start and when the database has deleted changes that the connector still needs (when_needed)."},
-			{Name: "bigint.unsigned.handling.mode", Default: "long", Allowed: []string{"long", "precise"}, Group: database, Doc: "How to represent BIGINT UNSIGNED. With \"long\", values of 2^63 and above become negative."},
+			{Name: "bigint.unsigned.handling.mode", Check: debezium.OneOf("long", "precise"), Group: database, Doc: "How to represent BIGINT UNSIGNED. With \"long\", values of 2^63 and above become negative. If it is not set, they are errors."},
 		}, debezium.Options("database", "shop.orders")...),
 	}
 }
@@ -55,12 +58,15 @@ type source struct {
 	filter   *debezium.Filter
 	batch    *debezium.Batch
 	catalog  *catalog
+	logger   *slog.Logger
 	snapshot *snapshot // nil once the snapshot is complete
 	stream   *stream   // nil during the snapshot
 }
 
 func newSource(ctx context.Context, connector string, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{config: config, changes: debezium.NewChanges(config, connector, originFields...), batch: debezium.NewBatch(config)}
+	s.logger = cmp.Or(worker.HostOf(ctx).Logger, slog.Default())
+	s.changes.Placeholder = ""
 	var err error
 	if s.filter, err = debezium.NewFilter(config, "database"); err != nil {
 		return nil, err

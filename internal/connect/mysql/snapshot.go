@@ -39,7 +39,7 @@ func (s *source) startSnapshot(ctx context.Context) error {
 	n := &snapshot{source: s, conn: conn, time: time.Now(), cancel: func() {}}
 	s.snapshot = n
 	if !s.catalog.mariadb {
-		tables, err := s.catalog.tables(ctx, s.follows)
+		tables, err := s.catalog.tables(ctx, s.copies)
 		if err != nil {
 			return err
 		}
@@ -65,8 +65,13 @@ func (s *source) startSnapshot(ctx context.Context) error {
 	}
 	// List the tables only now. An earlier list could miss a table that was created just before this log position, and
 	// the connector would never copy the rows that the table already has.
-	n.tables, err = s.catalog.tables(ctx, s.follows)
+	n.tables, err = s.catalog.tables(ctx, s.copies)
 	return err
+}
+
+// copies reports whether the snapshot reads a table.
+func (s *source) copies(database, table string) bool {
+	return s.follows(database, table) && s.filter.Copies(database, table)
 }
 
 // lock blocks all writes until the caller calls unlock. If the user lacks the privilege for that, it only blocks writes
@@ -129,12 +134,8 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 				size += len(b)
 			}
 		}
-		row, err := n.table.row(n.values, false)
-		if err != nil {
-			return nil, err
-		}
 		origin := s.origin(n.table, moment{time: n.time, snapshot: n.copy.Mark(), file: n.place.file, event: n.place.begin})
-		record := s.changes.Records(n.table.Table, "r", nil, row, nil, origin)[0]
+		record := s.records(n.table, "r", nil, n.values, origin)[0]
 		record.Source = nil // without a position, the snapshot starts over after a restart
 		s.batch.Add(size, n.copy.Next(record)...)
 	}

@@ -92,7 +92,10 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	for !batch.Full() {
 		wait := time.Millisecond // if there are records, wait only for those that follow immediately
 		if len(batch.Records) == 0 {
-			batch.Add(0, changes.Heartbeat(s.reached.position())...)
+			if beat := changes.Heartbeat(s.reached.position()); beat != nil {
+				s.source.runHeartbeatQuery(ctx)
+				batch.Add(0, beat...)
+			}
 			if s.reached != s.stored && time.Since(s.storedAt) >= storeInterval {
 				batch.Add(0, connect.SourceRecord{Source: changes.Source, Position: s.reached.position()})
 			}
@@ -119,6 +122,15 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	s.stored, s.storedAt = s.reached, time.Now()
 	s.returned(len(batch.Records))
 	return batch.Take(), nil
+}
+
+// runHeartbeatQuery runs heartbeat.action.query. No change depends on it, so an error does not stop the task.
+func (s *source) runHeartbeatQuery(ctx context.Context) {
+	if sql := s.config["heartbeat.action.query"]; sql != "" {
+		if _, err := s.catalog.db.ExecContext(ctx, sql); err != nil && ctx.Err() == nil {
+			s.logger.Warn("heartbeat.action.query failed", "error", err)
+		}
+	}
 }
 
 // returned updates the savepoints when the first count records leave the batch. It drops savepoints that precede any of
@@ -180,6 +192,9 @@ func (s *stream) parse(event []byte) (parsed *replication.BinlogEvent, err error
 			err = fmt.Errorf("decode an event of type %d after position %d of %s: %.1000s", event[4], s.now.begin, s.now.file, cause(err))
 		}
 	}()
+	if s.source.catalog.mariadb && replication.EventType(event[4]) == replication.TABLE_MAP_EVENT {
+		return s.parser.Parse(withPlainTypes(event))
+	}
 	return s.parser.Parse(event)
 }
 

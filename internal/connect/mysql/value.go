@@ -27,13 +27,17 @@ type column struct {
 	convert decoder                      // decodes strings in the binary log; nil if they are UTF-8
 }
 
-func (c *catalog) column(ctx context.Context, d definition) (column, error) {
+// column returns the column for a definition. asText says whether column.text.list has the column.
+func (c *catalog) column(ctx context.Context, d definition, asText bool) (column, error) {
 	result := column{definition: d}
 	result.schema, result.decode = c.typeOf(d)
+	if print := d.printer(); asText && print != nil {
+		result.schema, result.decode = &connect.Schema{Type: connect.TypeString}, func(v any) (any, error) { return print(v), nil }
+	}
 	own := *result.schema
 	own.Optional = d.optional
 	if d.hasDefault {
-		if value, err := result.decode([]byte(d.ifUnset)); err == nil {
+		if value, err := result.decode(d.defaultValue()); err == nil {
 			own.Default = value
 		}
 	}
@@ -44,6 +48,41 @@ func (c *catalog) column(ctx context.Context, d definition) (column, error) {
 	var err error
 	result.convert, err = c.decoder(ctx, d.collation)
 	return result, err
+}
+
+// defaultValue returns the column's default as a query would.
+func (d definition) defaultValue() []byte {
+	if digits, ok := strings.CutPrefix(d.ifUnset, "b'"); ok && d.kind == "bit" {
+		n, _ := strconv.ParseUint(strings.TrimSuffix(digits, "'"), 2, 64)
+		return binary.BigEndian.AppendUint64(nil, n)
+	}
+	return []byte(d.ifUnset)
+}
+
+// printer returns a function that prints a number, a date or a time as the database does. It returns nil for strings,
+// which need none, and for binary types, which have no text.
+func (d definition) printer() func(any) string {
+	switch d.kind {
+	case "tinyint", "smallint", "mediumint", "int", "bigint", "year", "float", "float8", "double", "date":
+		return text
+	case "decimal":
+		return decimalText
+	case "time", "datetime", "timestamp": // the log and queries differ in trailing zeros
+		return func(v any) string {
+			whole, fraction, _ := strings.Cut(text(v), ".")
+			return strings.TrimSuffix(whole+"."+(fraction + "000000")[:d.size], ".")
+		}
+	}
+	return nil
+}
+
+// decimalText returns a decimal number without the zeros that ZEROFILL adds.
+func decimalText(value any) string {
+	s := text(value)
+	for len(s) > 1 && s[0] == '0' && s[1] != '.' {
+		s = s[1:]
+	}
+	return s
 }
 
 // text returns a value as a string.
@@ -83,14 +122,30 @@ func integer(t connect.Type) func(any) (any, error) {
 	}
 }
 
+// unsignedBigint returns the type of BIGINT UNSIGNED: a decimal if it is to be exact, and otherwise an int64 that
+// refuses larger numbers.
+func unsignedBigint(exact bool) (*connect.Schema, func(any) (any, error)) {
+	if exact {
+		return connect.DecimalSchema(0), func(v any) (any, error) { return connect.ParseDecimal(text(v)) }
+	}
+	convert := integer(connect.TypeInt64)
+	return &connect.Schema{Type: connect.TypeInt64}, func(v any) (any, error) {
+		n, err := convert(v)
+		if err == nil && n.(int64) < 0 {
+			return nil, fmt.Errorf("the number %s does not fit in an int64; set bigint.unsigned.handling.mode=precise", text(v))
+		}
+		return n, err
+	}
+}
+
 // typeOf returns the schema of a column, and a function that converts its values.
 func (c *catalog) typeOf(d definition) (*connect.Schema, func(any) (any, error)) {
 	simple := func(t connect.Type) *connect.Schema { return &connect.Schema{Type: t} }
 	asText := func(v any) (any, error) { return text(v), nil }
 	switch d.kind {
 	case "tinyint", "smallint", "mediumint", "int", "bigint":
-		if d.kind == "bigint" && d.unsigned && c.exactBigints {
-			return connect.DecimalSchema(0), func(v any) (any, error) { return connect.ParseDecimal(text(v)) }
+		if d.kind == "bigint" && d.unsigned && c.bigints != "long" {
+			return unsignedBigint(c.bigints == "precise")
 		}
 		// An unsigned number needs a larger type, if there is one.
 		t := map[string]connect.Type{"tinyint": connect.TypeInt8, "smallint": connect.TypeInt16, "mediumint": connect.TypeInt32, "int": connect.TypeInt32, "bigint": connect.TypeInt64}[d.kind]
@@ -124,7 +179,7 @@ func (c *catalog) typeOf(d definition) (*connect.Schema, func(any) (any, error))
 		}
 	case "decimal":
 		schema, parse := debezium.Decimal(c.decimals, debezium.DecimalSchema(d.size, d.scale))
-		return schema, func(v any) (any, error) { return parse(text(v)) }
+		return schema, func(v any) (any, error) { return parse(decimalText(v)) }
 	case "date":
 		return debezium.Named(connect.TypeInt32, "time.Date"), d.moment(func(t time.Time) any { return int32(t.Unix() / (24 * 60 * 60)) })
 	case "time":
@@ -164,6 +219,11 @@ func (c *catalog) typeOf(d definition) (*connect.Schema, func(any) (any, error))
 			err := json.Compact(&compact, []byte(document))
 			return compact.String(), err
 		}
+	case "inet6": // MariaDB abbreviates some addresses differently
+		return simple(connect.TypeString), func(v any) (any, error) {
+			address, err := netip.ParseAddr(text(v))
+			return address.String(), err
+		}
 	case "geometry":
 		return geometry, decodeGeometry
 	case "point":
@@ -173,7 +233,7 @@ func (c *catalog) typeOf(d definition) (*connect.Schema, func(any) (any, error))
 }
 
 // moment returns a function that converts dates and times. 0000-00-00 is not a valid date, so it becomes NULL, or
-// 1970-01-01 if the column does not allow NULL.
+// 1970-01-01 if the column does not allow NULL. Any other invalid date, such as 2026-05-00, is an error.
 func (d definition) moment(convert func(time.Time) any) func(any) (any, error) {
 	return func(value any) (any, error) {
 		layout := time.DateTime
@@ -181,6 +241,9 @@ func (d definition) moment(convert func(time.Time) any) func(any) (any, error) {
 			layout = time.DateOnly
 		}
 		t, err := time.Parse(layout, text(value))
+		if err != nil && strings.Trim(text(value), "0-:. ") != "" {
+			return nil, fmt.Errorf("%s is not a valid date; add the column to column.text.list to get its values as strings", text(value))
+		}
 		if err != nil && d.optional {
 			return nil, nil
 		}
@@ -195,10 +258,6 @@ func (d definition) moment(convert func(time.Time) any) func(any) (any, error) {
 func bitType(size int) (*connect.Schema, func(any) (any, error)) {
 	bits := func(v any) []byte { // returns the last byte first, like Java's BitSet
 		b := []byte(text(v))
-		if digits, ok := strings.CutPrefix(string(b), "b'"); ok { // a column default
-			n, _ := strconv.ParseUint(strings.TrimSuffix(digits, "'"), 2, 64)
-			b = binary.BigEndian.AppendUint64(nil, n)
-		}
 		result := make([]byte, (size+7)/8)
 		for i := range min(len(b), len(result)) {
 			result[i] = b[len(b)-1-i]
@@ -270,6 +329,13 @@ func init() { decimal.MarshalJSONWithoutQuotes = true }
 
 // fromLog converts a value in the binary log to what a query would return.
 func (c *column) fromLog(value any) (any, error) {
+	if c.compressed {
+		plain, err := decompress([]byte(text(value)))
+		if err != nil {
+			return nil, err
+		}
+		value = plain
+	}
 	switch v := value.(type) {
 	case int8:
 		if c.unsigned {

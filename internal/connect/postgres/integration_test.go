@@ -60,7 +60,7 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	d.Run(string(before))
 	broker := gregortest.Start(t)
 	url, _ := startWorker(t, broker.Addr())
-	d.follow(url, map[string]string{"skipped.operations": "none"})
+	d.follow(url, map[string]string{"skipped.operations": "none", "interval.handling.mode": "numeric"})
 	connecttest.ExpectRecords(t, broker.Addr(), `^p\..*`, want, 6, func() { d.Run(string(changes)) }, varying...)
 }
 

@@ -7,13 +7,14 @@ package postgres
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // Plugin returns the connector.
@@ -36,6 +38,7 @@ func Plugin() *connect.Plugin {
 	}
 	return &connect.Plugin{
 		Class: "io.debezium.connector.postgresql.PostgresConnector", Version: debezium.Version, Source: newSource,
+		Check: debezium.Check("schema"), Others: others(),
 		Options: append([]connect.Option{
 			{Name: "database.hostname", Required: true, Importance: "HIGH", Group: database, Doc: "The address of the database server."},
 			{Name: "database.port", Type: connect.IntOption, Default: "5432", Importance: "HIGH", Group: database, Doc: "The port of the database server."},
@@ -46,12 +49,18 @@ func Plugin() *connect.Plugin {
 			file("database.sslrootcert", "A file with the CA certificates that the connector trusts."),
 			file("database.sslcert", "A file with the connector's certificate."),
 			file("database.sslkey", "A file with the private key for the connector's certificate."),
+			{Name: "database.sslpassword", Type: connect.PasswordOption, Group: database, Doc: "The password of database.sslkey."},
 			option("plugin.name", "pgoutput", "The logical decoding output plug-in.", "pgoutput"),
 			option("slot.name", "debezium", "The name of the replication slot. Each connector needs its own."),
 			option("publication.name", "dbz_publication", "The name of the publication."),
 			option("publication.autocreate.mode", "all_tables", "Which tables a new publication includes. \"all_tables\" requires a superuser, and \"filtered\" requires the user to own the tables. With \"filtered\", the connector also adds missing tables to an existing publication when it starts.", "all_tables", "filtered", "disabled"),
+			{Name: "publish.via.partition.root", Type: connect.BoolOption, Default: "false", Group: database, Doc: "Whether a new publication reports the rows of a partitioned table under that table's name, instead of the names of its partitions."},
+			{Name: "offset.mismatch.strategy", Default: "trust_offset", Group: database, Check: debezium.OneOf("trust_offset", "trust_slot", "trust_greater_lsn", "no_validation"), Doc: "Whether the task fails (trust_offset) or continues (trust_slot) if the replication slot has passed changes that the connector has not written."},
+			{Name: "snapshot.locking.mode", Default: "none", Group: database, Check: debezium.OneOf("none", "shared"), Doc: "When a snapshot locks a table against ALTER TABLE, TRUNCATE and VACUUM FULL: when it starts to read the table (none), or at its own start (shared). With \"none\", such a statement can make the snapshot start over."},
+			{Name: "interval.handling.mode", Group: database, Check: debezium.OneOf("numeric", "string"), Doc: "How to represent intervals: as microseconds, counting a month as 30.4375 days (numeric), or in ISO 8601 format (string). If it is not set, intervals are microseconds, and one with months is an error."},
+			{Name: "money.fraction.digits", Type: connect.IntOption, Importance: "LOW", Group: database, Doc: "The number of fractional digits of the type money. By default, it follows the database's lc_monetary."},
 			option("snapshot.mode", "initial", "When to copy existing rows: at the first start (initial), at each start (always), once, without following changes afterwards (initial_only), or never (no_data).", "initial", "always", "initial_only", "no_data"),
-			option("unavailable.value.placeholder", "__debezium_unavailable_value", "The placeholder for a large value that an update left unchanged. The database does not send such values."),
+			option("unavailable.value.placeholder", string(debezium.DefaultPlaceholder), "The placeholder for a large value that an update left unchanged. The database does not send such values."),
 		}, debezium.Options("schema", "public.orders")...),
 	}
 }
@@ -68,13 +77,16 @@ type source struct {
 	snapshot     *snapshot // nil once the snapshot is complete
 	stream       *stream   // nil during the snapshot
 	snapshotOnly bool
+	logger       *slog.Logger
+	resuming     bool          // the task continues from a stored position
+	confirmable  pglogrepl.LSN // the position of the slot at the start, or the stored bound on it if that is later
 	slotPosition pglogrepl.LSN // the LSN at which the snapshot was taken
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{
 		config: config, database: config["database.dbname"], changes: debezium.NewChanges(config, "postgresql", originFields...),
-		batch: debezium.NewBatch(config), snapshotOnly: config["snapshot.mode"] == "initial_only",
+		batch: debezium.NewBatch(config), snapshotOnly: config["snapshot.mode"] == "initial_only", logger: cmp.Or(worker.HostOf(ctx).Logger, slog.Default()),
 	}
 	var err error
 	if s.filter, err = debezium.NewFilter(config, "schema"); err != nil {
@@ -94,8 +106,11 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 	if err != nil {
 		return err
 	}
-	s.catalog = &catalog{conn, map[uint32]pgType{}, s.config["decimal.handling.mode"]}
+	s.catalog = &catalog{conn: conn, types: map[uint32]pgType{}, modes: modes{decimals: s.config["decimal.handling.mode"], intervals: debezium.Mode(s.config, "interval.handling.mode")}}
 	if s.replication, err = s.dial(ctx, map[string]string{"replication": "database"}); err != nil {
+		return err
+	}
+	if err := s.pinSettings(ctx); err != nil {
 		return err
 	}
 	level, err := query(ctx, conn, "SHOW wal_level")
@@ -105,38 +120,47 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 	if level[0][0] != "logical" {
 		return fmt.Errorf("the database has wal_level=%s; set it to logical, and restart the database", level[0][0])
 	}
+	mode := s.config["snapshot.mode"]
+	copied, _ := position["snapshot_completed"].(bool)
+	s.resuming = (copied || position["lsn_proc"] != nil) && mode != "always"
 	if err := s.createPublication(ctx); err != nil {
 		return err
 	}
-	mode, name := s.config["snapshot.mode"], s.config["slot.name"]
-	copied, _ := position["snapshot_completed"].(bool)
-	resuming := (copied || position["lsn_proc"] != nil) && mode != "always"
 	if s.snapshotOnly { // create no permanent slot, because it would make the database keep its log forever
-		if resuming {
+		if s.resuming {
 			return nil
 		}
 		return s.startSnapshot(ctx)
 	}
-	slots, err := query(ctx, conn, "SELECT database, active FROM pg_replication_slots WHERE slot_name = "+literal(name))
-	switch {
-	case err != nil:
+	if err := s.checkPublication(ctx, position == nil); err != nil {
 		return err
-	case len(slots) > 0 && slots[0][0] != s.database:
-		return fmt.Errorf("the replication slot %s belongs to the database %q; set slot.name to another name", name, slots[0][0])
-	case len(slots) > 0 && slots[0][1] == "t": // the previous task may still be using it
-		return &connect.RetryError{Err: fmt.Errorf("the replication slot %s is in use; each connector needs its own slot.name", name)}
-	case len(slots) == 0 && resuming:
-		return fmt.Errorf("the replication slot %s no longer exists, so some changes are lost; to copy all rows again, reset the connector's offsets", name)
-	case len(slots) == 0:
-		options := pglogrepl.CreateReplicationSlotOptions{SnapshotAction: "NOEXPORT_SNAPSHOT"}
-		if _, err := pglogrepl.CreateReplicationSlot(ctx, s.replication, name, "pgoutput", options); err != nil {
-			return err
-		}
 	}
-	if resuming || mode == "no_data" {
+	if err := s.prepareSlot(ctx, position); err != nil {
+		return err
+	}
+	if s.resuming || mode == "no_data" {
 		return s.follow(ctx, position)
 	}
 	return s.startSnapshot(ctx)
+}
+
+// pinSettings completes the settings of both connections with those that depend on the database.
+func (s *source) pinSettings(ctx context.Context) error {
+	digits, err := query(ctx, s.catalog.conn, "SELECT scale(0::money::numeric)")
+	if err != nil {
+		return err
+	}
+	s.catalog.moneyDigits = int(number(cmp.Or(strings.TrimSpace(s.config["money.fraction.digits"]), digits[0][0])))
+	settings := "SET lc_monetary = 'C'"
+	// A database without an encoding can hold any bytes. If the server checked them, one value would end the stream.
+	if s.catalog.unchecked = s.catalog.conn.ParameterStatus("server_encoding") == "SQL_ASCII"; s.catalog.unchecked {
+		settings += "; SET client_encoding = 'SQL_ASCII'"
+	}
+	if _, err := query(ctx, s.catalog.conn, settings); err != nil {
+		return err
+	}
+	_, err = query(ctx, s.replication, settings)
+	return err
 }
 
 // startSnapshot starts copying all rows. Only a newly created slot can export a snapshot that corresponds to an exact
@@ -151,6 +175,7 @@ func (s *source) startSnapshot(ctx context.Context) error {
 	if s.slotPosition, err = pglogrepl.ParseLSN(slot.ConsistentPoint); err != nil {
 		return err
 	}
+	s.confirmable = max(s.confirmable, s.slotPosition)
 	if s.snapshot, err = s.newSnapshot(ctx, slot.SnapshotName); err != nil {
 		return err
 	}
@@ -160,7 +185,7 @@ func (s *source) startSnapshot(ctx context.Context) error {
 // dial connects to the database. It turns off timeouts that would close the connection or cancel a query.
 func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgconn.PgConn, error) {
 	options := url.Values{"sslmode": {s.config["database.sslmode"]}, "connect_timeout": {"10"}, "application_name": {"gregor " + s.config["topic.prefix"]}}
-	for _, name := range []string{"sslrootcert", "sslcert", "sslkey"} {
+	for _, name := range []string{"sslrootcert", "sslcert", "sslkey", "sslpassword"} {
 		if value := s.config["database."+name]; value != "" {
 			options.Set(name, value)
 		}
@@ -171,11 +196,13 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 	}
 	config, err := pgconn.ParseConfig(address.String())
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(errors.Unwrap(err), err) // the outer error quotes the address, including sslpassword
 	}
-	// All values arrive as text, so their format must not depend on the database's settings.
+	// All values arrive as text, so their format must not depend on the database's settings. Without row_security, a
+	// query fails if a policy would hide rows from it.
 	for name, value := range map[string]string{
-		"DateStyle": "ISO, YMD", "IntervalStyle": "iso_8601", "TimeZone": "UTC", "bytea_output": "hex", "extra_float_digits": "3", "lc_monetary": "C",
+		"DateStyle": "ISO, YMD", "IntervalStyle": "iso_8601", "TimeZone": "UTC", "bytea_output": "hex", "extra_float_digits": "3",
+		"client_encoding": "UTF8", "standard_conforming_strings": "on", "quote_all_identifiers": "off", "row_security": "off",
 	} {
 		config.RuntimeParams[name] = value
 	}
@@ -197,78 +224,6 @@ func (s *source) dial(ctx context.Context, parameters map[string]string) (*pgcon
 		return nil, err
 	}
 	return conn, nil
-}
-
-// createPublication creates the publication if it does not exist. A publication selects the tables whose changes the
-// database sends. With publication.autocreate.mode=filtered, createPublication adds missing tables to an existing
-// publication, because the connector's filters may have changed.
-func (s *source) createPublication(ctx context.Context) error {
-	name, mode := s.config["publication.name"], s.config["publication.autocreate.mode"]
-	// A publication with publish_via_partition_root (PostgreSQL 13 and later) lists partitioned tables instead of their
-	// partitions.
-	found, err := query(ctx, s.catalog.conn, `SELECT puballtables OR COALESCE((to_jsonb(p) ->> 'pubviaroot')::boolean, false)
-		FROM pg_publication p WHERE pubname = `+literal(name))
-	if err != nil || len(found) > 0 && (mode != "filtered" || found[0][0] == "t") {
-		return err
-	}
-	published, err := query(ctx, s.catalog.conn, "SELECT schemaname, tablename FROM pg_publication_tables WHERE pubname = "+literal(name))
-	if err != nil {
-		return err
-	}
-	tables := "ALL TABLES"
-	switch mode {
-	case "disabled":
-		return fmt.Errorf("there is no publication %s; create it, or change publication.autocreate.mode", name)
-	case "filtered":
-		all, err := s.tables(ctx)
-		if err != nil {
-			return err
-		}
-		var names []string
-		for _, t := range all {
-			if !slices.ContainsFunc(published, func(p []string) bool { return p[0] == t.schema && p[1] == t.name }) {
-				names = append(names, identifier(t.schema)+"."+identifier(t.name))
-			}
-		}
-		tables = "TABLE " + strings.Join(names, ", ")
-		switch {
-		case len(names) == 0 && len(found) == 0:
-			return errors.New("no table matches the connector's filters")
-		case len(names) == 0:
-			return nil
-		case len(found) > 0:
-			_, err = query(ctx, s.catalog.conn, "ALTER PUBLICATION "+identifier(name)+" ADD "+tables)
-			return err
-		}
-	}
-	_, err = query(ctx, s.catalog.conn, "CREATE PUBLICATION "+identifier(name)+" FOR "+tables)
-	var refused *pgconn.PgError
-	if errors.As(err, &refused) && refused.Code == "42501" && mode == "all_tables" {
-		return fmt.Errorf("%w; set publication.autocreate.mode=filtered, which only requires the user to own the tables", err)
-	}
-	return err
-}
-
-// listed is a table that the filters allow.
-type listed struct {
-	id           uint32
-	schema, name string
-}
-
-// follows reports whether the connector writes the changes of a table to Kafka.
-func (s *source) follows(schema, table string) bool {
-	return schema != "pg_catalog" && schema != "information_schema" && s.filter.Table(schema, table)
-}
-
-func (s *source) tables(ctx context.Context) (all []listed, err error) {
-	rows, err := query(ctx, s.catalog.conn, `SELECT c.oid, nspname, relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-		WHERE relkind = 'r' AND relpersistence = 'p' ORDER BY nspname COLLATE "C", relname COLLATE "C"`)
-	for _, r := range rows {
-		if s.follows(r[1], r[2]) {
-			all = append(all, listed{uint32(number(r[0])), r[1], r[2]})
-		}
-	}
-	return all, err
 }
 
 func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
@@ -332,6 +287,7 @@ func explain(err error) error {
 	var answered *pgconn.PgError
 	if errors.As(err, &answered) {
 		switch answered.Code {
+		case "40001", "40P01", "55P03": // a conflict with recovery on a standby, a deadlock, a lock timeout
 		case "55006": // the slot is still in use by the previous task
 		case "57P01", "57P02", "57P03", "53300": // shut down, crashed, starting; too many connections
 		default:

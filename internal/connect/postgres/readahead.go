@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // While the connector has a backlog, it reads the next batch in the background, so that reading overlaps with the
@@ -26,30 +27,20 @@ type confirmation struct {
 	mu        sync.Mutex
 	confirmed pglogrepl.LSN
 	writing   pglogrepl.LSN // the end of the batch that the worker is writing
-	pending   bool          // the worker is writing a batch
 }
 
 // handOver records that the worker is about to write the changes up to end.
 func (c *confirmation) handOver(end pglogrepl.LSN) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.writing, c.pending = end, true
+	c.writing = end
 }
 
 // written records that the worker has written the last batch.
 func (c *confirmation) written() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.confirmed, c.pending = max(c.confirmed, c.writing), false
-}
-
-// skipTo records that the log has no further changes for the connector up to end.
-func (c *confirmation) skipTo(end pglogrepl.LSN) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.pending {
-		c.confirmed = max(c.confirmed, end)
-	}
+	c.confirmed = max(c.confirmed, c.writing)
 }
 
 func (c *confirmation) lsn() pglogrepl.LSN {
@@ -84,7 +75,10 @@ func (s *stream) readAhead(ctx context.Context) {
 	s.next = next
 	go func() {
 		defer close(next.done)
-		next.records, next.err = s.read(ctx)
+		next.err = worker.Guard(func() (err error) {
+			next.records, err = s.read(ctx)
+			return err
+		})
 	}()
 }
 

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,11 +18,17 @@ import (
 type snapshot struct {
 	source *source
 	moment moment
-	tables []*table
+	tables []copied
 
 	current int                       // the table that is being read
 	rows    *pgconn.MultiResultReader // nil between two tables
 	copy    debezium.Copy
+}
+
+// copied is a table in a snapshot.
+type copied struct {
+	*table
+	from listed
 }
 
 func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error) {
@@ -39,22 +46,57 @@ func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error
 	}
 	n := &snapshot{source: s, moment: moment{time: time.Now(), lsn: s.slotPosition, xid: uint32(number(xid[0][0]))}}
 	for _, l := range all {
-		columns, key, err := s.catalog.columns(ctx, l.id)
+		if !s.copies(l) {
+			continue
+		}
+		columns, key, err := s.sentColumns(ctx, l)
 		if err != nil {
 			return nil, err
 		}
-		t, err := s.newTable(ctx, l.schema, l.name, columns, key)
+		if l.ancestors, err = s.catalog.ancestors(ctx, l.id); err != nil {
+			return nil, err
+		}
+		t, err := s.newTable(ctx, l.relation, columns, key)
 		if err != nil {
 			return nil, err
 		}
 		for i := range t.columns { // the query selects only these columns
 			t.columns[i].index = i
 		}
-		if len(t.columns) > 0 {
-			n.tables = append(n.tables, t)
+		n.tables = append(n.tables, copied{t, l})
+		if debezium.Mode(s.config, "snapshot.locking.mode") == "shared" {
+			if err := n.lock(ctx, l); err != nil {
+				return nil, restart(err)
+			}
 		}
 	}
 	return n, nil
+}
+
+// copies reports whether the snapshot reads a table. It reads the tables under whose names the database reports changes.
+// If no changes follow, it also reads the tables outside the publication.
+func (s *source) copies(l listed) bool {
+	return s.filter.Copies(l.schema, l.name) && (l.published || s.snapshotOnly && !l.partitioned && !l.covered && !l.unlogged)
+}
+
+// lock keeps other sessions from replacing a table's files, and checks that none has done so since the snapshot began.
+// TRUNCATE, ALTER TABLE and VACUUM FULL write new files, which can look empty to an older snapshot. Queries of pg_class
+// see the catalog as of the snapshot, whereas functions and casts see the current one.
+func (n *snapshot) lock(ctx context.Context, l listed) error {
+	then, now := fmt.Sprintf("SELECT %d::oid", l.id), fmt.Sprintf("SELECT %s::regclass::oid", literal(l.quoted()))
+	if l.partitioned {
+		then += " UNION SELECT inhrelid FROM pg_inherits JOIN earlier ON inhparent = id"
+		now = fmt.Sprintf("SELECT relid::oid FROM pg_partition_tree(%s)", literal(l.quoted()))
+	}
+	// Unlike LOCK TABLE, SELECT needs no privilege on the whole table.
+	same, err := query(ctx, n.source.catalog.conn, fmt.Sprintf(`SELECT FROM %s LIMIT 0; WITH RECURSIVE earlier(id) AS (%s), later(id) AS (%s)
+		SELECT ARRAY(SELECT (id, relfilenode)::text FROM earlier JOIN pg_class c ON c.oid = id ORDER BY id)
+		= ARRAY(SELECT (id, COALESCE(pg_relation_filenode(id), 0))::text FROM later ORDER BY id)`, l.rows(), then, now))
+	if err == nil && same[0][0] != "t" {
+		err = &connect.RetryError{Err: fmt.Errorf("the table %s was rewritten or replaced during the snapshot, which therefore starts over; "+
+			"if this keeps happening, set snapshot.locking.mode=shared", l.relation)}
+	}
+	return err
 }
 
 // read returns the records for the next rows. It returns no records once all rows have been read.
@@ -81,13 +123,15 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		for _, v := range values {
 			size += len(v)
 		}
-		row, err := t.row(func(i int) ([]byte, bool) { return values[i], true }, nil)
-		if err != nil {
-			return nil, err
-		}
+		row, fault := t.row(func(i int) ([]byte, bool) { return values[i], true }, nil)
 		m := n.moment
 		m.snapshot = n.copy.Mark()
-		record := s.changes.Records(t.Table, "r", nil, row, nil, s.origin(t, m))[0]
+		var record connect.SourceRecord
+		if fault != nil {
+			record = s.changes.Refuse(t.Table, "r", row, s.origin(t.table, m), fault)
+		} else {
+			record = s.changes.Records(t.Table, "r", nil, row, nil, s.origin(t.table, m))[0]
+		}
 		record.Position = position
 		s.batch.Add(size, n.copy.Next(record)...)
 	}
@@ -98,32 +142,30 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 }
 
 // open starts reading a table.
-func (n *snapshot) open(ctx context.Context, t *table) error {
-	conn, from := n.source.catalog.conn, identifier(t.schema)+"."+identifier(t.name)
-	estimate, err := query(ctx, conn, "SELECT greatest(reltuples, 0)::bigint FROM pg_class WHERE oid = "+literal(from)+"::regclass")
-	if err != nil {
+func (n *snapshot) open(ctx context.Context, t copied) error {
+	if err := n.lock(ctx, t.from); err != nil {
 		return err
 	}
-	rows := int64(0)
-	if len(estimate) > 0 { // the name may belong to a table that is newer than the snapshot
-		rows = int64(number(estimate[0][0]))
-	}
-	n.copy.StartTable(t.schema+"."+t.name, rows, len(n.tables)-n.current-1)
+	n.copy.StartTable(t.String(), t.from.estimate, len(n.tables)-n.current-1)
 	names := make([]string, len(t.columns))
 	for i, c := range t.columns {
 		names[i] = identifier(c.name)
 	}
-	n.rows = conn.Exec(ctx, fmt.Sprintf("SELECT %s FROM %s", strings.Join(names, ", "), from))
+	n.rows = n.source.catalog.conn.Exec(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s", strings.Join(names, ", "), t.from.rows(), cmp.Or(t.from.condition, "true")))
 	n.rows.NextResult()
 	return nil
 }
 
 // restart returns a *connect.RetryError if err says that a table or column no longer exists. That table or column was
-// dropped or renamed after the snapshot began, so a new snapshot will not have this problem.
+// dropped or renamed after the snapshot began, so a new snapshot will not have this problem. It adds the
+// remedy to an error about row-level security.
 func restart(err error) error {
 	var refused *pgconn.PgError
 	if errors.As(err, &refused) && (refused.Code == "42P01" || refused.Code == "42703") {
 		return &connect.RetryError{Err: err}
+	}
+	if refused != nil && refused.Routine == "check_enable_rls" {
+		return fmt.Errorf("%w; the snapshot would lack rows whose changes the database sends; give the connector's user the attribute BYPASSRLS, or exclude the table", err)
 	}
 	return err
 }
@@ -133,6 +175,7 @@ func restart(err error) error {
 func (n *snapshot) position(last bool) map[string]any {
 	return map[string]any{
 		"snapshot": "INITIAL", "snapshot_completed": last, "last_snapshot_record": last, "lsn": int64(n.moment.lsn), "txId": int64(n.moment.xid), "ts_usec": n.moment.time.UnixMicro(),
+		confirmableField: int64(n.moment.lsn),
 	}
 }
 

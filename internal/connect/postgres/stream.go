@@ -13,7 +13,6 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // Positions in the log
@@ -69,6 +68,8 @@ type stream struct {
 	returned     pglogrepl.LSN // the changes up to here have been returned, or are in the batch being read
 	confirmation confirmation
 	reported     time.Time
+	stored       pglogrepl.LSN // the value of s.returned in the last batch's position
+	storedAt     time.Time     // when that batch was complete; zero if the database is waiting for a confirmation
 
 	backlog bool       // the last batch was full
 	next    *nextBatch // if not nil, the read-ahead goroutine owns the fields above, except confirmation
@@ -97,7 +98,11 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		if len(batch.Records) > 0 {
 			wait = time.Millisecond // the batch has records, so wait only for changes that follow immediately
 		} else if beat := changes.Heartbeat(s.reached.position("COMMIT", time.Now())); beat != nil {
+			s.source.runHeartbeatQuery(ctx)
 			batch.Add(0, beat...)
+			continue
+		} else if s.returned > s.stored && time.Since(s.storedAt) >= reportInterval { // so that the slot can advance
+			batch.Add(0, connect.SourceRecord{Source: changes.Source, Position: s.reached.position("COMMIT", time.Now())})
 			continue
 		} else if wait <= 0 {
 			if err := s.report(ctx); err != nil {
@@ -137,10 +142,22 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 func (s *stream) take() []connect.SourceRecord {
 	s.backlog = s.source.batch.Full()
 	records := s.source.batch.Take()
-	if last := &records[len(records)-1]; last.Position == nil { // heartbeats already have one
+	last := &records[len(records)-1]
+	if last.Position == nil { // heartbeats already have one
 		last.Position = s.last.position(s.last.messageType, s.last.committed)
 	}
+	s.stored, s.storedAt = s.returned, time.Now()
+	last.Position[confirmableField] = int64(max(s.returned, s.source.confirmable))
 	return records
+}
+
+// runHeartbeatQuery runs heartbeat.action.query. No change depends on it, so an error does not stop the task.
+func (s *source) runHeartbeatQuery(ctx context.Context) {
+	if sql := s.config["heartbeat.action.query"]; sql != "" {
+		if _, err := query(ctx, s.catalog.conn, sql); err != nil && ctx.Err() == nil {
+			s.logger.Warn("heartbeat.action.query failed", "error", err)
+		}
+	}
 }
 
 // report sends the connector's progress to the database. Without reports, the database closes the connection after a
@@ -160,9 +177,9 @@ func (s *stream) receive(ctx context.Context, data []byte) error {
 		}
 		if s.transaction == nil && len(s.source.batch.Records) == 0 { // the log up to here has no changes for the connector
 			s.returned = max(s.returned, m.ServerWALEnd)
-			s.confirmation.skipTo(s.returned)
 		}
 		if m.ReplyRequested {
+			s.storedAt = time.Time{} // a database that shuts down waits until everything is confirmed
 			return s.report(ctx)
 		}
 	case pglogrepl.XLogDataByteID:
@@ -194,7 +211,7 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 		if s.now.commit > s.resume.commit {
 			s.reached = s.now
 		}
-		s.returned = m.TransactionEndLSN
+		s.returned = max(s.returned, m.TransactionEndLSN)
 	case *pglogrepl.RelationMessage:
 		return s.define(ctx, m)
 	case *pglogrepl.InsertMessage:
@@ -227,10 +244,12 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 		return err
 	}
 	columns := make([]definition, len(m.Columns))
-	names := map[string]bool{}
+	var identity []string // the columns that the database sends of an old row
 	for i, c := range m.Columns {
 		columns[i] = definition{name: c.Name, typeID: c.DataType, modifier: c.TypeModifier}
-		names[c.Name] = true
+		if c.Flags == 1 {
+			identity = append(identity, c.Name)
+		}
 		for _, p := range present {
 			if p.name == c.Name {
 				columns[i].notNull, columns[i].ifUnset = p.notNull, p.ifUnset
@@ -244,15 +263,19 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 			}
 		}
 	}
-	for _, name := range key {
-		if !names[name] {
-			key = nil
-			break
-		}
+	ancestors, err := s.source.catalog.ancestors(ctx, m.RelationID)
+	if err != nil {
+		return err
 	}
-	t, err := s.source.newTable(ctx, m.Namespace, m.RelationName, columns, key)
+	t, err := s.source.newTable(ctx, relation{m.RelationID, m.Namespace, m.RelationName, ancestors}, columns, key)
+	if err != nil {
+		return err
+	}
+	if t.identity = identity; len(identity) > 0 && t.unidentified() != nil {
+		s.source.logger.Warn("changes of a table's key are not reported", "problem", t.unidentified())
+	}
 	s.tables[m.RelationID] = t
-	return err
+	return nil
 }
 
 // change adds the records for a change, unless the connector wrote them before its last restart.
@@ -276,28 +299,14 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 	if err != nil {
 		return err
 	}
-	var before, after *connect.Struct
-	var oldKey any
-	if old != nil {
-		if before, err = t.row(tuple(old), func(c column) any { return nil }); err != nil {
-			return err
-		}
-		oldKey = t.Key(before)
-	}
-	if row != nil {
-		if after, err = t.row(tuple(row), func(c column) any { return s.unavailable(c, before) }); err != nil {
-			return err
-		}
-	}
-	if old != nil && oldType != pglogrepl.UpdateMessageTupleTypeOld {
-		// This must follow the calls to s.unavailable, which would mistake the zero values for real ones.
-		fillMissing(t, before)
-	}
 	m := moment{time: s.transaction.CommitTime, lsn: at, xid: s.transaction.Xid, snapshot: "false"}
 	if s.now.commit != 0 {
 		m.previous = strconv.FormatUint(uint64(s.now.commit), 10)
 	}
-	records := s.source.changes.Records(t.Table, op, before, after, oldKey, s.source.origin(t, m))
+	records, err := s.records(ctx, t, op, oldType, old, row, s.source.origin(t, m))
+	if err != nil {
+		return err
+	}
 	s.last = lastChange{s.now, messageType, s.transaction.CommitTime}
 	s.source.batch.Add(0, records...)
 	s.reached = s.now
@@ -320,64 +329,9 @@ func (s *stream) allowNulls(ctx context.Context, relation uint32, rows []*pglogr
 	if !found {
 		return t, nil
 	}
-	t, err := s.source.newTable(ctx, t.schema, t.name, t.definitions, t.primaryKey)
+	wider, err := s.source.newTable(ctx, t.relation, t.definitions, t.key)
 	if err == nil {
-		s.tables[relation] = t
+		wider.identity, s.tables[relation] = t.identity, wider
 	}
-	return t, err
-}
-
-// tuple returns a function for table.row that returns each column of a row as text. The function returns false for
-// large values that an update has not changed, because the database does not send them.
-func tuple(row *pglogrepl.TupleData) func(int) ([]byte, bool) {
-	return func(i int) ([]byte, bool) {
-		switch c := row.Columns[i]; c.DataType {
-		case pglogrepl.TupleDataTypeNull:
-			return nil, true
-		case pglogrepl.TupleDataTypeToast:
-			return nil, false
-		default:
-			if c.Data == nil {
-				return []byte{}, true
-			}
-			return c.Data, true
-		}
-	}
-}
-
-// unavailable returns the value for a column that the database did not send: the old row's value, or a placeholder.
-func (s *stream) unavailable(c column, before *connect.Struct) any {
-	if before != nil {
-		// Read Values directly, because before.Get would replace a missing value with the column's default.
-		if i := before.Schema.Field(c.name); i >= 0 && before.Values[i] != nil {
-			return before.Values[i]
-		}
-	}
-	placeholder := s.source.config["unavailable.value.placeholder"]
-	switch c.schema.Type {
-	case connect.TypeString:
-		return placeholder
-	case connect.TypeBytes:
-		if c.schema.Name == "" {
-			return []byte(placeholder)
-		}
-	case connect.TypeArray:
-		if c.schema.Items.Type == connect.TypeString {
-			return []any{placeholder}
-		}
-	}
-	if c.schema.Optional {
-		return nil
-	}
-	return debezium.Zero(c.schema)
-}
-
-// fillMissing completes an old row for which the database sent only the key. It sets the remaining NOT NULL columns to
-// a zero value.
-func fillMissing(t *table, row *connect.Struct) {
-	for i, c := range t.columns {
-		if row.Values[i] == nil && !c.schema.Optional {
-			row.Values[i] = debezium.Zero(c.schema)
-		}
-	}
+	return wider, err
 }

@@ -70,7 +70,7 @@ func TestReportDuringFirstTransaction(t *testing.T) {
 // TestNullBeforeNotNull reads a row with a NULL that was written before the column became NOT NULL.
 func TestNullBeforeNotNull(t *testing.T) {
 	from := newTestSource(t, nil)
-	orders, err := from.newTable(t.Context(), "public", "orders", []definition{{name: "id", typeID: 23, notNull: true}, {name: "price", typeID: 23, notNull: true}}, []string{"id"})
+	orders, err := from.newTable(t.Context(), relation{schema: "public", name: "orders"}, []definition{{name: "id", typeID: 23, notNull: true}, {name: "price", typeID: 23, notNull: true}}, []string{"id"})
 	if err != nil {
 		t.Fatal(err)
 	}

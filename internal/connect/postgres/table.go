@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,9 +17,10 @@ import (
 
 // catalog reads the definitions of tables and types.
 type catalog struct {
-	conn     *pgconn.PgConn
-	types    map[uint32]pgType
-	decimals string // decimal.handling.mode
+	conn  *pgconn.PgConn
+	types map[uint32]pgType
+	modes
+	unchecked bool // the database has no encoding, so text may not be UTF-8
 }
 
 // query runs a query and returns its rows as strings. Numbers and booleans are never NULL in this package's queries; in
@@ -55,13 +57,14 @@ func (c *catalog) typeByID(ctx context.Context, id uint32, modifier int32) (data
 	t, ok := c.types[id]
 	if !ok {
 		rows, err := query(ctx, c.conn, fmt.Sprintf(`SELECT typname, typtype, typbasetype, typtypmod, typelem, typcategory,
-			(SELECT string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid) FROM pg_type t WHERE oid = %d`, id))
+			(SELECT string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid), typdelim FROM pg_type t WHERE oid = %d`, id))
 		if err != nil {
 			return dataType{}, err
 		}
 		if len(rows) > 0 { // the type may have since been dropped
 			r := rows[0]
-			t = pgType{name: r[0], kind: r[1][0], base: uint32(number(r[2])), modifier: int32(number(r[3])), element: uint32(number(r[4])), isArray: r[5] == "A", labels: r[6]}
+			t = pgType{name: r[0], kind: r[1][0], base: uint32(number(r[2])), modifier: int32(number(r[3])), element: uint32(number(r[4])), labels: r[6], delimiter: r[7][0]}
+			t.isArray = r[5] == "A" && t.name != "int2vector" && t.name != "oidvector" // these have their own text form
 		}
 		c.types[id] = t
 	}
@@ -70,29 +73,33 @@ func (c *catalog) typeByID(ctx context.Context, id uint32, modifier int32) (data
 		return c.typeByID(ctx, t.base, t.modifier)
 	case t.isArray && t.element != 0:
 		element, err := c.typeByID(ctx, t.element, modifier)
-		return arrayOf(element), err
+		if err != nil {
+			return dataType{}, err
+		}
+		return arrayOf(element, t.delimiter), nil
 	}
-	return typeOf(t, modifier, c.decimals), nil
+	return typeOf(t, modifier, c.modes), nil
 }
 
 // definition is a column as the catalog describes it.
 type definition struct {
-	name     string
-	typeID   uint32
-	modifier int32
-	notNull  bool
-	ifUnset  string // the expression for the default
+	name      string
+	typeID    uint32
+	modifier  int32
+	notNull   bool
+	ifUnset   string // the expression for the default
+	generated bool
 }
 
 // columns returns the current columns of a table, and the names of its primary key columns.
 func (c *catalog) columns(ctx context.Context, table uint32) (all []definition, key []string, err error) {
-	rows, err := query(ctx, c.conn, fmt.Sprintf(`SELECT attname, atttypid, atttypmod, attnotnull, pg_get_expr(adbin, adrelid) FROM pg_attribute
+	rows, err := query(ctx, c.conn, fmt.Sprintf(`SELECT attname, atttypid, atttypmod, attnotnull, pg_get_expr(adbin, adrelid), to_jsonb(a) ->> 'attgenerated' FROM pg_attribute a
 		LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE attrelid = %d AND attnum > 0 AND NOT attisdropped ORDER BY attnum`, table))
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, r := range rows {
-		all = append(all, definition{r[0], uint32(number(r[1])), int32(number(r[2])), r[3] == "t", r[4]})
+		all = append(all, definition{r[0], uint32(number(r[1])), int32(number(r[2])), r[3] == "t", r[4], r[5] != ""})
 	}
 	rows, err = query(ctx, c.conn, fmt.Sprintf(`SELECT attname FROM pg_index, unnest(indkey) WITH ORDINALITY AS k(attnum, position)
 		JOIN pg_attribute a USING (attnum) WHERE indrelid = %d AND indisprimary AND a.attrelid = indrelid
@@ -103,14 +110,36 @@ func (c *catalog) columns(ctx context.Context, table uint32) (all []definition, 
 	return all, key, err
 }
 
+// ancestors returns the qualified names of the tables that a table is a partition or a child of, at any distance.
+func (c *catalog) ancestors(ctx context.Context, table uint32) (names []string, err error) {
+	rows, err := query(ctx, c.conn, fmt.Sprintf(`WITH RECURSIVE above AS (SELECT inhparent FROM pg_inherits WHERE inhrelid = %d
+		UNION SELECT i.inhparent FROM pg_inherits i JOIN above ON inhrelid = above.inhparent)
+		SELECT nspname || '.' || relname FROM above JOIN pg_class c ON c.oid = inhparent JOIN pg_namespace n ON n.oid = relnamespace`, table))
+	for _, r := range rows {
+		names = append(names, r[0])
+	}
+	return names, err
+}
+
+// relation names a table.
+type relation struct {
+	id           uint32
+	schema, name string
+	ancestors    []string
+}
+
+func (r relation) String() string { return r.schema + "." + r.name }
+func (r relation) quoted() string { return identifier(r.schema) + "." + identifier(r.name) }
+
 // table converts the rows of a table.
 type table struct {
 	*debezium.Table
-	schema, name string
-	columns      []column // the columns that records contain
+	relation
+	columns []column // the columns that records contain
 
 	definitions []definition // of all columns
-	primaryKey  []string
+	key         []string
+	identity    []string // the columns of the replica identity; not set during a snapshot
 }
 
 type column struct {
@@ -119,33 +148,65 @@ type column struct {
 	index int // the column's index in a row
 }
 
-// newTable returns a table containing the given columns, minus any that the filter excludes.
-func (s *source) newTable(ctx context.Context, schema, name string, definitions []definition, key []string) (*table, error) {
-	t := &table{schema: schema, name: name, definitions: definitions, primaryKey: key}
-	var fields []connect.Field
+// newTable returns a table containing the given columns, minus any that the filter excludes. The table has no key if a
+// column of the primary key is missing, because the database does not send it.
+func (s *source) newTable(ctx context.Context, r relation, definitions []definition, key []string) (t *table, err error) {
+	t = &table{relation: r, definitions: definitions}
+	if t.key, err = s.keyOf(r, definitions, key); err != nil {
+		return nil, err
+	}
+	described := debezium.Definition{Container: r.schema, Name: r.name, Ancestors: r.ancestors, Key: t.key}
 	for i, d := range definitions {
-		if !s.filter.Column(schema, name, d.name) {
+		if !s.filter.Column(r.schema, r.name, d.name, r.ancestors...) {
 			continue
 		}
-		converted, err := s.catalog.typeByID(ctx, d.typeID, d.modifier)
-		if err != nil {
-			return nil, err
+		converted := simple(connect.TypeString, asText)
+		if !s.filter.AsText(r.schema, r.name, d.name) {
+			if converted, err = s.catalog.typeByID(ctx, d.typeID, d.modifier); err != nil {
+				return nil, err
+			}
+		}
+		if s.catalog.unchecked {
+			converted.decode = onlyUTF8(converted.decode)
 		}
 		own := *converted.schema
 		own.Optional = !d.notNull
 		own.Default = defaultOf(d, converted)
 		converted.schema = &own
 		t.columns = append(t.columns, column{converted, d.name, i})
-		fields = append(fields, connect.Field{Name: d.name, Schema: &own})
+		described.Columns = append(described.Columns, connect.Field{Name: d.name, Schema: &own})
+		described.Lengths = append(described.Lengths, converted.length)
 	}
-	var err error
-	t.Table, err = s.changes.NewTable(schema, name, fields, key)
+	t.Table, err = s.changes.Define(described)
 	return t, err
+}
+
+// keyOf returns the columns that form the key of a table's records.
+func (s *source) keyOf(r relation, definitions []definition, primary []string) ([]string, error) {
+	names := make([]string, len(definitions))
+	for i, d := range definitions {
+		names[i] = d.name
+	}
+	if slices.ContainsFunc(primary, func(name string) bool { return !slices.Contains(names, name) }) {
+		primary = nil
+	}
+	return s.filter.Key(r.schema, r.name, names, primary)
+}
+
+// unidentified returns an error if the database does not send the whole key of a row that is updated or deleted.
+func (t *table) unidentified() error {
+	for _, name := range t.key {
+		if !slices.Contains(t.identity, name) {
+			return fmt.Errorf("the replica identity of %s lacks the key column %s, so the database does not say which key a change removes; "+
+				"run ALTER TABLE %s REPLICA IDENTITY FULL, or set message.key.columns=%[1]s:%[4]s", t.relation, name, t.quoted(), strings.Join(t.identity, ","))
+		}
+	}
+	return nil
 }
 
 // constant matches a default that is the same for all rows: a number or a quoted string, with an optional cast.
 var constant = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^\(?(?:'((?:[^']|'')*)'|(-?[0-9.]+)|(true|false))\)?(?:::[a-z0-9 ()",\[\]]+)?$`)
+	return regexp.MustCompile(`^\(?(?:'((?:[^']|'')*)'|(-?[0-9.]+)|(true|false))\)?(?:::[\w .()",\[\]]+)?$`)
 })
 
 // defaultOf returns a column's default if it is a constant. For any other expression, it returns a zero value if the
@@ -153,7 +214,7 @@ var constant = sync.OnceValue(func() *regexp.Regexp {
 func defaultOf(d definition, t dataType) any {
 	parts := constant().FindStringSubmatch(d.ifUnset)
 	switch {
-	case d.ifUnset == "" || strings.HasPrefix(d.ifUnset, "NULL"):
+	case d.ifUnset == "" || d.generated || strings.HasPrefix(d.ifUnset, "NULL"):
 		return nil
 	case parts != nil:
 		text := strings.ReplaceAll(parts[1], "''", "'") + parts[2] + parts[3]
@@ -171,21 +232,22 @@ func defaultOf(d definition, t dataType) any {
 }
 
 // row converts a row. It calls value(index) to get each column as text. If the database did not send a column (set is
-// false), row uses the result of missing(c) instead.
-func (t *table) row(value func(index int) (text []byte, set bool), missing func(c column) any) (*connect.Struct, error) {
-	s := connect.NewStruct(t.Row)
+// false), row uses the result of missing instead, whose argument is an index in t.columns. If some values cannot be
+// converted, row returns the others, and the first error.
+func (t *table) row(value func(index int) (text []byte, set bool), missing func(column int) any) (s *connect.Struct, fault *debezium.ColumnError) {
+	s = connect.NewStruct(t.Row)
 	for i, c := range t.columns {
 		text, set := value(c.index)
 		switch {
 		case !set:
-			s.Values[i] = missing(c)
+			s.Values[i] = missing(i)
 		case text != nil:
-			v, err := c.decode(string(text))
-			if err != nil {
-				return nil, fmt.Errorf("column %s of %s.%s: %w", c.name, t.schema, t.name, err)
+			if v, err := c.decode(string(text)); err == nil {
+				s.Values[i] = v
+			} else if fault == nil {
+				fault = &debezium.ColumnError{Column: i, Err: err}
 			}
-			s.Values[i] = v
 		}
 	}
-	return s, nil
+	return s, fault
 }

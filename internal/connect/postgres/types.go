@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
@@ -24,35 +25,61 @@ import (
 type dataType struct {
 	schema *connect.Schema
 	decode func(text string) (any, error)
+	length int // the most characters of a string, or 0
 }
+
+// modes are the options that select among several representations.
+type modes struct {
+	decimals, intervals string // decimal.handling.mode and interval.handling.mode
+	moneyDigits         int
+}
+
+// useText is the remedy for a value that its usual representation cannot hold.
+const useText = "add the column to column.text.list to get its values as strings"
 
 // pgType is a row of pg_type.
 type pgType struct {
-	name     string
-	kind     byte // b for a base type, d for a domain, e for an enumeration, r for a range
-	base     uint32
-	modifier int32 // the type modifier of the base type
-	element  uint32
-	isArray  bool
-	labels   string // the labels of an enumeration, separated by commas
+	name      string
+	kind      byte // b for a base type, d for a domain, e for an enumeration, r for a range
+	base      uint32
+	modifier  int32 // the type modifier of the base type
+	element   uint32
+	isArray   bool
+	labels    string // the labels of an enumeration, separated by commas
+	delimiter byte   // separates the elements of an array
 }
 
 func simple(t connect.Type, decode func(string) (any, error)) dataType {
-	return dataType{&connect.Schema{Type: t}, decode}
+	return dataType{schema: &connect.Schema{Type: t}, decode: decode}
 }
 
 // named returns a type with one of Debezium's schema names.
 func named(t connect.Type, name string, decode func(string) (any, error)) dataType {
-	return dataType{debezium.Named(t, name), decode}
+	return dataType{schema: debezium.Named(t, name), decode: decode}
 }
 
 func asText(s string) (any, error) { return s, nil }
 
+// onlyUTF8 returns a function like decode that refuses text which is not UTF-8.
+func onlyUTF8(decode func(string) (any, error)) func(string) (any, error) {
+	return func(s string) (any, error) {
+		if !utf8.ValidString(s) {
+			return nil, errors.New("the text is not UTF-8, and the database's encoding SQL_ASCII does not say what it is; convert the text, or change the column to bytea")
+		}
+		return decode(s)
+	}
+}
+
 // typeOf returns the dataType for a base type. modifier is the column's type modifier. Values of unknown types become
 // strings.
-func typeOf(t pgType, modifier int32, decimals string) dataType {
+func typeOf(t pgType, modifier int32, m modes) dataType {
 	precision := int(modifier) // for time types, the number of fractional digits; -1 means 6
+	if t.kind != 'b' {         // a user's type can have the name of a base type
+		t.name = ""
+	}
 	switch t.name {
+	case "varchar", "bpchar":
+		return dataType{&connect.Schema{Type: connect.TypeString}, asText, max(int(modifier)-4, 0)}
 	case "bool":
 		return simple(connect.TypeBoolean, func(s string) (any, error) { return s == "t", nil })
 	case "int2":
@@ -65,8 +92,10 @@ func typeOf(t pgType, modifier int32, decimals string) dataType {
 		return simple(connect.TypeFloat32, func(s string) (any, error) { f, err := strconv.ParseFloat(s, 32); return float32(f), err })
 	case "float8":
 		return simple(connect.TypeFloat64, func(s string) (any, error) { return strconv.ParseFloat(s, 64) })
-	case "numeric", "money":
-		return decimalType(t.name, modifier, decimals)
+	case "numeric":
+		return decimalType(modifier, m.decimals)
+	case "money":
+		return moneyType(m)
 	case "bytea":
 		return simple(connect.TypeBytes, func(s string) (any, error) { return hex.DecodeString(strings.TrimPrefix(s, `\x`)) })
 	case "date":
@@ -86,7 +115,7 @@ func typeOf(t pgType, modifier int32, decimals string) dataType {
 	case "timetz":
 		return named(connect.TypeString, "time.ZonedTime", decodeZonedTime)
 	case "interval":
-		return named(connect.TypeInt64, "time.MicroDuration", decodeInterval)
+		return intervalType(m.intervals)
 	case "json", "jsonb":
 		return named(connect.TypeString, "data.Json", asText)
 	case "hstore":
@@ -96,14 +125,9 @@ func typeOf(t pgType, modifier int32, decimals string) dataType {
 	case "xml":
 		return named(connect.TypeString, "data.Xml", asText)
 	case "bit", "varbit":
-		if t.name == "bit" && modifier == 1 {
-			return simple(connect.TypeBoolean, func(s string) (any, error) { return s == "1", nil })
-		}
-		bits := named(connect.TypeBytes, "data.Bits", decodeBits)
-		bits.schema.Parameters = map[string]string{"length": strconv.Itoa(int(modifier))}
-		return bits
+		return bitsType(t.name, int(modifier))
 	case "point":
-		return dataType{debezium.PointSchema, decodePoint}
+		return dataType{schema: debezium.PointSchema, decode: decodePoint}
 	}
 	if t.kind == 'e' {
 		enum := named(connect.TypeString, "data.Enum", asText)
@@ -113,45 +137,47 @@ func typeOf(t pgType, modifier int32, decimals string) dataType {
 	return simple(connect.TypeString, asText)
 }
 
-// variableScale is the schema of a numeric column without a fixed scale.
-var variableScale = &connect.Schema{
-	Type: connect.TypeStruct, Name: "io.debezium.data.VariableScaleDecimal", Version: 1, Doc: "Variable scaled decimal",
-	Fields: []connect.Field{{Name: "scale", Schema: &connect.Schema{Type: connect.TypeInt32}}, {Name: "value", Schema: &connect.Schema{Type: connect.TypeBytes}}},
-}
-
-// decimalType returns the type for the PostgreSQL type numeric or money. mode is the value of decimal.handling.mode.
-func decimalType(name string, modifier int32, mode string) dataType {
-	exact := variableScale
-	switch {
-	case name == "money":
-		exact = connect.DecimalSchema(2)
-	case modifier >= 0:
-		exact = debezium.DecimalSchema(int((modifier-4)>>16&0xffff), int(((modifier-4)&0x7ff^1024)-1024))
+// decimalType returns the type for the PostgreSQL type numeric. mode is the value of decimal.handling.mode.
+func decimalType(modifier int32, mode string) dataType {
+	exact, scale := debezium.VariableScaleSchema, int(((modifier-4)&0x7ff^1024)-1024)
+	if modifier >= 0 {
+		exact = debezium.DecimalSchema(int((modifier-4)>>16&0xffff), scale)
 	}
 	schema, parse := debezium.Decimal(mode, exact)
-	switch {
-	case name == "money" && mode != "string":
-		return dataType{schema, func(s string) (any, error) { return parse(withoutCurrency(s)) }}
-	case schema == variableScale:
-		return dataType{schema, func(s string) (any, error) {
-			d, err := parse(s)
-			if err != nil {
-				return nil, err
-			}
-			number := withoutZeros(d.(connect.Decimal))
-			return connect.NewStruct(variableScale).Set("scale", int32(number.Scale)).Set("value", convert.DecimalBytes(number)), nil
-		}}
+	if schema != exact || modifier >= 0 && scale >= 0 {
+		return dataType{schema: schema, decode: parse}
 	}
-	return dataType{schema, parse}
+	return dataType{schema: schema, decode: func(s string) (any, error) {
+		d, err := parse(s)
+		if err != nil {
+			return nil, err
+		}
+		if modifier >= 0 { // the text has the zeros that a negative scale stands for
+			number, _ := convert.Rescale(d.(connect.Decimal), scale)
+			return number, nil
+		}
+		number := withoutZeros(d.(connect.Decimal))
+		return connect.NewStruct(schema).Set("scale", int32(number.Scale)).Set("value", convert.DecimalBytes(number)), nil
+	}}
 }
 
-func withoutCurrency(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r == ',' || r == '$' {
-			return -1
+// moneyType returns the type for money. The database stores an integer, and the connector's locale prints it with two
+// fractional digits, whatever the currency has.
+func moneyType(m modes) dataType {
+	schema, parse := debezium.Decimal(m.decimals, connect.DecimalSchema(m.moneyDigits))
+	return dataType{schema: schema, decode: func(s string) (any, error) {
+		d, err := connect.ParseDecimal(strings.Map(func(r rune) rune {
+			if r == ',' || r == '$' || r == '.' {
+				return -1
+			}
+			return r
+		}, s))
+		if err != nil {
+			return nil, err
 		}
-		return r
-	}, s)
+		d.Scale = m.moneyDigits
+		return parse(d.String())
+	}}
 }
 
 // withoutZeros removes trailing zeros from the fraction.
@@ -167,107 +193,23 @@ func withoutZeros(d connect.Decimal) connect.Decimal {
 	return d
 }
 
-// parseMoment parses a date or a timestamp in UTC. The result "infinite" is 1 for the value infinity, -1 for -infinity,
-// and otherwise 0.
-func parseMoment(s string) (t time.Time, infinite int, err error) {
-	switch s {
-	case "infinity":
-		return t, 1, nil
-	case "-infinity":
-		return t, -1, nil
+// bitsType returns the type for bit and varbit. Bytes do not say how many bits a value has, so readers take that from the
+// schema, or assume whole bytes if the column has no limit. Other values would gain leading zeros.
+func bitsType(name string, length int) dataType {
+	if name == "bit" && length == 1 {
+		return simple(connect.TypeBoolean, func(s string) (any, error) { return s == "1", nil })
 	}
-	text, beforeChrist := strings.CutSuffix(s, " BC")
-	text = strings.TrimSuffix(text, "+00")
-	year, rest, _ := strings.Cut(text, "-") // years can have more than four digits, which package time does not parse
-	y, err := strconv.Atoi(year)
-	if err != nil {
-		return t, 0, err
-	}
-	if beforeChrist {
-		y = 1 - y
-	}
-	layout := "2006-01-02 15:04:05"
-	if !strings.Contains(rest, " ") {
-		layout = "2006-01-02"
-	}
-	if t, err = time.Parse(layout, "2000-"+rest); err != nil { // 2000 is a leap year, so February 29 is valid
-		return t, 0, err
-	}
-	return t.AddDate(y-2000, 0, 0), 0, nil
-}
-
-func decodeDate(s string) (any, error) {
-	t, infinite, err := parseMoment(s)
-	switch infinite {
-	case 1:
-		return int32(math.MaxInt32), nil
-	case -1:
-		return int32(math.MinInt32), nil
-	}
-	return int32(t.Unix() / (24 * 60 * 60)), err
-}
-
-func decodeTimestamp(s string, unit time.Duration) (any, error) {
-	t, infinite, err := parseMoment(s)
-	switch infinite {
-	case 1:
-		return int64(math.MaxInt64), nil
-	case -1:
-		return int64(math.MinInt64), nil
-	}
-	if unit == time.Millisecond {
-		return t.UnixMilli(), err
-	}
-	return t.UnixMicro(), err
-}
-
-func decodeZonedTimestamp(s string) (any, error) {
-	t, infinite, err := parseMoment(s)
-	if infinite != 0 {
-		return s, nil
-	}
-	return t.Format("2006-01-02T15:04:05.000000Z"), err
-}
-
-func microsOfDay(s string) (int64, error) {
-	if s == "24:00:00" {
-		return (24 * time.Hour).Microseconds(), nil
-	}
-	t, err := time.Parse("15:04:05", s)
-	return t.Sub(t.Truncate(24 * time.Hour)).Microseconds(), err
-}
-
-func decodeZonedTime(s string) (any, error) {
-	t, err := time.Parse("15:04:05Z07", s)
-	if err != nil {
-		t, err = time.Parse("15:04:05Z07:00", s)
-	}
-	return t.UTC().Format("15:04:05.999999Z"), err
-}
-
-// intervalPattern matches an interval in ISO 8601 format, the format that the connector asks the server to use.
-var intervalPattern = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^P(?:(-?\d+)Y)?(?:(-?\d+)M)?(?:(-?\d+)D)?(?:T(?:(-?\d+)H)?(?:(-?\d+)M)?(?:(-?[\d.]+)S)?)?$`)
-})
-
-// decodeInterval returns microseconds. Like Debezium, it counts a month as a twelfth of 365.25 days.
-func decodeInterval(s string) (any, error) {
-	parts := intervalPattern().FindStringSubmatch(s)
-	if parts == nil {
-		return nil, fmt.Errorf("invalid interval %q", s)
-	}
-	const day = 24 * 60 * 60 * 1e6
-	total := 0.0
-	for i, unit := range []float64{365.25 * day, 365.25 / 12 * day, day, 3600 * 1e6, 60 * 1e6, 1e6} {
-		if parts[i+1] != "" {
-			n, err := strconv.ParseFloat(parts[i+1], 64)
-			if err != nil {
-				return nil, err
-			}
-			total += n * unit
+	bits := named(connect.TypeBytes, "data.Bits", func(s string) (any, error) {
+		if length > 0 && len(s) != length || length <= 0 && len(s)%8 != 0 {
+			return nil, fmt.Errorf("a record cannot say that this bit string has %d bits; %s", len(s), useText)
 		}
+		return decodeBits(s)
+	})
+	bits.schema.Parameters = map[string]string{"length": strconv.Itoa(length)}
+	if length <= 0 {
+		bits.schema.Parameters["length"] = strconv.Itoa(math.MaxInt32)
 	}
-	return int64(math.Round(total)), nil
+	return bits
 }
 
 // decodeBits packs a bit string into bytes in little-endian order, like Java's BitSet: the last bit of the string
@@ -318,14 +260,17 @@ func decodeHstore(s string) (any, error) {
 	return string(b), err
 }
 
-var errNested = errors.New("multidimensional arrays are not supported; exclude the column with column.exclude.list")
+var (
+	errNested = errors.New("the array has more than one dimension; " + useText)
+	errBounds = errors.New("the array does not start at index 1; " + useText)
+)
 
 // arrayOf returns the type for an array.
-func arrayOf(element dataType) dataType {
+func arrayOf(element dataType, delimiter byte) dataType {
 	items := *element.schema
 	items.Optional = true
 	return dataType{&connect.Schema{Type: connect.TypeArray, Items: &items}, func(s string) (any, error) {
-		texts, err := splitArray(s)
+		texts, err := splitArray(s, delimiter)
 		if err != nil {
 			return nil, err
 		}
@@ -338,13 +283,13 @@ func arrayOf(element dataType) dataType {
 			}
 		}
 		return result, nil
-	}}
+	}, element.length}
 }
 
 // splitArray splits the text form of an array, such as {a,"b c",NULL}. A nil element is NULL.
-func splitArray(s string) (elements []*string, err error) {
-	if i := strings.IndexByte(s, '{'); i > 0 { // skip the array bounds, such as [0:1]=
-		s = s[i:]
+func splitArray(s string, delimiter byte) (elements []*string, err error) {
+	if strings.HasPrefix(s, "[") { // such as [0:1]={a,b}
+		return nil, errBounds
 	}
 	s = strings.TrimSuffix(strings.TrimPrefix(s, "{"), "}")
 	for s != "" {
@@ -363,7 +308,7 @@ func splitArray(s string) (elements []*string, err error) {
 			case quoted && s[i] == '"':
 				i++
 				break element
-			case !quoted && s[i] == ',':
+			case !quoted && s[i] == delimiter:
 				break element
 			case !quoted && s[i] == '{':
 				return nil, errNested
@@ -377,7 +322,7 @@ func splitArray(s string) (elements []*string, err error) {
 		} else {
 			elements = append(elements, &value)
 		}
-		s = strings.TrimPrefix(s[i:], ",")
+		s = strings.TrimPrefix(s[i:], string(rune(delimiter)))
 	}
 	return elements, nil
 }

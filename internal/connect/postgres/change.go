@@ -1,0 +1,119 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+)
+
+// records returns the records for a change. old and row are the row before and after it; either can be nil.
+func (s *stream) records(ctx context.Context, t *table, op string, oldType uint8, old, row *pglogrepl.TupleData, origin *connect.Struct) ([]connect.SourceRecord, error) {
+	changes := s.source.changes
+	var before, after *connect.Struct
+	var oldKey any
+	var fault *debezium.ColumnError
+	if old != nil {
+		if before, fault = t.row(tuple(old), func(int) any { return nil }); fault != nil {
+			return []connect.SourceRecord{changes.Refuse(t.Table, op, before, origin, fault)}, nil
+		}
+		if err := t.unidentified(); err == nil {
+			oldKey = t.Key(before)
+		} else if op == "d" {
+			column := slices.IndexFunc(t.columns, func(c column) bool { return slices.Contains(t.key, c.name) && !slices.Contains(t.identity, c.name) })
+			return []connect.SourceRecord{changes.Refuse(t.Table, op, before, origin, &debezium.ColumnError{Column: column, Err: err})}, nil
+		}
+	}
+	if row != nil {
+		missing := func(column int) any {
+			if before != nil && before.Values[column] != nil {
+				return before.Values[column]
+			}
+			return changes.Placeholder.Value(t.Row.Fields[column].Schema)
+		}
+		after, fault = t.row(tuple(row), missing)
+		if fault == nil && oldType != pglogrepl.UpdateMessageTupleTypeOld && oldKey != nil && debezium.KeyChanged(oldKey, t.Key(after)) {
+			if err := s.fetchUnchanged(ctx, t, old, row); err != nil {
+				return nil, err
+			}
+			after, fault = t.row(tuple(row), missing)
+		}
+		if fault != nil {
+			return []connect.SourceRecord{changes.Refuse(t.Table, op, after, origin, fault)}, nil
+		}
+	}
+	if old != nil && oldType != pglogrepl.UpdateMessageTupleTypeOld {
+		fillMissing(t, before) // only now, because "missing" would mistake the zero values for real ones
+	}
+	return changes.Records(t.Table, op, before, after, oldKey, origin), nil
+}
+
+// fetchUnchanged completes a row whose key has changed with the large values that the database did not send. Consumers
+// delete the row with the old key, so they could not keep these values. The table may have newer values, but then the
+// change that set them follows. If the row or the table is gone, the placeholders remain.
+func (s *stream) fetchUnchanged(ctx context.Context, t *table, old, row *pglogrepl.TupleData) error {
+	var names, conditions []string
+	var unchanged []*pglogrepl.TupleDataColumn
+	for _, c := range t.columns {
+		value, inKey := row.Columns[c.index], slices.Contains(t.key, c.name)
+		if inKey && value.DataType == pglogrepl.TupleDataTypeToast {
+			value = old.Columns[c.index]
+		}
+		if inKey {
+			conditions = append(conditions, identifier(c.name)+" = "+literal(string(value.Data)))
+		} else if value.DataType == pglogrepl.TupleDataTypeToast {
+			names, unchanged = append(names, identifier(c.name)), append(unchanged, value)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	results, err := s.source.catalog.conn.Exec(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s LIMIT 2", strings.Join(names, ", "), t.quoted(), strings.Join(conditions, " AND "))).ReadAll()
+	if refused, ok := explain(err).(*pgconn.PgError); ok {
+		s.source.logger.Warn("cannot read the unchanged values of a row whose key has changed", "table", t.String(), "sqlstate", refused.Code) // the message may quote the key
+		return nil
+	}
+	if err != nil || len(results[0].Rows) != 1 {
+		return err
+	}
+	for i, text := range results[0].Rows[0] {
+		if text != nil {
+			unchanged[i].DataType, unchanged[i].Data = pglogrepl.TupleDataTypeText, text
+		}
+	}
+	return nil
+}
+
+// tuple returns a function for table.row that returns each column of a row as text. The function returns false for
+// large values that an update has not changed, because the database does not send them.
+func tuple(row *pglogrepl.TupleData) func(int) ([]byte, bool) {
+	return func(i int) ([]byte, bool) {
+		switch c := row.Columns[i]; c.DataType {
+		case pglogrepl.TupleDataTypeNull:
+			return nil, true
+		case pglogrepl.TupleDataTypeToast:
+			return nil, false
+		default:
+			if c.Data == nil {
+				return []byte{}, true
+			}
+			return c.Data, true
+		}
+	}
+}
+
+// fillMissing completes an old row for which the database sent only the key. It sets the remaining NOT NULL columns to
+// a zero value.
+func fillMissing(t *table, row *connect.Struct) {
+	for i, c := range t.columns {
+		if row.Values[i] == nil && !c.schema.Optional {
+			row.Values[i] = debezium.Zero(c.schema)
+		}
+	}
+}

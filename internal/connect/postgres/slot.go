@@ -1,0 +1,56 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+)
+
+// confirmableField is the field of a position that bounds the position of the replication slot. The connector confirms
+// an LSN to the database only after the worker has stored it here. A slot beyond it was therefore advanced by another
+// client, or dropped and created again. The LSN of the last change would not do as a bound, because the slot also passes
+// changes of other tables. Positions from Debezium and from earlier releases lack the field.
+const confirmableField = "lsn_confirmable"
+
+// prepareSlot creates the replication slot, or checks that the existing one has all changes after the stored position.
+func (s *source) prepareSlot(ctx context.Context, position map[string]any) error {
+	const copyAgain = "to copy all rows again, reset the connector's offsets"
+	name := s.config["slot.name"]
+	slots, err := query(ctx, s.catalog.conn, `SELECT database, active, confirmed_flush_lsn - '0/0', CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_insert_lsn() - '0/0' END
+		FROM pg_replication_slots WHERE slot_name = `+literal(name))
+	switch {
+	case err != nil:
+		return err
+	case len(slots) == 0 && s.resuming:
+		return fmt.Errorf("the replication slot %s no longer exists, so some changes are lost; %s", name, copyAgain)
+	case len(slots) == 0:
+		slot, err := pglogrepl.CreateReplicationSlot(ctx, s.replication, name, "pgoutput", pglogrepl.CreateReplicationSlotOptions{SnapshotAction: "NOEXPORT_SNAPSHOT"})
+		if err == nil {
+			s.confirmable, err = pglogrepl.ParseLSN(slot.ConsistentPoint)
+		}
+		return err
+	case slots[0][0] != s.database:
+		return fmt.Errorf("the replication slot %s belongs to the database %q; set slot.name to another name", name, slots[0][0])
+	case slots[0][1] == "t": // the previous task may still be using it
+		return &connect.RetryError{Err: fmt.Errorf("the replication slot %s is in use; each connector needs its own slot.name", name)}
+	}
+	s.confirmable = pglogrepl.LSN(number(slots[0][2]))
+	if !s.resuming {
+		return nil
+	}
+	stored, known := position[confirmableField].(int64)
+	if end, written := pglogrepl.LSN(number(slots[0][3])), progressOf(position).commit; end != 0 && end < written {
+		return fmt.Errorf("the database's log ends at %s, but the connector has written changes up to %s, so the database was restored or replaced; %s", end, written, copyAgain)
+	}
+	if known && s.confirmable > pglogrepl.LSN(stored) && cmp.Or(debezium.Mode(s.config, "offset.mismatch.strategy"), "trust_offset") == "trust_offset" {
+		return fmt.Errorf("the replication slot %s is at %s, but the connector has read only up to %s, so changes may be lost; the slot was created again, or another client has used it; "+
+			"%s; to continue without these changes, set offset.mismatch.strategy=trust_slot", name, s.confirmable, pglogrepl.LSN(stored), copyAgain)
+	}
+	s.confirmable = max(s.confirmable, pglogrepl.LSN(stored))
+	return nil
+}
