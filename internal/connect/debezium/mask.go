@@ -117,7 +117,9 @@ func parseMasks(config connect.Config) (all []*mask, err error) {
 // Debezium leaves a column unchanged if it is not a string, and never masks keys. Both would expose data.
 func (m *mask) apply(s *connect.Schema, length int, inKey bool) (*connect.Schema, func(any) any, error) {
 	if s.Type == connect.TypeArray {
-		return m.applyToItems(s, length, inKey)
+		items, change, err := m.apply(s.Items, length, inKey)
+		s, change = forItems(s, items, change)
+		return s, change, err
 	}
 	masked := &connect.Schema{Type: s.Type, Optional: s.Optional, Parameters: map[string]string{"masked": "true"}}
 	var change func(any) any
@@ -143,25 +145,6 @@ func (m *mask) apply(s *connect.Schema, length int, inKey bool) (*connect.Schema
 		masked.Default = change(s.Default)
 	}
 	return masked, change, nil
-}
-
-func (m *mask) applyToItems(s *connect.Schema, length int, inKey bool) (*connect.Schema, func(any) any, error) {
-	items, change, err := m.apply(s.Items, length, inKey)
-	if change == nil {
-		return s, nil, err
-	}
-	each := func(value any) any {
-		list, ok := value.([]any)
-		if !ok {
-			return nil
-		}
-		masked := make([]any, len(list))
-		for i, item := range list {
-			masked[i] = change(item)
-		}
-		return masked
-	}
-	return &connect.Schema{Type: connect.TypeArray, Optional: s.Optional, Items: items, Default: each(s.Default)}, each, nil
 }
 
 // truncate counts characters as Java does, in UTF-16, but does not split one.

@@ -100,21 +100,55 @@ var binaryEncodings = map[string]func([]byte) string{
 	"base64": base64.StdEncoding.EncodeToString, "base64-url-safe": base64.URLEncoding.EncodeToString, "hex": hex.EncodeToString,
 }
 
+// encodeBytes returns the schema of a binary column as strings, and a function that converts its values. The function is
+// nil for other columns.
+func encodeBytes(s *connect.Schema, encode func([]byte) string) (*connect.Schema, func(any) any) {
+	if s.Type == connect.TypeArray {
+		items, change := encodeBytes(s.Items, encode)
+		return forItems(s, items, change)
+	}
+	if s.Type != connect.TypeBytes || s.Name != "" {
+		return s, nil
+	}
+	change := func(value any) any {
+		if b, ok := value.([]byte); ok {
+			return encode(b)
+		}
+		return value
+	}
+	return &connect.Schema{Type: connect.TypeString, Optional: s.Optional, Default: change(s.Default)}, change
+}
+
+// forItems extends a change of an array's items, which can be nil, to the array.
+func forItems(array, items *connect.Schema, change func(any) any) (*connect.Schema, func(any) any) {
+	if change == nil {
+		return array, nil
+	}
+	each := func(value any) any {
+		list, ok := value.([]any)
+		if !ok {
+			return nil
+		}
+		changed := make([]any, len(list))
+		for i, item := range list {
+			changed[i] = change(item)
+		}
+		return changed
+	}
+	return &connect.Schema{Type: connect.TypeArray, Optional: array.Optional, Items: items, Default: each(array.Default)}, each
+}
+
 // addRewrites applies binary.handling.mode and the masks to a column, and returns the resulting schema.
 func (c *Changes) addRewrites(t *Table, d Definition, column int) (*connect.Schema, error) {
 	name, schema, length := d.Columns[column].Name, d.Columns[column].Schema, 0
 	if d.Lengths != nil {
 		length = d.Lengths[column]
 	}
-	if encode := binaryEncodings[Mode(c.config, "binary.handling.mode")]; encode != nil && schema.Type == connect.TypeBytes && schema.Name == "" {
-		change := func(value any) any {
-			if b, ok := value.([]byte); ok {
-				return encode(b)
-			}
-			return value
+	if encode := binaryEncodings[Mode(c.config, "binary.handling.mode")]; encode != nil {
+		if encoded, change := encodeBytes(schema, encode); change != nil {
+			schema, length = encoded, 0
+			t.rewrites = append(t.rewrites, rewrite{column: column, change: change})
 		}
-		schema, length = &connect.Schema{Type: connect.TypeString, Optional: schema.Optional, Default: change(schema.Default)}, 0
-		t.rewrites = append(t.rewrites, rewrite{column: column, change: change})
 	}
 	for _, m := range c.masks {
 		if !slices.ContainsFunc(append([]string{t.name}, d.Ancestors...), func(table string) bool { return matches(m.columns, table+"."+name) }) {

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -53,6 +54,20 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	want := connecttest.Recorded(t, "testdata/debezium.jsonl.gz", varying...)
 	// After the snapshot, Debezium leaves out values of the PostgreSQL type "name". Gregor includes them.
 	want["p.public.types"][2].Value.(map[string]any)["payload"].(map[string]any)["after"].(map[string]any)["nm"] = "nm"
+	for _, r := range want["p.public.types"] {
+		for i, name := range []string{"before", "after"} {
+			// Gregor refuses the bit string, whose length would be lost, and keeps the offset of the time.
+			schema := r.Value.(map[string]any)["schema"].(map[string]any)["fields"].([]any)[i].(map[string]any)
+			schema["fields"] = slices.DeleteFunc(schema["fields"].([]any), func(f any) bool { return f.(map[string]any)["field"] == "vb" })
+			row, _ := r.Value.(map[string]any)["payload"].(map[string]any)[name].(map[string]any)
+			delete(row, "vb")
+			for column, value := range row {
+				if value == "01:04:05Z" {
+					row[column] = "03:04:05+02:00"
+				}
+			}
+		}
+	}
 
 	before, _ := os.ReadFile("testdata/before.sql")
 	changes, _ := os.ReadFile("testdata/changes.sql")
@@ -60,7 +75,7 @@ func TestRecordsMatchDebezium(t *testing.T) {
 	d.Run(string(before))
 	broker := gregortest.Start(t)
 	url, _ := startWorker(t, broker.Addr())
-	d.follow(url, map[string]string{"skipped.operations": "none", "interval.handling.mode": "numeric"})
+	d.follow(url, map[string]string{"skipped.operations": "none", "interval.handling.mode": "numeric", "column.exclude.list": "public.types.vb"})
 	connecttest.ExpectRecords(t, broker.Addr(), `^p\..*`, want, 6, func() { d.Run(string(changes)) }, varying...)
 }
 

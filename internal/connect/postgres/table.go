@@ -171,7 +171,9 @@ func (s *source) newTable(ctx context.Context, r relation, definitions []definit
 		}
 		own := *converted.schema
 		own.Optional = !d.notNull
-		own.Default = defaultOf(d, converted)
+		if t := s.catalog.types[d.typeID]; t.kind == 'e' || slices.Contains(typesWithDefaults, t.name) {
+			own.Default = defaultOf(d, converted)
+		}
 		converted.schema = &own
 		t.columns = append(t.columns, column{converted, d.name, i})
 		described.Columns = append(described.Columns, connect.Field{Name: d.name, Schema: &own})
@@ -202,6 +204,13 @@ func (t *table) unidentified() error {
 		}
 	}
 	return nil
+}
+
+// typesWithDefaults lists the types whose defaults Debezium puts into schemas. A default on any other type would make
+// converters replace NULL where Debezium's users expect to see it.
+var typesWithDefaults = []string{
+	"bool", "bit", "varbit", "bpchar", "varchar", "text", "numeric", "float4", "float8", "int2", "int4", "int8",
+	"json", "jsonb", "xml", "uuid", "date", "time", "timestamp", "timestamptz", "interval",
 }
 
 // constant matches a default that is the same for all rows: a number or a quoted string, with an optional cast.

@@ -124,6 +124,10 @@ func typeOf(t pgType, modifier int32, m modes) dataType {
 		return named(connect.TypeString, "data.Uuid", asText)
 	case "xml":
 		return named(connect.TypeString, "data.Xml", asText)
+	case "ltree":
+		return named(connect.TypeString, "data.Ltree", asText)
+	case "tsvector":
+		return named(connect.TypeString, "data.Tsvector", asText)
 	case "bit", "varbit":
 		return bitsType(t.name, int(modifier))
 	case "point":
@@ -232,8 +236,13 @@ func decodePoint(s string) (any, error) {
 	}
 	second, err := strconv.ParseFloat(y, 64)
 	wkb := []byte{1, 1, 0, 0, 0}
-	wkb = binary.LittleEndian.AppendUint64(wkb, math.Float64bits(first))
-	wkb = binary.LittleEndian.AppendUint64(wkb, math.Float64bits(second))
+	for _, f := range [...]float64{first, second} {
+		bits := math.Float64bits(f)
+		if math.IsNaN(f) {
+			bits = 0x7ff8 << 48 // the NaN of PostgreSQL and Java; Go's has another bit set
+		}
+		wkb = binary.LittleEndian.AppendUint64(wkb, bits)
+	}
 	return connect.NewStruct(debezium.PointSchema).Set("x", first).Set("y", second).Set("wkb", wkb), err
 }
 
