@@ -2,6 +2,7 @@ package connecttest
 
 import (
 	"crypto/x509"
+	"encoding/hex"
 	"encoding/pem"
 	"net/http/httptest"
 	"os"
@@ -117,14 +118,27 @@ func (m *Mosquitto) Publish(topic string, messages ...string) {
 	}
 }
 
+// PublishBytes sends one message. The arguments are further options of mosquitto_pub.
+func (m *Mosquitto) PublishBytes(topic string, payload []byte, args ...string) {
+	m.t.Helper()
+	m.write("payload", string(payload))
+	if args = append(args, "-t", topic, "-q", "1", "-n"); len(payload) > 0 {
+		args = append(args[:len(args)-1], "-f", m.dir+"/payload")
+	}
+	if out, err := m.client("mosquitto_pub", args...).CombinedOutput(); err != nil {
+		m.t.Fatalf("%v: %s", err, out)
+	}
+}
+
 // Retained returns the messages that the server keeps for new subscribers, by MQTT topic. It stops after count
 // messages, or when there are no more.
 func (m *Mosquitto) Retained(filter string, count int) map[string]string {
-	out, _ := m.client("mosquitto_sub", "-t", filter, "--retained-only", "-C", strconv.Itoa(count), "-W", "2", "-F", "%t %p").Output()
+	out, _ := m.client("mosquitto_sub", "-t", filter, "--retained-only", "-C", strconv.Itoa(count), "-W", "2", "-F", "%x %t").Output()
 	messages := map[string]string{}
 	for line := range strings.Lines(string(out)) {
-		topic, payload, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
-		messages[topic] = payload
+		digits, topic, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		payload, _ := hex.DecodeString(digits)
+		messages[topic] = string(payload)
 	}
 	return messages
 }

@@ -36,6 +36,7 @@ type jsonConverter struct {
 	schemas       bool            // each record contains its schema
 	content       *connect.Schema // if not nil, the schema of all records; records then omit their schema
 	numeric       bool            // decimal numbers are JSON numbers instead of base64
+	plain         bool            // so are Debezium's decimals without a fixed scale
 	defaultOfNull bool            // null is replaced with the schema's default
 	described     bool            // a JSON Schema describes the values; see jsonSchemas
 	checking      bool            // valueOf only checks types, so it loses nothing by ignoring unknown properties
@@ -181,6 +182,11 @@ func (c *jsonConverter) appendValue(b []byte, schema *connect.Schema, value any)
 		}
 		if schema != v.Schema && !sameFields(schema.Fields, v.Schema.Fields) {
 			return nil, errors.New("the struct's fields do not match its schema")
+		}
+		if c.plain {
+			if d, ok := variableDecimal(v); ok {
+				return append(b, d.String()...), nil
+			}
 		}
 		return c.appendStruct(b, v)
 	}
@@ -357,7 +363,7 @@ func (c *jsonConverter) Decode(data []byte) (*connect.Schema, any, error) {
 	if data == nil {
 		return nil, nil, nil
 	}
-	if err := checkJSONText(data); err != nil {
+	if err := CheckJSONText(data); err != nil {
 		return nil, nil, err
 	}
 	c.spent = costOf(data)

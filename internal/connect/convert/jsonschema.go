@@ -279,7 +279,7 @@ func (c *jsonSchemaCoder) expect(s *connect.Schema) error {
 }
 
 func (c *jsonSchemaCoder) decode(data []byte) (any, error) {
-	if err := checkJSONText(data); err != nil {
+	if err := CheckJSONText(data); err != nil {
 		return nil, err
 	}
 	parsed, err := parseJSON(data)

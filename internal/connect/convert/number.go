@@ -100,3 +100,21 @@ func checkRange(schema *connect.Schema, n int64) error {
 	}
 	return nil
 }
+
+// FitsFloat reports whether a number in decimal notation keeps all its digits when it is stored in a float64.
+func FitsFloat(text string) bool {
+	if len(text) <= 15 && !strings.ContainsAny(text, "eE") {
+		return true
+	}
+	f, err := strconv.ParseFloat(text, 64)
+	digits := significant(text)
+	return err == nil && (digits == significant(strconv.FormatFloat(f, 'e', -1, 64)) || digits == significant(strconv.FormatFloat(f, 'e', len(digits)-1, 64)))
+}
+
+// significant returns the digits of a number, without the exponent and without zeros at either end.
+func significant(text string) string {
+	if i := strings.IndexAny(text, "eE"); i >= 0 {
+		text = text[:i]
+	}
+	return strings.Trim(strings.Replace(text, ".", "", 1), "+-0")
+}

@@ -15,7 +15,7 @@ type Plain struct{ json *jsonConverter }
 // NewPlain returns a Plain that writes decimal numbers as JSON numbers. It keeps null even if the schema has a default,
 // because the record's converter has already made that choice.
 func NewPlain() Plain {
-	return Plain{&jsonConverter{encoded: map[*connect.Schema][]byte{}, decoded: map[string]*connect.Schema{}, numeric: true}}
+	return Plain{&jsonConverter{encoded: map[*connect.Schema][]byte{}, decoded: map[string]*connect.Schema{}, numeric: true, plain: true}}
 }
 
 // Encode returns strings and bytes unchanged, and everything else as JSON.
@@ -45,6 +45,9 @@ func KeyText(key any) (string, error) {
 	case []byte:
 		return string(k), nil
 	case *connect.Struct:
+		if d, ok := variableDecimal(k); ok {
+			return d.String(), nil
+		}
 		if len(k.Values) == 1 {
 			return KeyText(k.Values[0])
 		}
@@ -71,5 +74,33 @@ func KeyUTF8(key any) (string, error) {
 	if err != nil || utf8.ValidString(text) {
 		return text, err
 	}
-	return binaryKey + base64.RawURLEncoding.EncodeToString([]byte(text)), nil
+	return BinaryKey(text), nil
+}
+
+// BinaryKey returns the text that KeyUTF8 makes of a key that is not UTF-8.
+func BinaryKey(key string) string {
+	return binaryKey + base64.RawURLEncoding.EncodeToString([]byte(key))
+}
+
+// variableDecimal returns the number in a struct, if the struct is Debezium's form of a decimal without a fixed scale.
+func variableDecimal(s *connect.Struct) (d connect.Decimal, ok bool) {
+	if s.Schema.Name != "io.debezium.data.VariableScaleDecimal" {
+		return d, false
+	}
+	scale, hasScale := s.Get("scale").(int32)
+	unscaled, hasValue := s.Get("value").([]byte)
+	return DecimalOf(unscaled, int(scale)), hasScale && hasValue
+}
+
+// TextKeys returns a map whose keys are the result of KeyUTF8, for systems whose objects have only strings as keys.
+func TextKeys(entries map[any]any) (map[string]any, error) {
+	object := make(map[string]any, len(entries))
+	for key, item := range entries {
+		text, err := KeyUTF8(key)
+		if _, taken := object[text]; err != nil || taken {
+			return nil, fmt.Errorf("the map key %v cannot become the name of a field", key)
+		}
+		object[text] = item
+	}
+	return object, nil
 }

@@ -17,9 +17,9 @@ func CheckUTF8(s string) error {
 	return fmt.Errorf("the string %.40q is not valid UTF-8; use the type bytes for binary data", s)
 }
 
-// checkJSONText returns an error if parsing would replace a part of the JSON text with U+FFFD: invalid UTF-8, or an
+// CheckJSONText returns an error if parsing would replace a part of the JSON text with U+FFFD: invalid UTF-8, or an
 // escaped surrogate without its other half. The error quotes the text before that part, which ends with the field.
-func checkJSONText(data []byte) error {
+func CheckJSONText(data []byte) error {
 	invalid := func(at int) error {
 		return fmt.Errorf("the JSON text has invalid Unicode after %q", data[max(at-60, 0):at])
 	}
