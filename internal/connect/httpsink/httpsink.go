@@ -5,6 +5,7 @@
 package httpsink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,8 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/transient"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // Plugins returns the connectors.
@@ -32,8 +35,10 @@ func Plugins(version string) []*connect.Plugin {
 	}
 	return []*connect.Plugin{
 		{
-			Class: "io.aiven.kafka.connect.http.HttpSinkConnector", Version: version, Check: check(aiven),
-			Sink: func(_ context.Context, config connect.Config) (connect.Sink, error) { return newSink(aiven(config)) },
+			Class: "io.aiven.kafka.connect.http.HttpSinkConnector", Version: version, Check: check(aiven), Others: aivenOthers,
+			Sink: func(ctx context.Context, config connect.Config) (connect.Sink, error) {
+				return newSink(ctx, aiven(config))
+			},
 			Options: append([]connect.Option{
 				address("http.url"), method("http.method"),
 				{Name: "http.timeout", Type: connect.IntOption, Default: "30", Importance: "LOW", Doc: "How many seconds the connector waits for a response."},
@@ -42,15 +47,16 @@ func Plugins(version string) []*connect.Plugin {
 				{Name: "http.authorization.type", Default: "none", Allowed: []string{"none", "static", "oauth2"}, Group: login, Doc: "How the connector logs in: with a fixed header, or with tokens from an OAuth provider."},
 				{Name: "http.headers.authorization", Type: connect.PasswordOption, Group: login, Doc: "The Authorization header, if the authorization type is \"static\"."},
 				{Name: "oauth2.access.token.url", Group: login, Doc: "The URL of the OAuth token endpoint.", Check: checkURL},
+				loginMode("oauth2.client.authorization.mode"), tokenProperty("oauth2.response.token.property"),
 				{Name: "batching.enabled", Type: connect.BoolOption, Default: "false", Group: batches, Doc: "Whether a request can contain several records."},
 				{Name: "batch.max.size", Type: connect.IntOption, Default: "500", Group: batches, Doc: "The maximum number of records in a request."},
 				{Name: "batch.separator", Default: "\n", Group: batches, Doc: "The text between two records."},
 			}, common...),
 		},
 		{
-			Class: "io.confluent.connect.http.HttpSinkConnector", Version: version, Check: check(confluent),
-			Sink: func(_ context.Context, config connect.Config) (connect.Sink, error) {
-				return newSink(confluent(config))
+			Class: "io.confluent.connect.http.HttpSinkConnector", Version: version, Check: check(confluent), Others: confluentOthers,
+			Sink: func(ctx context.Context, config connect.Config) (connect.Sink, error) {
+				return newSink(ctx, confluent(config))
 			},
 			Options: append([]connect.Option{
 				address("http.api.url"), method("request.method"),
@@ -61,6 +67,10 @@ func Plugins(version string) []*connect.Plugin {
 				{Name: "connection.user", Group: login, Doc: "The user name for BASIC authentication."},
 				{Name: "connection.password", Type: connect.PasswordOption, Group: login, Doc: "The password for BASIC authentication."},
 				{Name: "oauth2.token.url", Group: login, Doc: "The URL of the OAuth token endpoint.", Check: checkURL},
+				loginMode("oauth2.client.auth.mode"), tokenProperty("oauth2.token.property"),
+				{Name: "behavior.on.null.values", Default: "fail", Allowed: []string{"fail", "ignore", "log", "delete", "FAIL", "IGNORE", "LOG", "DELETE"}, Doc: "What to do with records that have no value. ignore and log skip them, delete sends a DELETE request, and fail leaves the decision to errors.tolerance."},
+				{Name: "behavior.on.error", Default: "fail", Allowed: []string{"fail", "ignore", "log", "FAIL", "IGNORE", "LOG"}, Doc: "What to do with records that the server rejects. ignore and log skip them, and fail leaves the decision to errors.tolerance."},
+				{Name: "batch.json.as.array", Type: connect.BoolOption, Default: "false", Group: batches, Doc: "Whether the body is a JSON array of records."},
 				{Name: "batch.max.size", Type: connect.IntOption, Default: "1", Group: batches, Doc: "The maximum number of records in a request."},
 				{Name: "batch.separator", Default: ",", Group: batches, Doc: "The text between two records."},
 			}, common...),
@@ -74,6 +84,14 @@ func address(name string) connect.Option {
 
 func method(name string) connect.Option {
 	return connect.Option{Name: name, Default: "POST", Allowed: []string{"POST", "PUT", "PATCH", "DELETE"}, Doc: "The HTTP request method."}
+}
+
+func loginMode(name string) connect.Option {
+	return connect.Option{Name: name, Default: "header", Allowed: []string{"header", "url", "HEADER", "URL"}, Importance: "LOW", Group: "Login", Doc: "Whether a token request has the client id and secret in a header, or URL-encoded in its body."}
+}
+
+func tokenProperty(name string) connect.Option {
+	return connect.Option{Name: name, Default: "access_token", Importance: "LOW", Group: "Login", Doc: "The field of the OAuth provider's response that contains the token."}
 }
 
 func checkURL(text string) error {
@@ -92,6 +110,9 @@ type settings struct {
 	prefix, separator, suffix string
 	login                     *login // nil without OAuth
 	usesKey                   bool   // whether the URL or headers contain the record key
+	array                     bool   // whether the body is a JSON array
+	nulls                     string // behavior.on.null.values, in lower case
+	skipErrors                bool   // whether to skip the records that the server rejects
 }
 
 func aiven(config connect.Config) settings {
@@ -109,7 +130,7 @@ func aiven(config connect.Config) settings {
 	case "static":
 		s.headers = append(s.headers, [2]string{"Authorization", config["http.headers.authorization"]})
 	case "oauth2":
-		s.login = newLogin(config, config["oauth2.access.token.url"])
+		s.login = newLogin(config, config["oauth2.access.token.url"], config["oauth2.client.authorization.mode"], config["oauth2.response.token.property"])
 	}
 	return s.complete()
 }
@@ -118,6 +139,11 @@ func confluent(config connect.Config) settings {
 	s := settings{
 		url: config["http.api.url"], method: config["request.method"], timeout: config.Milliseconds("http.request.timeout.ms"), batch: max(config.Int("batch.max.size"), 1),
 		prefix: config["batch.prefix"], separator: config["batch.separator"], suffix: config["batch.suffix"], headers: headers(config["headers"], config["header.separator"]),
+		array: config.Bool("batch.json.as.array"), nulls: strings.ToLower(config["behavior.on.null.values"]),
+		skipErrors: !strings.EqualFold(cmp.Or(config["behavior.on.error"], "fail"), "fail"),
+	}
+	if s.array && s.prefix != "[" {
+		s.prefix, s.separator, s.suffix = s.prefix+"[", ",", "]"+s.suffix
 	}
 	switch strings.ToUpper(config["auth.type"]) {
 	case "BASIC":
@@ -125,7 +151,7 @@ func confluent(config connect.Config) settings {
 		r.SetBasicAuth(config["connection.user"], config["connection.password"])
 		s.headers = append(s.headers, [2]string{"Authorization", r.Header.Get("Authorization")})
 	case "OAUTH2":
-		s.login = newLogin(config, config["oauth2.token.url"])
+		s.login = newLogin(config, config["oauth2.token.url"], config["oauth2.client.auth.mode"], config["oauth2.token.property"])
 	}
 	return s.complete()
 }
@@ -170,6 +196,7 @@ type sink struct {
 	settings
 	client *http.Client
 	values convert.Plain
+	host   worker.Host
 
 	// These fields track the current batch. After an error, Put receives the same batch again and resumes where it left
 	// off.
@@ -181,19 +208,14 @@ type sink struct {
 // queue contains a partition's records that have not been written yet.
 type queue struct{ items []item }
 
-type item struct {
-	index  int // the position in the batch
-	record *connect.Record
-	key    string
-	body   []byte
-}
-
-func newSink(s settings) (connect.Sink, error) {
+func newSink(ctx context.Context, s settings) (connect.Sink, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = maxRequests
 	client := &http.Client{Transport: transport, Timeout: s.timeout, CheckRedirect: checkRedirect}
-	return &sink{settings: s, client: client, values: convert.NewPlain()}, nil
+	return &sink{settings: s, client: client, values: convert.NewPlain(), host: worker.HostOf(ctx)}, nil
 }
+
+var errRedirects = errors.New("too many redirects")
 
 // checkRedirect stops at redirects that turn a request into a GET request without its body. Following such a redirect
 // would lose the records even though the response reports success.
@@ -202,7 +224,7 @@ func checkRedirect(next *http.Request, previous []*http.Request) error {
 		return http.ErrUseLastResponse
 	}
 	if len(previous) >= 10 {
-		return errors.New("too many redirects")
+		return errRedirects
 	}
 	return nil
 }
@@ -222,8 +244,7 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 		if err == nil {
 			break
 		}
-		var retry *connect.RetryError
-		if !errors.As(err, &retry) || s.remaining() == before || ctx.Err() != nil {
+		if !transient.Is(err) || s.remaining() == before || ctx.Err() != nil {
 			return err
 		}
 		// The server has accepted some records, so retry here after a short pause. Returning the error would make the
@@ -249,21 +270,39 @@ func (s *sink) remaining() (count int) {
 	return count
 }
 
-// writeAll writes the records of all partitions. An error stops only the partition in which it occurs.
-func (s *sink) writeAll(ctx context.Context) error {
+// writeAll writes the records of all partitions. An error stops only the partition in which it occurs. A permanent error
+// takes precedence over temporary ones.
+func (s *sink) writeAll(ctx context.Context) (err error) {
 	var group errgroup.Group
 	group.SetLimit(maxRequests)
-	for _, q := range s.pending {
+	failures := make([]error, len(s.pending))
+	for i, q := range s.pending {
 		group.Go(func() error {
-			for len(q.items) > 0 {
-				if err := s.write(ctx, q, min(s.batch, len(q.items))); err != nil {
-					return err
-				}
-			}
-			return nil
+			failures[i] = worker.Guard(func() error { return s.drain(ctx, q) })
+			return failures[i]
 		})
 	}
-	return group.Wait()
+	err = group.Wait()
+	for _, failure := range failures {
+		if failure != nil && !transient.Is(failure) {
+			return failure
+		}
+	}
+	return err
+}
+
+// drain writes the records of a partition. A deletion needs a request of its own.
+func (s *sink) drain(ctx context.Context, q *queue) error {
+	for len(q.items) > 0 {
+		count := 1
+		for count < min(s.batch, len(q.items)) && q.items[0].record.Value != nil && q.items[count].record.Value != nil {
+			count++
+		}
+		if err := s.write(ctx, q, count); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // prepare splits a batch into one queue per partition.
@@ -271,18 +310,16 @@ func (s *sink) prepare(records []*connect.Record) {
 	s.rejected = connect.Rejected{}
 	queues := map[connect.Partition]*queue{}
 	for i, r := range records {
-		one := item{index: i, record: r}
-		var err error
-		if one.body, err = s.values.Encode(r.ValueSchema, r.Value); err == nil && r.Value == nil {
-			err = errNoValue
+		if r.Value == nil && (s.nulls == "ignore" || s.nulls == "log") {
+			s.host.SkipRecord(r, errNoValue)
+			continue
 		}
-		if err == nil && s.usesKey {
-			one.key, err = convert.KeyText(r.Key)
-		}
+		one, err := s.item(r)
 		if err != nil {
 			s.rejected[i] = err
 			continue
 		}
+		one.index = i
 		partition := connect.Partition{Topic: r.Topic, Number: *r.Partition}
 		if queues[partition] == nil {
 			queues[partition] = &queue{}
@@ -291,5 +328,3 @@ func (s *sink) prepare(records []*connect.Record) {
 		queues[partition].items = append(queues[partition].items, one)
 	}
 }
-
-var errNoValue = errors.New("the record has no value")

@@ -175,7 +175,7 @@ func TestKeyWithControlCharacters(t *testing.T) {
 	got := ""
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { got = r.Header.Get("X-Key") }))
 	defer server.Close()
-	if err := put(t, server.URL, "a\x00b\r\nc\x7fd", map[string]string{"http.headers.additional": "X-Key:${key}"}); err != nil || got != "a b  c d" {
+	if err := put(t, server.URL, "a\x00b\r\nc\x7fd", map[string]string{"http.headers.additional": "X-Key:${key}"}); err != nil || got != "base64:YQBiDQpjf2Q" {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
