@@ -14,7 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
-	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/transient"
 )
 
 // commands contains the commands that write a record. The map value is true if each record gets its own Redis key.
@@ -25,9 +25,14 @@ var commands = map[string]bool{
 // Plugin returns the connector.
 func Plugin(version string) *connect.Plugin {
 	return &connect.Plugin{
-		Class: "com.redis.kafka.connect.RedisSinkConnector", Version: version, Sink: newSink,
+		Class: "com.redis.kafka.connect.RedisSinkConnector", Version: version, Sink: newSink, Others: others,
 		Options: []connect.Option{
 			{Name: "redis.uri", Required: true, Importance: "HIGH", Doc: "The address of the server, such as redis://user:password@localhost:6379/0, or rediss:// for TLS.", Check: checkURI},
+			{Name: "redis.username", Doc: "The user to log in as, if redis.uri names none."},
+			{Name: "redis.password", Type: connect.PasswordOption, Doc: "The password, if redis.uri contains none."},
+			{Name: "redis.tls", Type: connect.BoolOption, Default: "false", Doc: "Whether to use TLS even if redis.uri begins with redis://."},
+			{Name: "redis.wait.replicas", Type: connect.IntOption, Default: "0", Importance: "LOW", Doc: "How many replicas must have a record before it counts as written."},
+			{Name: "redis.wait.timeout", Type: connect.LongOption, Default: "1000", Importance: "LOW", Doc: "How many milliseconds the connector waits for the replicas before it writes the records again."},
 			{Name: "redis.command", Default: "SET", Allowed: []string{"SET", "HSET", "JSON.SET", "XADD", "LPUSH", "RPUSH", "SADD", "ZADD", "PUBLISH"}, Importance: "HIGH", Doc: "The command for each record."},
 			{Name: "redis.key", Importance: "HIGH", Doc: "The key in Redis. ${topic} and ${key} are replaced with the record's topic and key. Defaults to ${topic}:${key} for SET, HSET and JSON.SET, and to ${topic} otherwise."},
 			{Name: "redis.ttl", Type: connect.LongOption, Default: "0", Doc: "The time to live, in seconds, of keys written by SET, HSET or JSON.SET. 0 means that keys never expire."},
@@ -46,6 +51,7 @@ func checkURI(text string) error {
 const timeout = 30 * time.Second
 
 type sink struct {
+	config  connect.Config
 	uri     string
 	conn    redis.Conn // nil after an error
 	command string
@@ -55,7 +61,11 @@ type sink struct {
 }
 
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
-	s := &sink{uri: config["redis.uri"], command: config["redis.command"], key: config["redis.key"], ttl: config.Int("redis.ttl"), values: convert.NewPlain()}
+	s := &sink{config: config, uri: config["redis.uri"], command: config["redis.command"], key: config["redis.key"], ttl: config.Int("redis.ttl"), values: convert.NewPlain()}
+	if config.Bool("redis.tls") {
+		_, rest, _ := strings.Cut(s.uri, "://")
+		s.uri = "rediss://" + rest
+	}
 	if s.key == "" {
 		s.key = "${topic}"
 		if commands[s.command] {
@@ -68,10 +78,14 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 // connect connects to the server if the sink is not already connected.
 func (s *sink) connect(ctx context.Context) (err error) {
 	if s.conn == nil {
-		s.conn, err = redis.DialURLContext(ctx, s.uri, redis.DialConnectTimeout(timeout), redis.DialReadTimeout(timeout), redis.DialWriteTimeout(timeout))
+		s.conn, err = redis.DialURLContext(ctx, s.uri, redis.DialConnectTimeout(timeout), redis.DialReadTimeout(timeout), redis.DialWriteTimeout(timeout),
+			redis.DialUsername(s.config["redis.username"]), redis.DialPassword(s.config["redis.password"]))
 	}
 	if err != nil {
 		s.conn = nil
+		if strings.HasPrefix(err.Error(), "invalid database") { // the library's error for the path in redis.uri has no type
+			return err
+		}
 		return explain(err)
 	}
 	return nil
@@ -86,29 +100,32 @@ func (s *sink) Close() error {
 	return err
 }
 
-// These lists contain error codes, which are the first word of a Redis error message.
+// These lists contain the beginnings of Redis error messages. Any other error is about the command's own key or value.
 var (
-	temporary = []string{"LOADING", "OOM", "READONLY", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "BUSY", "NOREPLICAS", "MISCONF"}
-	general   = []string{"NOAUTH", "NOPERM", "MOVED"} // not caused by the record
+	temporary = []string{
+		"LOADING", "OOM", "READONLY", "MASTERDOWN", "CLUSTERDOWN", "TRYAGAIN", "BUSY", "NOREPLICAS", "MISCONF", "UNBLOCKED", "ERR max number of clients",
+	}
+	general = []string{ // not caused by the record
+		"NOAUTH", "NOPERM", "WRONGPASS", "DENIED", "MOVED", "ASK", "REDIRECT", "ERR unknown command", "ERR invalid expire time", "ERR Protocol error",
+	}
 )
 
-// hasCode reports whether err is a Redis error with one of the given codes.
+// hasCode reports whether err is a Redis error that begins with one of the given texts.
 func hasCode(err error, codes []string) bool {
 	var refused redis.Error
-	if !errors.As(err, &refused) {
-		return false
-	}
-	code, _, _ := strings.Cut(string(refused), " ")
-	return slices.Contains(codes, code)
+	return errors.As(err, &refused) && slices.ContainsFunc(codes, func(code string) bool { return strings.HasPrefix(string(refused), code) })
 }
 
-// explain returns a *connect.RetryError unless the server rejected a command with a permanent error.
+// explain returns a *connect.RetryError unless the error is permanent.
 func explain(err error) error {
 	var refused redis.Error
-	if errors.As(err, &refused) && !hasCode(err, temporary) {
+	switch {
+	case hasCode(err, []string{"MOVED", "ASK"}):
+		return fmt.Errorf("the server is part of a Redis Cluster, but the connector needs a single server or a proxy: %w", err)
+	case errors.As(err, &refused) && !hasCode(err, temporary):
 		return err
 	}
-	return &connect.RetryError{Err: err}
+	return transient.Network(err)
 }
 
 // Put pipelines the commands for all records. After a temporary error, the worker calls Put again with the same
@@ -129,115 +146,80 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	return nil
 }
 
+// command is a command with its arguments.
+type command struct {
+	record int // index in the batch
+	words  []any
+}
+
 func (s *sink) write(records []*connect.Record) (connect.Rejected, error) {
 	rejected := connect.Rejected{}
-	var sent []int // for each command sent, the index of its record
+	var writes, expiries []command
 	for i, r := range records {
 		all, err := s.commands(r)
 		if err != nil {
 			rejected[i] = err
 			continue
 		}
-		for _, command := range all {
-			if err := s.conn.Send(command[0].(string), command[1:]...); err != nil {
-				return nil, explain(err)
-			}
-			sent = append(sent, i)
+		for _, words := range all {
+			writes = append(writes, command{i, words})
+		}
+	}
+	if err := s.run(writes, rejected); err != nil {
+		return nil, err
+	}
+	// EXPIRE has to wait for the result of the write. If that fails, the key holds another application's data.
+	for _, c := range writes {
+		if s.ttl > 0 && (c.words[0] == "HSET" || c.words[0] == "HDEL" || c.words[0] == "JSON.SET") && rejected[c.record] == nil {
+			expiries = append(expiries, command{c.record, []any{"EXPIRE", c.words[1], s.ttl}})
+		}
+	}
+	if err := s.run(expiries, rejected); err != nil {
+		return nil, err
+	}
+	return rejected, s.awaitReplicas()
+}
+
+// run pipelines commands, and adds the records whose commands the server refuses to rejected.
+func (s *sink) run(all []command, rejected connect.Rejected) error {
+	for _, c := range all {
+		if err := s.conn.Send(c.words[0].(string), c.words[1:]...); err != nil {
+			return explain(err)
 		}
 	}
 	if err := s.conn.Flush(); err != nil {
-		return nil, explain(err)
+		return explain(err)
 	}
-	for _, i := range sent {
+	for _, c := range all {
 		_, err := s.conn.Receive()
 		if err == nil {
 			continue
 		}
-		var retry *connect.RetryError
-		if err = explain(err); errors.As(err, &retry) || hasCode(err, general) {
-			return nil, err
+		var refused redis.Error
+		if !errors.As(err, &refused) || hasCode(err, temporary) || hasCode(err, general) {
+			return explain(err)
 		}
-		rejected[i] = err
+		rejected[c.record] = fmt.Errorf("%s %.200q: %w", c.words[0], c.words[1], err)
 	}
-	return rejected, nil
+	return nil
 }
 
-// commands returns the commands for a record.
-func (s *sink) commands(r *connect.Record) ([][]any, error) {
-	member, err := convert.KeyText(r.Key)
-	if err != nil && (strings.Contains(s.key, "${key}") || s.command == "ZADD") {
-		return nil, err
+// awaitReplicas waits until redis.wait.replicas replicas have all writes.
+func (s *sink) awaitReplicas() error {
+	wanted := s.config.Int("redis.wait.replicas")
+	if wanted <= 0 {
+		return nil
 	}
-	key := strings.NewReplacer("${topic}", r.Topic, "${key}", member).Replace(s.key)
-	value, schema := debezium.Unwrap(r.Value), r.ValueSchema
-	if row, ok := value.(*connect.Struct); ok {
-		schema = row.Schema
+	limit := s.config.Milliseconds("redis.wait.timeout")
+	if limit <= 0 || limit > timeout/2 {
+		limit = timeout / 2
 	}
-	if value == nil {
-		if commands[s.command] {
-			return [][]any{{"DEL", key}}, nil
-		}
-		return nil, errors.New("the record has no value")
-	}
-	text, err := s.values.Encode(schema, value)
+	count, err := redis.Int(s.conn.Do("WAIT", wanted, limit.Milliseconds()))
 	if err != nil {
-		return nil, err
+		return explain(err)
 	}
-	var all [][]any
-	switch s.command {
-	case "HSET", "XADD":
-		all, err = s.fields(key, value)
-	case "ZADD":
-		all = [][]any{{"ZADD", key, text, member}}
-	case "JSON.SET":
-		all = [][]any{{"JSON.SET", key, "$", text}}
-	default:
-		all = [][]any{{s.command, key, text}}
+	if count < wanted {
+		return &connect.RetryError{Err: fmt.Errorf("%d replicas have the records, but redis.wait.replicas is %d", count, wanted)}
 	}
-	if s.ttl > 0 && commands[s.command] {
-		all = append(all, []any{"EXPIRE", key, s.ttl})
-	}
-	return all, err
-}
-
-// fields returns the commands for a value with fields.
-func (s *sink) fields(key string, value any) ([][]any, error) {
-	write, remove := []any{s.command, key}, []any{"HDEL", key}
-	if s.command == "XADD" {
-		write = append(write, "*")
-	}
-	empty := len(write)
-	add := func(name string, schema *connect.Schema, value any) error {
-		if value == nil {
-			remove = append(remove, name)
-			return nil
-		}
-		text, err := s.values.Encode(schema, value)
-		write = append(write, name, text)
-		return err
-	}
-	switch v := value.(type) {
-	case *connect.Struct:
-		for i, f := range v.Schema.Fields {
-			if err := add(f.Name, f.Schema, v.Values[i]); err != nil {
-				return nil, err
-			}
-		}
-	case map[string]any:
-		for name, item := range v {
-			if err := add(name, nil, item); err != nil {
-				return nil, err
-			}
-		}
-	default:
-		return nil, fmt.Errorf("%s needs a value with fields (got %T); use a converter that produces objects, such as JsonConverter", s.command, value)
-	}
-	var all [][]any
-	if len(write) > empty {
-		all = append(all, write)
-	}
-	if s.command == "HSET" && len(remove) > 2 {
-		all = append(all, remove)
-	}
-	return all, nil
+	return nil
 }
