@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,67 +15,140 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// action returns the action for a record, or nil if there is nothing to do.
+// action is a change to a document.
+type action struct {
+	record    int // index in the batch
+	index, id string
+	mapping   map[string]any // the field types; nil if the server infers them
+	lines     []byte         // this action's lines in the bulk request
+	versioned bool           // whether the server ignores the action if it has a later version of the document
+	numeric   bool           // whether the document or the mapping has a decimal without a fixed scale
+
+	// If a document lacks fields that it has to take from the stored document, lines does not contain it yet.
+	missing  []string
+	document map[string]any
+}
+
+// longestID is the server's limit for document ids, in bytes.
+const longestID = 512
+
+var (
+	errNoValue    = errors.New("the record has no value")
+	errNoDocument = errors.New("the record has no value, and its key does not name a document to delete")
+)
+
+// malformed is an error for a document that the server would reject.
+type malformed struct{ error }
+
+// action returns the action for a record, or nil if it has skipped the record.
 func (s *sink) action(r *connect.Record) (*action, error) {
-	value := debezium.Unwrap(r.Value)
-	if value == nil {
-		switch s.nulls {
-		case "IGNORE":
-			return nil, nil
-		case "FAIL":
-			return nil, errors.New("the record has no value; set behavior.on.null.values to delete the document with its key, or to ignore the record")
-		}
+	row, err := debezium.RowOf(r)
+	if err != nil {
+		return nil, err
 	}
-	a := &action{index: strings.ToLower(r.Topic)}
-	meta := map[string]any{"_index": a.index}
-	stream := strings.ToLower(s.config["data.stream.type"])
-	if stream != "none" {
-		part := func(option string) string {
-			return strings.ReplaceAll(strings.ToLower(strings.ReplaceAll(s.config[option], "${topic}", r.Topic)), "-", "_")
-		}
-		a.index = stream + "-" + part("data.stream.dataset") + "-" + part("data.stream.namespace")
-		meta["_index"] = a.index
+	stream := s.stream != "none"
+	single := stream || s.config.Bool("key.ignore") || slices.Contains(s.keyless, r.Topic)
+	switch {
+	case row.Value != nil:
+	case s.nulls == "FAIL":
+		return nil, fmt.Errorf("%w; set behavior.on.null.values to delete the document with its key, or to ignore the record", errNoValue)
+	case s.nulls == "IGNORE":
+		s.host.SkipRecord(r, errNoValue)
+		return nil, nil
+	case single:
+		s.host.SkipRecord(r, errNoDocument)
+		return nil, nil
 	}
-	single := s.config.Bool("key.ignore") || stream != "none"
-	if single {
-		meta["_id"] = fmt.Sprintf("%s+%d+%d", cmp.Or(r.Origin, r.Topic), *r.Partition, *r.Offset)
-	} else {
-		id, err := convert.KeyText(r.Key)
-		if err != nil {
-			return nil, fmt.Errorf("%w; key.ignore=true makes each record a separate document", err)
-		}
-		meta["_id"] = id
+	a := &action{index: s.index(r.Topic), versioned: !s.upsert && !single}
+	meta, err := s.identify(a, r, single)
+	if err != nil {
+		return nil, err
 	}
-	if !s.upsert && !single {
-		meta["version"], meta["version_type"] = *r.Offset, "external"
-	}
-	if value == nil {
-		if single {
-			return nil, nil // there is no document for this key
-		}
+	if row.Value == nil {
 		return a, a.add(map[string]any{"delete": meta})
 	}
-	schema := r.ValueSchema
-	if row, ok := value.(*connect.Struct); ok {
-		schema = row.Schema
-	}
-	document, ok := plain(schema, value).(map[string]any)
-	if !ok {
-		return nil, fmt.Errorf("a document needs fields, but the record has a value of type %T; use a converter that produces objects, such as JsonConverter", value)
-	}
-	if schema != nil && !s.indexes[a.index] && !s.config.Bool("schema.ignore") && stream == "none" {
-		a.mapping = mapping(schema)
-	}
+	document, err := s.document(a, row, s.upsert && !single, !stream && !slices.Contains(s.schemaless, r.Topic))
 	switch {
-	case stream != "none":
+	case err != nil:
+		return nil, err
+	case stream:
 		if document["@timestamp"] == nil {
 			document["@timestamp"] = r.Timestamp.UTC().Format(time.RFC3339Nano)
 		}
 		return a, a.add(map[string]any{"create": meta}, document)
 	case s.upsert && !single:
 		return a, a.add(map[string]any{"update": meta}, map[string]any{"doc": document, "doc_as_upsert": true})
+	case len(row.Missing) > 0 && !single:
+		a.missing, a.document = row.Missing, document
+		return a, a.add(map[string]any{"index": meta})
 	}
 	return a, a.add(map[string]any{"index": meta}, document)
+}
+
+// index returns the name of the index or data stream for a topic.
+func (s *sink) index(topic string) string {
+	if s.stream == "none" {
+		return strings.ToLower(topic)
+	}
+	part := func(option string) string {
+		return strings.ReplaceAll(strings.ToLower(strings.ReplaceAll(s.config[option], "${topic}", topic)), "-", "_")
+	}
+	return s.stream + "-" + part("data.stream.dataset") + "-" + part("data.stream.namespace")
+}
+
+// identify sets the action's document id, and returns its metadata. If single is true, each record is a separate
+// document.
+func (s *sink) identify(a *action, r *connect.Record, single bool) (meta map[string]any, err error) {
+	if single {
+		a.id = fmt.Sprintf("%s+%d+%d", cmp.Or(r.Origin, r.Topic), *r.Partition, *r.Offset)
+	} else if a.id, err = convert.KeyUTF8(r.Key); err != nil {
+		return nil, fmt.Errorf("%w; key.ignore=true makes each record a separate document", err)
+	}
+	if a.id == "" || len(a.id) > longestID { // the server would reject the whole request
+		return nil, malformed{fmt.Errorf("the key %.40q has %d bytes, but a document id must have 1 to %d", a.id, len(a.id), longestID)}
+	}
+	meta = map[string]any{"_index": a.index, "_id": a.id}
+	if a.versioned {
+		meta["version_type"] = "external"
+		meta["version"], err = s.version(r)
+	}
+	return meta, err
+}
+
+// version returns the version of a record's document.
+func (s *sink) version(r *connect.Record) (int64, error) {
+	name := s.config["external.version.header"]
+	if name == "" {
+		return *r.Offset, nil
+	}
+	for _, h := range slices.Backward(r.Headers) {
+		if h.Name == name {
+			text, _ := convert.KeyText(h.Value)
+			if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
+				return n, nil
+			}
+			return 0, fmt.Errorf("the header %s is %.40q, but a version must be a whole number that is not negative", name, text)
+		}
+	}
+	return 0, fmt.Errorf("the record lacks the header %s, which external.version.header names", name)
+}
+
+// document converts a row. If mapped is true, it also sets the action's mapping, unless the index is known to exist.
+func (s *sink) document(a *action, row debezium.Row, merged, mapped bool) (map[string]any, error) {
+	f := format{merged: merged, structs: s.structs[a.index]}
+	value, err := f.plain(row.Schema, row.Value)
+	if err != nil {
+		return nil, malformed{err}
+	}
+	document, ok := value.(map[string]any)
+	if !ok {
+		return nil, fmt.Errorf("a document needs fields, but the record has a value of type %T; use a converter that produces objects, such as JsonConverter", row.Value)
+	}
+	if mapped && row.Schema != nil && row.Schema.Type == connect.TypeStruct && !s.indexes[a.index] && !s.config.Bool("schema.ignore") {
+		a.mapping = f.mapping(row.Schema)
+	}
+	a.numeric = f.numeric
+	return document, nil
 }
 
 func (a *action) add(lines ...any) error {
@@ -84,102 +158,6 @@ func (a *action) add(lines ...any) error {
 			return err
 		}
 		a.lines = append(append(a.lines, text...), '\n')
-	}
-	return nil
-}
-
-// plain returns a value that encoding/json writes in the way that the server expects. Dates and times become strings.
-func plain(schema *connect.Schema, value any) any {
-	if t, ok := debezium.Time(schemaOrNone(schema), value); ok {
-		switch debezium.Logical(schema) {
-		case "date":
-			return t.UTC().Format(time.DateOnly)
-		case "time":
-			return t.UTC().Format("15:04:05.999999")
-		case "timestamp", "zoned":
-			return t.UTC().Format(time.RFC3339Nano)
-		}
-	}
-	switch v := value.(type) {
-	case *connect.Struct:
-		object := make(map[string]any, len(v.Values))
-		for i, f := range v.Schema.Fields {
-			object[f.Name] = plain(f.Schema, v.Values[i])
-		}
-		return object
-	case map[string]any:
-		object := make(map[string]any, len(v))
-		for name, item := range v {
-			object[name] = plain(itemsOf(schema), item)
-		}
-		return object
-	case map[any]any:
-		object := make(map[string]any, len(v))
-		for name, item := range v {
-			object[fmt.Sprint(name)] = plain(itemsOf(schema), item)
-		}
-		return object
-	case []any:
-		list := make([]any, len(v))
-		for i, item := range v {
-			list[i] = plain(itemsOf(schema), item)
-		}
-		return list
-	case connect.Decimal:
-		return json.Number(v.String())
-	case float32: // formatted with float32 precision
-		return json.Number(strconv.FormatFloat(float64(v), 'g', -1, 32))
-	}
-	return value
-}
-
-var noSchema connect.Schema
-
-func schemaOrNone(schema *connect.Schema) *connect.Schema {
-	if schema == nil {
-		return &noSchema
-	}
-	return schema
-}
-
-func itemsOf(schema *connect.Schema) *connect.Schema { return schemaOrNone(schema).Items }
-
-// fieldTypes maps Connect types to index field types.
-var fieldTypes = map[connect.Type]string{
-	connect.TypeInt8: "byte", connect.TypeInt16: "short", connect.TypeInt32: "integer", connect.TypeInt64: "long",
-	connect.TypeFloat32: "float", connect.TypeFloat64: "double", connect.TypeBoolean: "boolean", connect.TypeBytes: "binary",
-}
-
-// mapping returns the type of a field, or of a whole document.
-func mapping(schema *connect.Schema) map[string]any {
-	switch debezium.Logical(schema) {
-	case "decimal":
-		return map[string]any{"type": "double"}
-	case "date", "timestamp", "zoned":
-		return map[string]any{"type": "date"}
-	case "time", "uuid":
-		return map[string]any{"type": "keyword"}
-	}
-	switch schema.Type {
-	case connect.TypeStruct:
-		properties := map[string]any{}
-		for _, f := range schema.Fields {
-			if m := mapping(f.Schema); m != nil {
-				properties[f.Name] = m
-			}
-		}
-		return map[string]any{"properties": properties}
-	case connect.TypeArray: // an array is mapped as its element type
-		if schema.Items != nil {
-			return mapping(schema.Items)
-		}
-	case connect.TypeMap:
-		return map[string]any{"type": "object"}
-	case connect.TypeString:
-		return map[string]any{"type": "text", "fields": map[string]any{"keyword": map[string]any{"type": "keyword", "ignore_above": 256}}}
-	}
-	if t := fieldTypes[schema.Type]; t != "" {
-		return map[string]any{"type": t}
 	}
 	return nil
 }

@@ -62,6 +62,7 @@ func record(topic string, offset int64, key, value any) *connect.Record {
 }
 
 func TestSink(t *testing.T) {
+	t.Setenv("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC") // starts faster
 	server := connecttest.StartOpenSearch(t, "testdata/Server.java")
 	t.Run("types", func(t *testing.T) {
 		field := func(name string, schema *connect.Schema) connect.Field {
@@ -125,6 +126,10 @@ func TestSink(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
+	t.Run("generated values", func(t *testing.T) { testGenerated(t, server) })
+	t.Run("change records", func(t *testing.T) { testChanges(t, server) })
+	t.Run("errors", func(t *testing.T) { testErrors(t, server) })
+	t.Run("skipped records", func(t *testing.T) { testSkipped(t, server) })
 	t.Run("a crash", func(t *testing.T) { testCrash(t, server) })
 }
 

@@ -6,28 +6,32 @@
 package search
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"math"
 	"net/http"
 	"net/url"
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/keystore"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
-// Plugins returns the Elasticsearch and OpenSearch connectors. They differ only in their class names.
+// Plugins returns the Elasticsearch and OpenSearch connectors. They differ only in their class names, and in the
+// options that they know of but lack.
 func Plugins(version string) []*connect.Plugin {
 	return []*connect.Plugin{
-		plugin("io.confluent.connect.elasticsearch.ElasticsearchSinkConnector", version),
-		plugin("io.aiven.kafka.connect.opensearch.OpensearchSinkConnector", version),
+		plugin("io.confluent.connect.elasticsearch.ElasticsearchSinkConnector", version, confluentOthers),
+		plugin("io.aiven.kafka.connect.opensearch.OpensearchSinkConnector", version, aivenOthers),
 	}
 }
 
-func plugin(class, version string) *connect.Plugin {
+func plugin(class, version string, others []connect.OtherOptions) *connect.Plugin {
 	server, documents := "Server", "Documents"
 	return &connect.Plugin{
-		Class: class, Version: version, Sink: newSink,
+		Class: class, Version: version, Sink: newSink, Others: others,
 		Options: []connect.Option{
 			{Name: "connection.url", Type: connect.ListOption, Required: true, Importance: "HIGH", Group: server, Doc: "The addresses of the nodes, such as https://search:9200.", Check: checkURLs},
 			{Name: "connection.username", Group: server, Doc: "The user to log in as."},
@@ -37,16 +41,29 @@ func plugin(class, version string) *connect.Plugin {
 			{Name: "read.timeout.ms", Type: connect.IntOption, Default: "30000", Importance: "LOW", Group: server, Doc: "How long the connector waits for a response."},
 			{Name: "bulk.size.bytes", Type: connect.LongOption, Default: "5242880", Importance: "LOW", Group: server, Doc: "The maximum size of a request. A larger document is sent on its own."},
 
-			{Name: "write.method", Default: "INSERT", Allowed: []string{"INSERT", "UPSERT"}, Importance: "HIGH", Group: documents, Doc: "How a record changes the document with the same key. INSERT replaces the whole document; UPSERT replaces only the fields that the record contains."},
+			{Name: "write.method", Default: "INSERT", Allowed: []string{"INSERT", "UPSERT", "insert", "upsert"}, Importance: "HIGH", Group: documents, Doc: "How a record changes the document with the same key. INSERT replaces the whole document; UPSERT replaces only the fields that the record contains."},
+			{Name: "index.write.method", Allowed: []string{"", "INSERT", "UPSERT", "insert", "upsert"}, Importance: "LOW", Group: documents, Doc: "Another name for write.method."},
 			{Name: "key.ignore", Type: connect.BoolOption, Default: "false", Importance: "HIGH", Group: documents, Doc: "Whether each record becomes a separate document, with an ID made up of the topic, partition and offset."},
 			{Name: "schema.ignore", Type: connect.BoolOption, Default: "false", Group: documents, Doc: "Whether the server infers field types. If false, new indexes take their field types from the schema of the first record."},
 			{Name: "behavior.on.null.values", Default: "FAIL", Allowed: []string{"FAIL", "IGNORE", "DELETE", "fail", "ignore", "delete"}, Group: documents, Doc: "What to do with records that have no value. DELETE removes the document that has the record's key."},
-			{Name: "behavior.on.malformed.documents", Default: "FAIL", Allowed: []string{"FAIL", "IGNORE", "WARN", "fail", "ignore", "warn"}, Group: documents, Doc: "What to do with documents that the server rejects. IGNORE and WARN skip them, and FAIL leaves the decision to errors.tolerance."},
+			{Name: "behavior.on.malformed.documents", Default: "FAIL", Allowed: behaviors, Group: documents, Doc: "What to do with documents that the server rejects. IGNORE and WARN skip them, and FAIL and REPORT leave the decision to errors.tolerance."},
+			{Name: "behavior.on.version.conflict", Default: "WARN", Allowed: behaviors, Group: documents, Doc: "What to do with a record if its document already has the same or a later version. IGNORE and WARN skip it, and FAIL and REPORT leave the decision to errors.tolerance."},
+			{Name: "external.version.header", Importance: "LOW", Group: documents, Doc: "The header that contains the version of a record's document. By default, the version is the record's offset."},
+			{Name: "drop.invalid.message", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: documents, Doc: "Whether to skip records that cannot be converted to a document. Otherwise, errors.tolerance decides."},
+			{Name: "topic.key.ignore", Type: connect.ListOption, Importance: "LOW", Group: documents, Doc: "The topics for which key.ignore is true."},
+			{Name: "topic.schema.ignore", Type: connect.ListOption, Importance: "LOW", Group: documents, Doc: "The topics for which schema.ignore is true."},
 			{Name: "data.stream.type", Default: "NONE", Allowed: []string{"NONE", "LOGS", "METRICS", "none", "logs", "metrics"}, Importance: "LOW", Group: documents, Doc: "The type of the data stream to write to, instead of an index."},
 			{Name: "data.stream.dataset", Default: "${topic}", Importance: "LOW", Group: documents, Doc: "The dataset of the data stream. ${topic} is replaced with the topic name."},
 			{Name: "data.stream.namespace", Default: "${topic}", Importance: "LOW", Group: documents, Doc: "The namespace of the data stream. ${topic} is replaced with the topic name."},
 		},
 	}
+}
+
+var behaviors = []string{"FAIL", "IGNORE", "WARN", "REPORT", "fail", "ignore", "warn", "report"}
+
+// skips reports whether one of the behaviors skips a record.
+func skips(behavior string) bool {
+	return strings.EqualFold(behavior, "IGNORE") || strings.EqualFold(behavior, "WARN")
 }
 
 var errURL = errors.New("use addresses such as https://search:9200")
@@ -69,12 +86,19 @@ type sink struct {
 	limit   int             // bulk.size.bytes
 	upsert  bool
 	nulls   string // behavior.on.null.values
-	skip    bool   // skip documents that the server rejects
+	stream  string // data.stream.type, in lower case
+	host    worker.Host
+	structs map[string]bool // the results of inspect, by index
+
+	keyless, schemaless []string // the topics whose keys or schemas are ignored
 
 	// These fields track the current batch. After an error, Put is called with the same batch and resumes where it
 	// stopped.
-	actions  []*action
-	rejected connect.Rejected
+	records   []*connect.Record
+	converted int // how many records have been converted to actions
+	actions   []*action
+	most      int // if not 0, the maximum number of actions in a request, while the sink looks for a bad one
+	rejected  connect.Rejected
 }
 
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
@@ -86,14 +110,22 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	}
 	s := &sink{
 		config: config, client: &http.Client{Transport: transport, Timeout: config.Milliseconds("read.timeout.ms")}, indexes: map[string]bool{},
-		limit: config.Int("bulk.size.bytes"), upsert: config["write.method"] == "UPSERT", nulls: strings.ToUpper(config["behavior.on.null.values"]),
-		skip: !strings.EqualFold(config["behavior.on.malformed.documents"], "FAIL"),
+		limit: config.Int("bulk.size.bytes"), nulls: strings.ToUpper(config["behavior.on.null.values"]), stream: strings.ToLower(config["data.stream.type"]),
+		upsert:  strings.EqualFold(cmp.Or(config["index.write.method"], config["write.method"]), "UPSERT"),
+		keyless: config.List("topic.key.ignore"), schemaless: config.List("topic.schema.ignore"), host: worker.HostOf(ctx), structs: map[string]bool{},
+	}
+	if s.limit < 0 {
+		s.limit = math.MaxInt
 	}
 	for _, address := range config.List("connection.url") {
 		s.nodes = append(s.nodes, strings.TrimSuffix(address, "/"))
 	}
-	_, err = s.send(ctx, "GET", "/", nil) // detects a wrong password early
-	return s, err
+	// This detects a wrong password early. The user needs no permission for the request.
+	if _, err = s.send(ctx, "GET", "/", nil); err != nil && !hasStatus(err, http.StatusForbidden) {
+		_ = s.Close()
+		return nil, err
+	}
+	return s, nil
 }
 
 func (s *sink) Close() error {
@@ -103,15 +135,11 @@ func (s *sink) Close() error {
 
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	if s.rejected == nil {
-		s.rejected = connect.Rejected{}
-		for i, r := range records {
-			a, err := s.action(r)
-			if err != nil {
-				s.rejected[i] = err
-			} else if a != nil {
-				a.record = i
-				s.actions = append(s.actions, a)
-			}
+		s.records, s.converted, s.most, s.rejected = records, 0, 0, connect.Rejected{}
+	}
+	for ; s.converted < len(records); s.converted++ {
+		if err := s.convert(ctx, s.converted); err != nil {
+			return err
 		}
 	}
 	for len(s.actions) > 0 {
@@ -120,9 +148,40 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 		}
 	}
 	rejected := s.rejected
-	s.rejected = nil
+	s.records, s.rejected = nil, nil
 	if len(rejected) > 0 {
 		return rejected
 	}
 	return nil
+}
+
+// convert adds the action for a record of the batch.
+func (s *sink) convert(ctx context.Context, record int) error {
+	a, err := s.action(s.records[record])
+	if err != nil {
+		isMalformed := errors.As(err, &malformed{}) && skips(s.config["behavior.on.malformed.documents"])
+		s.refuse(record, err, isMalformed || s.config.Bool("drop.invalid.message") && !errors.Is(err, errNoValue))
+		return nil
+	}
+	if a == nil {
+		return nil
+	}
+	if _, inspected := s.structs[a.index]; a.numeric && !inspected {
+		if err := s.inspect(ctx, a.index); err != nil {
+			return err
+		}
+		return s.convert(ctx, record)
+	}
+	a.record = record
+	s.actions = append(s.actions, a)
+	return nil
+}
+
+// refuse skips or rejects a record of the batch.
+func (s *sink) refuse(record int, reason error, skip bool) {
+	if skip {
+		s.host.SkipRecord(s.records[record], reason)
+	} else {
+		s.rejected[record] = reason
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/search"
 )
 
@@ -69,5 +70,29 @@ func TestRoutedRecordsKeepTheirIdentity(t *testing.T) {
 		if id := <-ids; !strings.Contains(id, origin+"+0+0") {
 			t.Errorf("the record from %s was sent as %s", origin, id)
 		}
+	}
+}
+
+// TestOneDocumentFailsWholeRequest writes to a server that answers 400 if any document of a request is bad.
+func TestOneDocumentFailsWholeRequest(t *testing.T) {
+	written := 0
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if strings.Contains(string(body), `"_id":"7"`) {
+			http.Error(w, `{"error":{"type":"action_request_validation_exception","reason":"Validation Failed"}}`, http.StatusBadRequest)
+			return
+		}
+		count := strings.Count(string(body), "_id")
+		written += count
+		fmt.Fprintf(w, `{"items":[%s]}`, strings.TrimSuffix(strings.Repeat(`{"index":{"status":201}},`, count), ","))
+	}))
+	defer server.Close()
+	var records []*connect.Record
+	for i := range 20 {
+		records = append(records, connecttest.Record("t", i, int32(i), map[string]any{}))
+	}
+	err := connecttest.OpenSink(t, search.Plugins("1")[0], connect.Config{"connection.url": server.URL}).Put(t.Context(), records)
+	if rejected, _ := err.(connect.Rejected); len(rejected) != 1 || rejected[7] == nil || written != 19 {
+		t.Errorf("wrote %d documents: %v", written, err)
 	}
 }
