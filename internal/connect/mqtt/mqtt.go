@@ -23,14 +23,15 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/keystore"
+	"github.com/gregorhq/gregor/internal/connect/transient"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // Plugins returns the source and the sink.
 func Plugins(version string) []*connect.Plugin {
 	return []*connect.Plugin{
-		{Class: "io.confluent.connect.mqtt.MqttSourceConnector", Version: version, Source: newSource, Tasks: worker.Numbered, Options: slices.Concat(commonOptions, sourceOptions)},
-		{Class: "io.confluent.connect.mqtt.MqttSinkConnector", Version: version, Sink: newSink, Options: slices.Concat(commonOptions, sinkOptions)},
+		{Class: "io.confluent.connect.mqtt.MqttSourceConnector", Version: version, Source: newSource, Tasks: worker.Numbered, Options: slices.Concat(commonOptions, sourceOptions), Others: others},
+		{Class: "io.confluent.connect.mqtt.MqttSinkConnector", Version: version, Sink: newSink, Options: slices.Concat(commonOptions, sinkOptions), Others: others},
 	}
 }
 
@@ -147,6 +148,26 @@ var refusals = map[byte]string{
 	packets.ConnackNotAuthorized:              "the server rejected the login; check mqtt.username and mqtt.password",
 	packets.ConnackBanned:                     "the server has banned the client",
 	packets.ConnackBadAuthenticationMethod:    "the server does not accept user names and passwords",
+	packets.ConnackMalformedPacket:            "the server finds the login malformed; check mqtt.client.id and mqtt.username",
+	packets.ConnackProtocolError:              "the server finds the login malformed; check mqtt.client.id and mqtt.username",
+}
+
+// dismissals maps the reason codes with which a server would end each new connection too to explanations for the user.
+var dismissals = map[byte]string{
+	packets.DisconnectNotAuthorized:                     "the user is not authorized",
+	packets.DisconnectTopicFilterInvalid:                "the server does not accept mqtt.topics",
+	packets.DisconnectRetainNotSupported:                "the server does not support mqtt.retained.enabled",
+	packets.DisconnectQoSNotSupported:                   "the server does not support this mqtt.qos",
+	packets.DisconnectSharedSubscriptionNotSupported:    "the server does not support shared subscriptions; set tasks.max=1",
+	packets.DisconnectWildcardSubscriptionsNotSupported: "the server does not support wildcards in mqtt.topics",
+}
+
+// dismissed returns the error for a connection that the server has ended with a reason code.
+func dismissed(code byte) error {
+	if reason := dismissals[code]; reason != "" {
+		return fmt.Errorf("the server closed the connection: %s", reason)
+	}
+	return &connect.RetryError{Err: fmt.Errorf("the server closed the connection with reason code %#x", code)}
 }
 
 // client is a logged-in connection to a server.
@@ -191,6 +212,9 @@ func login(ctx context.Context, config connect.Config, inbox *inbox, options pah
 			}
 		}
 		failures = append(failures, fmt.Errorf("connect to %s: %w", address, err))
+	}
+	if !slices.ContainsFunc(failures, func(err error) bool { return transient.Is(transient.Network(err)) }) {
+		return nil, errors.Join(failures...)
 	}
 	return nil, &connect.RetryError{Err: errors.Join(failures...)}
 }

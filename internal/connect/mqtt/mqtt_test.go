@@ -13,6 +13,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/connecttest"
 )
 
 func TestFilters(t *testing.T) {
@@ -179,6 +180,33 @@ func TestLowerQoSStopsTask(t *testing.T) {
 		var retry *connect.RetryError
 		if (err == nil) != valid || errors.As(err, &retry) {
 			t.Errorf("mqtt.qos=%s: got %T: %[2]v", qos, err)
+		}
+	}
+}
+
+// TestPanicFailsTask gives a source a session without a client, which makes the goroutine that subscribes panic.
+func TestPanicFailsTask(t *testing.T) {
+	s := &source{inbox: newInbox(), sessions: []*session{{wanted: []string{"a"}, stored: []string{"a"}}}}
+	var retry *connect.RetryError
+	if _, err := s.Poll(t.Context()); err == nil || errors.As(err, &retry) || !strings.Contains(err.Error(), "panicked") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestReasonCodes(t *testing.T) {
+	for code, want := range map[byte]string{0x00: "written", 0x10: "written", 0x80: "retried", 0x87: "failed", 0x90: "rejected", 0x91: "retried", 0x97: "retried", 0x99: "rejected"} {
+		address := listen(t, func(received packets.Packet) []io.WriterTo {
+			switch p := received.(type) {
+			case *packets.Connect:
+				return []io.WriterTo{&packets.Connack{Properties: &packets.Properties{}}}
+			case *packets.Publish:
+				return []io.WriterTo{&packets.Puback{PacketID: p.PacketID, ReasonCode: code, Properties: &packets.Properties{}}}
+			}
+			return nil
+		})
+		sink := connecttest.OpenSink(t, Plugins("1")[1], connect.Config{"mqtt.server.uri": address})
+		if err := sink.Put(t.Context(), []*connect.Record{{Topic: "t", Value: "x"}}); connecttest.Outcome(err) != want {
+			t.Errorf("%#x: the record is not %s: %v", code, want, err)
 		}
 	}
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/eclipse/paho.golang/packets"
@@ -14,6 +16,9 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/transient"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 var sinkOptions = []connect.Option{
@@ -27,8 +32,12 @@ type sink struct {
 	values  convert.Plain
 	timeout time.Duration
 
-	client *client // nil after an error
-	state  *state.State
+	client  *client // nil after an error
+	state   *state.State
+	goodbye chan byte // the reason code with which the server has closed the client's connection
+	// singly is true if the last attempt to write a batch failed. Servers close the connection if they do not accept a
+	// message, so the next attempt sends one message at a time, to find out whether one of them is the cause.
+	singly bool
 }
 
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
@@ -42,7 +51,18 @@ func (s *sink) connect(ctx context.Context) (err error) {
 		return nil
 	}
 	s.state = state.NewInMemory()
-	if s.client, err = login(ctx, s.config, nil, paho.ClientConfig{Session: s.state}, &paho.Connect{CleanStart: true, Properties: &paho.ConnectProperties{}}); err != nil {
+	goodbye := make(chan byte, 1)
+	s.goodbye = goodbye
+	options := paho.ClientConfig{Session: s.state, OnServerDisconnect: func(d *paho.Disconnect) {
+		_ = worker.Guard(func() error { // without a reason code, the sink still notices that the connection is closed
+			select {
+			case goodbye <- d.ReasonCode:
+			default:
+			}
+			return nil
+		})
+	}}
+	if s.client, err = login(ctx, s.config, nil, options, &paho.Connect{CleanStart: true, Properties: &paho.ConnectProperties{}}); err != nil {
 		return err
 	}
 	switch limits := s.client.answer.Properties; {
@@ -73,8 +93,12 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
-	rejected, err := s.write(ctx, records)
-	if err != nil {
+	write := s.write
+	if s.singly {
+		write = s.writeSingly
+	}
+	rejected, err := write(ctx, records)
+	if s.singly = err != nil; err != nil {
 		_ = s.Close()
 		return err
 	}
@@ -82,6 +106,42 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 		return rejected
 	}
 	return nil
+}
+
+// badMessage lists the reason codes with which a server closes the connection because of a single message.
+var badMessage = []byte{
+	packets.DisconnectMalformedPacket, packets.DisconnectProtocolError, packets.DisconnectTopicNameInvalid, packets.DisconnectPacketTooLarge, packets.DisconnectPayloadFormatInvalid,
+}
+
+// writeSingly is like write, but waits for the acknowledgement of each message before it sends the next one.
+func (s *sink) writeSingly(ctx context.Context, records []*connect.Record) (connect.Rejected, error) {
+	rejected := connect.Rejected{}
+	for i := range records {
+		if err := s.connect(ctx); err != nil {
+			return nil, err
+		}
+		one, err := s.write(ctx, records[i:i+1])
+		if one[0] != nil {
+			rejected[i] = one[0]
+		}
+		if err == nil {
+			continue
+		}
+		if !transient.Is(err) {
+			return nil, err
+		}
+		select {
+		case <-time.After(time.Second): // the library reports the reason code after it has closed the connection
+			return nil, err
+		case code := <-s.goodbye:
+			if !slices.Contains(badMessage, code) || qos(s.config) == 0 { // without acknowledgements, an earlier message can be the cause
+				return nil, dismissed(code)
+			}
+			rejected[i] = fmt.Errorf("the server does not accept the topic or the payload; it closed the connection with reason code %#x", code)
+			_ = s.Close()
+		}
+	}
+	return rejected, nil
 }
 
 // sent is a message that the server has to acknowledge.
@@ -142,7 +202,8 @@ func outcome(answer packets.ControlPacket, topic string) (refusal, err error) {
 		code = a.ReasonCode
 	case *packets.Pubrec:
 		code = a.ReasonCode
-	case *packets.Pubcomp: // the server has the message
+	case *packets.Pubcomp:
+		code = a.ReasonCode
 	default:
 		return nil, &connect.RetryError{Err: errors.New("connection closed before the server acknowledged all messages")}
 	}
@@ -153,6 +214,8 @@ func outcome(answer packets.ControlPacket, topic string) (refusal, err error) {
 		return nil, fmt.Errorf("the user is not authorized to publish to MQTT topic %s", topic)
 	case code == packets.PubackQuotaExceeded:
 		return nil, &connect.RetryError{Err: errors.New("the server's message quota is exceeded")}
+	case code == packets.PubackUnspecifiedError || code == packets.PubrecPacketIdentifierInUse || code == packets.PubcompPacketIdentifierNotFound:
+		return nil, &connect.RetryError{Err: fmt.Errorf("the server failed to take a message, with reason code %#x", code)}
 	}
 	return fmt.Errorf("the server rejected the message with reason code %#x", code), nil
 }
@@ -162,17 +225,24 @@ const largestPacket = 268_435_455
 
 // message returns the message for a record.
 func (s *sink) message(r *connect.Record) (*packets.Publish, error) {
-	key, err := convert.KeyText(r.Key)
+	key, err := convert.KeyUTF8(r.Key)
 	if err != nil && strings.Contains(s.topic, "${key}") {
 		return nil, err
 	}
 	topic := strings.NewReplacer("${topic}", r.Topic, "${key}", key).Replace(s.topic)
-	if topic == "" || len(topic) > 65535 || strings.ContainsAny(topic, "+#\x00") || !utf8.ValidString(topic) {
-		return nil, fmt.Errorf("invalid MQTT topic %.100q: it must be UTF-8 text of 1 to 65535 bytes without +, # or NUL", topic)
+	if topic == "" || len(topic) > 65535 || strings.ContainsFunc(topic, notInTopic) || !utf8.ValidString(topic) {
+		return nil, fmt.Errorf("invalid MQTT topic %.100q: it must be UTF-8 text of 1 to 65535 bytes without +, # or control characters", topic)
+	}
+	if topic[0] == '$' && strings.HasPrefix(s.topic, "${key}") {
+		return nil, fmt.Errorf("invalid MQTT topic %.100q: topics that begin with $ are reserved for the server", topic)
 	}
 	m := &packets.Publish{Topic: topic, QoS: qos(s.config), Retain: s.config.Bool("mqtt.retained.enabled"), Properties: &packets.Properties{}}
 	if r.Value != nil {
-		if m.Payload, err = s.values.Encode(r.ValueSchema, r.Value); err != nil {
+		row := debezium.Available(r.ValueSchema, r.Value)
+		if len(row.Missing) > 0 && m.Retain {
+			return nil, debezium.Unsent(row.Missing[0], "a retained message replaces all fields")
+		}
+		if m.Payload, err = s.values.Encode(row.Schema, row.Value); err != nil {
 			return nil, err
 		}
 	}
@@ -184,4 +254,10 @@ func (s *sink) message(r *connect.Record) (*packets.Publish, error) {
 		return nil, fmt.Errorf("the message is %d bytes, but the server accepts at most %d", size, limit)
 	}
 	return m, nil
+}
+
+// notInTopic reports whether a character is a wildcard, or one that makes servers close the connection (MQTT 5, section
+// 1.5.4).
+func notInTopic(r rune) bool {
+	return r == '+' || r == '#' || unicode.IsControl(r) || r >= 0xfdd0 && unicode.Is(unicode.Noncharacter_Code_Point, r)
 }

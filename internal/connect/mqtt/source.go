@@ -46,8 +46,9 @@ const (
 	sessionExpiry = 7 * 24 * 60 * 60
 	// maxUnacknowledged is the maximum number of unacknowledged messages that the server may have in flight.
 	maxUnacknowledged = 2000
-	// maxPacket is the size of the largest message that the connector accepts. The server drops larger ones.
-	maxPacket = 16 << 20
+	// maxPayload is the size of the largest message that the connector writes to Kafka. The connector does not tell the
+	// server about this limit, because the server would then drop larger messages without a trace.
+	maxPayload = 16 << 20
 )
 
 // source is a task that receives messages. It acknowledges them once they have been written to Kafka.
@@ -63,7 +64,7 @@ type source struct {
 	sessions   []*session
 	subscribed chan subscriptions // the result of subscribe; nil until Poll has started subscribe
 	taken      []message          // the messages that the last call to Poll returned
-	lost       chan error         // why a connection was lost
+	lost       chan error         // why the task has to end
 }
 
 // subscriptions is the result of source.subscribe.
@@ -137,20 +138,28 @@ func (s *source) open(ctx context.Context, config connect.Config, n *session) er
 	options := paho.ClientConfig{
 		Session: lateAcknowledgements{n.state},
 		OnPublishReceived: []func(paho.PublishReceived) (bool, error){func(p paho.PublishReceived) (bool, error) {
-			s.inbox.add(message{p.Packet, n})
+			s.guard(func() error {
+				s.inbox.add(message{p.Packet, n})
+				return nil
+			})
 			return true, nil
 		}},
-		OnClientError: s.end,
+		OnClientError: func(err error) {
+			s.guard(func() error {
+				return &connect.RetryError{Err: fmt.Errorf("lost the connection to the server: %w", err)}
+			})
+		},
 		OnServerDisconnect: func(d *paho.Disconnect) {
-			if d.ReasonCode == packets.DisconnectSessionTakenOver {
-				s.end(fmt.Errorf("another client connected with client ID %s; if it does not belong to this connector, set mqtt.client.id", n.id))
-			} else {
-				s.end(fmt.Errorf("the server closed the connection with reason code %#x", d.ReasonCode))
-			}
+			s.guard(func() error {
+				if d.ReasonCode == packets.DisconnectSessionTakenOver {
+					return &connect.RetryError{Err: fmt.Errorf("another client connected with client ID %s; if it does not belong to this connector, set mqtt.client.id", n.id)}
+				}
+				return dismissed(d.ReasonCode)
+			})
 		},
 	}
 	request := &paho.Connect{ClientID: n.id, CleanStart: config.Bool("mqtt.clean.session.enabled"), Properties: &paho.ConnectProperties{
-		ReceiveMaximum: paho.Uint16(maxUnacknowledged), MaximumPacketSize: paho.Uint32(maxPacket),
+		ReceiveMaximum: paho.Uint16(maxUnacknowledged),
 	}}
 	if !request.CleanStart {
 		request.Properties.SessionExpiryInterval = paho.Uint32(sessionExpiry)
@@ -163,14 +172,19 @@ func (s *source) open(ctx context.Context, config connect.Config, n *session) er
 	if !request.CleanStart && !n.client.answer.SessionPresent && len(n.stored) > 0 {
 		worker.HostOf(ctx).Logger.Warn("the server lost the connector's session; messages may have been lost", "client", n.id)
 	}
+	if kept := n.client.answer.Properties.SessionExpiryInterval; !request.CleanStart && kept != nil && *kept < sessionExpiry {
+		worker.HostOf(ctx).Logger.Warn("the server limits how long it keeps messages for a disconnected connector", "client", n.id, "seconds", *kept)
+	}
 	return nil
 }
 
-// end makes Poll return an error.
-func (s *source) end(err error) {
-	select {
-	case s.lost <- err:
-	default:
+// guard calls a function on one of the library's goroutines. If the function fails or panics, Poll returns the error.
+func (s *source) guard(f func() error) {
+	if err := worker.Guard(f); err != nil {
+		select {
+		case s.lost <- err:
+		default:
+		}
 	}
 }
 
@@ -195,8 +209,12 @@ func (s *source) subscribe(ctx context.Context) (records []connect.SourceRecord,
 			return nil, err
 		}
 		if obsolete := without(n.stored, n.wanted); len(obsolete) > 0 {
-			if _, err := n.client.Unsubscribe(ctx, &paho.Unsubscribe{Topics: obsolete}); err != nil {
-				return nil, &connect.RetryError{Err: fmt.Errorf("unsubscribe from %s: %w", strings.Join(obsolete, ", "), err)}
+			if answer, err := n.client.Unsubscribe(ctx, &paho.Unsubscribe{Topics: obsolete}); err != nil {
+				err = fmt.Errorf("unsubscribe from %s: %w", strings.Join(obsolete, ", "), err)
+				if answer != nil && slices.Contains(answer.Reasons, packets.UnsubackNotAuthorized) {
+					return nil, err
+				}
+				return nil, &connect.RetryError{Err: err}
 			}
 			n.stored = n.wanted
 			records = append(records, n.position())
@@ -231,6 +249,8 @@ func (c *client) subscribe(ctx context.Context, filters []string, qos byte) erro
 		switch {
 		case reason == packets.SubackNotauthorized:
 			return fmt.Errorf("the user is not authorized to subscribe to %s", filters[i])
+		case reason == packets.SubackQuotaexceeded || reason == packets.SubackPacketIdentifierinuse:
+			return &connect.RetryError{Err: fmt.Errorf("the server postponed the subscription to %s with reason code %#x", filters[i], reason)}
 		case reason >= packets.SubackUnspecifiederror:
 			return fmt.Errorf("the server rejected the subscription to %s with reason code %#x", filters[i], reason)
 		case reason == 0 && qos > 0: // the reason code is the granted QoS
@@ -250,8 +270,12 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		// draining the inbox.
 		s.subscribed = make(chan subscriptions, 1)
 		go func() {
-			records, err := s.subscribe(context.Background()) // fails once Close disconnects
-			s.subscribed <- subscriptions{records, err}
+			var result subscriptions
+			result.err = worker.Guard(func() (err error) {
+				result.records, err = s.subscribe(context.Background()) // fails once Close disconnects
+				return err
+			})
+			s.subscribed <- result
 		}()
 	}
 	select {
@@ -260,13 +284,21 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	case result := <-s.subscribed:
 		return result.records, result.err
 	case err := <-s.lost:
-		return nil, &connect.RetryError{Err: fmt.Errorf("lost the connection to the server: %w", err)}
+		return nil, err
 	case <-s.inbox.arrived:
 	}
 	s.taken = s.inbox.take()
 	records := make([]connect.SourceRecord, len(s.taken))
 	for i, m := range s.taken {
 		records[i].Record = connect.Record{Topic: s.topic, KeySchema: textSchema, Key: m.Topic, ValueSchema: bytesSchema, Value: m.Payload}
+		if m.Properties != nil {
+			for _, p := range m.Properties.User {
+				records[i].Headers = append(records[i].Headers, connect.Header{Name: p.Key, Schema: textSchema, Value: p.Value})
+			}
+		}
+		if len(m.Payload) > maxPayload {
+			records[i].Err = fmt.Errorf("a message in MQTT topic %s has %d bytes, but the connector accepts at most %d", m.Topic, len(m.Payload), maxPayload)
+		}
 	}
 	return records, nil
 }
