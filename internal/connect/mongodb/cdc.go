@@ -6,16 +6,26 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // handlers contains a function for each Java class that change.data.capture.handler can name. Each function returns
-// what to write for a change record, or nil if there is nothing to write.
+// what to write for a change record, or nil if the record changes nothing.
 var handlers = map[string]func(*message) (mongo.WriteModel, error){
 	"com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.RdbmsHandler":             changeOfRow,
 	"com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.postgres.PostgresHandler": changeOfRow,
 	"com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.mysql.MysqlHandler":       changeOfRow,
 	"com.mongodb.kafka.connect.sink.cdc.debezium.mongodb.MongoDbHandler":         changeOfDocument,
 	"com.mongodb.kafka.connect.sink.cdc.mongodb.ChangeStreamHandler":             changeEvent,
+}
+
+// ignored is the error of a handler for a record that is not about a single document, such as the truncation of a table.
+// It contains the operation. The sink skips such a record.
+type ignored string
+
+func (i ignored) Error() string {
+	return fmt.Sprintf("change.data.capture.handler does not apply records with the operation %q", string(i))
 }
 
 // payload returns a document without the schema that JsonConverter may have written.
@@ -29,6 +39,9 @@ func payload(document bson.D) bson.D {
 // changeOfRow handles records from Debezium's relational database connectors. A row's primary key becomes the document
 // id.
 func changeOfRow(m *message) (mongo.WriteModel, error) {
+	if m.keyError != nil && !errors.Is(m.keyError, errNoFields) {
+		return nil, fmt.Errorf("record key: %w", m.keyError)
+	}
 	change := payload(m.value)
 	row, _ := lookup(change, "after").(bson.D)
 	op, _ := lookup(change, "op").(string)
@@ -39,6 +52,7 @@ func changeOfRow(m *message) (mongo.WriteModel, error) {
 	filter := byID(id)
 	if len(m.key) == 0 && (op == "u" || op == "d") {
 		before, _ := lookup(change, "before").(bson.D)
+		before, _ = available(before)
 		var err error
 		if filter, err = byFields(before); err != nil {
 			return nil, errors.New("the table has no primary key, and the change record has no old row in its before field")
@@ -56,33 +70,38 @@ func changeOfRow(m *message) (mongo.WriteModel, error) {
 		if id != nil {
 			row = append(bson.D{{Key: "_id", Value: id}}, row...)
 		}
-		return replace(filter, row), nil
+		row, missing := available(row)
+		if missing != "" && op == "c" {
+			return nil, debezium.Unsent(missing, "its primary key changed")
+		}
+		return keeping(missing, replace(filter, row))
 	case "d":
 		return remove(filter), nil
 	}
-	return nil, nil
+	return nil, ignored(op)
 }
 
 // changeOfDocument handles records from Debezium's MongoDB connector, which contain documents as JSON strings.
 func changeOfDocument(m *message) (mongo.WriteModel, error) {
 	text, _ := lookup(payload(m.key), "id").(string)
-	filter, err := decode(`{"_id": ` + text + `}`)
+	filter, err := parseJSON([]byte(`{"_id": ` + text + `}`))
 	if err != nil {
 		return nil, fmt.Errorf("the id field in the record key: %w", err)
 	}
 	change := payload(m.value)
-	switch op, _ := lookup(change, "op").(string); op {
+	op, _ := lookup(change, "op").(string)
+	switch op {
 	case "c", "r", "u":
 		after, ok := lookup(change, "after").(string)
 		if !ok {
 			return nil, errors.New("the change record has no new document in its after field; configure Debezium with capture.mode=change_streams_update_full")
 		}
-		document, err := decode(after)
+		document, err := parseJSON([]byte(after))
 		return replace(byID(lookup(filter, "_id")), document), err
 	case "d":
 		return remove(byID(lookup(filter, "_id"))), nil
 	}
-	return nil, nil
+	return nil, ignored(op)
 }
 
 // changeEvent handles MongoDB change stream events, which MongoSourceConnector writes.
@@ -90,7 +109,7 @@ func changeEvent(m *message) (mongo.WriteModel, error) {
 	key, _ := lookup(m.value, "documentKey").(bson.D)
 	kind, _ := lookup(m.value, "operationType").(string)
 	if key == nil { // the event is not about a document
-		return nil, nil
+		return nil, ignored(kind)
 	}
 	var filter bson.D
 	for _, e := range key { // in a sharded collection, the key also includes the shard key
@@ -102,10 +121,11 @@ func changeEvent(m *message) (mongo.WriteModel, error) {
 		return remove(filter), nil
 	case whole:
 		return replace(filter, document), nil
-	case kind != "update":
-		return nil, nil
 	}
-	description, _ := lookup(m.value, "updateDescription").(bson.D)
+	description, ok := lookup(m.value, "updateDescription").(bson.D)
+	if !ok {
+		return nil, fmt.Errorf("the %s event has neither the field fullDocument nor updateDescription", kind)
+	}
 	if cut, _ := lookup(description, "truncatedArrays").(bson.A); len(cut) > 0 {
 		return nil, errors.New("the event truncates an array but does not contain the whole document; set change.stream.full.document=updateLookup in the source")
 	}

@@ -1,6 +1,7 @@
 package mongodb
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"strings"
@@ -31,9 +32,9 @@ type collection struct{ database, name string }
 // newCopier finds the collections to copy. The caller has opened the change stream, but has not read from it yet.
 func (s *source) newCopier(ctx context.Context) (*copier, error) {
 	c := &copier{source: s, position: map[string]any{"_id": s.position()["_id"], "copy": "true"}}
-	expression, err := regexp.Compile(s.config["startup.mode.copy.existing.namespace.regex"])
+	expression, err := regexp.Compile(cmp.Or(s.config["startup.mode.copy.existing.namespace.regex"], s.config["copy.existing.namespace.regex"]))
 	if err != nil {
-		return nil, err
+		return nil, mistake{err}
 	}
 	databases := []string{s.config["database"]}
 	if databases[0] == "" {
@@ -60,9 +61,9 @@ func (s *source) newCopier(ctx context.Context) (*copier, error) {
 
 // pipeline returns the stages that turn documents into insert events, surrounded by the user's own stages.
 func (c collection) pipeline(config connect.Config) ([]bson.D, error) {
-	first, err := parsePipeline(config["startup.mode.copy.existing.pipeline"])
+	first, err := parsePipeline(cmp.Or(config["startup.mode.copy.existing.pipeline"], config["copy.existing.pipeline"]))
 	if err != nil {
-		return nil, err
+		return nil, mistake{err}
 	}
 	last, err := parsePipeline(config["pipeline"])
 	if err != nil {

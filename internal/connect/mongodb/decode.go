@@ -1,38 +1,46 @@
 package mongodb
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 var errNoFields = errors.New("it has no fields; use a converter for objects, such as JsonConverter, or strings that contain JSON objects")
 
+// decoder converts keys or values to documents.
+type decoder struct {
+	times string // submillisecond.handling.mode
+	// key is true for keys. Their decimals without a fixed scale stay documents, because they are part of stored ids.
+	key bool
+}
+
 // decode converts a key or value to a document. It returns nil for a null value. Strings are parsed as MongoDB Extended JSON, and
 // bytes as BSON or Extended JSON.
-func decode(value any) (document bson.D, err error) {
+func (d decoder) decode(schema *connect.Schema, value any) (document bson.D, err error) {
 	switch v := value.(type) {
 	case nil:
 		return nil, nil
 	case string:
-		if err := bson.UnmarshalExtJSON([]byte(v), false, &document); err != nil {
-			return nil, fmt.Errorf("%w: %w", errNoFields, err)
-		}
-		return document, nil
+		return parseJSON([]byte(v))
 	case []byte:
-		if bson.Raw(v).Validate() == nil {
-			return document, bson.Unmarshal(v, &document)
+		if bson.Raw(v).Validate() == nil && int(binary.LittleEndian.Uint32(v)) == len(v) {
+			err = bson.Unmarshal(v, &document)
+			return document, err
 		}
-		return decode(string(v))
+		return parseJSON(v)
 	}
-	converted, err := element(nil, value)
+	converted, err := d.element(schema, value)
 	if err != nil {
 		return nil, err
 	}
@@ -44,13 +52,16 @@ func decode(value any) (document bson.D, err error) {
 }
 
 // element converts a record value to a type that the MongoDB driver can encode as BSON.
-func element(schema *connect.Schema, value any) (any, error) {
-	if value != nil {
-		switch debezium.Logical(schema) {
-		case "date", "time", "timestamp", "zoned":
-			if t, ok := debezium.Time(schema, value); ok {
-				return bson.NewDateTimeFromTime(t), nil
-			}
+func (d decoder) element(schema *connect.Schema, value any) (any, error) {
+	if value == nil {
+		return nil, nil
+	}
+	switch debezium.Logical(schema) {
+	case "date", "time", "timestamp", "zoned":
+		return d.time(schema, value)
+	case "numeric":
+		if n, ok := debezium.Number(value); ok && !d.key {
+			value = n
 		}
 	}
 	switch v := value.(type) {
@@ -61,49 +72,87 @@ func element(schema *connect.Schema, value any) (any, error) {
 	case float32:
 		return float64(v), nil
 	case connect.Decimal:
-		return bson.ParseDecimal128(v.String())
+		return decimal(v.String())
 	case json.Number:
-		return bson.ParseDecimal128(string(v))
+		return decimal(string(v))
 	case []byte:
 		return bson.Binary{Data: v}, nil
 	case *connect.Struct:
-		document := bson.D{}
+		document := make(bson.D, len(v.Values))
 		for i, f := range v.Schema.Fields {
-			item, err := element(f.Schema, v.Values[i])
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", f.Name, err)
+			if err := d.field(&document[i], f.Name, f.Schema, v.Values[i]); err != nil {
+				return nil, err
 			}
-			document = append(document, bson.E{Key: f.Name, Value: item})
 		}
 		return document, nil
 	case map[string]any:
-		document := bson.D{}
-		for _, key := range slices.Sorted(maps.Keys(v)) {
-			item, err := element(itemsOf(schema), v[key])
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", key, err)
+		document := make(bson.D, len(v))
+		for i, key := range slices.Sorted(maps.Keys(v)) {
+			if err := d.field(&document[i], key, itemsOf(schema), v[key]); err != nil {
+				return nil, err
 			}
-			document = append(document, bson.E{Key: key, Value: item})
 		}
 		return document, nil
 	case map[any]any:
-		texts := map[string]any{}
-		for key, item := range v {
-			texts[fmt.Sprint(key)] = item
+		texts, err := convert.TextKeys(v)
+		if err != nil {
+			return nil, err
 		}
-		return element(schema, texts)
+		return d.element(schema, texts)
 	case []any:
-		array := bson.A{}
-		for _, item := range v {
-			converted, err := element(itemsOf(schema), item)
-			if err != nil {
-				return nil, err
+		array := make(bson.A, len(v))
+		for i, item := range v {
+			var err error
+			if array[i], err = d.element(itemsOf(schema), item); err != nil {
+				return nil, fmt.Errorf("[%d]: %w", i, err)
 			}
-			array = append(array, converted)
 		}
 		return array, nil
 	}
 	return value, nil
+}
+
+// field sets a field of a document. Debezium's placeholder for an unchanged value becomes a string, whatever its type.
+func (d decoder) field(e *bson.E, name string, schema *connect.Schema, value any) (err error) {
+	e.Key = name
+	if debezium.Unavailable(value) {
+		e.Value = string(debezium.DefaultPlaceholder)
+	} else if e.Value, err = d.element(schema, value); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+func decimal(text string) (any, error) {
+	n, err := bson.ParseDecimal128(text)
+	if err != nil {
+		return nil, fmt.Errorf("the number %.100s does not fit MongoDB's decimals, which have 34 digits; write it as a string", text)
+	}
+	return n, nil
+}
+
+// time converts a date, a time or a timestamp. A time of day is counted from the beginning of 1970.
+func (d decoder) time(schema *connect.Schema, value any) (any, error) {
+	if d.times == "string" && (debezium.Unit(schema) < time.Millisecond || debezium.Logical(schema) == "zoned") {
+		if text, ok := debezium.Text(schema, value); ok {
+			return text, nil
+		}
+	}
+	t, ok := debezium.Time(schema, value)
+	if since, isTime := debezium.Duration(schema, value); isTime {
+		t, ok = time.Unix(0, int64(since)), true
+	}
+	if ok && (t.Nanosecond()%1e6 == 0 || d.times == "truncate") {
+		return bson.NewDateTimeFromTime(t), nil
+	}
+	text, valid := debezium.Text(schema, value)
+	switch {
+	case !valid:
+		return value, nil
+	case !ok:
+		return nil, fmt.Errorf("the server's dates cannot hold %s", text)
+	}
+	return nil, fmt.Errorf("the server's dates cannot hold %s, because they count milliseconds; set submillisecond.handling.mode to truncate or string", text)
 }
 
 func itemsOf(schema *connect.Schema) *connect.Schema {

@@ -1,6 +1,7 @@
 package mongodb
 
 import (
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -59,6 +60,9 @@ func (e *encoder) encode(document bson.Raw) (*connect.Schema, any, error) {
 		return fields.Schema, fields, nil
 	case e.extended:
 		text, err := bson.MarshalExtJSON(document, true, false)
+		if err == nil && bytes.Contains(text, []byte(`\ufffd`)) { // the driver replaces invalid UTF-8
+			_, err = e.appendDocument(nil, document)
+		}
 		return textSchema, string(text), err
 	}
 	text, err := e.appendDocument(nil, document)
@@ -68,22 +72,22 @@ func (e *encoder) encode(document bson.Raw) (*connect.Schema, any, error) {
 // appendDocument appends a document as JSON. Like MongoDB's connector, it puts a space after each colon and comma.
 func (e *encoder) appendDocument(b []byte, document bson.Raw) ([]byte, error) {
 	elements, err := document.Elements()
+	if err != nil {
+		return nil, err
+	}
 	b = append(b, '{')
 	for i, element := range elements {
 		if i > 0 {
 			b = append(b, ", "...)
 		}
-		b = append(e.appendText(b, element.Key()), ": "...)
-		if err == nil {
-			b, err = e.appendValue(b, element.Value())
+		if b, err = e.json.AppendValue(b, nil, element.Key()); err == nil {
+			b, err = e.appendValue(append(b, ": "...), element.Value())
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", element.Key(), err)
 		}
 	}
-	return append(b, '}'), err
-}
-
-func (e *encoder) appendText(b []byte, text string) []byte {
-	b, _ = e.json.AppendValue(b, nil, text) // encoding a string cannot fail
-	return b
+	return append(b, '}'), nil
 }
 
 // appendValue appends a value. Types that JSON lacks become objects such as {"$oid": "..."}, or strings if the
@@ -91,7 +95,7 @@ func (e *encoder) appendText(b []byte, text string) []byte {
 func (e *encoder) appendValue(b []byte, value bson.RawValue) ([]byte, error) {
 	if text, name := plainText(value); name != "" {
 		if e.simple {
-			return e.appendText(b, text), nil
+			return e.json.AppendValue(b, nil, text)
 		}
 		switch value.Type {
 		case bson.TypeDateTime:
@@ -100,7 +104,8 @@ func (e *encoder) appendValue(b []byte, value bson.RawValue) ([]byte, error) {
 			subtype, _ := value.Binary()
 			return fmt.Appendf(b, `{"$binary": "%s", "$type": "%02x"}`, text, subtype), nil
 		}
-		return append(e.appendText(fmt.Appendf(b, `{"%s": `, name), text), '}'), nil
+		b, err := e.json.AppendValue(fmt.Appendf(b, `{"%s": `, name), nil, text)
+		return append(b, '}'), err
 	}
 	switch value.Type {
 	case bson.TypeEmbeddedDocument:
@@ -108,11 +113,13 @@ func (e *encoder) appendValue(b []byte, value bson.RawValue) ([]byte, error) {
 	case bson.TypeArray:
 		return e.appendArray(b, value.Array())
 	case bson.TypeString:
-		return e.appendText(b, value.StringValue()), nil
+		return e.json.AppendValue(b, nil, value.StringValue())
 	case bson.TypeBoolean:
 		return strconv.AppendBool(b, value.Boolean()), nil
 	case bson.TypeNull, bson.TypeUndefined:
-		return append(b, "null"...), nil
+		if e.simple || value.Type == bson.TypeNull {
+			return append(b, "null"...), nil
+		}
 	case bson.TypeInt32:
 		return strconv.AppendInt(b, int64(value.Int32()), 10), nil
 	case bson.TypeInt64:
@@ -198,7 +205,7 @@ func (e *encoder) fields(document bson.Raw, name string, optional bool) (*connec
 	for _, element := range elements {
 		field, value, err := e.field(element.Value(), name+"_"+element.Key())
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("%s: %w", element.Key(), err)
 		}
 		schema.Fields = append(schema.Fields, connect.Field{Name: element.Key(), Schema: field})
 		s.Values = append(s.Values, value)
@@ -232,7 +239,8 @@ func (e *encoder) field(value bson.RawValue, name string) (*connect.Schema, any,
 	case bson.TypeNull, bson.TypeUndefined:
 		return optionalText, nil, nil
 	case bson.TypeString:
-		return optionalText, value.StringValue(), nil
+		text := value.StringValue()
+		return optionalText, text, convert.CheckUTF8(text)
 	case bson.TypeBinary:
 		_, data := value.Binary()
 		return optionalBytes, slices.Clone(data), nil

@@ -42,9 +42,9 @@ var (
 var idStrategies = map[string]func(*settings, *message) (any, error){
 	"BsonOidStrategy":       func(_ *settings, m *message) (any, error) { return objectID(m.record), nil },
 	"KafkaMetaDataStrategy": func(_ *settings, m *message) (any, error) { return place(m.record), nil },
-	"FullKeyStrategy": func(_ *settings, m *message) (any, error) {
-		if m.keyError != nil { // the key is not a document, but a string or a number
-			return element(m.record.KeySchema, m.record.Key)
+	"FullKeyStrategy": func(s *settings, m *message) (any, error) {
+		if errors.Is(m.keyError, errNoFields) { // the key is not a document, but a string or a number
+			return s.decoder(true).element(m.record.KeySchema, m.record.Key)
 		}
 		return m.keyDocument()
 	},
@@ -58,11 +58,24 @@ var idStrategies = map[string]func(*settings, *message) (any, error){
 	"ProvidedInValueStrategy": func(_ *settings, m *message) (any, error) { return provided(m.value, "value") },
 	"PartialKeyStrategy": func(s *settings, m *message) (any, error) {
 		key, err := m.keyDocument()
-		return project(key, s.List(keyProjection+"list"), s.keeps(keyProjection)), err
+		if err != nil {
+			return nil, err
+		}
+		return s.partialID(key, keyProjection)
 	},
 	"PartialValueStrategy": func(s *settings, m *message) (any, error) {
-		return project(m.value, s.List(valueProjection+"list"), s.keeps(valueProjection)), nil
+		return s.partialID(m.value, valueProjection)
 	},
+}
+
+// partialID returns the fields of a document that a projection selects. If there were none, all such records would
+// replace the same document.
+func (s *settings) partialID(document bson.D, projection string) (any, error) {
+	id := project(document, s.List(projection+"list"), s.keeps(projection))
+	if len(id) == 0 {
+		return nil, fmt.Errorf("the record has no field for the document id; %slist is %q", projection, s.Config[projection+"list"])
+	}
+	return id, nil
 }
 
 // keyStrategies lists the id strategies that need only the key. Only these strategies can find the document for a

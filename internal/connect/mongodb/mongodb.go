@@ -19,6 +19,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/keystore"
@@ -28,8 +29,8 @@ import (
 func Plugins(version string) []*connect.Plugin {
 	const javaPackage = "com.mongodb.kafka.connect."
 	return []*connect.Plugin{
-		{Class: javaPackage + "MongoSourceConnector", Version: version, Source: newSource, Options: slices.Concat(commonOptions, sourceOptions)},
-		{Class: javaPackage + "MongoSinkConnector", Version: version, Sink: newSink, Check: checkSink, Options: slices.Concat(commonOptions, sinkOptions)},
+		{Class: javaPackage + "MongoSourceConnector", Version: version, Source: newSource, Options: slices.Concat(commonOptions, sourceOptions), Others: sourceOthers},
+		{Class: javaPackage + "MongoSinkConnector", Version: version, Sink: newSink, Check: checkSink, Options: slices.Concat(commonOptions, sinkOptions), Others: sinkOthers()},
 	}
 }
 
@@ -80,6 +81,9 @@ func open(config connect.Config) (*mongo.Client, error) {
 		}
 	}
 	o := options.Client().SetAppName("gregor").SetTimeout(timeout).ApplyURI(config["connection.uri"])
+	if !o.WriteConcern.Acknowledged() { // with w=0, the sink would not learn of errors
+		o.SetWriteConcern(writeconcern.W1())
+	}
 	authorities := keystore.File{Path: config["connection.ssl.truststore"], Password: config["connection.ssl.truststorePassword"]}
 	key := keystore.File{Path: config["connection.ssl.keystore"], Password: config["connection.ssl.keystorePassword"]}
 	if authorities.Path+key.Path != "" {
@@ -106,15 +110,29 @@ const (
 	codeInvalidResumeToken   = 260
 	codeChangeStreamFatal    = 280
 	codeHistoryLost          = 286
+	codeTooLarge             = 10334
 	codeNoReplicaSet         = 40573
 )
 
 var (
 	// temporaryLabels are the labels of transient errors.
-	temporaryLabels = []string{"RetryableWriteError", "ResumableChangeStreamError", "TransientTransactionError", "NetworkError"}
+	temporaryLabels = []string{"RetryableWriteError", "ResumableChangeStreamError", "TransientTransactionError", "NetworkError", "SystemOverloadedError"}
 	// temporaryCodes are the codes of transient errors. Some server versions return them without a label.
-	temporaryCodes = []int{6, 7, 43, 50, 63, 64, 89, 91, 133, 150, 175, 189, 234, 237, 262, 9001, 10107, 11600, 11601, 11602, 13388, 13435, 13436}
+	temporaryCodes = []int{
+		6, 7, 89, 202, 384, 9001, // the network between the servers
+		91, 133, 134, 189, 10107, 11600, 11602, 13435, 13436, // shutdowns and elections
+		63, 150, 234, 249, 13388, // a shard's data has moved
+		43, 175, 237, 11601, // the cursor or the operation was ended
+		24, 46, 50, 64, 112, 262, // timeouts, locks and conflicts
+		365, 371, 402, 462, 14031, // overload, blocked writes and a full disk
+	}
+	// collectionCodes are the codes of permanent errors that would recur for each document: a missing permission, an
+	// invalid name, a view, a time series collection or an exhausted quota.
+	collectionCodes = []int{codeUnauthorized, 20, 26, 72, 73, 166, 8000, 12501}
 )
+
+// mistake is an error that the user has to correct, and that does not come from the server.
+type mistake struct{ error }
 
 // explain adds advice for the user to an error. It returns a *connect.RetryError for transient errors.
 func explain(err error) error {
@@ -126,12 +144,18 @@ func explain(err error) error {
 	wrongLogin := known && refused.HasErrorCode(codeAuthenticationFailed)
 	temporary := mongo.IsTimeout(err) || known && (slices.ContainsFunc(temporaryLabels, refused.HasErrorLabel) || slices.ContainsFunc(temporaryCodes, refused.HasErrorCode))
 	switch {
+	case errors.As(err, &mistake{}) || strings.Contains(err.Error(), "tls: failed to verify certificate"): // the driver keeps only the text
+		return err
+	case errors.Is(err, mongo.ErrMissingResumeToken) || strings.Contains(err.Error(), "modified by the pipeline"):
+		return fmt.Errorf("the pipeline must keep the _id field of each event: %w", err)
 	case wrongLogin || !temporary && strings.Contains(err.Error(), "auth error"):
 		// Transient errors do not count as a rejected login, because an "auth error" also occurs if the server stops
 		// during the login.
 		return fmt.Errorf("the server rejected the login; check the user name and password in connection.uri: %w", err)
 	case temporary || !known:
 		return &connect.RetryError{Err: err}
+	case refused.HasErrorCode(codeTooLarge):
+		return fmt.Errorf("a change event or a request has more than 16 MB; in a source, remove updateDescription or large fields with the pipeline option: %w", err)
 	case refused.HasErrorCode(codeNoReplicaSet):
 		return fmt.Errorf("the server is not part of a replica set, and only replica sets have change streams; start it with --replSet: %w", err)
 	case slices.ContainsFunc([]int{codeHistoryLost, codeChangeStreamFatal, codeInvalidResumeToken}, refused.HasErrorCode):

@@ -14,6 +14,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 func TestTopics(t *testing.T) {
@@ -78,7 +79,7 @@ func TestJSON(t *testing.T) {
 	// The sink understands what the source writes.
 	e := newEncoder(connect.Config{"output.format.value": "json"}, "value")
 	_, text, _ := e.encode(sample(t))
-	again, err := decode(text)
+	again, err := decoder{}.decode(nil, text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,6 +158,7 @@ func TestModels(t *testing.T) {
 		"id in value":     {nil, `{"a": 1, "_id": 2}`, nil, `{"_id":{"$eq":2}}`, `{"_id":2,"a":1}`},
 		"offset":          {nil, map[string]any{"a": int64(1)}, connect.Config{"document.id.strategy": "KafkaMetaDataStrategy"}, `{"_id":{"$eq":"t#0#7"}}`, `{"_id":"t#0#7","a":1}`},
 		"plain key":       {"k", `{"a": 1}`, connect.Config{"document.id.strategy": "FullKeyStrategy"}, `{"_id":{"$eq":"k"}}`, `{"_id":"k","a":1}`},
+		"key with braces": {"{user}:1", `{"a": 1}`, connect.Config{"document.id.strategy": "FullKeyStrategy"}, `{"_id":{"$eq":"{user}:1"}}`, `{"_id":"{user}:1","a":1}`},
 		"key":             {key, `{"a": 1}`, connect.Config{"document.id.strategy": "FullKeyStrategy"}, `{"_id":{"$eq":{"id":5}}}`, `{"_id":{"id":5},"a":1}`},
 		"operator in key": {`{"$gt": ""}`, nil, connect.Config{"document.id.strategy": "FullKeyStrategy", "delete.on.null.values": "true"}, `{"_id":{"$eq":{"$gt":""}}}`, ``},
 		"business key": {nil, `{"a": {"b": 1, "c": 2}, "d": 3}`, connect.Config{
@@ -315,6 +317,17 @@ func TestParsePosition(t *testing.T) {
 		resume, err := parsePosition(test.position)
 		if (err == nil) != test.valid || resume == nil != (test.resume == "") || resume != nil && resume.String() != test.resume {
 			t.Errorf("%v: got %s, %v", test.position, resume, err)
+		}
+	}
+}
+
+func TestOverridesAreTreatedLikeTheirOptions(t *testing.T) {
+	for option, want := range map[string]connect.Treatment{
+		"collection": connect.Implemented, "writemodel.strategy": connect.Implemented, valueProjection + "list": connect.Implemented,
+		"value.projection.list": connect.Protective, "delete.writemodel.strategy": connect.Refused, "rate.limiting.timeout": connect.Harmless,
+	} {
+		if got, _, _ := worker.Treat(sinkOthers(), "topic.override.a.b."+option, "x"); got != want {
+			t.Errorf("%s is %s, want %s", option, got, want)
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 const (
@@ -35,6 +37,8 @@ var sinkOptions = []connect.Option{
 		Doc: "Whether a record replaces its document (DefaultWriteModelStrategy), updates only the fields that it contains (UpdateOneDefaultStrategy), or deletes the document. With ReplaceOneBusinessKeyStrategy, the fields of the id from document.id.strategy are used to find the document, and the document keeps its existing _id."},
 	{Name: "delete.on.null.values", Type: connect.BoolOption, Default: "false", Group: documentGroup, Doc: "Whether a record without a value deletes the document with its key."},
 	{Name: "change.data.capture.handler", Group: documentGroup, Check: checkHandler, Doc: "The kind of change records in the topic, such as com.mongodb.kafka.connect.sink.cdc.debezium.rdbms.RdbmsHandler. The sink then applies these changes."},
+	{Name: "submillisecond.handling.mode", Default: "reject", Allowed: []string{"reject", "truncate", "string"}, Group: documentGroup,
+		Doc: "What to do with times that are more precise than MongoDB's dates: reject the record, cut off the microseconds, or write all values of such types as strings."},
 	{Name: "bulk.write.ordered", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: documentGroup, Doc: "Whether the server writes each collection's documents in record order."},
 	{Name: "max.batch.size", Type: connect.IntOption, Default: "0", Importance: "LOW", Group: documentGroup, Doc: "The maximum number of documents in a request. 0 means no limit."},
 }
@@ -86,6 +90,11 @@ type settings struct {
 // keeps reports whether a projection's list names the fields to keep (an allowlist) rather than those to drop.
 func (s *settings) keeps(projection string) bool { return s.Config[projection+"type"] != "blocklist" }
 
+// decoder returns the decoder for keys or for values.
+func (s *settings) decoder(key bool) decoder {
+	return decoder{s.Config["submillisecond.handling.mode"], key}
+}
+
 // settingsFor returns the options for a topic.
 func settingsFor(config connect.Config, topic string) connect.Config {
 	own := connect.Config{}
@@ -122,6 +131,7 @@ func checkSink(_ context.Context, config connect.Config) (map[string]string, err
 }
 
 type sink struct {
+	host   worker.Host
 	config connect.Config
 	client *mongo.Client
 	topics map[string]*settings
@@ -136,7 +146,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 		_ = disconnect(client)
 		return nil, explain(err)
 	}
-	return &sink{config: config, client: client, topics: map[string]*settings{}}, nil
+	return &sink{host: worker.HostOf(ctx), config: config, client: client, topics: map[string]*settings{}}, nil
 }
 
 func (s *sink) Close() error { return disconnect(s.client) }
@@ -168,6 +178,10 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	var topics []string // in record order
 	for i, r := range records {
 		model, err := s.settings(r.Topic).model(r)
+		if _, ok := err.(ignored); ok {
+			s.host.SkipRecord(r, err)
+			continue
+		}
 		if err != nil {
 			rejected[i] = err
 			continue
@@ -198,12 +212,17 @@ const largestDocument = 16 << 20
 func (s *settings) model(r *connect.Record) (mongo.WriteModel, error) {
 	m := &message{record: r}
 	var err error
-	if m.value, err = decode(r.Value); err != nil {
+	m.key, m.keyError = s.decoder(true).decode(r.KeySchema, r.Key)
+	value, handler := r.Value, handlers[s.Config["change.data.capture.handler"]]
+	if change, ok := value.(*connect.Struct); ok && handler != nil && len(m.key) > 0 && change.Schema.Field("before") >= 0 {
+		// The key finds the document, so a value in the old row is no reason to reject the record.
+		value = (&connect.Struct{Schema: change.Schema, Values: slices.Clone(change.Values)}).Set("before", nil)
+	}
+	if m.value, err = s.decoder(false).decode(r.ValueSchema, value); err != nil {
 		return nil, fmt.Errorf("record value: %w", err)
 	}
-	m.key, m.keyError = decode(r.Key)
 	var model mongo.WriteModel
-	if handler := handlers[s.Config["change.data.capture.handler"]]; handler != nil {
+	if handler != nil {
 		if m.value == nil { // a tombstone: Debezium writes it after a deletion, so that compaction removes the key
 			return nil, nil
 		}
@@ -214,34 +233,40 @@ func (s *settings) model(r *connect.Record) (mongo.WriteModel, error) {
 	if err != nil {
 		return nil, err
 	}
+	return model, encodeModel(model)
+}
+
+// encodeModel converts the documents of a model to BSON. If this were left to the driver, an error would fail the whole
+// batch, or look like a temporary one.
+func encodeModel(model mongo.WriteModel) error {
 	var documents []*any
 	switch m := model.(type) {
 	case *mongo.ReplaceOneModel:
 		documents = []*any{&m.Filter, &m.Replacement}
-		if d, ok := m.Replacement.(bson.D); ok && len(d) > 0 && strings.HasPrefix(d[0].Key, "$") {
-			return nil, fmt.Errorf("invalid document: its first field %q begins with a dollar sign", d[0].Key)
+		if err := checkReplacement(m.Replacement.(bson.D)); err != nil {
+			return err
 		}
 	case *mongo.UpdateOneModel:
 		documents = []*any{&m.Filter, &m.Update}
 	case *mongo.DeleteOneModel:
 		documents = []*any{&m.Filter}
 	}
+	total := 0
 	for _, d := range documents {
-		if *d, err = encode(*d); err != nil {
-			return nil, err
+		if err := check(*d, 0); err != nil {
+			return err
 		}
+		encoded, err := bson.Marshal(*d)
+		if err != nil {
+			return err
+		}
+		// The server allows a little more for the filter and the document together.
+		if total += len(encoded); len(encoded) > largestDocument || total > largestDocument+15<<10 {
+			return fmt.Errorf("the document and its id have %d bytes, but MongoDB accepts at most %d", total, largestDocument)
+		}
+		*d = bson.Raw(encoded)
 	}
-	return model, nil
-}
-
-// encode converts a document to BSON. If this were left to the driver, an encoding error would fail the whole batch and
-// look like a temporary error.
-func encode(document any) (bson.Raw, error) {
-	encoded, err := bson.Marshal(document)
-	if err == nil && len(encoded) > largestDocument {
-		err = fmt.Errorf("the document has %d bytes, but MongoDB accepts at most %d", len(encoded), largestDocument)
-	}
-	return encoded, err
+	return nil
 }
 
 // document returns what to write for a record that contains a document.
@@ -261,7 +286,17 @@ func (s *settings) document(m *message) (mongo.WriteModel, error) {
 			return nil, err
 		}
 	}
-	return writeModels[shortName(s.Config["writemodel.strategy"])](id, without(m.value, "_id"))
+	if fields, ok := id.(bson.D); ok {
+		if _, missing := available(fields); missing != "" {
+			return nil, debezium.Unsent(missing, "it is part of the document id")
+		}
+	}
+	value, missing := available(without(m.value, "_id"))
+	model, err := writeModels[shortName(s.Config["writemodel.strategy"])](id, value)
+	if err != nil {
+		return nil, err
+	}
+	return keeping(missing, model)
 }
 
 // write writes to a topic's collection. Documents that the server does not accept are added to the rejected map.
@@ -291,10 +326,10 @@ func (s *settings) write(ctx context.Context, writes []write, rejected connect.R
 		var refused mongo.BulkWriteException
 		if errors.As(err, &refused) && refused.WriteConcernError == nil && len(refused.WriteErrors) > 0 {
 			for _, e := range refused.WriteErrors {
-				if e.Code == codeUnauthorized || slices.Contains(temporaryCodes, e.Code) { // the document is not the cause
+				if slices.Contains(collectionCodes, e.Code) || slices.Contains(temporaryCodes, e.Code) { // the document is not the cause
 					return err
 				}
-				rejected[batch[e.Index].record] = errors.New(e.Message)
+				rejected[batch[e.Index].record] = writeError(e.WriteError)
 				if ordered { // the server has not tried the remaining writes
 					done = e.Index + 1
 				}
@@ -308,4 +343,13 @@ func (s *settings) write(ctx context.Context, writes []write, rejected connect.R
 		s.most = 0
 	}
 	return nil
+}
+
+// writeError returns the reason why the server has refused a document. If a validator has refused it, only the details
+// name the field.
+func writeError(e mongo.WriteError) error {
+	if len(e.Details) > 0 {
+		return fmt.Errorf("%s: %.1000s", e.Message, e.Details)
+	}
+	return errors.New(e.Message)
 }

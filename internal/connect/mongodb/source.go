@@ -1,9 +1,12 @@
 package mongodb
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -26,6 +29,9 @@ var sourceOptions = []connect.Option{
 	{Name: "startup.mode.timestamp.start.at.operation.time", Group: changeGroup, Doc: "The time for startup.mode=timestamp: seconds since 1970, or a timestamp such as 2027-01-31T12:00:00Z.", Check: checkTime},
 	{Name: "startup.mode.copy.existing.namespace.regex", Group: changeGroup, Doc: `A regular expression for the collections that startup.mode=copy_existing copies, such as shop\..*.`, Check: func(text string) error { _, err := regexp.Compile(text); return err }},
 	{Name: "startup.mode.copy.existing.pipeline", Group: changeGroup, Doc: "A pipeline that filters the documents that startup.mode=copy_existing copies.", Check: checkPipeline},
+	{Name: "copy.existing", Type: connect.BoolOption, Default: "false", Importance: "LOW", Group: changeGroup, Doc: "An older form of startup.mode=copy_existing."},
+	{Name: "copy.existing.namespace.regex", Importance: "LOW", Group: changeGroup, Doc: "An older name of startup.mode.copy.existing.namespace.regex."},
+	{Name: "copy.existing.pipeline", Importance: "LOW", Group: changeGroup, Doc: "An older name of startup.mode.copy.existing.pipeline."},
 	{Name: "change.stream.full.document", Allowed: []string{"", "default", "updateLookup", "whenAvailable", "required"}, Group: changeGroup, Doc: "Whether update events contain the whole document."},
 	{Name: "change.stream.full.document.before.change", Allowed: []string{"", "default", "off", "whenAvailable", "required"}, Group: changeGroup, Doc: "Whether events contain the document before the change."},
 	{Name: "poll.max.batch.size", Type: connect.IntOption, Default: "1000", Importance: "LOW", Group: changeGroup, Doc: "The maximum number of events that the connector writes at a time."},
@@ -82,6 +88,7 @@ const (
 type source struct {
 	config    connect.Config
 	client    *mongo.Client
+	session   *mongo.Session // of the first stream and the copier
 	topics    *topics
 	key       *encoder
 	value     *encoder
@@ -108,8 +115,13 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	if s.client, err = open(config); err != nil {
 		return nil, err
 	}
-	err = s.follow(ctx)
-	if err == nil && config["startup.mode"] == "copy_existing" && (position == nil || copying) {
+	// In one session, the copier reads data that is at least as new as the stream's start, even from a secondary.
+	if s.session, err = s.client.StartSession(); err == nil {
+		ctx = mongo.NewSessionContext(ctx, s.session)
+		err = s.follow(ctx)
+	}
+	mode := config["startup.mode"]
+	if err == nil && (mode == "copy_existing" || mode == "latest" && config.Bool("copy.existing")) && (position == nil || copying) {
 		s.copy, err = s.newCopier(ctx)
 	}
 	if err != nil {
@@ -208,7 +220,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 
 func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	if s.copy != nil {
-		records, err := s.copy.read(ctx)
+		records, err := s.copy.read(mongo.NewSessionContext(ctx, s.session))
 		if err != nil || len(records) > 0 {
 			return records, err
 		}
@@ -279,20 +291,25 @@ func (s *source) store() []connect.SourceRecord {
 func (s *source) record(event bson.Raw) (r connect.SourceRecord, err error) {
 	database, _ := event.Lookup("ns", "db").StringValueOK()
 	collection, _ := event.Lookup("ns", "coll").StringValueOK()
-	if database == "" { // the event does not belong to a database, for example because it ends the stream
-		return r, nil
+	if database == "" {
+		if endsStream(event) {
+			return r, nil
+		}
+		if database, collection = s.config["database"], cmp.Or(collection, s.config["collection"]); database == "" || collection == "" {
+			return r, mistake{errors.New("an event does not name its collection; the pipeline must keep the ns field")}
+		}
 	}
+	key, hasKey := event.Lookup("documentKey").DocumentOK()
 	content := event
 	if s.config.Bool("publish.full.document.only") {
 		content, _ = event.Lookup("fullDocument").DocumentOK()
-		if content == nil && !s.config.Bool("publish.full.document.only.tombstone.on.delete") {
+		if content == nil && (!hasKey || !s.config.Bool("publish.full.document.only.tombstone.on.delete")) {
 			return r, nil
 		}
 	}
-	key, ok := event.Lookup("documentKey").DocumentOK()
-	if !ok || !s.config.Bool("change.stream.document.key.as.key") {
+	if !hasKey || !s.config.Bool("change.stream.document.key.as.key") {
 		if key, err = bson.Marshal(bson.D{{Key: "_id", Value: event.Lookup("_id")}}); err != nil {
-			return r, err
+			return r, mistake{fmt.Errorf("the pipeline must keep the _id field of each event: %w", err)}
 		}
 	}
 	r.Topic = s.topics.of(database, collection)
@@ -300,9 +317,21 @@ func (s *source) record(event bson.Raw) (r connect.SourceRecord, err error) {
 		r.ValueSchema, r.Value, err = s.value.encode(content)
 	}
 	if err != nil {
-		return r, fmt.Errorf("change to document %s in %s.%s: %w", key, database, collection, err)
+		r.Err = fmt.Errorf("change to document %s in %s.%s: %w", key, database, collection, err)
 	}
 	return r, nil
+}
+
+// endsStream reports whether an event is of the type "invalidate". A pipeline can remove the type, so endsStream looks
+// for fields that such an event does not have.
+func endsStream(event bson.Raw) bool {
+	if kind, ok := event.Lookup("operationType").StringValueOK(); ok {
+		return kind == "invalidate"
+	}
+	elements, _ := event.Elements()
+	return !slices.ContainsFunc(elements, func(e bson.RawElement) bool {
+		return e.Key() != "_id" && e.Key() != "clusterTime" && e.Key() != "wallTime"
+	})
 }
 
 func (s *source) Close() error {
@@ -313,6 +342,9 @@ func (s *source) Close() error {
 	}
 	if s.stream != nil {
 		_ = s.stream.Close(ctx)
+	}
+	if s.session != nil {
+		s.session.EndSession(ctx)
 	}
 	return s.client.Disconnect(ctx)
 }
