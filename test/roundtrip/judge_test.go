@@ -50,8 +50,8 @@ var reasons = []reason{
 	{"An unchanged large value in a row whose key changes, if the source can no longer read it", "REPLICA IDENTITY FULL", func(g *group, t *table, c tables.Column) bool {
 		return !g.polled && t.Has(tables.KeyChange) && t.has(c, tables.Large)
 	}},
-	{"A null array or null element, with Protobuf", "Protobuf", func(g *group, t *table, c tables.Column) bool {
-		return g.converter.class == "ProtobufConverter" && c.Array && !slices.Contains(t.asText, c.Name)
+	{"A null array or null element, with Protobuf", "use another converter", func(g *group, t *table, c tables.Column) bool {
+		return !g.polled && g.converter.class == "ProtobufConverter" && c.Array && !slices.Contains(t.asText, c.Name)
 	}},
 	{"A column name that Avro or Protobuf does not allow", "name", func(g *group, _ *table, c tables.Column) bool {
 		return g.strictNames() && !plainName.MatchString(c.Name)
