@@ -120,8 +120,6 @@ func TestConnectorMetrics(t *testing.T) {
 	appendLine(t, in, "one\ntwo")
 	until(t, http.DefaultClient, d, "", "PUT /connectors/write/config", `{"connector.class":"FileStreamSink","file":"`+dir+`/out","topics":"lines","value.converter":"JsonConverter"}`, "201")
 	until(t, http.DefaultClient, d, "", "GET /connectors/write/status", "", "FAILED")
-	d.connectors.mu.RLock() // simulate a concurrent metrics request
-	defer d.connectors.mu.RUnlock()
 	for _, want := range []string{
 		`kafka_connect_worker_connector_count 2`, `kafka_connect_worker_task_count 2`, `kafka_connect_connector_status{connector="read",status="running"} 1`,
 		`kafka_connect_connector_task_status{connector="read",status="running",task="0"} 1`, `kafka_connect_source_task_source_record_write_total{connector="read",task="0"} 2`,
@@ -129,6 +127,8 @@ func TestConnectorMetrics(t *testing.T) {
 		`gregor_connector_last_commit_timestamp_seconds{connector="write",task="0"} 0`, `gregor_connector_processes 1`, `gregor_connector_process_crashes_total 0`,
 	} {
 		waitUntil(t, "the metrics page has "+want, func() bool {
+			d.connectors.mu.RLock() // simulate a concurrent metrics request
+			defer d.connectors.mu.RUnlock()
 			_, page := get(t, http.DefaultClient, d.HTTPURL()+"/metrics", "", "")
 			return strings.Contains(page, want+"\n")
 		})
