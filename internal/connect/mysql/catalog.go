@@ -150,6 +150,9 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 		}
 		if r[7] == "1" {
 			d.ifUnset, d.hasDefault = c.constant(r[8], r[9])
+			if (d.kind == "binary" || d.kind == "blob") && strings.Contains(d.ifUnset, "?") { // the catalog shows this for bytes that are not text
+				d.hasDefault = false
+			}
 			if !d.optional && strings.HasPrefix(strings.ToLower(r[8]), "current_timestamp") {
 				d.ifUnset, d.hasDefault = "1970-01-01 00:00:00", true // like Debezium
 			}

@@ -126,7 +126,7 @@ func integer(t connect.Type) func(any) (any, error) {
 // refuses larger numbers.
 func unsignedBigint(exact bool) (*connect.Schema, func(any) (any, error)) {
 	if exact {
-		return connect.DecimalSchema(0), func(v any) (any, error) { return connect.ParseDecimal(text(v)) }
+		return debezium.DecimalSchema(20, 0), func(v any) (any, error) { return connect.ParseDecimal(text(v)) }
 	}
 	convert := integer(connect.TypeInt64)
 	return &connect.Schema{Type: connect.TypeInt64}, func(v any) (any, error) {
@@ -207,7 +207,11 @@ func (c *catalog) typeOf(d definition) (*connect.Schema, func(any) (any, error))
 	case "enum", "set":
 		name := map[string]string{"enum": "data.Enum", "set": "data.EnumSet"}[d.kind]
 		schema := debezium.Named(connect.TypeString, name)
-		schema.Parameters = map[string]string{"allowed": strings.Join(d.labels, ",")}
+		labels := make([]string, len(d.labels))
+		for i, l := range d.labels {
+			labels[i] = strings.ReplaceAll(l, ",", `\,`)
+		}
+		schema.Parameters = map[string]string{"allowed": strings.Join(labels, ",")}
 		return schema, asText
 	case "json":
 		return debezium.Named(connect.TypeString, "data.Json"), func(v any) (any, error) {
@@ -219,6 +223,8 @@ func (c *catalog) typeOf(d definition) (*connect.Schema, func(any) (any, error))
 			err := json.Compact(&compact, []byte(document))
 			return compact.String(), err
 		}
+	case "uuid":
+		return debezium.Named(connect.TypeString, "data.Uuid"), asText
 	case "inet6": // MariaDB abbreviates some addresses differently
 		return simple(connect.TypeString), func(v any) (any, error) {
 			address, err := netip.ParseAddr(text(v))

@@ -103,6 +103,7 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 			continue
 		} else if s.returned > s.stored && time.Since(s.storedAt) >= reportInterval { // so that the slot can advance
 			batch.Add(0, connect.SourceRecord{Source: changes.Source, Position: s.reached.position("COMMIT", time.Now())})
+			s.reported = time.Time{} // report as soon as the worker has stored the position
 			continue
 		} else if wait <= 0 {
 			if err := s.report(ctx); err != nil {
@@ -111,6 +112,9 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 			continue
 		} else {
 			wait = changes.UntilHeartbeat(wait)
+			if s.returned > s.stored {
+				wait = min(wait, time.Until(s.storedAt.Add(reportInterval)))
+			}
 		}
 		if err := cmp.Or(socket.SetReadDeadline(time.Now().Add(wait)), ctx.Err()); err != nil {
 			return nil, err

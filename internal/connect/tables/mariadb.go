@@ -60,7 +60,7 @@ func mariadbTimes() []Type {
 		keyType("timestamp", timestamps),
 		newType("timestamp(3)", timestamps, literals("2026-01-02 03:04:05.6")),
 		newType("timestamp(6)", timestamps, literals("2038-01-19 03:14:07.999999", "2026-01-02 03:04:05.000001")),
-		keyType("year", integers(1901, 2026, 2155, 0)),
+		keyType("year", integers(1901, 2026, 2155), []Value{{"0", []Trait{ZeroYear}}}),
 	}
 }
 

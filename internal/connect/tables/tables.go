@@ -58,6 +58,7 @@ const (
 	Multidimensional Trait = "multidimensional"  // an array of arrays
 	LowerBound       Trait = "lower bound"       // an array whose first index is not 1
 	ZeroDate         Trait = "zero date"         // 0000-00-00
+	ZeroYear         Trait = "zero year"         // the YEAR 0000
 	PartialDate      Trait = "partial date"      // a date whose month or day is 0
 	HugeUnsigned     Trait = "huge unsigned"     // a BIGINT UNSIGNED of 2^63 or more
 	VaryingBits      Trait = "varying bits"      // a bit string whose length neither its column nor its bytes tell
