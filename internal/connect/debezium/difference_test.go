@@ -64,6 +64,10 @@ func (f finding) inKeyHeader(value, family string) bool {
 		slices.ContainsFunc(f.table.Columns, func(c tables.Column) bool { return c.Family == family && slices.Contains(f.table.Key, c.Name) })
 }
 
+func (f finding) doubledQuotes() bool {
+	return f.each(func(ours, theirs string) bool { return strings.ReplaceAll(ours, "'", "''") == theirs })
+}
+
 // onlyTheirs reports whether the records are the same, apart from those that only Debezium writes.
 func (f finding) onlyTheirs(extra func(label string) bool) bool {
 	if !f.is("records") {
@@ -83,7 +87,7 @@ var differences = []difference{
 			return err == nil && other == nil && a.Equal(b)
 		})
 	}},
-	{"Bit strings", "", func(f finding) bool {
+	{"Bit strings", tables.PostgreSQL, func(f finding) bool {
 		return f.has("bit varbit") && f.each(func(ours, theirs string) bool {
 			a, _ := base64.StdEncoding.DecodeString(ours)
 			b, _ := base64.StdEncoding.DecodeString(theirs)
@@ -119,14 +123,27 @@ var differences = []difference{
 		return f.has("interval") && f.ours == json.Number("17280000000000001") && f.theirs == json.Number("17280000000000000")
 	}},
 	{"Infinite dates", tables.PostgreSQL, func(f finding) bool {
-		return f.has("date") && f.isValue() && slices.Contains([]string{"2147483647", "-2147483648"}, strings.Trim(jsonText(f.ours), "[]"))
+		ours, theirs := strings.Trim(jsonText(f.ours), "[]"), strings.Trim(jsonText(f.theirs), "[]")
+		return f.isValue() && (f.has("date") && (ours == "2147483647" || ours == "-2147483648") ||
+			f.has("timestamp") && (ours == "9223372036825200000" && theirs == "9223372036854775807" || ours == "-9223372036832400000" && theirs == "-9223372036854775808"))
+	}},
+	{"Defaults", tables.PostgreSQL, func(f finding) bool {
+		return f.is("default") && (strings.Contains(f.column.Default, "infinity") || f.column.Default == "'24:00:00'" || f.doubledQuotes())
 	}},
 	{"Old rows", tables.PostgreSQL, func(f finding) bool {
 		return f.is("before") && f.column.NotNull && !slices.Contains(f.table.Key, f.column.Name) &&
 			!slices.ContainsFunc(f.table.Create, func(s string) bool { return strings.HasSuffix(s, "IDENTITY FULL") })
 	}},
 	{"Unchanged large values", tables.PostgreSQL, func(f finding) bool {
-		return f.is("after") && f.table.Has(tables.Large) && (f.op == "u" && f.theirs == nil && (f.column.Array || isPlaceholder(f.ours)) || f.op == "c" && isPlaceholder(f.theirs))
+		nulled := func(c tables.Column) bool { return c.Array || c.Family == "bytea" }
+		if f.is("records") { // Debezium drops the update if the column cannot be null
+			updates := func(label string) bool { return label[0] == 'u' || label[0] == '-' }
+			ours, theirs := slices.Clone(f.ours.([]string)), slices.Clone(f.theirs.([]string))
+			return f.table.Has(tables.Large) && slices.ContainsFunc(f.table.Columns, func(c tables.Column) bool { return c.NotNull && nulled(c) }) &&
+				len(ours) > len(theirs) && slices.Equal(slices.DeleteFunc(ours, updates), slices.DeleteFunc(theirs, updates))
+		}
+		large := isPlaceholder(f.ours) || len(jsonText(f.ours)) > 2000
+		return f.is("after") && f.op != "r" && (large && f.theirs == nil && nulled(f.column) || large && f.op == "c" && isPlaceholder(f.theirs))
 	}},
 
 	{"UUIDs", tables.MariaDB, func(f finding) bool {
@@ -148,7 +165,21 @@ var differences = []difference{
 			theirs, _ := base64.StdEncoding.DecodeString(text)
 			return bytes.ContainsAny(theirs, "\\\ufffd")
 		}
-		return (f.is("default") || f.has("enum")) && strings.Count(jsonText(f.theirs), `\`) > strings.Count(jsonText(f.ours), `\`)
+		if f.is("headers") {
+			return strings.ReplaceAll(fmt.Sprint(f.ours), `\u0000`, "\x00") == fmt.Sprint(f.theirs)
+		}
+		return f.is("default") && f.doubledQuotes() || (f.is("default") || f.has("enum")) && strings.Count(jsonText(f.theirs), `\`) > strings.Count(jsonText(f.ours), `\`)
+	}},
+	{"Bit strings", tables.MariaDB, func(f finding) bool {
+		return f.op == "r" && f.has("bit") && f.each(func(ours, theirs string) bool {
+			b, _ := base64.StdEncoding.DecodeString(theirs)
+			slices.Reverse(b)
+			return base64.StdEncoding.EncodeToString(b) == ours
+		})
+	}},
+	{"Zero dates", tables.MariaDB, func(f finding) bool {
+		epoch := f.ours == json.Number("0") || strings.HasPrefix(jsonText(f.ours), `"1970-01-01T00:00:00`)
+		return f.isValue() && f.has("date datetime timestamp") && f.table.Has(tables.ZeroDate) && f.column.Default != "" && epoch
 	}},
 	{"Geometry", tables.MariaDB, func(f finding) bool {
 		if !f.is("schema") || f.schema["name"] != "io.debezium.data.geometry.Geometry" {
@@ -161,7 +192,7 @@ var differences = []difference{
 }
 
 func isPlaceholder(value any) bool {
-	return slices.ContainsFunc([]string{"__debezium_unavailable", "X19kZWJleml1bV91bmF2YWlsYWJsZV", "[95,95,100,101,98,", "b68a35a7-17ad-35b3"}, func(part string) bool {
+	return slices.ContainsFunc([]string{"__debezium_unavailable", "X19kZWJleml1bV91bmF2YWlsYWJsZV", "[95,95,100,101,98,", "[95.0,95.0,100.0,", "b68a35a7-17ad-35b3"}, func(part string) bool {
 		return strings.Contains(jsonText(value), part)
 	})
 }

@@ -153,6 +153,9 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 			if (d.kind == "binary" || d.kind == "blob") && strings.Contains(d.ifUnset, "?") { // the catalog shows this for bytes that are not text
 				d.hasDefault = false
 			}
+			if d.kind == "uuid" { // like Debezium
+				d.hasDefault = false
+			}
 			if !d.optional && strings.HasPrefix(strings.ToLower(r[8]), "current_timestamp") {
 				d.ifUnset, d.hasDefault = "1970-01-01 00:00:00", true // like Debezium
 			}

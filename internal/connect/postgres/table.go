@@ -171,7 +171,7 @@ func (s *source) newTable(ctx context.Context, r relation, definitions []definit
 		}
 		own := *converted.schema
 		own.Optional = !d.notNull
-		if t := s.catalog.types[d.typeID]; t.kind == 'e' || slices.Contains(typesWithDefaults, t.name) {
+		if t := s.catalog.types[d.typeID]; t.kind == 'e' || slices.Contains(typesWithDefaults, t.name) && own.Type != connect.TypeStruct {
 			own.Default = defaultOf(d, converted)
 		}
 		converted.schema = &own

@@ -30,7 +30,7 @@ func (g *generator) may(trait Trait, oneIn int) bool {
 	return true
 }
 
-var oddNames = []string{"order", "Mixed Case", "größe", "a-b", "1st", `q"uo'te`, "a.b"}
+var oddNames = []string{"order", "Mixed Case", "größe", "a-b", "1st", `q"uo'te`, "x.y"}
 
 func (g *generator) chooseColumns(types []Type, number int) {
 	integer := Type{SQL: "integer", Family: "integer"}
