@@ -88,7 +88,7 @@ var differences = []difference{
 		})
 	}},
 	{"Bit strings", tables.PostgreSQL, func(f finding) bool {
-		return f.has("bit varbit") && f.each(func(ours, theirs string) bool {
+		return f.inKeyHeader(`"AA=="`, "bit") || f.has("bit varbit") && f.each(func(ours, theirs string) bool {
 			a, _ := base64.StdEncoding.DecodeString(ours)
 			b, _ := base64.StdEncoding.DecodeString(theirs)
 			return len(a) > len(b) && bytes.Equal(bytes.TrimRight(a, "\x00"), bytes.TrimRight(b, "\x00"))
@@ -124,7 +124,7 @@ var differences = []difference{
 	}},
 	{"Infinite dates", tables.PostgreSQL, func(f finding) bool {
 		ours, theirs := strings.Trim(jsonText(f.ours), "[]"), strings.Trim(jsonText(f.theirs), "[]")
-		return f.isValue() && (f.has("date") && (ours == "2147483647" || ours == "-2147483648") ||
+		return f.inKeyHeader(":2147483647", "date") || f.inKeyHeader(":-2147483648", "date") || f.isValue() && (f.has("date") && (ours == "2147483647" || ours == "-2147483648") ||
 			f.has("timestamp") && (ours == "9223372036825200000" && theirs == "9223372036854775807" || ours == "-9223372036832400000" && theirs == "-9223372036854775808"))
 	}},
 	{"Defaults", tables.PostgreSQL, func(f finding) bool {
