@@ -165,7 +165,10 @@ func (w *Worker) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
 	case dialKind:
 		w.serveDial(ctx, conn)
 	case registryKind:
-		w.serveRegistry(ctx, conn)
+		// The registry parses the child's schemas on this goroutine, where no HTTP server would recover from a panic.
+		if err := Guard(func() error { w.serveRegistry(ctx, conn); return nil }); err != nil {
+			w.logger.Error("cannot answer a connector's request to the schema registry", "error", err)
+		}
 	}
 }
 

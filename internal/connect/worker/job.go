@@ -136,6 +136,9 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 	case askRunning:
 		w.mu.Lock()
 		defer w.mu.Unlock()
+		if w.reported[id.statusKey()].Progress != "" { // it is that of the task's previous instance
+			delete(w.reported, id.statusKey())
+		}
 		w.report(id.statusKey(), running, nil)
 	case askProgress:
 		w.mu.Lock()

@@ -96,7 +96,11 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 	}
 }
 
-func (t *task) running() { _, _ = t.ask(question{Kind: askRunning}) }
+// running reports that the task has started, which clears its progress.
+func (t *task) running() {
+	t.progress, t.progressAt = "", time.Time{}
+	_, _ = t.ask(question{Kind: askRunning})
+}
 
 // progressInterval is the minimum time between two progress reports. Each report is a record in the status topic.
 const progressInterval = time.Second

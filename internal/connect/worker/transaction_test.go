@@ -163,3 +163,32 @@ func TestPositionBehindOpenTransactionIsRead(t *testing.T) {
 	appendTo(t, in, lines(2, 3))
 	waitForFile(t, out, lines(0, 3))
 }
+
+// reportingSource is an idle source with a fixed progress.
+type reportingSource struct {
+	snapshotSource
+	progress string
+}
+
+func (s *reportingSource) Progress() string { return s.progress }
+
+func TestProgressDoesNotOutliveItsTask(t *testing.T) {
+	var started atomic.Bool
+	w := startWorkerWith(t, func(o *worker.Options) {
+		o.Plugins = append(o.Plugins, &connect.Plugin{Class: "Reporting",
+			Source: func(context.Context, connect.Config, func(map[string]any) map[string]any) (connect.Source, error) {
+				if started.Swap(true) {
+					return &reportingSource{}, nil
+				}
+				return &reportingSource{progress: "half of the rows"}, nil
+			}})
+	}, gregortest.Start(t).Addr())
+	w.until("POST", "/connectors", connector("in", "Reporting"), "201")
+	w.until("GET", "/connectors/in/tasks/0/status", "", "half of the rows")
+	w.until("POST", "/connectors/in/tasks/0/restart", "", "204")
+	var status string
+	eventually(t, func() bool {
+		_, status = w.call("GET", "/connectors/in/tasks/0/status", "")
+		return strings.Contains(status, "RUNNING") && !strings.Contains(status, "half of the rows")
+	}, func() string { return status })
+}
