@@ -97,3 +97,10 @@ func TestUnusedOptionsAreFound(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+// A node builds the transformations of stored connectors in its own process, so no option may cause a panic.
+func TestExpressionThatEndsInAComment(t *testing.T) {
+	if _, err := transform.New(configOf("RegexRouter", "regex", "(?x)a #b", "replacement", "c")); err == nil || !strings.Contains(err.Error(), "transforms.t.regex") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -54,11 +54,14 @@ const matchTimeout = time.Second
 // allow lookahead and lookbehind, which package regexp does not support.
 func wholeName(o *options, option, expression string) *regexp2.Regexp {
 	// Check the expression on its own first. An invalid one such as a)|(b would become valid inside the group below.
-	if _, err := regexp2.Compile(expression, regexp2.None); err != nil {
+	compiled, err := regexp2.Compile(expression, regexp2.None)
+	if err == nil { // this fails if the expression ends inside a comment
+		compiled, err = regexp2.Compile(`\A(?:`+expression+`)\z`, regexp2.None)
+	}
+	if err != nil {
 		o.invalid(option, expression, err.Error())
 		return nil
 	}
-	compiled := regexp2.MustCompile(`\A(?:`+expression+`)\z`, regexp2.None)
 	compiled.MatchTimeout = matchTimeout
 	return compiled
 }
