@@ -206,7 +206,7 @@ func (p *program) connector(d description) (*connect.Plugin, error) {
 	plugin.Options = append(plugin.Options, connect.Option{Name: timeoutOption, Type: connect.IntOption, Default: "60000", Importance: "LOW", Check: checkTimeout,
 		Doc: "How many milliseconds the plugin may take to answer a request. After that, the task fails."})
 	if c.can(validate) {
-		plugin.Check = c.check
+		plugin.Check, plugin.Others = c.check, namespaces(d)
 	}
 	if c.can(tasks) {
 		plugin.Tasks = c.tasks
@@ -224,4 +224,18 @@ func checkTimeout(text string) error {
 		return errors.New("it must be at least 1")
 	}
 	return nil
+}
+
+// namespaces returns the keys that begin like one of a connector's options, up to the first period. A plugin cannot
+// describe options whose names vary, so if it validates its configurations, the worker leaves such keys to it.
+func namespaces(d description) []connect.OtherOptions {
+	var names []string
+	for _, o := range d.Options {
+		first, _, nested := strings.Cut(o.Name, ".")
+		shared := slices.ContainsFunc(forWorker, func(prefix string) bool { return strings.HasPrefix(prefix+".", first+".") })
+		if nested && !shared && !slices.Contains(names, first+".*") {
+			names = append(names, first+".*")
+		}
+	}
+	return []connect.OtherOptions{{Treatment: connect.Implemented, Names: names}}
 }

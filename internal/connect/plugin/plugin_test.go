@@ -37,8 +37,9 @@ import (
 
 // The test binary can also run as a plugin, or as a node that uses the plugin. Its file name selects the mode.
 const (
-	pluginName = "gregor-connector-test"
-	nodeName   = "node"
+	pluginName   = "gregor-connector-test"
+	checkingName = "gregor-connector-checking"
+	nodeName     = "node"
 )
 
 func TestMain(m *testing.M) {
@@ -46,6 +47,9 @@ func TestMain(m *testing.M) {
 	case pluginName:
 		program.Main(append(connectors("Foreign"), &connect.Plugin{Class: "Broken", Sink: breakDown, Options: []connect.Option{
 			{Name: "password", Type: connect.PasswordOption}}})...)
+	case checkingName:
+		program.Main(&connect.Plugin{Class: "Checking", Sink: breakDown, Options: []connect.Option{{Name: "mail.host"}, {Name: "key.field"}},
+			Check: func(context.Context, connect.Config) (map[string]string, error) { return nil, nil }})
 	case nodeName:
 		loaded := plugin.Load(context.Background(), slog.Default(), []string{os.Args[1]}, nil)
 		_, err := loaded[len(loaded)-1].Sink(context.Background(), connect.Config{"how": "hang", "address": os.Args[2], "plugin.timeout.ms": "600000"})
@@ -506,5 +510,17 @@ func TestOnlyAdministratorsChoosePrograms(t *testing.T) {
 	}
 	if got, err := os.ReadFile(started); err != nil || string(got) != good+"\n" {
 		t.Errorf("started %s, %v", got, err)
+	}
+}
+
+func TestPluginThatValidatesCanHaveOptionsWithVaryingNames(t *testing.T) {
+	loaded := plugin.Load(t.Context(), slog.Default(), []string{link(t, checkingName)}, nil)
+	if len(loaded) != 1 {
+		t.Fatalf("got %d connectors", len(loaded))
+	}
+	for key, want := range map[string]bool{"mail.headers.subject": true, "male.host": false, "key.converter.rule.executors": false} {
+		if _, _, known := worker.Treat(loaded[0].Others, key, "x"); known != want {
+			t.Errorf("%s: known is %v", key, known)
+		}
 	}
 }
