@@ -206,3 +206,17 @@ func TestRoutedRecordsKeepTheirIdentity(t *testing.T) {
 		}
 	}
 }
+
+func TestReporterTopicsAreAcceptedWithAWarning(t *testing.T) {
+	url, _ := workertest.Start(t, gregortest.Start(t).Addr(), confluent)
+	connecttest.Create(t, url, "hook", map[string]string{
+		"connector.class": confluent.Class, "topics": "messages", "http.api.url": answer(t, 200, ""), "confluent.topic.bootstrap.servers": "localhost:9092",
+		"reporter.bootstrap.servers": "localhost:9092", "reporter.result.topic.name": "successes", "reporter.result.topic.replication.factor": "1",
+		"reporter.error.topic.name": "errors", "reporter.error.topic.replication.factor": "1",
+	})
+	var status struct{ Warnings []struct{ Option string } }
+	err := workertest.Call("GET", url+"/connectors/hook/status", nil, &status)
+	if got := fmt.Sprint(status.Warnings); err != nil || got != "[{reporter.error.topic.name} {reporter.result.topic.name}]" {
+		t.Errorf("got warnings about %s, %v", got, err)
+	}
+}

@@ -30,12 +30,14 @@ var confluentOthers = []connect.OtherOptions{
 		"https.ssl.protocol", "https.ssl.enabled.protocols", "https.ssl.cipher.suites", "https.ssl.provider", "https.ssl.secure.random.implementation",
 		"https.ssl.keymanager.algorithm", "https.ssl.trustmanager.algorithm", "https.ssl.keystore.type", "https.ssl.truststore.type",
 	}},
-	{Treatment: connect.Refused, Reason: "Gregor does not write responses to topics; rejected records go to errors.deadletterqueue.topic.name", Names: []string{
-		"reporter.result.topic.name", "reporter.error.topic.name",
+	// The original needs reporter topics, so most configurations name them. They do not change what the server receives,
+	// but a user may wait for their records. Their names are therefore not listed, which gives each a warning.
+	{Treatment: connect.Harmless, Reason: "Gregor does not write responses to topics, and warns if the configuration names such a topic", Names: []string{
+		"reporter.bootstrap.servers", "reporter.*.topic.replication.factor", "reporter.*.topic.partitions", "reporter.*.format*", "reporter.producer.*", "reporter.admin.*",
+		"report.errors.as", "report.only.status.code.to.success.topic",
 	}},
 	{Treatment: connect.Harmless, Reason: "it only applies together with an option that Gregor refuses", Names: []string{
-		"regex.replacements", "regex.separator", "reporter.*", "report.errors.as", "report.only.status.code.to.success.topic",
-		"oauth2.client.header.separator", "oauth2.jwt.claimset", "oauth2.jwt.keystore.*",
+		"regex.replacements", "regex.separator", "oauth2.client.header.separator", "oauth2.jwt.claimset", "oauth2.jwt.keystore.*",
 	}},
 	{Treatment: connect.Refused, Reason: "Gregor sends strings and bytes as they are, and everything else as JSON", Names: []string{"request.body.format=string|json"}},
 	{Treatment: connect.Refused, Reason: "Gregor retries the statuses that are temporary, and rejects the record after other 4xx statuses", Names: []string{"retry.on.status.codes=400-"}},
