@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"syscall"
+	"time"
 )
 
 // Link connects a child and its parent. Either side can open any number of connections to the other. A connection is a
@@ -23,6 +24,9 @@ func newLink(conn *net.UnixConn) *Link {
 	return l
 }
 
+// openTimeout ends the wait for a side that has dropped a socket, because it had too many open files.
+const openTimeout = time.Minute
+
 // Open returns a new connection. The other side learns its kind.
 func (l *Link) Open(ctx context.Context, kind byte) (*net.UnixConn, error) {
 	own, other, err := socketPair()
@@ -30,6 +34,8 @@ func (l *Link) Open(ctx context.Context, kind byte) (*net.UnixConn, error) {
 		return nil, err
 	}
 	defer other.Close() // only after the answer: macOS may destroy a socket that exists nowhere but in a message
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
 	gone, canceled := context.AfterFunc(l.closed, func() { own.Close() }), context.AfterFunc(ctx, func() { own.Close() })
 	if err = SendSocket(l.conn, kind, other); err == nil {
 		_, err = own.Read(make([]byte, 1))

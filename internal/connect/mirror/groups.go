@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // maxCommits is the number of groups whose offsets a task commits concurrently.
@@ -55,12 +56,23 @@ func (t *task) copyGroups(ctx context.Context) error {
 	}
 	reading, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})
+	var failure error // valid once done is closed
 	go func() {
 		defer close(done)
-		g.syncs.run(reading)
+		failure = worker.Guard(func() error {
+			g.syncs.run(reading)
+			return nil
+		})
 	}()
 	t.closers = append(t.closers, func() { stop(); <-done })
-	t.repeat("translate consumer group offsets", t.seconds("emit.checkpoints.interval.seconds"), g.translateAll)
+	t.repeat("translate consumer group offsets", t.seconds("emit.checkpoints.interval.seconds"), func(ctx context.Context) ([]connect.SourceRecord, error) {
+		select {
+		case <-done:
+			return nil, failure
+		default:
+			return g.translateAll(ctx)
+		}
+	})
 	return nil
 }
 
@@ -168,7 +180,7 @@ func (g *groups) commitAll(ctx context.Context, translated map[string]kadm.Offse
 		free <- struct{}{}
 		running.Go(func() {
 			defer func() { <-free }()
-			err := target.CommitAllOffsets(ctx, group, offsets)
+			err := worker.Guard(func() error { return target.CommitAllOffsets(ctx, group, offsets) })
 			if err != nil && !inUse(err) {
 				g.host.Logger.Warn("cannot commit consumer group offsets on the target", "group", group, "error", admin.Explain(err, ""))
 			}

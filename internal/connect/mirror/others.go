@@ -13,6 +13,8 @@ var others = func() []connect.OtherOptions {
 	return []connect.OtherOptions{
 		{Treatment: connect.Implemented, Names: []string{sourcePrefix + "ssl.endpoint.identification.algorithm", sourcePrefix + "ssl.key.password"}},
 		{Treatment: connect.Harmless, Reason: "it is for another of MirrorMaker's connectors", Names: siblings},
+		{Treatment: connect.Harmless, Reason: "heartbeats and checkpoints are extra records in topics of their own; to have none, do not run their connectors",
+			Names: []string{"emit.heartbeats.enabled", "emit.checkpoints.enabled"}},
 		{Treatment: connect.Protective, Reason: "Gregor would copy what this option leaves out; use topics, topics.exclude, groups and groups.exclude", Names: []string{
 			"topic.filter.class=" + mirror + "DefaultTopicFilter", "group.filter.class=" + mirror + "DefaultGroupFilter", "topics.blacklist", "groups.blacklist",
 		}},
@@ -20,7 +22,7 @@ var others = func() []connect.OtherOptions {
 			"config.property.filter.class=" + mirror + "DefaultConfigPropertyFilter", "config.properties.blacklist", "use.defaults.from=target",
 		}},
 		{Treatment: connect.Refused, Reason: "a connector always does its work; pause or delete it instead", Names: []string{
-			"enabled=true", "emit.heartbeats.enabled=true", "emit.checkpoints.enabled=true", "emit.offset-syncs.enabled=true", "refresh.topics.enabled=true",
+			"enabled=true", "emit.offset-syncs.enabled=true", "refresh.topics.enabled=true",
 			"refresh.groups.enabled=true",
 		}},
 		{Treatment: connect.Refused, Reason: "the names of the internal topics always use replication.policy.separator", Names: []string{

@@ -116,6 +116,7 @@ func (w *Worker) doInChild(ctx context.Context, j job, activity *Activity) (outc
 	if j.Kind == taskJob {
 		run.Interrupted = func() {
 			activity.Retries.Add(1)
+			w.abortTasks(ctx, j.Config, j.Task) // the task may be paused before it runs again
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.report(j.Task.statusKey(), restarting, nil)
