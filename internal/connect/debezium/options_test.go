@@ -32,7 +32,7 @@ func checkOptions(t *testing.T, url string) {
 			known, accepted := find(plugin.Others, option.Name, option.Default)
 			if known != 1 {
 				t.Errorf("%s: Others has %s %d times", plugin.Class, option.Name, known)
-			} else if !accepted && option.Name != "include.schema.changes" { // Gregor writes no schema changes
+			} else if !accepted {
 				t.Errorf("%s: the default %s=%s is refused", plugin.Class, option.Name, option.Default)
 			}
 		}

@@ -28,6 +28,7 @@ func TestPostgreSQL(t *testing.T) {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}
 	t.Run("settings", func(t *testing.T) { testPostgresSettings(t, p) })
+	t.Run("no encoding", func(t *testing.T) { testNoEncoding(t, p) })
 	t.Run("commit order", func(t *testing.T) { testCommitOrder(t, p) })
 }
 
@@ -52,6 +53,7 @@ func TestMariaDB(t *testing.T) {
 	t.Run("change records", func(t *testing.T) { testMariaDBChanges(t, s) })
 	t.Run("errors", func(t *testing.T) { testMariaDBErrors(t, s) })
 	t.Run("odd values", func(t *testing.T) { testMariaDBValues(t, s) })
+	t.Run("catalog", func(t *testing.T) { testCatalog(t, s) })
 }
 
 func postgresOf(p *connecttest.Postgres) system {

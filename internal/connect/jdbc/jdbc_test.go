@@ -122,6 +122,7 @@ func complete(t testing.TB, s system, class string, options map[string]string) (
 			continue
 		}
 		config := connect.Config{"connection.url": s.url, "connection.user": s.user}
+		maps.Copy(config, options)
 		for _, o := range p.Options {
 			if value, ok := options[o.Name]; ok {
 				config[o.Name] = value

@@ -4,6 +4,8 @@ import (
 	"net/url"
 	"testing"
 	"time"
+
+	"github.com/go-sql-driver/mysql"
 )
 
 // A misspelled mode must be rejected. Otherwise, the connection might skip verifying the server's certificate.
@@ -15,6 +17,14 @@ func TestUnknownMySQLTLSModeIsRejected(t *testing.T) {
 		}
 		if err == nil {
 			db.Close()
+		}
+	}
+}
+
+func TestFailoversAreTemporary(t *testing.T) {
+	for number, state := range map[uint16]string{1290: "HY000", 1836: "HY000", 1927: "70100"} {
+		if got := (mysqlDialect{}).classify(&mysql.MySQLError{Number: number, SQLState: [5]byte([]byte(state))}); got != temporary {
+			t.Errorf("error %d has the class %d", number, got)
 		}
 	}
 }

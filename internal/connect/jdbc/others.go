@@ -34,7 +34,7 @@ var sourceOthers = slices.Concat(connectionOthers, []connect.OtherOptions{
 	{Treatment: connect.Harmless, Reason: "the task retries temporary errors until they end, with its own pauses", Names: []string{"query.retry.attempts"}},
 	{Treatment: connect.Harmless, Reason: "each task lists the tables itself before it starts", Names: []string{"table.monitoring.startup.polling.limit.ms"}},
 	{Treatment: connect.Harmless, Reason: "each query is a transaction of its own, with the database's isolation level", Names: []string{"transaction.isolation.mode"}},
-	{Treatment: connect.Refused, Reason: "the connector reads the database in connection.url; use schema.pattern for another database of MariaDB or MySQL", Names: []string{"catalog.pattern"}},
+	{Treatment: connect.Implemented, Reason: "it names the database of MariaDB or MySQL that has the tables; other databases have only the catalog in connection.url", Names: []string{"catalog.pattern"}},
 	{Treatment: connect.Refused, Reason: "numeric.mapping=precision_only replaces it", Names: []string{"numeric.precision.mapping=false"}},
 	{Treatment: connect.Refused, Reason: "time.handling.mode=string keeps all digits of a timestamp instead", Names: []string{"timestamp.granularity=connect_logical"}},
 	{Treatment: connect.Refused, Reason: "all tables of a connector use timestamp.column.name and incrementing.column.name; create a connector for each set of names",

@@ -51,8 +51,13 @@ func (*postgres) open(a *address) (*sql.DB, error) {
 
 // postgresSettings pins the settings that change the text of values. They are not startup parameters, because PgBouncer
 // refuses most of those.
+//
+// The locale C gives money two fractional digits, so it would move the decimal point of a currency that has more or
+// fewer. A database without an encoding can hold any bytes; if the server checked them, one value would end each query.
 const postgresSettings = `SELECT set_config(name, value, false) FROM (VALUES ('DateStyle', 'ISO'), ('IntervalStyle', 'postgres'), ('bytea_output', 'hex'),
-	('extra_float_digits', '3'), ('lc_monetary', 'C'), ('xmloption', 'content'), ('array_nulls', 'on')) v (name, value) WHERE current_setting(name, true) IS NOT NULL`
+	('extra_float_digits', '3'), ('xmloption', 'content'), ('array_nulls', 'on'), ('lc_monetary', CASE scale(0::money::numeric) WHEN 2 THEN 'C' END),
+	('client_encoding', CASE current_setting('server_encoding') WHEN 'SQL_ASCII' THEN 'SQL_ASCII' END)) v (name, value)
+	WHERE value IS NOT NULL AND current_setting(name, true) IS NOT NULL`
 
 // keyword quotes a value in a connection string.
 func keyword(s string) string {

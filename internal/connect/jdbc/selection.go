@@ -15,13 +15,13 @@ var tableTypes = []string{"TABLE", "PARTITIONED TABLE", "VIEW", "MATERIALIZED VI
 
 // selection decides which tables a source reads.
 type selection struct {
-	schema           string
+	catalog, schema  string
 	only, not, types []string
 	include, exclude []*regexp.Regexp
 }
 
 func newSelection(config connect.Config) (s *selection, err error) {
-	s = &selection{schema: config["schema.pattern"], only: config.List("table.whitelist"), not: config.List("table.blacklist")}
+	s = &selection{catalog: strings.TrimSpace(config["catalog.pattern"]), schema: config["schema.pattern"], only: config.List("table.whitelist"), not: config.List("table.blacklist")}
 	for _, name := range config.List("table.types") {
 		s.types = append(s.types, strings.ToUpper(name))
 	}
@@ -53,7 +53,14 @@ func checkExpressions(list string) error { _, err := compile(list); return err }
 
 // tables returns the selected tables. It warns about each part of the selection that yields no table.
 func (s *selection) tables(ctx context.Context, db *database) ([]table, error) {
-	found, err := db.tables(ctx, db, s.schema)
+	schema := s.schema
+	if schema == "" && db.name() == mysqlName { // Java's drivers call its databases catalogs
+		if schema = s.catalog; strings.Contains(schema, "%") {
+			db.warn("ignoring catalog.pattern, because it has a wildcard; create a connector for each database")
+			schema = ""
+		}
+	}
+	found, err := db.tables(ctx, db, schema)
 	if err != nil {
 		return nil, err
 	}

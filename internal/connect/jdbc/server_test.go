@@ -203,6 +203,26 @@ func testPostgresSettings(t *testing.T, p *connecttest.Postgres) {
 	p.Script("latin", "ALTER TABLE t ADD CHECK (length(name) = 6)")
 }
 
+// testNoEncoding reads a database without an encoding, in which one row is not UTF-8.
+func testNoEncoding(t *testing.T, p *connecttest.Postgres) {
+	p.Script("postgres", "CREATE DATABASE bytes ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0")
+	p.Script("bytes", "CREATE TABLE t (id int PRIMARY KEY, name text)", `INSERT INTO t VALUES (1, E'\xfc')`, "ALTER TABLE t ADD n int DEFAULT 1")
+	s := postgresOf(p)
+	s.url = strings.Replace(s.url, "/postgres?", "/bytes?", 1)
+	put(t, openSink(t, s, upserts()), object("t", "id", int64(2), "name", "Müller"))
+	got := poll(t, openSource(t, s, nil, map[string]string{"mode": "incrementing", "incrementing.column.name": "id", "topic.prefix": ""}), 1)
+	if names := field(got, "name"); names != "error Müller" {
+		t.Errorf("got %s", names)
+	}
+}
+
+func testCatalog(t *testing.T, s system) {
+	s.run(t, "CREATE DATABASE other; CREATE TABLE other.t (n int); INSERT INTO other.t VALUES (7)")
+	if got := poll(t, openSource(t, s, nil, map[string]string{"mode": "bulk", "topic.prefix": "", "catalog.pattern": "other"}), 1); field(got, "n") != "7" {
+		t.Errorf("got %v", got)
+	}
+}
+
 // expectRetry checks that a write fails temporarily, and succeeds after the remedy.
 func expectRetry(t *testing.T, sink connect.Sink, r *connect.Record, remedy func()) {
 	t.Helper()

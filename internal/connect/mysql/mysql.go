@@ -67,6 +67,9 @@ func newSource(ctx context.Context, connector string, config connect.Config, pos
 	s := &source{config: config, changes: debezium.NewChanges(config, connector, originFields...), batch: debezium.NewBatch(config)}
 	s.logger = cmp.Or(worker.HostOf(ctx).Logger, slog.Default())
 	s.changes.Placeholder = ""
+	if debezium.Mode(config, "include.schema.changes") == "true" { // Debezium's examples have it, so it is not refused
+		s.logger.Warn("include.schema.changes has no effect, because Gregor writes no schema change topic")
+	}
 	var err error
 	if s.filter, err = debezium.NewFilter(config, "database"); err != nil {
 		return nil, err

@@ -15,13 +15,14 @@ func others() []connect.OtherOptions {
 			`time.precision.mode=adaptive_time_microseconds`),
 		other(connect.Refused, "Gregor loads no Java classes",
 			`sourceinfo.struct.maker=io.debezium.connector.mariadb.MariaDbSourceInfoStructMaker|io.debezium.connector.mysql.MySqlSourceInfoStructMaker`),
-		other(connect.Refused, "Gregor writes neither schema changes nor statements", `include.schema.changes=false include.query=false`),
+		other(connect.Refused, "Gregor writes no statements", `include.query=false`),
 		other(connect.Refused, "Gregor follows the transactions of all servers, and resumes by GTID where it can", `gtid.source.includes gtid.source.excludes gtid.ignore.on.recovery=false`),
 		other(connect.Refused, "Gregor stops at an event that it cannot decode", `event.deserialization.failure.handling.mode=fail`),
 		other(connect.Refused, "Gregor locks MySQL for a moment at the start of a snapshot, and does not lock MariaDB", `snapshot.locking.mode=minimal|minimal_percona|none`),
 
 		other(connect.Harmless, "Gregor takes table definitions from the binary log, and needs no schema history",
 			`schema.history.internal schema.history.internal.* inconsistent.schema.handling.mode resolve.create.table.like.schema`),
+		other(connect.Harmless, "Gregor writes no schema change topic, and logs a warning if this is true; the records for rows are the same", `include.schema.changes`),
 		other(connect.Harmless, "Gregor reads PEM files, which have no password", `database.ssl.keystore.password database.ssl.truststore.password`),
 		other(connect.Harmless, "Gregor manages its connections itself, and reads times in UTC",
 			`connect.timeout.ms connect.keep.alive connect.keep.alive.* use.nongraceful.disconnect binlog.net.* binlog.buffer.size min.row.count.to.stream.results
