@@ -178,9 +178,10 @@ func (f *Filter) Copies(container, table string) bool {
 	return len(list) == 0 || matches(list, container+"."+table)
 }
 
-// AsText reports whether records contain a column's values as the database prints them.
-func (f *Filter) AsText(container, table, column string) bool {
-	return matches(f.lists["column.text.list"], container+"."+table+"."+column)
+// AsText reports whether records contain a column's values as the database prints them. The ancestors are as for
+// Column.
+func (f *Filter) AsText(container, table, column string, ancestors ...string) bool {
+	return slices.ContainsFunc(append([]string{container + "." + table}, ancestors...), func(name string) bool { return matches(f.lists["column.text.list"], name+"."+column) })
 }
 
 // Key returns the columns of a table that message.key.columns selects, or the primary key if it does not name the table.

@@ -28,6 +28,16 @@ func (c *Changes) Refuse(t *Table, op string, row, origin *connect.Struct, fault
 	return r
 }
 
+// RefuseOld is like Refuse for a value of the row before a change, and leaves that row unchanged. If the row's key is
+// known, usable is true, and the records for the change should follow without the value. Otherwise, a task that tolerates
+// errors would also skip the update that corrects the value, or the deletion of its row.
+func (c *Changes) RefuseOld(t *Table, op string, before, origin *connect.Struct, fault *ColumnError) (refusal connect.SourceRecord, usable bool) {
+	row := &connect.Struct{Schema: before.Schema, Values: slices.Clone(before.Values)}
+	refusal = c.Refuse(t, op, row, origin, fault)
+	refusal.Err = fmt.Errorf("the old value of %w", refusal.Err)
+	return refusal, t.key != nil && !slices.ContainsFunc(t.columns, func(column int) bool { return before.Values[column] == nil })
+}
+
 // describe names a row, which must be masked, by its key or else by its first columns.
 func (t *Table) describe(row *connect.Struct) string {
 	columns := t.columns

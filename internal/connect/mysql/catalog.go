@@ -275,15 +275,24 @@ func (t *table) row(values []any) (s *connect.Struct, fault *debezium.ColumnErro
 
 // records returns the records for a change. old and row are the row before and after it; either can be nil.
 func (s *source) records(t *table, op string, old, row []any, origin *connect.Struct) []connect.SourceRecord {
+	var refusals []connect.SourceRecord // of the old row
 	before, fault := t.row(old)
 	if fault != nil {
-		return []connect.SourceRecord{s.changes.Refuse(t.Table, op, before, origin, fault)}
+		refusal, usable := s.changes.RefuseOld(t.Table, op, before, origin, fault)
+		if refusals = append(refusals, refusal); !usable {
+			return refusals
+		}
+		for i, c := range t.columns {
+			if before.Values[i] == nil && !c.schema.Optional {
+				before.Values[i] = debezium.Zero(c.schema)
+			}
+		}
 	}
 	after, fault := t.row(row)
 	if fault != nil {
 		return []connect.SourceRecord{s.changes.Refuse(t.Table, op, after, origin, fault)}
 	}
-	return s.changes.Records(t.Table, op, before, after, t.Key(before), origin)
+	return slices.Insert(s.changes.Records(t.Table, op, before, after, t.Key(before), origin), 0, refusals...)
 }
 
 // complete takes column definitions that were read from the binary log, and adds what only the catalog provides:

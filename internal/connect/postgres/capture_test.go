@@ -28,7 +28,7 @@ func TestCapture(t *testing.T) {
 	for name, test := range map[string]func(scene){
 		"latin1": latin1, "sql_ascii": sqlASCII, "edge_values": edgeValues, "refused_values": refusedValues, "partitions": partitions, "inheritance": inheritance,
 		"row_security": rowSecurity, "publication": publishedPart, "unchanged": unchangedValues, "identity": replicaIdentity, "slot": recreatedSlot,
-		"rewrite": rewrittenTable, "masks": masks, "options": smallOptions,
+		"rewrite": rewrittenTable, "masks": masks, "options": smallOptions, "corrected_values": correctedValues, "dropped_partition": droppedPartition,
 	} {
 		t.Run(name, func(t *testing.T) {
 			encoding := map[string]string{"latin1": "LATIN1", "sql_ascii": "SQL_ASCII"}[name]
@@ -136,6 +136,15 @@ func refusedValues(s scene) {
 	c.Expect(append(append(errs, errs...), "u c null {n=1}")...)
 	c.Source.Close()
 	s.start(connect.Config{"decimal.handling.mode": "string", "interval.handling.mode": "string", text: `public\.t[4-7]\.v`}).Expect(carried...)
+}
+
+// correctedValues checks that a refused value does not hold back the change that removes it, unless it is in the key.
+func correctedValues(s scene) {
+	s.run("CREATE TABLE t (id numeric PRIMARY KEY, v numeric NOT NULL)", "ALTER TABLE t REPLICA IDENTITY FULL", "INSERT INTO t VALUES (1, 'NaN'), (2, 'NaN'), ('NaN', 3)")
+	c := s.start(nil)
+	s.run("UPDATE t SET v = 5 WHERE id = 1", "DELETE FROM t WHERE id = 2", "DELETE FROM t WHERE v = 3", "INSERT INTO t VALUES (4, 4)")
+	c.Expect("error: column v …", "error: column v …", "error: column id …", "error: the old value of column v …id=1…", "t u {id=1} {id=1 v=5}",
+		"error: the old value of column v …id=2…", "t d {id=2} null", "t - {id=2}", "error: the old value of column id …", "t c {id=4} …")
 }
 
 func partitions(s scene) {
@@ -276,6 +285,17 @@ func masks(s scene) {
 	if strings.Contains(c.JSON, "secret") {
 		s.Errorf("a record has a masked value: %s", c.JSON)
 	}
+}
+
+// droppedPartition drops a partition, and another table, before the connector reads their changes.
+func droppedPartition(s scene) {
+	s.run("CREATE TABLE p (id int PRIMARY KEY, ssn int, gone text) PARTITION BY RANGE (id)", "CREATE TABLE t PARTITION OF p DEFAULT", "INSERT INTO p VALUES (1, 123, 'secret')",
+		"CREATE TABLE other (n int)")
+	c := s.start(connect.Config{"column.mask.with.3.chars": "public.p.ssn", "column.text.list": "public.p.ssn", "column.exclude.list": "public.p.gone"})
+	s.run("INSERT INTO other VALUES (1)")
+	c.Expect("t r {id=1} {id=1 ssn=***}", "other c null {n=1}") // the snapshot has released its locks
+	s.run("INSERT INTO p VALUES (2, 123, 'secret')", "CREATE TABLE late AS SELECT 3 AS n, 4 AS ssn", "DROP TABLE t, late")
+	c.Expect("t c {id=2} {id=2 ssn=***}", "late c null {n=3 ssn=4}")
 }
 
 func smallOptions(s scene) {

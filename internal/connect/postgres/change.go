@@ -19,9 +19,13 @@ func (s *stream) records(ctx context.Context, t *table, op string, oldType uint8
 	var before, after *connect.Struct
 	var oldKey any
 	var fault *debezium.ColumnError
+	var refusals []connect.SourceRecord // of the old row
 	if old != nil {
 		if before, fault = t.row(tuple(old), func(int) any { return nil }); fault != nil {
-			return []connect.SourceRecord{changes.Refuse(t.Table, op, before, origin, fault)}, nil
+			refusal, usable := changes.RefuseOld(t.Table, op, before, origin, fault)
+			if refusals = append(refusals, refusal); !usable {
+				return refusals, nil
+			}
 		}
 		if err := t.unidentified(); err == nil {
 			oldKey = t.Key(before)
@@ -48,10 +52,11 @@ func (s *stream) records(ctx context.Context, t *table, op string, oldType uint8
 			return []connect.SourceRecord{changes.Refuse(t.Table, op, after, origin, fault)}, nil
 		}
 	}
-	if old != nil && oldType != pglogrepl.UpdateMessageTupleTypeOld {
+	if old != nil && oldType != pglogrepl.UpdateMessageTupleTypeOld || refusals != nil {
 		fillMissing(t, before) // only now, because "missing" would mistake the zero values for real ones
 	}
-	return changes.Records(t.Table, op, before, after, oldKey, origin), nil
+	records := changes.Records(t.Table, op, before, after, oldKey, origin)
+	return slices.Insert(records, 0, refusals...), nil
 }
 
 // fetchUnchanged completes a row whose key has changed with the large values that the database did not send. Consumers

@@ -241,6 +241,10 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 	if !s.source.follows(m.Namespace, m.RelationName) {
 		return nil
 	}
+	ancestors, err := s.source.catalog.ancestors(ctx, m.RelationID) // first, because the table could be dropped in between
+	if err != nil {
+		return err
+	}
 	// The message includes neither defaults nor nullability. The catalog has both, but the table may have been altered
 	// since the change that the message describes.
 	present, key, err := s.source.catalog.columns(ctx, m.RelationID)
@@ -267,9 +271,10 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 			}
 		}
 	}
-	ancestors, err := s.source.catalog.ancestors(ctx, m.RelationID)
-	if err != nil {
-		return err
+	if len(present) == 0 && len(ancestors) == 0 {
+		if ancestors, err = s.source.catalog.possibleAncestors(ctx, columns); err != nil {
+			return err
+		}
 	}
 	t, err := s.source.newTable(ctx, relation{m.RelationID, m.Namespace, m.RelationName, ancestors}, columns, key)
 	if err != nil {

@@ -121,6 +121,22 @@ func (c *catalog) ancestors(ctx context.Context, table uint32) (names []string, 
 	return names, err
 }
 
+// possibleAncestors stands in for ancestors if a table has been dropped, since the catalog no longer says whose masks
+// apply to it. It returns the partitioned and parent tables that have all of the given columns, or no others.
+func (c *catalog) possibleAncestors(ctx context.Context, columns []definition) (names []string, err error) {
+	own := make([]string, len(columns))
+	for i, d := range columns {
+		own[i] = literal(fmt.Sprint(d.typeID, " ", d.name))
+	}
+	rows, err := query(ctx, c.conn, fmt.Sprintf(`SELECT nspname || '.' || relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace,
+		LATERAL (SELECT array_agg(atttypid || ' ' || attname) FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) a (theirs),
+		(SELECT ARRAY[%s]::text[]) b (own) WHERE (relkind = 'p' OR relkind = 'r' AND relhassubclass) AND (theirs @> own OR theirs <@ own)`, strings.Join(own, ", ")))
+	for _, r := range rows {
+		names = append(names, r[0])
+	}
+	return names, err
+}
+
 // relation names a table.
 type relation struct {
 	id           uint32
@@ -161,7 +177,7 @@ func (s *source) newTable(ctx context.Context, r relation, definitions []definit
 			continue
 		}
 		converted := simple(connect.TypeString, asText)
-		if !s.filter.AsText(r.schema, r.name, d.name) {
+		if !s.filter.AsText(r.schema, r.name, d.name, r.ancestors...) {
 			if converted, err = s.catalog.typeByID(ctx, d.typeID, d.modifier); err != nil {
 				return nil, err
 			}
