@@ -18,7 +18,7 @@ const module = "github.com/gregorhq/gregor/"
 // layers lists the packages of each layer, lowest first. A package imports only packages of lower layers. This list and
 // the ones below also contain packages that are planned but do not exist yet.
 var layers = [][]string{
-	{"kafka", "must", "loop", "vfs", "memory", "pattern", "sorting", "packaging"},
+	{"kafka", "must", "loop", "vfs", "memory", "pattern", "sorting", "textfile", "packaging"},
 	{"wire", "record", "config", "auth", "quota", "assign", "placement", "schema", "telemetry"},
 	{"storage", "metadata", "statemachine", "server", "peer"},
 	{"liveness", "delay", "sim", "diagnose"},
@@ -42,7 +42,7 @@ var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure: they
 // use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
 // everything the node does.
-var ioPackages = []string{"loop", "vfs", "server", "peer", "streams", "connect", "console", "registry",
+var ioPackages = []string{"loop", "vfs", "textfile", "server", "peer", "streams", "connect", "console", "registry",
 	"daemon", "admin", "browse", "monitor", "gateway", "cli", "gregortest", "cmd"}
 
 // ioImports are the standard packages that only ioPackages may import.

@@ -11,15 +11,12 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/daemon"
 )
 
@@ -323,7 +320,7 @@ func connectorCreate(f *connectorFlags) *cobra.Command {
 	c := f.command(&cobra.Command{
 		Use:   "create [FILE] [KEY=VALUE…]",
 		Short: "Create a connector from a file or arguments, or by answering questions",
-		Long: `The configuration must include the connector's name. FILE contains JSON or Java properties; use - for
+		Long: `The configuration must include the connector's name. FILE contains JSON, YAML or Java properties; use - for
 standard input. Without arguments, the command asks for the most important options.
 
 JSON fields: name, config.`,
@@ -333,7 +330,7 @@ JSON fields: name, config.`,
   gregor connector create orders.properties kafka.topic=test --replace`,
 		Args: cobra.ArbitraryArgs,
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			return []string{"json", "properties"}, cobra.ShellCompDirectiveFilterFileExt
+			return []string{"json", "properties", "yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
 		},
 	}, func(s *connectorSession, args []string) error {
 		sent, err := s.configuration(args)
@@ -390,52 +387,6 @@ func (s *connectorSession) configuration(args []string) (sent map[string]string,
 		sent[key] = *value
 	}
 	return sent, err
-}
-
-// readConnector reads a connector configuration from a file. In a JSON file, the configuration may be nested in a
-// "config" field, as in REST API requests.
-func readConnector(in io.Reader, file string) (map[string]string, error) {
-	if file != "-" {
-		opened, err := os.Open(file)
-		if err != nil {
-			return nil, err
-		}
-		defer opened.Close()
-		in = opened
-	}
-	text, err := io.ReadAll(in)
-	if err != nil {
-		return nil, err
-	}
-	read := map[string]string{}
-	if strings.HasPrefix(strings.TrimSpace(string(text)), "{") {
-		var parsed map[string]any
-		if err := json.Unmarshal(text, &parsed); err != nil {
-			return nil, fmt.Errorf("%s: invalid JSON: %w", file, err)
-		}
-		if inner, ok := parsed["config"].(map[string]any); ok {
-			if inner["name"] == nil {
-				inner["name"] = parsed["name"]
-			}
-			parsed = inner
-		}
-		for key, value := range parsed {
-			switch value := value.(type) {
-			case nil:
-			case string:
-				read[key] = strings.Trim(value, "\n")
-			case bool:
-				read[key] = strconv.FormatBool(value)
-			case float64:
-				read[key] = strconv.FormatFloat(value, 'f', -1, 64)
-			default:
-				return nil, fmt.Errorf("%s: the value of %q must be a string", file, key)
-			}
-		}
-	} else if read, err = config.ParseProperties(string(text)); err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	return read, nil
 }
 
 // connectorChange returns a command that sends one request for a connector.

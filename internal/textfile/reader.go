@@ -1,0 +1,120 @@
+package textfile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+)
+
+// Mode is a set of options for NewReader.
+type Mode int
+
+const (
+	// Strict makes bytes that are not UTF-8 an error. Without it, they are passed on unchanged.
+	Strict Mode = 1 << iota
+	// Lines ends each line with "\n": it replaces "\r\n", and completes the last line.
+	Lines
+)
+
+const chunkSize = 64 << 10
+
+type reader struct {
+	in   io.Reader
+	mode Mode
+
+	begun   bool             // the encoding is known
+	order   binary.ByteOrder // nil unless the text is UTF-16
+	raw     []byte           // read, but not yet decoded
+	decoded []byte           // the buffer of out
+	out     []byte           // decoded, but not yet returned
+	lines   int              // complete lines so far
+	inLine  bool             // the text so far does not end with a line end
+	heldCR  bool             // the text so far ends with a "\r" that is not in out yet
+	err     error
+}
+
+// NewReader returns a reader of the text of in as UTF-8, without a byte order mark. It returns each line as soon as in
+// does, so it suits terminals and pipes. It returns the text before an invalid byte, and then the error.
+func NewReader(in io.Reader, mode Mode) io.Reader {
+	return &reader{in: in, mode: mode, raw: make([]byte, 0, chunkSize)}
+}
+
+func (r *reader) Read(p []byte) (int, error) {
+	for len(r.out) == 0 {
+		if r.err != nil {
+			return 0, r.err
+		}
+		r.fill()
+	}
+	n := copy(p, r.out)
+	r.out = r.out[n:]
+	return n, nil
+}
+
+func (r *reader) fill() {
+	n, err := r.in.Read(r.raw[len(r.raw):cap(r.raw)])
+	r.raw, r.err = r.raw[:len(r.raw)+n], err
+	if !r.begun && (err == nil && mayBecomeMark(r.raw) || !r.begin()) {
+		return
+	}
+	size := len(r.raw)
+	if err != io.EOF {
+		size = wholeCharacters(r.raw, r.order)
+	}
+	invalid := r.decode(r.raw[:size])
+	r.raw = r.raw[:copy(r.raw, r.raw[size:])]
+	r.lines += bytes.Count(r.decoded, []byte("\n"))
+	if invalid != nil {
+		r.err = fmt.Errorf("line %d: %w", r.lines+1, invalid)
+	}
+	if r.mode&Lines != 0 {
+		r.endLines()
+	}
+	r.out = r.decoded
+}
+
+// begin finds the encoding and drops the mark. It reports whether the encoding is supported.
+func (r *reader) begin() bool {
+	if bytes.HasPrefix(r.raw, []byte(markUTF32LE)) || bytes.HasPrefix(r.raw, []byte(markUTF32BE)) {
+		r.err = errUTF32
+		return false
+	}
+	order, size := Mark(r.raw)
+	if size == 0 {
+		order = unmarkedOrder(r.raw)
+	}
+	r.begun, r.order, r.raw = true, order, r.raw[:copy(r.raw, r.raw[size:])]
+	return true
+}
+
+// decode replaces r.decoded with the next piece of text.
+func (r *reader) decode(text []byte) (err error) {
+	if r.decoded = r.decoded[:0]; r.heldCR {
+		r.decoded = append(r.decoded, '\r')
+	}
+	if r.order != nil {
+		r.decoded, err = AppendUTF16(r.decoded, text, r.order)
+		return err
+	}
+	if r.mode&Strict != 0 {
+		if n := validPrefix(text); n < len(text) {
+			text, err = text[:n], fmt.Errorf("the byte 0x%02X is not UTF-8; save the text as UTF-8", text[n])
+		}
+	}
+	r.decoded = append(r.decoded, text...)
+	return err
+}
+
+func (r *reader) endLines() {
+	if len(r.decoded) > 0 {
+		r.inLine = r.decoded[len(r.decoded)-1] != '\n'
+	}
+	if r.err == io.EOF && r.inLine {
+		r.decoded = append(r.decoded, '\n')
+	}
+	r.decoded, r.heldCR = bytes.CutSuffix(r.decoded, []byte("\r"))
+	if bytes.IndexByte(r.decoded, '\r') >= 0 {
+		r.decoded = bytes.ReplaceAll(r.decoded, []byte("\r\n"), []byte("\n"))
+	}
+}
