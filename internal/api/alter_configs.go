@@ -26,8 +26,17 @@ func handleAlterConfigs(a *API, r *request) {
 	}, func(c *kmsg.AlterConfigsRequestResource) {
 		refused = append(refused, kmsg.AlterConfigsResponseResource{ResourceType: c.ResourceType, ResourceName: c.ResourceName, ErrorCode: refusedConfigs(c.ResourceType)})
 	})
+	var letters letterTopics
+	for _, c := range req.Resources {
+		for _, one := range c.Configs {
+			letters.note(c.ResourceType, c.ResourceName, one.Name, one.Value)
+		}
+	}
 	a.Controller.AlterConfigs(&req, func(resp *kmsg.AlterConfigsResponse) {
+		for _, c := range resp.Resources {
+			letters.result(c.ResourceType, c.ResourceName, c.ErrorCode)
+		}
 		resp.Resources = append(resp.Resources, refused...)
-		r.replyApplied(resp)
+		letters.reply(r, req.ValidateOnly, resp)
 	})
 }

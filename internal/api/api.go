@@ -100,6 +100,8 @@ type Options struct {
 	Quotas *quota.Ledger
 	// Telemetry stores the metrics that clients push. It is nil if the node does not export metrics.
 	Telemetry *telemetry.Store
+	// Logger is the node's logger; it may be nil.
+	Logger *slog.Logger
 	// LogLevel is the level of the node's logger. It is nil if clients cannot change it.
 	LogLevel *slog.LevelVar
 	// MetadataLost reports whether the node has seen newer metadata than the cluster has; it may be nil.
@@ -134,10 +136,15 @@ type API struct {
 	observed      atomic.Int64 // caches the result of a.observes, along with the metadata version
 	subscriptions subscriptions
 	clients       clientCounts
+	// letterWarnings holds the topics and reasons that keepRefused has logged.
+	letterWarnings nameSet
 }
 
 // New returns the API of a node.
 func New(o Options) *API {
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
 	a := &API{Options: o, rows: map[int16]*row{}, timers: o.Runtime.Loop("api"), large: o.Runtime.Loop("large responses"),
 		local: o.Runtime.Loop("local requests"), refusals: refusals{max: maxRefusals}, withoutLogin: refusals{max: maxWithoutLogin}}
 	for i := range table {

@@ -34,10 +34,16 @@ func handleCreateTopics(a *API, r *request) {
 	req.Topics = allowed
 	m := r.mutations(6, req.ValidateOnly)
 	req.Topics = admitted(m, req.Topics, a.newPartitions, refuse(kafka.ThrottlingQuotaExceeded, tooManyMutations))
+	var letters letterTopics
+	for _, t := range req.Topics {
+		for _, c := range t.Configs {
+			letters.note(kmsg.ConfigResourceTypeTopic, t.Topic, c.Name, c.Value)
+		}
+	}
 	a.Controller.CreateTopicsOnce(r.token, &req, func(resp *kmsg.CreateTopicsResponse) {
 		for i := range resp.Topics {
 			t := &resp.Topics[i]
-			if t.ErrorCode != 0 {
+			if letters.result(kmsg.ConfigResourceTypeTopic, t.Topic, t.ErrorCode); t.ErrorCode != 0 {
 				continue
 			}
 			m.succeeded(t.Topic)
@@ -46,7 +52,7 @@ func handleCreateTopics(a *API, r *request) {
 			}
 		}
 		resp.Topics, resp.ThrottleMillis = append(resp.Topics, refused...), m.finish()
-		r.replyApplied(resp)
+		letters.reply(r, req.ValidateOnly, resp)
 	})
 }
 

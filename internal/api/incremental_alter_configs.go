@@ -22,8 +22,19 @@ func handleIncrementalAlterConfigs(a *API, r *request) {
 	}, func(c *kmsg.IncrementalAlterConfigsRequestResource) {
 		refused = append(refused, kmsg.IncrementalAlterConfigsResponseResource{ResourceType: c.ResourceType, ResourceName: c.ResourceName, ErrorCode: refusedConfigs(c.ResourceType)})
 	})
+	var letters letterTopics
+	for _, c := range req.Resources {
+		for _, one := range c.Configs {
+			if one.Op == kmsg.IncrementalAlterConfigOpSet {
+				letters.note(c.ResourceType, c.ResourceName, one.Name, one.Value)
+			}
+		}
+	}
 	a.Controller.IncrementalAlterConfigs(&req, func(resp *kmsg.IncrementalAlterConfigsResponse) {
+		for _, c := range resp.Resources {
+			letters.result(c.ResourceType, c.ResourceName, c.ErrorCode)
+		}
 		resp.Resources = append(resp.Resources, refused...)
-		r.replyApplied(resp)
+		letters.reply(r, req.ValidateOnly, resp)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/replica"
@@ -21,10 +22,7 @@ import (
 // docs/integration.md describes the case in which they do not.
 
 const (
-	letterSuffix = ".dlq"
-	// acceptsLetters is the config that allows dead letters to be written to a topic. Without it, permission to
-	// configure one topic would be enough to write to another.
-	acceptsLetters = "errors.deadletterqueue.group.enable"
+	acceptsLetters = config.AcceptsDeadLetters
 	// maxLetterBytes limits the dead letters of one request before compression. The dead letter of a tiny record is
 	// much larger than the record, because of its headers.
 	maxLetterBytes = 8 << 20
@@ -43,18 +41,29 @@ type deadLetters struct {
 // divert turns the batch's invalid records into dead letters. If the topic is not, or if the records cannot be
 // diverted, the batch stays refused.
 func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now int64) {
-	image, name, index := r.api.Image(), p.Topic+letterSuffix, len(r.Batches)-1
+	image, name, index := r.api.Image(), p.Topic+config.DeadLetterSuffix, len(r.Batches)-1
 	s, own, target := &r.Batches[index], r.api.Layers(image, p.Topic), r.api.Layers(image, name)
-	// A dead letter topic cannot have dead letters of its own: they would wait behind the request that caused them.
-	if limits := &p.Settings().Limits; limits.Check == nil || !limits.Diverts || own.TopicBool(acceptsLetters) {
+	if limits := &p.Settings().Limits; limits.Check == nil || !limits.Diverts {
 		return
 	}
 	topic := image.Topic(name)
-	if topic != nil && !target.TopicBool(acceptsLetters) || kafka.CheckTopicName(name) != nil {
-		s.Message += fmt.Sprintf("; they cannot become dead letters unless %s has %s=true", name, acceptsLetters)
+	switch {
+	case own.TopicBool(acceptsLetters): // its dead letters would wait behind the request that caused them
+		r.keepRefused(s, p, fmt.Sprintf("%s has %s=true, and a dead letter topic has no dead letters of its own",
+			p.Topic, acceptsLetters))
+		return
+	case kafka.CheckTopicName(name) != nil:
+		r.keepRefused(s, p, "the topic's name is too long to add "+config.DeadLetterSuffix)
+		return
+	case topic != nil && !target.TopicBool(acceptsLetters):
+		r.keepRefused(s, p, fmt.Sprintf("%s does not accept them; allow them with: gregor topic alter %[1]s -c %s=true",
+			name, acceptsLetters))
 		return
 	}
 	letters, stage := r.setAside(s, p, batch, now)
+	if stage == nil && r.letterBytes > maxLetterBytes {
+		r.keepRefused(s, p, lettersTooLarge)
+	}
 	if stage == nil {
 		return
 	}
@@ -65,13 +74,29 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 	}
 	to := topic.Partition(s.Number % int32(len(topic.Partitions)))
 	if int64(len(letters)) > target.TopicInt("max.message.bytes") || !r.slot.Reserve(int64(len(letters)+len(batch))) {
-		s.Message += "; their dead letters are too large for one batch"
+		r.keepRefused(s, p, lettersTooLarge)
 		return
 	}
 	if stage(to.Leader == kafka.NoNode); letters.Count() > 0 {
 		r.letters = append(r.letters, deadLetters{index, to.Leader, &kmsg.ProduceRequest{Version: 12, Acks: -1,
 			TimeoutMillis: letterTimeout, Topics: []kmsg.ProduceRequestTopic{{Topic: name,
 				Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Number, Records: letters}}}}}})
+	}
+}
+
+const lettersTooLarge = "they are too large for one batch; send smaller batches, or raise max.message.bytes of the " +
+	"dead letter topic"
+
+// keepRefused adds to a refused batch's messages why its records cannot become dead letters. It also logs the reason,
+// once for each topic, because many clients show only the error code.
+func (r *produceRequest) keepRefused(s *replica.Staged, p *replica.Partition, reason string) {
+	why := "; no dead letters were written: " + reason
+	s.Message += why
+	if len(s.Records) > 0 { // the Java producer shows a record's message instead of the batch's
+		s.Records[0].Message += why
+	}
+	if r.api.letterWarnings.add(p.Topic + " " + reason) {
+		r.api.Logger.Warn("rejecting invalid records instead of writing dead letters", "topic", p.Topic, "reason", reason)
 	}
 }
 
@@ -91,6 +116,7 @@ func (r *produceRequest) setAside(
 		const headerBytes = 48 // of a decoded header
 		if r.letterBytes+builder.Size()+len(invalid.Key)+len(invalid.Value)+len(invalid.EncodedHeaders())+
 			invalid.HeaderCount()*headerBytes > maxLetterBytes {
+			r.letterBytes = maxLetterBytes + 1 // the request gets no more dead letters
 			return false
 		}
 		builder.Add(now, invalid.Key, invalid.Value, append(invalid.Headers(),

@@ -140,6 +140,9 @@ func parseChanges(set, unset []string) ([]admin.ConfigChange, error) {
 // alterConfigs applies the changes atomically. If a key does not exist, the error suggests a similar one.
 func (s *session) alterConfigs(of admin.Resource, changes []admin.ConfigChange, dryRun bool) error {
 	err := s.admin.AlterConfigs(s.ctx, of, changes, dryRun)
+	if err == nil && !dryRun {
+		s.prepareDeadLetters(of, changes)
+	}
 	if !errors.Is(err, kerr.InvalidConfig) {
 		return err
 	}
@@ -152,6 +155,13 @@ func (s *session) alterConfigs(of admin.Resource, changes []admin.ConfigChange, 
 		keys = append(keys, c.Key)
 	}
 	return suggestKey(err, keys, known)
+}
+
+// prepareDeadLetters creates the dead letter topic that the changes ask for, or warns that it cannot take dead letters.
+func (s *session) prepareDeadLetters(of admin.Resource, changes []admin.ConfigChange) {
+	if err := s.admin.PrepareDeadLetters(s.ctx, of, changes); err != nil {
+		s.notice("warning: %v", err)
+	}
 }
 
 // suggestKey adds a suggestion to an error about an unknown key, unless a Gregor broker has already added one.

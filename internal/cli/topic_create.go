@@ -75,6 +75,9 @@ JSON fields of each item: topic, created, partitions, replication, id, error.`,
 func (s *session) createTopic(t admin.NewTopic, keys []string, ifNotExists bool) (admin.CreatedTopic, error) {
 	created, err := s.admin.CreateTopic(s.ctx, t)
 	switch {
+	case err == nil:
+		s.prepareDeadLetters(admin.TopicResource(t.Name),
+			[]admin.ConfigChange{{Key: config.OnInvalidRecord, Value: t.Configs[config.OnInvalidRecord]}})
 	case errors.Is(err, kerr.TopicAlreadyExists) && ifNotExists:
 		topics, err := s.admin.Topics(s.ctx, t.Name)
 		if err != nil {

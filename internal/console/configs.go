@@ -141,7 +141,13 @@ func (c *call) changeSettings(of admin.Resource, change *ConfigChange) (Change, 
 	if err != nil {
 		return result, err
 	}
-	return result, brokers.AlterConfigs(c.ctx, of, changes, c.dryRun)
+	if err := brokers.AlterConfigs(c.ctx, of, changes, c.dryRun); err != nil || c.dryRun {
+		return result, err
+	}
+	if err := brokers.PrepareDeadLetters(c.ctx, of, changes); err != nil {
+		result.warn("The change is made, but %v", err)
+	}
+	return result, nil
 }
 
 // deletesMore reports whether a new value lowers a retention limit.

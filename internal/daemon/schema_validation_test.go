@@ -73,10 +73,13 @@ func TestTopicsAcceptOnlyTheirSchemas(t *testing.T) {
 func TestInvalidRecordsBecomeDeadLetters(t *testing.T) {
 	b := startConsole(t)
 	const validated = `"confluent.value.schema.validation":"true","schema.validation.on.error":"dead-letter"`
+	b.want("POST /v1/topics", `{"name":"strict.dlq"}`, "200 ")
 	for _, topic := range []string{`"orders"`, `"strict"`} {
 		b.want("POST /v1/topics", `{"name":`+topic+`,"partitions":1,"config":{`+validated+`}}`, "200 ")
 	}
-	b.want("POST /v1/topics", `{"name":"strict.dlq"}`, "200 ")
+	if b.d.node.Image().Topic("orders.dlq") == nil {
+		t.Error("the dead letter topic was not created with the setting")
+	}
 	b.want("POST /registry/subjects/orders-value/versions", `{"schema":"\"long\""}`, "200 ")
 	connect := func(options ...kgo.Opt) *kgo.Client {
 		client, err := kgo.NewClient(append(options, kgo.SeedBrokers(b.d.Addresses()[0].String()),
@@ -138,5 +141,18 @@ func TestInvalidRecordsBecomeDeadLetters(t *testing.T) {
 	err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "strict", Value: []byte("bad")}).FirstErr()
 	if !errors.Is(err, kerr.InvalidRecord) {
 		t.Errorf("the dead letter topic has not opted in: got %v, want INVALID_RECORD", err)
+	}
+	builder := record.NewBuilder(record.DefaultBatchOptions())
+	builder.Add(time.Now().UnixMilli(), nil, []byte("bad"))
+	produce := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 10_000, Topics: []kmsg.ProduceRequestTopic{{Topic: "strict",
+		TopicID: b.d.node.Image().Topic("strict").ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: builder.Build()}}}}}
+	response, err := produce.RequestWith(t.Context(), producer.SeedBrokers()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	const remedy = "gregor topic alter strict.dlq -c errors.deadletterqueue.group.enable=true"
+	if p := response.Topics[0].Partitions[0]; !strings.Contains(*p.ErrorMessage, remedy) ||
+		!strings.Contains(*p.ErrorRecords[0].ErrorMessage, remedy) {
+		t.Errorf("the rejection does not give its reason: %s", *p.ErrorMessage)
 	}
 }

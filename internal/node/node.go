@@ -326,7 +326,7 @@ func (n *Node) connect(static config.Layers) {
 		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serves, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,
 		RackAware: static.String("replica.selector.class") == rackAwareSelector, Telemetry: n.o.Telemetry,
-		LogLevel: n.o.LogLevel, MetadataLost: n.loss.found.Load,
+		Logger: n.logger, LogLevel: n.o.LogLevel, MetadataLost: n.loss.found.Load,
 		Quotas: quota.NewLedger(time.Duration(static.Int("quota.window.size.seconds"))*time.Second,
 			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
 	})
