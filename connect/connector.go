@@ -157,6 +157,7 @@ type Option struct {
 	Group       string
 	Doc         string
 	Allowed     []string           // if not empty, no other value is valid
+	AnyCase     bool               // the values in Allowed are also valid in upper or mixed case
 	Check       func(string) error // checks a value that has the right type; can be nil
 	// File returns the name of the file that a value refers to, or "" for none. The worker only accepts files in the
 	// directory named by the node's connector.files.dir setting. File is nil if values never refer to files on the

@@ -1,9 +1,9 @@
 package admin
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // Connection describes how to connect to a cluster: the addresses, and how client and broker authenticate each other.
@@ -23,13 +26,18 @@ type Connection struct {
 	SASL      *SASL    `json:"sasl,omitempty"`
 }
 
-// TLS holds a client's TLS settings. Each string is a file name, or inline PEM if it begins with "-----BEGIN".
+// TLS holds a client's TLS settings. CA, Cert and Key each name a file in PEM, PKCS#12 or JKS format, or are inline PEM
+// if they begin with "-----BEGIN".
 type TLS struct {
 	CA           string `json:"ca,omitempty"`   // empty for the system's root certificates
 	Cert         string `json:"cert,omitempty"` // the client's certificate, for mutual TLS
 	Key          string `json:"key,omitempty"`
 	SkipVerify   bool   `json:"skip_verify,omitempty"`   // accept any certificate
 	SkipHostname bool   `json:"skip_hostname,omitempty"` // accept a valid certificate for a different host
+
+	CAPassword    string `json:"ca_password,omitempty"`    // of the store in CA
+	StorePassword string `json:"store_password,omitempty"` // of the store in Key
+	KeyPassword   string `json:"key_password,omitempty"`   // of the private key, if it differs from StorePassword
 }
 
 // SASL holds a user's credentials. The password comes from the first of these that is set: the file PasswordFile, the
@@ -69,28 +77,17 @@ func (c Connection) Options() ([]kgo.Opt, error) {
 func (t *TLS) Config() (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: t.SkipVerify}
 	if t.CA != "" {
-		text, err := pemText(t.CA)
+		trusted, err := t.authorities()
 		if err != nil {
-			return nil, fmt.Errorf("read CA certificates: %w", err)
+			return nil, err
 		}
 		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s contains no PEM certificate", shortened(t.CA))
+		for _, c := range trusted {
+			config.RootCAs.AddCert(c)
 		}
 	}
 	if t.Cert != "" || t.Key != "" {
-		if t.Cert == "" || t.Key == "" {
-			return nil, errors.New("a client certificate needs both a certificate and a key")
-		}
-		cert, err := pemText(t.Cert)
-		if err != nil {
-			return nil, fmt.Errorf("read the client certificate: %w", err)
-		}
-		key, err := pemText(t.Key)
-		if err != nil {
-			return nil, fmt.Errorf("read the client's key: %w", err)
-		}
-		pair, err := tls.X509KeyPair(cert, key)
+		pair, err := t.keyPair()
 		if err != nil {
 			return nil, fmt.Errorf("load the client certificate: %w", err)
 		}
@@ -116,22 +113,51 @@ func verifyChainOnly(config *tls.Config) {
 	}
 }
 
-func pemText(value string) ([]byte, error) {
-	if strings.HasPrefix(strings.TrimSpace(value), "-----BEGIN") {
+func (t *TLS) authorities() ([]*x509.Certificate, error) {
+	data, err := readStore(t.CA)
+	if err != nil {
+		return nil, fmt.Errorf("read CA certificates: %w", err)
+	}
+	trusted, err := auth.Store{Data: data, Password: t.CAPassword}.Trusted()
+	if err != nil {
+		return nil, fmt.Errorf("read CA certificates from %s: %w", shortened(t.CA), err)
+	}
+	return trusted, nil
+}
+
+func (t *TLS) keyPair() (pair tls.Certificate, err error) {
+	if t.Cert == "" {
+		return pair, errors.New("it needs both a certificate and a key")
+	}
+	store := auth.Store{Password: t.StorePassword, KeyPassword: t.KeyPassword}
+	if store.Data, err = readStore(t.Cert); err != nil {
+		return pair, err
+	}
+	if t.Key != "" && t.Key != t.Cert {
+		key, err := readStore(t.Key)
+		if err != nil {
+			return pair, err
+		}
+		store.Data = auth.JoinPEM(store.Data, key)
+	}
+	if pair, err = store.KeyPair(); err != nil {
+		err = fmt.Errorf("%s: %w", shortened(cmp.Or(t.Key, t.Cert)), err)
+	}
+	return pair, err
+}
+
+func isInline(value string) bool { return strings.HasPrefix(strings.TrimSpace(value), "-----BEGIN") }
+
+func readStore(value string) ([]byte, error) {
+	if isInline(value) {
 		return []byte(value), nil
 	}
-	text, err := os.ReadFile(value)
-	if err == nil {
-		if block, _ := pem.Decode(text); block == nil {
-			return nil, fmt.Errorf("%s is not a PEM file; convert a Java keystore with keytool and openssl", value)
-		}
-	}
-	return text, err
+	return os.ReadFile(value)
 }
 
 func shortened(value string) string {
-	if strings.HasPrefix(strings.TrimSpace(value), "-----BEGIN") {
-		return "the inline CA setting"
+	if isInline(value) {
+		return "the inline setting"
 	}
 	return value
 }
@@ -156,11 +182,11 @@ func (s *SASL) mechanism() (sasl.Mechanism, error) {
 func (s *SASL) Secret() (string, error) {
 	switch {
 	case s.PasswordFile != "":
-		text, err := os.ReadFile(s.PasswordFile)
+		password, err := textfile.Read(s.PasswordFile, textfile.Password)
 		if err != nil {
 			return "", fmt.Errorf("read the password: %w", err)
 		}
-		return strings.TrimRight(string(text), "\r\n"), nil
+		return password, nil
 	case s.PasswordEnv != "":
 		password, ok := os.LookupEnv(s.PasswordEnv)
 		if !ok {

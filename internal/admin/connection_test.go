@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
@@ -17,6 +18,9 @@ import (
 func TestParseClientProperties(t *testing.T) {
 	for text, want := range map[string]Connection{
 		"bootstrap.servers=a:1,b:2\nacks=all\n":   {Bootstrap: []string{"a:1", "b:2"}},
+		"bootstrap.servers=PLAINTEXT://a:1\nflag": {Bootstrap: []string{"a:1"}},
+		"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=PlainLoginModule required username='app' password='pw-one' /* password=\"old\" */;": {
+			SASL: &SASL{Mechanism: "PLAIN", User: "app", Password: "pw-one"}},
 		"security.protocol=SSL":                   {TLS: &TLS{}},
 		"security.protocol=PLAINTEXT\nssl.x=only": {},
 		"security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=/ca.pem\nssl.keystore.type=PEM\nssl.keystore.location=/me.pem\nssl.endpoint.identification.algorithm=\n": {
@@ -32,8 +36,8 @@ func TestParseClientProperties(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"security.protocol=TLS":                                    "unknown security.protocol",
-		"security.protocol=SSL\nssl.truststore.location=/ca.jks":   "only PEM files are supported",
-		"security.protocol=SSL\nssl.key.password=x":                "encrypted keys are not supported",
+		"Bootstrap.Servers=a:1":                                    "did you mean bootstrap.servers",
+		"security.protocol\u00a0=SSL":                              "did you mean security.protocol",
 		"security.protocol=SASL_SSL":                               "sasl.mechanism",
 		"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n": "no username",
 		// In Kafka, some of these settings let attackers make a client run their code, or read files and URLs
@@ -89,7 +93,7 @@ func TestTLSVerification(t *testing.T) {
 			_ = c.Close()
 		}
 	}
-	if _, err := (&TLS{CA: os.Args[0]}).Config(); err == nil || !strings.Contains(err.Error(), "not a PEM file") {
+	if _, err := (&TLS{CA: "connection_test.go"}).Config(); err == nil || !strings.Contains(err.Error(), "neither PEM") {
 		t.Errorf("non-PEM CA file: got error %v", err)
 	}
 }
@@ -110,5 +114,25 @@ func TestPasswordSources(t *testing.T) {
 	}
 	if _, err := (&SASL{Mechanism: "OAUTHBEARER"}).mechanism(); err == nil || !strings.Contains(err.Error(), "SCRAM-SHA-256") {
 		t.Errorf("unsupported mechanism: %v", err)
+	}
+}
+
+func TestClientsReadJavaStores(t *testing.T) {
+	for _, stores := range []string{
+		"ssl.truststore.location=DIR/trust.jks\nssl.truststore.password=changeit\nssl.keystore.location=DIR/key.jks\nssl.keystore.password=changeit\nssl.key.password=secret1",
+		"ssl.truststore.location=DIR/trust.p12\nssl.truststore.password=changeit\nssl.keystore.location=DIR/key.p12\nssl.keystore.password=changeit",
+		"ssl.truststore.location=DIR/trust.jks\nssl.keystore.location=DIR/key.pem\nssl.key.password=secret1", // Java needs no password for a trust store
+	} {
+		c, err := ParseClientProperties("security.protocol=SSL\n" + strings.ReplaceAll(stores, "DIR", "../auth/testdata"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		config, err := c.TLS.Config()
+		if err != nil || config.Certificates[0].Leaf.Subject.CommonName != "server" || config.RootCAs.Equal(x509.NewCertPool()) {
+			t.Errorf("%s\ngot %v", stores, err)
+		}
+	}
+	if _, err := (&TLS{CA: "../auth/testdata/trust.jks", CAPassword: "wrong"}).Config(); err == nil || !strings.Contains(err.Error(), "trust.jks: wrong password") {
+		t.Errorf("a wrong password gives %v", err)
 	}
 }

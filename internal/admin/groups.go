@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -216,7 +217,7 @@ func (g Group) partitions() []TopicPartition {
 func (g Group) inUse() error {
 	var clients []string
 	for _, m := range g.Members {
-		clients = append(clients, m.Client+" at "+m.Host)
+		clients = append(clients, strings.Trim(strconv.QuoteToGraphic(m.Client), `"`)+" at "+m.Host)
 	}
 	slices.Sort(clients)
 	clients = slices.Compact(clients)

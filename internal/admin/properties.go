@@ -14,7 +14,7 @@ import (
 // ParseClientProperties reads the connection settings from a Java client's properties file, which Kafka's own tools
 // accept as --command-config. Keys unrelated to the connection are ignored.
 func ParseClientProperties(text string) (Connection, error) {
-	keys, err := config.ParseProperties(text)
+	keys, err := config.ParseProperties([]byte(text))
 	if err != nil {
 		return Connection{}, err
 	}
@@ -23,8 +23,11 @@ func ParseClientProperties(text string) (Connection, error) {
 
 // ClientProperties is like ParseClientProperties, but takes settings that are already parsed.
 func ClientProperties(keys map[string]string) (c Connection, err error) {
-	c = Connection{Bootstrap: config.SplitList(keys["bootstrap.servers"])}
-	protocol := strings.ToUpper(keys["security.protocol"])
+	if err := checkSpelling(keys); err != nil {
+		return c, err
+	}
+	c = Connection{Bootstrap: SplitAddresses(keys["bootstrap.servers"])}
+	protocol := strings.ToUpper(strings.TrimSpace(keys["security.protocol"]))
 	switch protocol {
 	case "", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
 	default:
@@ -36,9 +39,7 @@ func ClientProperties(keys map[string]string) (c Connection, err error) {
 		}
 	}
 	if strings.HasSuffix(protocol, "SSL") {
-		if c.TLS, err = tlsProperties(keys); err != nil {
-			return c, err
-		}
+		c.TLS = TLSProperties(keys)
 	}
 	if strings.HasPrefix(protocol, "SASL") {
 		c.SASL, err = saslProperties(keys)
@@ -46,22 +47,46 @@ func ClientProperties(keys map[string]string) (c Connection, err error) {
 	return c, err
 }
 
-func tlsProperties(keys map[string]string) (*TLS, error) {
-	for _, store := range []string{"ssl.truststore", "ssl.keystore"} {
-		if kind := strings.ToUpper(keys[store+".type"]); keys[store+".location"] != "" && kind != "PEM" {
-			return nil, fmt.Errorf("%s.location=%s: only PEM files are supported; convert the store and set %s.type=PEM", store, keys[store+".location"], store)
+// SplitAddresses splits a list of broker addresses. Like Kafka's clients, it ignores a prefix such as "PLAINTEXT://".
+func SplitAddresses(list string) []string {
+	addresses := config.SplitList(list)
+	for i, address := range addresses {
+		if _, rest, ok := strings.Cut(address, "://"); ok {
+			addresses[i] = rest
 		}
 	}
-	if keys["ssl.key.password"] != "" {
-		return nil, fmt.Errorf("ssl.key.password: encrypted keys are not supported; decrypt the key with openssl pkey")
+	return addresses
+}
+
+var notLetter = regexp.MustCompile(`[^a-z]`)
+
+// checkSpelling returns an error for a key that is meant to say where or how to connect, but is not spelled as Kafka
+// wants it. If it were ignored, a command would connect to another cluster, or without TLS.
+func checkSpelling(keys map[string]string) error {
+	for _, wanted := range []string{"bootstrap.servers", "security.protocol"} {
+		if _, ok := keys[wanted]; ok {
+			continue
+		}
+		for _, key := range slices.Sorted(maps.Keys(keys)) {
+			if letters := notLetter.ReplaceAllString(strings.ToLower(key), ""); letters == strings.ReplaceAll(wanted, ".", "") {
+				return fmt.Errorf("unknown key %+q: did you mean %s?", key, wanted)
+			}
+		}
 	}
+	return nil
+}
+
+// TLSProperties returns the TLS settings in the ssl.* keys of a client or a broker.
+func TLSProperties(keys map[string]string) *TLS {
 	t := &TLS{CA: cmp.Or(keys["ssl.truststore.location"], keys["ssl.truststore.certificates"]),
-		// A PEM key store holds the key and the certificates in one file.
+		// A key store holds the key and the certificates in one file.
 		Cert: cmp.Or(keys["ssl.keystore.location"], keys["ssl.keystore.certificate.chain"]),
-		Key:  cmp.Or(keys["ssl.keystore.location"], keys["ssl.keystore.key"])}
+		Key:  cmp.Or(keys["ssl.keystore.location"], keys["ssl.keystore.key"]),
+
+		CAPassword: keys["ssl.truststore.password"], StorePassword: keys["ssl.keystore.password"], KeyPassword: keys["ssl.key.password"]}
 	algorithm, set := keys["ssl.endpoint.identification.algorithm"]
 	t.SkipHostname = set && algorithm == ""
-	return t, nil
+	return t
 }
 
 // JavaProperties returns the connection as a Java client's properties file, in the format that ParseClientProperties
@@ -102,28 +127,22 @@ func (c Connection) protocol() string {
 	return protocol
 }
 
-// jaasOption matches an option in a sasl.jaas.config: name=value or name="value". A backslash escapes a quote in the
-// value.
-var jaasOption = regexp.MustCompile(`(\w+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|([^\s;"]+))`)
-
 func saslProperties(keys map[string]string) (*SASL, error) {
-	s := &SASL{Mechanism: keys["sasl.mechanism"]}
-	jaas := keys["sasl.jaas.config"]
-	for _, option := range jaasOption.FindAllStringSubmatch(jaas, -1) {
-		value := cmp.Or(regexp.MustCompile(`\\(.)`).ReplaceAllString(option[2], "$1"), option[3])
-		switch option[1] {
-		case "username":
-			s.User = value
-		case "password":
-			s.Password = value
-		}
+	modules, err := config.ParseJAAS(keys["sasl.jaas.config"])
+	var module config.LoginModule
+	if len(modules) > 0 {
+		module = modules[0]
 	}
-	module, _, _ := strings.Cut(strings.Join(strings.Fields(jaas), " "), " ")
+	s := &SASL{Mechanism: strings.TrimSpace(keys["sasl.mechanism"]), User: module.Options["username"], Password: module.Options["password"]}
 	switch {
+	case err != nil:
+		return nil, fmt.Errorf("sasl.jaas.config: %w", err)
+	case len(modules) > 1:
+		return nil, fmt.Errorf("sasl.jaas.config has %d login modules; a client can use only one", len(modules))
 	case !slices.Contains(Mechanisms, strings.ToUpper(s.Mechanism)):
 		return nil, fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s", s.Mechanism, strings.Join(Mechanisms, ", "))
-	case module != "" && !strings.HasSuffix(module, "ScramLoginModule") && !strings.HasSuffix(module, "PlainLoginModule"):
-		return nil, fmt.Errorf("sasl.jaas.config: the login module %s is not supported; use ScramLoginModule or PlainLoginModule", module)
+	case module.Class != "" && !module.Is("ScramLoginModule") && !module.Is("PlainLoginModule"):
+		return nil, fmt.Errorf("sasl.jaas.config: the login module %s is not supported; use ScramLoginModule or PlainLoginModule", module.Class)
 	case s.User == "":
 		return nil, fmt.Errorf("sasl.jaas.config: no username; it must look like …LoginModule required username=\"…\" password=\"…\";")
 	}

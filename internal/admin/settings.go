@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"maps"
@@ -23,14 +24,17 @@ func (c Connection) WriteSettings(dir string, replace bool) error {
 	}
 	files := map[string]string{}
 	if c.TLS != nil && c.TLS.CA != "" {
-		authority, err := pemText(c.TLS.CA)
+		trusted, err := c.TLS.authorities()
 		if err != nil {
-			return fmt.Errorf("read CA certificates: %w", err)
+			return err
 		}
-		files["ca.pem"] = string(authority)
+		for _, one := range trusted {
+			files["ca.pem"] += string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: one.Raw}))
+		}
 		c.TLS = &TLS{CA: filepath.Join(dir, "ca.pem"), SkipHostname: c.TLS.SkipHostname}
 	}
 	maps.Copy(files, c.SettingsFiles())
+	files[".gitignore"] = "*\n"     // the directory is often inside a repository
 	for name, text := range files { // any order
 		if err := writePrivate(filepath.Join(dir, name), text); err != nil {
 			return err

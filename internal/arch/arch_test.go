@@ -54,6 +54,7 @@ var libraryUsers = map[string][]string{
 	"go.etcd.io/raft/v3":                {"raft"},
 	"golang.org/x/sys":                  {"vfs", "memory", "server", "daemon", "cli"},
 	"golang.org/x/term":                 {"cli"},
+	"go.yaml.in/yaml/":                  {"cli"},
 	"github.com/spf13/cobra":            {"cli"},
 	"github.com/prometheus/":            {"metrics", "daemon", "streams/streamsprom"},
 	"github.com/klauspost/compress":     {"record", "console", "internal/connect/s3", "internal/connect/mysql"},

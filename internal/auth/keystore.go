@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"crypto"
 	"crypto/hmac"
 	"crypto/sha1"
@@ -16,6 +17,8 @@ import (
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
+
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // Store is the contents of a key or certificate file in PEM, PKCS#12 or Java's JKS format. The format is detected from
@@ -35,6 +38,15 @@ var (
 
 // pemBlock matches a block of a PEM file. If the text comes from a properties file, it may be on a single line.
 var pemBlock = regexp.MustCompile(`(-----BEGIN [A-Z0-9 ]+-----)\s*([^-]*)(-----END [A-Z0-9 ]+-----)`)
+
+// JoinPEM returns the contents of several PEM files as those of one. The files may differ in their encodings.
+func JoinPEM(files ...[]byte) (joined []byte) {
+	for _, data := range files {
+		text, _ := textfile.DecodeLatin1(data) // what is not text holds no block
+		joined = append(append(joined, text...), '\n')
+	}
+	return joined
+}
 
 // KeyPair returns the private key in the store, and its certificate chain.
 func (s Store) KeyPair() (tls.Certificate, error) {
@@ -76,7 +88,7 @@ func (s Store) keyAndChain() (key any, chain []*x509.Certificate, err error) {
 		}
 		return key, append([]*x509.Certificate{first}, others...), nil
 	}
-	keys, chain, err := s.parsePEM()
+	keys, chain, err := s.parsePEM(false)
 	if err != nil || len(keys) == 0 {
 		return nil, chain, err
 	}
@@ -92,25 +104,33 @@ func (s Store) keyAndChain() (key any, chain []*x509.Certificate, err error) {
 // isPKCS12 reports whether the content is DER, as in a PKCS#12 file.
 func (s Store) isPKCS12() bool { return len(s.Data) > 0 && s.Data[0] == 0x30 }
 
-// parsePEM returns the private key blocks and the certificates.
-func (s Store) parsePEM() (keys []*pem.Block, certificates []*x509.Certificate, err error) {
-	rest := pemBlock.ReplaceAll(s.Data, []byte("\n$1\n$2\n$3\n"))
+// parsePEM returns the private key blocks and the certificates. A bundle of authorities may have old certificates that
+// Go cannot parse, and these are skipped.
+func (s Store) parsePEM(bundle bool) (keys []*pem.Block, certificates []*x509.Certificate, err error) {
+	text, err := textfile.DecodeLatin1(s.Data)
+	if err != nil {
+		return nil, nil, errFormat
+	}
+	rest := []byte(pemBlock.ReplaceAllString(text, "\n$1\n$2\n$3\n"))
 	for {
 		var block *pem.Block
 		block, rest = pem.Decode(rest)
 		switch {
 		case block == nil && len(keys)+len(certificates) == 0:
-			return nil, nil, errFormat
+			return nil, nil, cmp.Or(err, errFormat)
 		case block == nil:
 			return keys, certificates, nil
 		case strings.HasSuffix(block.Type, "PRIVATE KEY"):
-			keys = append(keys, block)
+			if len(keys) == 0 || !hmac.Equal(keys[0].Bytes, block.Bytes) {
+				keys = append(keys, block)
+			}
 		case block.Type == "CERTIFICATE":
-			c, err := x509.ParseCertificate(block.Bytes)
-			if err != nil {
+			var c *x509.Certificate
+			if c, err = x509.ParseCertificate(block.Bytes); err == nil {
+				certificates = append(certificates, c)
+			} else if !bundle {
 				return nil, nil, err
 			}
-			certificates = append(certificates, c)
 		}
 	}
 }
@@ -196,41 +216,24 @@ func (s Store) jksKey(password string) (key any, chain []*x509.Certificate, err 
 func (s Store) Trusted() (certificates []*x509.Certificate, err error) {
 	switch {
 	case bytes.HasPrefix(s.Data, jksMagic):
-		certificates, err = s.jksTrusted()
+		if s.Password != "" && !s.hasJKSChecksum() {
+			return nil, errDamaged
+		}
+		certificates, err = jksCertificates(s.Data)
 	case s.isPKCS12():
 		if certificates, err = pkcs12.DecodeTrustStore(s.Data, s.Password); err != nil {
 			// The store may also contain a key.
 			if _, _, others, keyErr := pkcs12.DecodeChain(s.Data, s.Password); keyErr == nil {
 				certificates, err = others, nil
+			} else if plain, derErr := x509.ParseCertificates(s.Data); derErr == nil { // a .cer file
+				certificates, err = plain, nil
 			}
 		}
 	default:
-		_, certificates, err = s.parsePEM()
+		_, certificates, err = s.parsePEM(true)
 	}
 	if err == nil && len(certificates) == 0 {
 		err = errors.New("no CA certificate found")
 	}
 	return certificates, err
-}
-
-func (s Store) jksTrusted() (certificates []*x509.Certificate, err error) {
-	store, err := s.loadJKS()
-	if err != nil {
-		return nil, err
-	}
-	for _, alias := range store.Aliases() {
-		if !store.IsTrustedCertificateEntry(alias) {
-			continue
-		}
-		entry, err := store.GetTrustedCertificateEntry(alias)
-		if err != nil {
-			return nil, err
-		}
-		c, err := x509.ParseCertificate(entry.Certificate.Content)
-		if err != nil {
-			return nil, err
-		}
-		certificates = append(certificates, c)
-	}
-	return certificates, nil
 }

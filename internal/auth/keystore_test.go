@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/gregorhq/gregor/internal/textfile/textfiletest"
 )
 
 func testStore(t *testing.T, file, password, keyPassword string) Store {
@@ -88,4 +90,24 @@ func FuzzStore(f *testing.F) {
 			t.Error("Trusted returned neither a certificate nor an error")
 		}
 	})
+}
+
+func TestTrustStoresWithoutPasswordOrInOtherEncodings(t *testing.T) {
+	jks, pem := testStore(t, "trust.jks", "", ""), testStore(t, "key.pem", "", "")
+	all, err := jks.Trusted()
+	if err != nil || len(all) != 1 {
+		t.Fatal(all, err)
+	}
+	variants := textfiletest.Variants(string(pem.Data) + "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
+	variants["DER"] = all[0].Raw
+	for name, data := range variants {
+		if got, err := (Store{Data: data}).Trusted(); err != nil || len(got) != 1 || got[0].Subject.CommonName != "server" {
+			t.Errorf("%s: %v, %v", name, got, err)
+		}
+	}
+	for size := len(jksMagic); size < len(jks.Data)-20; size++ { // without a password, the checksum at the end is not read
+		if _, err := (Store{Data: jks.Data[:size]}).Trusted(); err == nil {
+			t.Fatalf("the first %d bytes of a store are accepted", size)
+		}
+	}
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bufio"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -17,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/node"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // recovery is one run of "gregor cluster recover".
@@ -142,7 +142,7 @@ func (r *recovery) plan(report *recoveryReport) (*controller.Recovery, error) {
 	for i, name := range r.survivors {
 		data, err := os.ReadFile(name)
 		if err == nil {
-			err = json.Unmarshal(data, &others[i])
+			err = textfile.UnmarshalJSON(data, &others[i])
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read the inventory %s: %w; create it with \"gregor cluster recover --inventory\"", name, err)

@@ -35,6 +35,7 @@ import (
 	"github.com/gregorhq/gregor/internal/daemon"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 func connectCommand() *cobra.Command {
@@ -117,12 +118,9 @@ func serveConnectors() error {
 func workerProperties(name, listen string) (config.Static, error) {
 	properties := config.Static{}
 	if name != "" {
-		text, err := os.ReadFile(name)
-		if err != nil {
+		var err error
+		if properties, err = textfile.Read(name, config.ParseProperties); err != nil {
 			return nil, err
-		}
-		if properties, err = config.ParseProperties(string(text)); err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
 	if listen != "" {

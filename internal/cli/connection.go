@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 const defaultBootstrap = "127.0.0.1:9092"
@@ -29,8 +29,11 @@ type connection struct {
 	timeout                           time.Duration
 	output                            string
 
+	ownKey *admin.TLS // for "gregor health": the TLS settings for the node on this machine
+
 	address string // where the command connects, for messages
 	tls     bool   // whether it connects with TLS
+	implied string // the settings file that it uses although the user has named none, or ""
 }
 
 func (c *connection) flags(cmd *cobra.Command, f *pflag.FlagSet) {
@@ -79,6 +82,7 @@ func (c *connection) resolve() (admin.Connection, error) {
 	case c.bootstrap == "" && file == "" && environment == "":
 		if found, err = currentContext(); err == nil && len(found.Bootstrap) == 0 {
 			file = daemon.AdminSettings()
+			c.implied = file
 		}
 	}
 	if err != nil {
@@ -91,10 +95,10 @@ func (c *connection) resolve() (admin.Connection, error) {
 	}
 	switch {
 	case c.bootstrap != "":
-		found.Bootstrap = config.SplitList(c.bootstrap)
+		found.Bootstrap = admin.SplitAddresses(c.bootstrap)
 	case len(found.Bootstrap) > 0:
 	case environment != "":
-		found.Bootstrap = config.SplitList(environment)
+		found.Bootstrap = admin.SplitAddresses(environment)
 	default:
 		found.Bootstrap = []string{defaultBootstrap}
 	}
@@ -103,6 +107,7 @@ func (c *connection) resolve() (admin.Connection, error) {
 			return found, wrongUsage("invalid address %q: use HOST:PORT", strings.Join(found.Bootstrap, ","))
 		}
 	}
+	found.TLS = cmp.Or(found.TLS, c.ownKey)
 	c.address, c.tls = strings.Join(found.Bootstrap, ","), found.TLS != nil
 	return found, nil
 }
@@ -139,13 +144,9 @@ func (c *connection) service(flag, variable, usual string) (s service, err error
 }
 
 func fromProperties(file string, base admin.Connection) (admin.Connection, error) {
-	text, err := os.ReadFile(file)
+	read, err := textfile.Read(file, func(data []byte) (admin.Connection, error) { return admin.ParseClientProperties(string(data)) })
 	if err != nil {
 		return base, usageError{err}
-	}
-	read, err := admin.ParseClientProperties(string(text))
-	if err != nil {
-		return base, wrongUsage("%s: %w", file, err)
 	}
 	if len(read.Bootstrap) == 0 {
 		read.Bootstrap = base.Bootstrap
@@ -207,7 +208,7 @@ func (c *connection) unreachable(err error) error {
 	case isClosed(err) && c.tls:
 		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port does not use TLS", c.address)
 	case isClosed(err), strings.Contains(err.Error(), "plaintext connection speaking to a tls endpoint"):
-		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port needs TLS or SASL (see \"gregor context create --help\")", c.address)
+		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port needs TLS or SASL (see \"gregor context create --help\")%s", c.address, packageHint())
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		reason.error = fmt.Errorf("cannot connect to %s: wrong user name or password", c.address)
 	case errors.Is(err, kerr.IllegalSaslState), errors.Is(err, kerr.UnsupportedSaslMechanism):
@@ -219,6 +220,9 @@ func (c *connection) unreachable(err error) error {
 		reason.error = fmt.Errorf("%w; a node also does not answer while it waits for other nodes: see its log, "+
 			"and \"gregor cluster recover --help\" if they are lost", reason.error)
 	}
+	if c.implied != "" {
+		reason.error = fmt.Errorf("%w (the settings came from %s; use -b HOST:PORT for another cluster)", reason.error, c.implied)
+	}
 	return reason
 }
 
@@ -226,3 +230,11 @@ func (c *connection) unreachable(err error) error {
 type unreachableError struct{ error }
 
 func (e unreachableError) Unwrap() error { return e.error }
+
+// packageHint returns advice for a machine on which a package has installed a node whose files this user cannot read.
+func packageHint() string {
+	if _, err := os.ReadDir(daemon.PackageDir); errors.Is(err, os.ErrPermission) {
+		return "; for a secure node in " + daemon.PackageDir + ", run the command with sudo"
+	}
+	return ""
+}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/gregorhq/gregor/internal/sorting"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // interview prompts the user for answers.
@@ -75,7 +76,7 @@ type checkedOption struct {
 // askForConnector asks for the kind of connector, its name and its important options. It then asks again for each
 // option that the worker refuses.
 func (s *connectorSession) askForConnector() (map[string]string, error) {
-	i := &interview{ctx: s.ctx, out: s.cmd.ErrOrStderr(), in: bufio.NewReader(s.cmd.InOrStdin())}
+	i := &interview{ctx: s.ctx, out: s.cmd.ErrOrStderr(), in: bufio.NewReader(textfile.NewReader(s.cmd.InOrStdin(), textfile.Strict))}
 	if isTerminal(s.cmd.InOrStdin()) {
 		i.terminal = s.cmd.InOrStdin().(*os.File)
 	}

@@ -56,6 +56,8 @@ func TestConnectorCommands(t *testing.T) {
 		{"", "create " + filepath.Join(dir, "a.json"), "Connector read already exists", 1},
 		{"", "create " + write("b.properties", "name=write\nconnector.class=FileStreamSink\nfile="+dir+"/out\ntopics=t\n"), "created connector write", 0},
 		{`{"connector.class": "FileStreamSink", "name": "broken", "file": "` + dir + `", "topics": "t"}`, "create -", "created connector broken", 0},
+		{"", "create name=trades connector.class=DatagenConnector kafka.topic=trades quickstart=Stock_Trades iterations=1", "created connector trades", 0},
+		{"", "delete trades", "trades: deleted", 0},
 		{`{"connector.class": "FileStreamSink", "file": "x"}`, "create -", `add the key "name"`, 1},
 		{`{"connector.class": "FileStreamSink", "name": "x", "file": "/etc/x", "topics": "t"}`, "create -", "connectors may only use files in", 1},
 		{`{"connector.class": "Unknown", "name": "x"}`, "create -", "there is no such connector", 1},

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // contexts holds the contents of the saved connections file.
@@ -41,7 +41,7 @@ func loadContexts() (contexts, error) {
 		return saved, nil
 	}
 	if err == nil {
-		err = json.Unmarshal(text, &saved)
+		err = textfile.UnmarshalJSON(text, &saved)
 	}
 	if err != nil {
 		return saved, fmt.Errorf("read saved connections from %s: %w", name, err)
@@ -167,7 +167,7 @@ func contextCreate() *cobra.Command {
 	f := c.Flags()
 	f.StringVarP(&o.bootstrap, "bootstrap", "b", "", "`HOST:PORT` of brokers, separated by commas")
 	f.BoolVar(&o.tls, "tls", false, "connect with TLS")
-	f.StringVar(&o.certificates.CA, "ca", "", "trust the certificates in this PEM `FILE`")
+	f.StringVar(&o.certificates.CA, "ca", "", "trust the certificates in this PEM or JKS `FILE`")
 	f.StringVar(&o.certificates.Cert, "cert", "", "present the client certificate in this PEM `FILE`")
 	f.StringVar(&o.certificates.Key, "key", "", "private key of the client certificate, a PEM `FILE`")
 	f.BoolVar(&o.skipVerify, "insecure-skip-verify", false, "accept any certificate; for tests only")
@@ -217,7 +217,7 @@ func (o *contextFlags) connection(cmd *cobra.Command) (admin.Connection, error) 
 		}
 	}
 	if o.bootstrap != "" {
-		conn.Bootstrap = config.SplitList(o.bootstrap)
+		conn.Bootstrap = admin.SplitAddresses(o.bootstrap)
 	}
 	if len(conn.Bootstrap) == 0 {
 		return conn, wrongUsage("missing address: give -b HOST:PORT")
@@ -230,6 +230,7 @@ func (o *contextFlags) connection(cmd *cobra.Command) (admin.Connection, error) 
 		if t := conn.TLS; t != nil { // from the properties file
 			o.certificates.CA, o.certificates.Cert, o.certificates.Key = cmp.Or(o.certificates.CA, t.CA), cmp.Or(o.certificates.Cert, t.Cert), cmp.Or(o.certificates.Key, t.Key)
 			o.certificates.SkipVerify, o.certificates.SkipHostname = o.skipVerify || t.SkipVerify, o.certificates.SkipHostname || t.SkipHostname
+			o.certificates.CAPassword, o.certificates.StorePassword, o.certificates.KeyPassword = t.CAPassword, t.StorePassword, t.KeyPassword
 		}
 		conn.TLS = &o.certificates
 	}
@@ -273,11 +274,13 @@ func (o *contextFlags) password(cmd *cobra.Command) error {
 	}
 	absolute(&o.login.PasswordFile)
 	if o.passwordStdin {
-		text, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), 1<<16))
+		data, err := textfile.ReadAll(cmd.InOrStdin())
+		if err == nil {
+			o.login.Password, err = newPassword(data)
+		}
 		if err != nil {
 			return fmt.Errorf("read the password: %w", err)
 		}
-		o.login.Password = strings.TrimRight(string(text), "\r\n")
 	}
 	return nil
 }

@@ -139,9 +139,9 @@ JSON fields of each item: group, topic (empty for all), deleted, error.`,
 				switch {
 				case !o.Deleted:
 				case o.Topic == "":
-					fmt.Fprintf(w, "deleted group %s\n", o.Group)
+					fmt.Fprintf(w, "deleted group %s\n", cell(o.Group))
 				default:
-					fmt.Fprintf(w, "deleted the offsets of group %s in topic %s\n", o.Group, o.Topic)
+					fmt.Fprintf(w, "deleted the offsets of group %s in topic %s\n", cell(o.Group), o.Topic)
 				}
 			}
 			return nil

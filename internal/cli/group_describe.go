@@ -50,9 +50,9 @@ JSON fields of each item: group, state, type, assignor, coordinator, lag, member
 }
 
 func writeGroup(w *strings.Builder, g admin.Group, showMembers bool) error {
-	fmt.Fprintf(w, "group        %s\nstate        %s\ncoordinator  %d\n", g.Group, g.State, g.Coordinator)
+	fmt.Fprintf(w, "group        %s\nstate        %s\ncoordinator  %d\n", cell(g.Group), g.State, g.Coordinator)
 	if g.Assignor != "" {
-		fmt.Fprintf(w, "assignor     %s\n", g.Assignor)
+		fmt.Fprintf(w, "assignor     %s\n", cell(g.Assignor))
 	}
 	fmt.Fprintf(w, "members      %d\nlag          %d\n", len(g.Members), g.Lag)
 	t := newTable("TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "CLIENT", "HOST")

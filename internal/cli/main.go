@@ -58,7 +58,7 @@ func report(err error, stderr io.Writer) int {
 	var exit exitError
 	if errors.As(err, &exit) {
 		if exit.error != nil {
-			fmt.Fprintln(stderr, "gregor:", exit.error)
+			fmt.Fprintln(stderr, "gregor:", printableLines(exit.error.Error()))
 		}
 		return exit.status
 	}
@@ -69,7 +69,7 @@ func report(err error, stderr io.Writer) int {
 		}
 		return status
 	}
-	fmt.Fprintln(stderr, "gregor:", err)
+	fmt.Fprintln(stderr, "gregor:", printableLines(err.Error()))
 	var usage usageError
 	if errors.As(err, &usage) {
 		return statusUsage

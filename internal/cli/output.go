@@ -7,6 +7,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -53,10 +54,21 @@ func cell(c any) string {
 
 // printable replaces control characters, so that text from a cluster cannot move the cursor or break a table's lines.
 func printable(r rune) rune {
-	if r < ' ' || r == 0x7f {
+	if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
 		return '·'
 	}
 	return r
+}
+
+// printableLines is like printable for a whole message, whose own line breaks and tabs stay. It is the last defence for
+// text from a cluster that has not passed through cell.
+func printableLines(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '\n' || r == '\t' || !unicode.IsControl(r) {
+			return r
+		}
+		return printable(r)
+	}, text)
 }
 
 func numbers(list []int32) string {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // produceOptions holds the options of the produce command.
@@ -48,6 +50,9 @@ A format can contain:
 
 Each field ends at the text that follows it in the format, such as \t, or at the end of the line if nothing follows. If
 a key or value is preceded by its length (%K or %V), exactly that many bytes are read. %t and %o are ignored.
+
+Lines may end with CRLF, a byte order mark is dropped, and UTF-16 is converted to UTF-8. --whole and formats with
+lengths keep every byte.
 
 With --value-schema, each value is read as JSON and encoded with an Avro, Protobuf or JSON schema. Give either a schema
 file, which is registered under the subject TOPIC-value, or a SUBJECT, whose latest schema is used. --key-schema does
@@ -265,8 +270,37 @@ func (o *produceOptions) open(ctx context.Context, cmd *cobra.Command, values []
 			fmt.Fprintln(cmd.ErrOrStderr(), "gregor: type one record per line; press Ctrl-D to finish")
 		}
 	}
+	if mode, isText := o.textMode(); isText {
+		for i, part := range in.parts {
+			in.parts[i] = textfile.NewReader(part, mode)
+		}
+	}
 	in.Reader = io.MultiReader(in.parts...)
 	return in, nil
+}
+
+// textMode returns how to read the input as text. Input whose bytes are counted is not text.
+func (o *produceOptions) textMode() (mode textfile.Mode, isText bool) {
+	switch {
+	case o.whole:
+		return 0, false
+	case o.json:
+		return textfile.Strict, true
+	case o.format == "":
+		return textfile.Lines, true
+	}
+	format, _ := newFormatSource(nil, o.format) // options has checked the format
+	var literals []byte
+	for _, s := range format.steps {
+		if s.sized {
+			return 0, false
+		}
+		literals = append(literals, s.after...)
+	}
+	if bytes.HasSuffix(literals, newline) && !bytes.ContainsRune(literals, '\r') {
+		mode = textfile.Lines
+	}
+	return mode, !bytes.ContainsRune(literals, 0)
 }
 
 const (

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -134,6 +135,9 @@ func (p *production) send(work context.Context, source recordSource, done func(*
 		case err != nil:
 			return fmt.Errorf("record %d: %w", n, err)
 		}
+		if _, lines := source.(*lineSource); lines && p.values != nil && !p.o.tombstones && r.Key == nil && len(bytes.TrimSpace(r.Value)) == 0 {
+			continue // a blank line is not JSON, so --value-schema skips it, as --json does
+		}
 		p.complete(r, headers)
 		if err := p.encode(r); err != nil {
 			unit := "record"
@@ -188,6 +192,13 @@ func (p *production) encode(r *kgo.Record) (err error) {
 }
 
 func (p *production) failure(err error, acknowledged string) error {
+	if errors.Is(err, kerr.InvalidRecord) { // the client library drops the broker's reason
+		ctx, cancel := context.WithTimeout(context.Background(), p.o.timeout)
+		defer cancel()
+		if why := admin.New(p.client, p.o.timeout).DeadLetterObstacle(ctx, p.topic); why != nil {
+			return fmt.Errorf("a record was rejected instead of becoming a dead letter: %w; %s", why, acknowledged)
+		}
+	}
 	switch {
 	case errors.Is(err, errInterrupted):
 		return fmt.Errorf("interrupted; %s; the topic may contain some of the other records", acknowledged)

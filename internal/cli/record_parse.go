@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // recordSource reads records. Its next method reads the next record into r, which must be empty, or returns io.EOF if
@@ -273,7 +276,8 @@ func newJSONSource(in io.Reader, keySchema, valueSchema bool) *jsonSource {
 func (s *jsonSource) next(r *kgo.Record) error {
 	var in jsonInput
 	if err := s.decoder.Decode(&in); err != nil {
-		if err == io.EOF {
+		var invalid *textfile.Error
+		if err == io.EOF || errors.As(err, &invalid) {
 			return err
 		}
 		return fmt.Errorf("%w; a record is {\"key\": …, \"value\": …, \"headers\": [{\"key\": …, \"value\": …}], \"partition\": …, \"timestamp\": …}", err)
@@ -318,7 +322,7 @@ func fromJSON(text json.RawMessage, base string, quoted bool) ([]byte, error) {
 		return text, nil
 	}
 	var s string
-	if err := json.Unmarshal(text, &s); err != nil {
+	if err := cmp.Or(json.Unmarshal(text, &s), textfile.CheckEscapes(text)); err != nil {
 		return nil, err
 	}
 	return []byte(s), nil

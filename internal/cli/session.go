@@ -105,13 +105,13 @@ func printResult(cmd *cobra.Command, format string, v any, text func(w *strings.
 	if err := text(&b); err != nil {
 		return err
 	}
-	_, err := fmt.Fprint(cmd.OutOrStdout(), b.String())
+	_, err := fmt.Fprint(cmd.OutOrStdout(), printableLines(b.String()))
 	return asOutputError(err)
 }
 
 // notice prints a message that is not part of the result.
 func (s *session) notice(format string, args ...any) {
-	fmt.Fprintf(s.cmd.ErrOrStderr(), "gregor: "+format+"\n", args...)
+	fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor:", printableLines(fmt.Sprintf(format, args...)))
 }
 
 // printList prints a list: v as JSON with -o json, and otherwise the table returned by rows. n is the number of items;

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/daemon"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
@@ -210,7 +207,7 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 			return interruptible(cmd, func(ctx context.Context) error {
 				if c.bootstrap == "" && c.context == "" && c.commandConfig == "" {
 					if c.commandConfig = daemon.AdminSettings(); c.commandConfig == "" {
-						c.bootstrap = localAddress()
+						c.bootstrap, c.ownKey = localAddress()
 					}
 				}
 				client, err := c.dial(ctx)
@@ -233,40 +230,4 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 	timeout.DefValue = "3s"
 	c.timeout = 3 * time.Second
 	return cmd
-}
-
-// localAddress returns the address on which a node would listen if it were started with this process's environment
-// variables. If there are several, it prefers one that uses neither TLS nor SASL.
-func localAddress() string {
-	kafkaEnv, _ := strconv.ParseBool(os.Getenv("GREGOR_KAFKA_ENV"))
-	protocolMap := os.Getenv("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP")
-	if kafkaEnv {
-		protocolMap = cmp.Or(os.Getenv("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"), protocolMap)
-	}
-	protocols := config.ListenerProtocols(protocolMap)
-	secure := ""
-	for _, variable := range []string{"GREGOR_LISTEN", "KAFKA_LISTENERS", "GREGOR_LISTENERS"} {
-		if variable == "KAFKA_LISTENERS" && !kafkaEnv {
-			continue
-		}
-		for _, listener := range config.SplitList(os.Getenv(variable)) {
-			name, address, named := strings.Cut(listener, "://")
-			if !named {
-				name, address = "", listener
-			}
-			host, port, err := net.SplitHostPort(address)
-			if err != nil || strings.EqualFold(name, "CONTROLLER") { // a node does not open a controller listener
-				continue
-			}
-			if host == "" || host == "0.0.0.0" || host == "::" {
-				host = "127.0.0.1"
-			}
-			address = net.JoinHostPort(host, port)
-			if name = strings.ToUpper(name); !slices.Contains([]string{"SSL", "SASL_SSL", "SASL_PLAINTEXT"}, cmp.Or(protocols[name], name)) {
-				return address
-			}
-			secure = cmp.Or(secure, address)
-		}
-	}
-	return cmp.Or(secure, os.Getenv("GREGOR_BOOTSTRAP"), defaultBootstrap)
 }

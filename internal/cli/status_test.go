@@ -56,7 +56,7 @@ func TestHealthPrefersListenersWithoutTLS(t *testing.T) {
 	} {
 		t.Setenv("GREGOR_LISTEN", listen)
 		t.Setenv("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP", "OUT:SSL,IN:PLAINTEXT")
-		if got := localAddress(); got != want {
+		if got, _ := localAddress(); got != want {
 			t.Errorf("%s: %s, want %s", listen, got, want)
 		}
 	}

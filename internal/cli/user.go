@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 func userCommand() *cobra.Command {
@@ -58,11 +59,10 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 			created.Password = rand.Text()
 			password = created.Password
 		} else {
-			text, err := os.ReadFile(file)
-			if err != nil {
+			var err error
+			if password, err = textfile.Read(file, newPassword); err != nil {
 				return fmt.Errorf("read the password: %w", err)
-			}
-			if password = strings.TrimRight(string(text), "\r\n"); password == "" {
+			} else if password == "" {
 				return fmt.Errorf("read the password: %s is empty", file)
 			}
 		}
@@ -176,4 +176,13 @@ func userDelete(c *connection) *cobra.Command {
 		})
 		return errors.Join(append(failures, err)...)
 	})
+}
+
+// newPassword reads a password that is going to be stored. Clients send passwords as UTF-8, so other bytes are an
+// error.
+func newPassword(data []byte) (string, error) {
+	if _, err := textfile.Decode(data); err != nil {
+		return "", err
+	}
+	return textfile.Password(data)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -51,7 +52,16 @@ func softwareVersion() string {
 	if version != "" {
 		return version
 	}
-	return "unknown"
+	info, _ := debug.ReadBuildInfo()
+	return moduleVersion(info)
+}
+
+// moduleVersion returns the version that "go install" has recorded. Kafka allows no "+" in a client's version.
+func moduleVersion(info *debug.BuildInfo) string {
+	if info == nil || info.Main.Version == "" || info.Main.Version == "(devel)" {
+		return "unknown"
+	}
+	return strings.ReplaceAll(info.Main.Version, "+", "-")
 }
 
 // commit returns the commit that the Go toolchain recorded in the binary.

@@ -188,19 +188,7 @@ func TestSecuritySettingsAreRefused(t *testing.T) {
 	}
 }
 
-func TestParseProperties(t *testing.T) {
-	got, err := ParseProperties("# comment\n! another\n\n a = 1 \nb:two words\nc   3\nlong=x\\\n   y\nempty=\nd=C\\:\\\\tmp\ne=a\\\\\\\n  b\nf=" + EscapeProperty("a\\ \té€😀") + "\n")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for key, want := range map[string]string{"a": "1", "b": "two words", "c": "3", "long": "xy", "empty": "", "d": `C:\tmp`, "e": `a\b`, "f": "a\\ \té€😀"} {
-		if got[key] != want {
-			t.Errorf("%s is %q, want %q", key, got[key], want)
-		}
-	}
-	if _, err := ParseProperties("novalue\n"); err == nil {
-		t.Error("a line without a value is accepted")
-	}
+func TestEnvironmentKey(t *testing.T) {
 	if key, ok := EnvironmentKey("GREGOR_LOG_RETENTION_MS"); !ok || key != "log.retention.ms" {
 		t.Error(key, ok)
 	}

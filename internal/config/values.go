@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
 )
 
 // Source is where a value was set. The values match the DescribeConfigs API.
@@ -24,9 +22,6 @@ const (
 	FromClientMetrics Source = 7
 	FromGroup         Source = 8
 )
-
-// maxPropertiesBytes is the maximum size of a properties file.
-const maxPropertiesBytes = 1 << 20
 
 // Layer looks up the value of a key in one of the places where it can be set. A nil Layer contains no values.
 type Layer func(key string) (value string, ok bool)
@@ -287,6 +282,9 @@ func (s Static) Check() (notices []string, err error) {
 				notices = append(notices,
 					fmt.Sprintf("ignoring %s: the sasl.oauthbearer.* settings are sufficient", name))
 				continue
+			case listener != "" && rest == "sasl.jaas.config" && onlyScram(s[name]):
+				notices = append(notices, fmt.Sprintf("ignoring %s: SCRAM needs no settings", name))
+				continue
 			case listener != "" && strings.Contains(name, ".sasl.") && !StoredKey(name).Ignored:
 				return nil, unsupported(name, BrokerKey("sasl.jaas.config"))
 			case listener != "" && BrokerKey(rest) != nil && BrokerKey(rest).Unsupported:
@@ -346,100 +344,6 @@ func prefixed(name string) bool {
 		}
 	}
 	return false
-}
-
-// ParseProperties parses a Java properties file: key=value lines, comments that start with # or !, and lines continued
-// with a backslash.
-func ParseProperties(text string) (Static, error) {
-	if len(text) > maxPropertiesBytes {
-		return nil, fmt.Errorf("the file is larger than %d bytes", maxPropertiesBytes)
-	}
-	values := Static{}
-	pending := ""
-	number := 0
-	for line := range strings.Lines(text) {
-		number++
-		line = strings.TrimRight(line, "\r\n")
-		trimmed := strings.TrimLeft(line, " \t\f")
-		if pending == "" && (trimmed == "" || trimmed[0] == '#' || trimmed[0] == '!') {
-			continue
-		}
-		line = pending + trimmed
-		// A pair of backslashes is a literal backslash, not a continuation.
-		if backslashes := len(line) - len(strings.TrimRight(line, `\`)); backslashes%2 == 1 {
-			pending = line[:len(line)-1]
-			continue
-		}
-		pending = ""
-		key, value, err := splitProperty(line)
-		if err != nil {
-			return nil, fmt.Errorf("line %d: %w", number, err)
-		}
-		values[key] = value
-	}
-	if pending != "" {
-		return nil, fmt.Errorf("line %d: the last line ends with a backslash", number)
-	}
-	return values, nil
-}
-
-func splitProperty(line string) (key, value string, err error) {
-	i := strings.IndexAny(line, "=: \t")
-	if i <= 0 {
-		return "", "", fmt.Errorf("%q is not key=value", line)
-	}
-	key = line[:i]
-	rest := strings.TrimLeft(line[i:], " \t")
-	if rest != "" && (rest[0] == '=' || rest[0] == ':') {
-		rest = rest[1:]
-	}
-	return key, unescape(strings.TrimSpace(rest)), nil
-}
-
-// unescape replaces Java's escape sequences. A backslash before any other character is removed.
-func unescape(s string) string {
-	var units []uint16 // UTF-16 code units, because that is what \u encodes
-	for i := 0; i < len(s); {
-		r, size := utf8.DecodeRuneInString(s[i:])
-		i += size
-		if r != '\\' || i == len(s) {
-			units = utf16.AppendRune(units, r)
-			continue
-		}
-		r, size = utf8.DecodeRuneInString(s[i:])
-		i += size
-		if r == 'u' && i+4 <= len(s) {
-			if unit, err := strconv.ParseUint(s[i:i+4], 16, 16); err == nil {
-				units = append(units, uint16(unit))
-				i += 4
-				continue
-			}
-		}
-		if control, ok := controls[r]; ok {
-			r = control
-		}
-		units = utf16.AppendRune(units, r)
-	}
-	return string(utf16.Decode(units))
-}
-
-var controls = map[rune]rune{'t': '\t', 'n': '\n', 'r': '\r', 'f': '\f'}
-
-// EscapeProperty escapes a value for use in a Java properties file. Java reads such files as ISO 8859-1, so all
-// non-ASCII characters are escaped.
-func EscapeProperty(value string) string {
-	var b strings.Builder
-	for _, unit := range utf16.Encode([]rune(value)) {
-		switch {
-		case unit == '\\':
-			b.WriteString(`\\`)
-		case unit < ' ' || unit > '~':
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		default:
-			b.WriteByte(byte(unit))
-		}
-	}
-	return b.String()
 }
 
 // EnvironmentKey returns the key that an environment variable such as GREGOR_LOG_RETENTION_MS sets. ok is false for

@@ -75,7 +75,7 @@ func readAuthority(keys, dir string) (*secrets, error) {
 		if err != nil {
 			return nil, err
 		}
-		text = append(append(text, part...), '\n')
+		text = auth.JoinPEM(text, part)
 	}
 	pair, err := auth.Store{Data: text}.KeyPair()
 	if err != nil {

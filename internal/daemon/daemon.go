@@ -112,6 +112,7 @@ type Config struct {
 
 	invitation       *auth.Invitation // from the join setting
 	open             bool             // logins are still optional because the cluster is being secured
+	guardHTTP        bool             // Insecure does not open the HTTP port unless a Kafka port is equally open
 	progressInterval time.Duration    // for tests; 0 for the default
 }
 
@@ -172,7 +173,7 @@ func Start(ctx context.Context, c Config) (*Daemon, error) {
 		err = d.prepareSecrets(ctx, c, listens)
 	}
 	if err == nil {
-		err = d.authenticate(c.Static, listens)
+		err = d.authenticate(c.Static, listens, c.KafkaEnv)
 	}
 	if err == nil {
 		d.server = d.newServer(c.FS, layers)
@@ -232,14 +233,14 @@ func (d *Daemon) closeHTTP() {
 }
 
 // authenticate loads the TLS and SASL settings for client and inter-node authentication.
-func (d *Daemon) authenticate(static config.Static, listens []listener) (err error) {
+func (d *Daemon) authenticate(static config.Static, listens []listener, kafkaEnv bool) (err error) {
 	if d.tls, err = loadTLS(static, listens); err != nil {
 		return err
 	}
 	if d.sasl, err = loadSASL(static, listens); err != nil {
 		return err
 	}
-	d.link, err = d.newPeerLink(config.Layers{Static: static.Layer()}, listens)
+	d.link, err = d.newPeerLink(config.Layers{Static: static.Layer()}, listens, kafkaEnv)
 	return err
 }
 

@@ -10,12 +10,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/console"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // providerLogin logs browser users in through the OAuth provider whose tokens the Kafka listener accepts. It uses
@@ -40,8 +40,8 @@ func newProviderLogin(a *httpAccess, l config.Layers) (*providerLogin, error) {
 	} else if a == nil || a.issuer() == nil {
 		return nil, errors.New("console.oidc.client.id needs a SASL_SSL listener that accepts OAUTHBEARER: set sasl.oauthbearer.expected.issuer")
 	}
-	secret, err := os.ReadFile(l.String("console.oidc.client.secret.file"))
-	if p.issuer, p.secret = a.issuer(), strings.TrimSpace(string(secret)); p.secret == "" {
+	secret, err := textfile.Read(l.String("console.oidc.client.secret.file"), textfile.Password)
+	if p.issuer, p.secret = a.issuer(), strings.TrimSpace(secret); p.secret == "" {
 		return nil, errors.Join(errors.New("console.oidc.client.secret.file must name a file with the client's secret"), err)
 	}
 	return p, nil

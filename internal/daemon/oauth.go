@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"os"
 	"reflect"
 	"strings"
 	"sync"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // tokenIssuer is the OAuth provider whose tokens a listener accepts. One goroutine fetches the provider's keys. Logins
@@ -194,11 +194,11 @@ func (t *tokenIssuer) load(ctx context.Context) (changed bool, err error) {
 
 func (t *tokenIssuer) fetch(ctx context.Context) (keys auth.TokenKeys, err error) {
 	if file, ok := strings.CutPrefix(t.keysURL, "file:"); ok {
-		text, err := os.ReadFile(strings.TrimPrefix(file, "//"))
+		text, err := textfile.Read(strings.TrimPrefix(file, "//"), textfile.Decode)
 		if err != nil {
 			return keys, err
 		}
-		return auth.ParseTokenKeys(text)
+		return auth.ParseTokenKeys([]byte(text))
 	}
 	keysURL := t.keysURL
 	if keysURL == "" {

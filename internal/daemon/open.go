@@ -62,13 +62,7 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 		d.connectors.connect(own)
 	}
 	o.Registry, o.CheckRecords = d.answerForwarded, d.checkRecords
-	open := d.openListeners(listens)
-	if c.Insecure {
-		open = nil
-	} else if len(open) == 0 && d.http.exposed() {
-		// The operator has protected the Kafka ports, so the HTTP port must not become a way around them.
-		d.ownMachineOnly, open = true, []string{d.http.url()}
-	}
+	open := d.limitHTTP(c, listens)
 	switch {
 	case formatted:
 		// The node already belongs to a cluster. That cluster may have been created before the Insecure option existed,
@@ -113,6 +107,26 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 		}
 	}
 	return nil
+}
+
+// limitHTTP keeps other machines from using the HTTP port as a way around protected Kafka ports. It returns the
+// addresses that are open to other machines although the operator has not accepted that.
+func (d *Daemon) limitHTTP(c Config, listens []listener) []string {
+	if c.Insecure {
+		// The image passes --insecure by default, so here the flag does not mean that the operator accepts the risk.
+		plain := slices.ContainsFunc(listens, func(l listener) bool { return !protects(l.protocol) && !isLoopback(l.host) })
+		if c.guardHTTP && !plain && d.http.exposed() {
+			d.ownMachineOnly = true
+			d.logger.Warn("the HTTP port has no login, so it serves the console and the APIs only to this machine: use --secure to reach them from others")
+		}
+		return nil
+	}
+	open := d.openListeners(listens)
+	if len(open) == 0 && d.http.exposed() {
+		// The operator has protected the Kafka ports, so the HTTP port must not become a way around them.
+		d.ownMachineOnly, open = true, []string{d.http.url()}
+	}
+	return open
 }
 
 // explainLock turns a data directory lock error into one that tells the operator what to do.

@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/peer"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // DefaultHTTP is the default address of the HTTP port, which serves the console, metrics and other pages.
@@ -48,6 +49,8 @@ type Options struct {
 	KafkaEnv          bool   // KAFKA_ variables in Environ set keys too, and take precedence over GREGOR_ variables
 	Create            bool   // as in Config
 	AdminPasswordFile string // as in Config
+
+	root string // for tests: the directory in which KafkaEnv looks for the files of Kafka's images; "" for /
 }
 
 // serviceVariable matches the variables that Kubernetes and Docker set in containers for a service whose name is gregor
@@ -62,12 +65,8 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 	static = config.Static{}
 	from := map[string]string{} // where each key was set, for error messages
 	if o.File != "" {
-		text, err := os.ReadFile(o.File)
-		if err != nil {
+		if static, err = textfile.Read(o.File, config.ParseProperties); err != nil {
 			return nil, nil, fmt.Errorf("read configuration: %w", err)
-		}
-		if static, err = config.ParseProperties(string(text)); err != nil {
-			return nil, nil, fmt.Errorf("%s: %w", o.File, err)
 		}
 		for key := range static { // any order
 			from[key] = o.File + ": "
@@ -106,15 +105,15 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 			notices = append(notices, notice)
 		}
 	}
+	var block *imageBlock
 	if o.KafkaEnv {
-		settings, sources, unknown := kafkaVariables(o.Environ)
-		maps.Copy(static, settings)
-		maps.Copy(from, sources)
-		if _, set := settings["log.dirs"]; set && o.DataDir != "" {
-			notices = append(notices, "ignoring KAFKA_LOG_DIRS: the data is in "+o.DataDir+"; mount your volume there")
+		if block, err = readImageBlock(o.Environ, o.root); err != nil {
+			return nil, nil, err
 		}
-		for _, name := range unknown {
-			notices = append(notices, "ignoring unknown variable "+name)
+		maps.Copy(static, block.settings)
+		maps.Copy(from, block.sources)
+		if _, set := block.settings["log.dirs"]; set && o.DataDir != "" {
+			notices = append(notices, "ignoring "+block.sources["log.dirs"]+"the data is in "+o.DataDir+"; mount your volume there")
 		}
 	}
 	for _, variable := range o.Environ {
@@ -153,11 +152,28 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 	if err := addLogDirs(static, o.LogDirs); err != nil {
 		return nil, nil, err
 	}
+	static = static.WithoutDefaults()
 	more, err := static.Check()
-	if err != nil {
-		err = locateError(static, from, err)
+	if notices = append(notices, more...); err != nil {
+		return static, notices, locateError(static, from, err)
 	}
+	if id := (config.Layers{Static: static.Layer()}).Int("node.id"); id < 0 {
+		return nil, nil, fmt.Errorf("%sinvalid node id %d: use a number from 0, or leave the setting out", from["broker.id"], id)
+	}
+	if block == nil {
+		return static, notices, nil
+	}
+	more, err = block.finish(static, from, o.Secure)
 	return static, append(notices, more...), err
+}
+
+// imageAsksForSecurity reports whether the environment block of a Kafka image has a listener with TLS or logins.
+func (o Options) imageAsksForSecurity() bool {
+	if !o.KafkaEnv {
+		return false
+	}
+	block, err := readImageBlock(o.Environ, o.root)
+	return err != nil || block.listens(protects)
 }
 
 // locateError adds the source of the invalid key to the error, such as a file or an environment variable.
@@ -278,8 +294,11 @@ func listeners(l config.Layers) ([]listener, error) {
 		if err != nil {
 			return nil, fmt.Errorf("listeners: %w", err)
 		}
-		if slices.ContainsFunc(l.List("controller.listener.names"), func(name string) bool { return strings.EqualFold(name, one.name) }) {
+		if isControllerListener(l, one.name) {
 			continue
+		}
+		if i := slices.IndexFunc(all, func(other listener) bool { return other.host == one.host && other.port == one.port && one.port != 0 }); i >= 0 {
+			return nil, fmt.Errorf("listeners: %s and %s both use the port %d: give each listener its own port", all[i].name, one.name, one.port)
 		}
 		one.protocol = protocols[one.name]
 		if _, ok := protocolIDs[one.protocol]; !ok {
@@ -293,6 +312,10 @@ func listeners(l config.Layers) ([]listener, error) {
 	return all, nil
 }
 
+func isControllerListener(l config.Layers, name string) bool {
+	return slices.ContainsFunc(l.List("controller.listener.names"), func(one string) bool { return strings.EqualFold(one, name) })
+}
+
 // advertised returns the advertised addresses by listener name. An address that applies to all listeners has the key
 // "".
 func advertised(l config.Layers) (map[string]listener, error) {
@@ -301,6 +324,9 @@ func advertised(l config.Layers) (map[string]listener, error) {
 		one, named, err := parseAddress(text)
 		if err != nil {
 			return nil, fmt.Errorf("advertised.listeners: %w", err)
+		}
+		if one.host == "" && named { // as in Kafka
+			one.host, _ = os.Hostname()
 		}
 		if one.host == "" || one.host == "0.0.0.0" || one.host == "::" {
 			return nil, fmt.Errorf("advertised.listeners: clients cannot connect to %q: use a host name or an IP address", text)
@@ -357,7 +383,7 @@ func unknownListeners(l config.Layers, listens []listener, advertised map[string
 	}
 	check("inter.broker.listener.name", l.String("inter.broker.listener.name"))
 	for _, name := range slices.Sorted(maps.Keys(advertised)) {
-		if !slices.ContainsFunc(l.List("controller.listener.names"), func(one string) bool { return strings.EqualFold(one, name) }) {
+		if !isControllerListener(l, name) {
 			check("the address for "+name+" in advertised.listeners", name)
 		}
 	}

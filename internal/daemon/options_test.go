@@ -11,7 +11,7 @@ import (
 
 func TestSettingsPrecedence(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "server.properties")
-	text := "node.id=1\nnum.partitions=1\nlog.dirs=/file\nlisteners=PLAINTEXT://file:1\nlog.retention.hours=1\n"
+	text := "node.id=1\nnum.partitions=4\nlog.dirs=/file\nlisteners=PLAINTEXT://file:1\nlog.retention.hours=1\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -20,7 +20,7 @@ func TestSettingsPrecedence(t *testing.T) {
 		add  func()
 		want map[string]string
 	}{
-		{func() {}, map[string]string{"node.id": "1", "num.partitions": "1", "log.dirs": "/file", "listeners": "PLAINTEXT://file:1"}},
+		{func() {}, map[string]string{"node.id": "1", "num.partitions": "4", "log.dirs": "/file", "listeners": "PLAINTEXT://file:1"}},
 		{func() {
 			o.Environ = []string{"GREGOR_NODE_ID=2", "GREGOR_NUM_PARTITIONS=2", "GREGOR_LISTENERS=env:2", "NUM_PARTITIONS=9"}
 		},
@@ -135,7 +135,7 @@ func TestAdvertisedListeners(t *testing.T) {
 		"IN://a:1,OUT://[2001::1]:2": {"IN": {"IN", "a", 1, ""}, "OUT": {"OUT", "2001::1", 2, ""}},
 		"0.0.0.0:9092":               nil,
 		"PLAINTEXT://[::]:9092":      nil,
-		"PLAINTEXT://:9092":          nil,
+		":9092":          nil,
 	} {
 		got, err := advertised(layersOf(config.Static{"advertised.listeners": text}))
 		if (err != nil) != (want == nil) || len(got) != len(want) {

@@ -38,13 +38,17 @@ const noticeInterval = 10 * time.Second
 
 // newPeerLink returns this node's peerLink, or an error if the settings call for inter-node connections that cannot
 // work.
-func (d *Daemon) newPeerLink(l config.Layers, listens []listener) (*peerLink, error) {
+func (d *Daemon) newPeerLink(l config.Layers, listens []listener, kafkaEnv bool) (*peerLink, error) {
 	internal := listens[forNodes(l, listens)]
 	link := &peerLink{protocol: internal.protocol, identity: d.tls[internal.name], settings: l, logger: d.logger}
 	for _, one := range listens {
 		if link.identity == nil { // other nodes may already use TLS
 			link.identity = d.tls[one.name]
 		}
+	}
+	// The block of a single Kafka broker has to name a listener for other brokers, although there are none.
+	if kafkaEnv && internal.protocol == protocolSSL && len(l.List("join")) == 0 && l.String("authorizer.class.name") == "" {
+		return link, nil
 	}
 	if strings.EqualFold(internal.name, l.String("inter.broker.listener.name")) || l.String("security.inter.broker.protocol") != protocolPlaintext || len(l.List("join")) > 0 {
 		return link, link.check()

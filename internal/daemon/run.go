@@ -64,7 +64,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	}
 	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors, ConnectorArgs: o.ConnectorArgs,
 		Secure: o.Secure, Insecure: o.Insecure, Create: o.Create, AdminPasswordFile: o.AdminPasswordFile,
-		LogLevel: o.LogLevel, KafkaEnv: o.KafkaEnv,
+		LogLevel: o.LogLevel, KafkaEnv: o.KafkaEnv, guardHTTP: o.imageAsksForSecurity(),
 		Version: o.Version})
 	if err != nil {
 		if err == ctx.Err() {

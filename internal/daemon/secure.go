@@ -28,6 +28,7 @@ import (
 	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/raft"
+	"github.com/gregorhq/gregor/internal/storage"
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
@@ -118,13 +119,18 @@ func (c *Config) useSecrets() (secure bool, err error) {
 	return true, err
 }
 
+// PackageDir is the data directory of the node that the deb and rpm packages install.
+const PackageDir = "/var/lib/gregor"
+
 // AdminSettings returns the path of the file with the client settings that the admin user needs to connect to the
-// secure node on this machine. It returns "" if there is no such file. It looks in the data directory that a node uses
-// when started without flags.
+// secure node that is running on this machine. It returns "" if there is no such node. It looks in the data directory
+// that a node uses when started without flags, and then in PackageDir.
 func AdminSettings() string {
-	dir, err := DataDir()
-	if file := filepath.Join(dir, secretsName, adminFile); err == nil && exists(file) {
-		return file
+	own, _ := DataDir()
+	for _, dir := range []string{own, PackageDir} {
+		if file := filepath.Join(dir, secretsName, adminFile); exists(file) && storage.InUse(filepath.Join(dir, "logs")) {
+			return file
+		}
 	}
 	return ""
 }

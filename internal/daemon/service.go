@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/peer"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // This file contains the node's support for service managers and container platforms.
@@ -43,37 +44,14 @@ func newAdminPassword(file string) (string, error) {
 	if file == "" {
 		return rand.Text(), nil
 	}
-	text, err := os.ReadFile(file)
+	password, err := textfile.Read(file, textfile.Password)
 	if err != nil {
 		return "", fmt.Errorf("read the admin's password: %w", err)
 	}
-	password := strings.TrimRight(string(text), "\r\n")
 	if password == "" || strings.ContainsFunc(password, func(r rune) bool { return r < ' ' || r > '~' }) {
 		return "", fmt.Errorf("invalid password in %s: use one line of printable ASCII characters", file)
 	}
 	return password, nil
-}
-
-// kafkaVariables returns the settings in variables such as KAFKA_LOG_RETENTION_MS, and the names of the variables that
-// are not settings. As in Apache Kafka's image, "_" stands for ".", "__" for "_", and "___" for "-".
-func kafkaVariables(environ []string) (settings config.Static, sources map[string]string, unknown []string) {
-	settings, sources = config.Static{}, map[string]string{}
-	for _, variable := range environ {
-		name, value, _ := strings.Cut(variable, "=")
-		suffix, ok := strings.CutPrefix(name, "KAFKA_")
-		if !ok {
-			continue
-		}
-		key := strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(suffix))
-		if _, rest := config.SplitListenerKey(key); config.BrokerKey(key) == nil && (rest == key || rest == "") {
-			if !serviceVariable.MatchString("GREGOR_" + suffix) {
-				unknown = append(unknown, name)
-			}
-			continue
-		}
-		settings[key], sources[key] = value, name+": "
-	}
-	return settings, sources, unknown
 }
 
 // probeTime is how long a node that may create a cluster looks for an existing one.

@@ -223,6 +223,9 @@ func (o *Options) resolveID() error {
 	if err != nil {
 		return nil // Open reports this error later, when it reads the same files
 	}
+	if ok && found.Node < 0 {
+		return fmt.Errorf("the data directory %s was created with the node id %d, so it cannot have records: empty it", o.Dir, found.Node)
+	}
 	if o.Admission != nil {
 		if ok {
 			return fmt.Errorf("the data directory %s already belongs to node %d: start it without joining again", o.Dir, found.Node)

@@ -63,6 +63,9 @@ func CheckUnlocked(fs vfs.FS, dir string) error {
 	return lock.Close()
 }
 
+// InUse reports whether a process has opened a directory of the real disk. It does not disturb one that is starting.
+func InUse(dir string) bool { return vfs.Locked(path.Join(dir, lockFile)) }
+
 func (i *identity) loadMeta(fs vfs.FS, dir string, config DirectoryConfig, random *rand.Rand) error {
 	meta, exists, err := ReadMeta(fs, dir)
 	if err != nil {

@@ -17,7 +17,16 @@ const (
 	Lines
 )
 
-const chunkSize = 64 << 10
+// Error reports bytes that cannot be decoded.
+type Error struct {
+	Line int // starting at 1
+	Err  error
+}
+
+func (e *Error) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
+
+// Most texts are short, so the buffer starts small.
+const firstChunk, largestChunk = 1 << 10, 64 << 10
 
 type reader struct {
 	in   io.Reader
@@ -37,7 +46,7 @@ type reader struct {
 // NewReader returns a reader of the text of in as UTF-8, without a byte order mark. It returns each line as soon as in
 // does, so it suits terminals and pipes. It returns the text before an invalid byte, and then the error.
 func NewReader(in io.Reader, mode Mode) io.Reader {
-	return &reader{in: in, mode: mode, raw: make([]byte, 0, chunkSize)}
+	return &reader{in: in, mode: mode, raw: make([]byte, 0, firstChunk)}
 }
 
 func (r *reader) Read(p []byte) (int, error) {
@@ -63,10 +72,14 @@ func (r *reader) fill() {
 		size = wholeCharacters(r.raw, r.order)
 	}
 	invalid := r.decode(r.raw[:size])
-	r.raw = r.raw[:copy(r.raw, r.raw[size:])]
+	if rest := r.raw[size:]; n > cap(r.raw)/2 && cap(r.raw) < largestChunk {
+		r.raw = append(make([]byte, 0, 4*cap(r.raw)), rest...)
+	} else {
+		r.raw = r.raw[:copy(r.raw, rest)]
+	}
 	r.lines += bytes.Count(r.decoded, []byte("\n"))
 	if invalid != nil {
-		r.err = fmt.Errorf("line %d: %w", r.lines+1, invalid)
+		r.err = &Error{Line: r.lines + 1, Err: invalid}
 	}
 	if r.mode&Lines != 0 {
 		r.endLines()
@@ -77,7 +90,7 @@ func (r *reader) fill() {
 // begin finds the encoding and drops the mark. It reports whether the encoding is supported.
 func (r *reader) begin() bool {
 	if bytes.HasPrefix(r.raw, []byte(markUTF32LE)) || bytes.HasPrefix(r.raw, []byte(markUTF32BE)) {
-		r.err = errUTF32
+		r.err = &Error{Line: 1, Err: errUTF32}
 		return false
 	}
 	order, size := Mark(r.raw)

@@ -78,11 +78,14 @@ func Read[T any](name string, parse func([]byte) (T, error)) (parsed T, err erro
 	return parsed, err
 }
 
-// Password returns the text without the line ends that follow it. Spaces are part of a password.
+// Unchanged is like Decode, but keeps the line ends, and bytes that are not UTF-8. Use it for secrets.
+func Unchanged(data []byte) (string, error) {
+	text, err := io.ReadAll(NewReader(bytes.NewReader(data), 0))
+	return string(text), err
+}
+
+// Password is like Unchanged, but drops the line ends after the text. Spaces are part of a password.
 func Password(data []byte) (string, error) {
-	text, err := io.ReadAll(NewReader(bytes.NewReader(data), Strict))
-	if err != nil {
-		return "", err
-	}
-	return strings.TrimRight(string(text), "\r\n"), nil
+	text, err := Unchanged(data)
+	return strings.TrimRight(text, "\r\n"), err
 }

@@ -93,8 +93,20 @@ func TestReadNamesTheFileAndLimitsItsSize(t *testing.T) {
 		if err := os.WriteFile(name, []byte(data), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Read(name, Password); err == nil || !strings.HasPrefix(err.Error(), want) {
+		if _, err := Read(name, Decode); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
+	}
+}
+
+func TestJSONErrors(t *testing.T) {
+	for text, want := range map[string]string{"{\r\n \"é\": x}": "line 2, column 7: ", `"\ud83d\ude00 \\ud83d \ud83d x"`: `\ud83d is only half`, `"\ude00"`: "only half", "": "line 1"} {
+		if err := UnmarshalJSON([]byte(text), new(any)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", text, err, want)
+		}
+	}
+	var got string
+	if err := UnmarshalJSON([]byte("\ufeff"+`"\ud83d\ude00 \\ud83d"`), &got); err != nil || got != `😀 \ud83d` {
+		t.Errorf("got %q, %v", got, err)
 	}
 }

@@ -109,14 +109,6 @@ func writev(f *osFile, buffers [][]byte, offset int64) (int64, error) {
 	return written, nil
 }
 
-func lockFile(f *os.File) error {
-	err := retryOnInterrupt(func() error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) })
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		return ErrLocked
-	}
-	return err
-}
-
 func usage(dir string) (total, free int64, err error) {
 	var s unix.Statfs_t
 	if err := retryOnInterrupt(func() error { return unix.Statfs(dir, &s) }); err != nil {

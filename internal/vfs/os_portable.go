@@ -14,5 +14,8 @@ func syncDirectory(*os.File) error { return nil }
 // a second process.
 func lockFile(*os.File) error { return nil }
 
+// Locked cannot tell whether a file is locked on these systems, and assumes that it is.
+func Locked(string) bool { return true }
+
 // usage returns the maximum values, so that unknown free space does not look like a full disk.
 func usage(string) (total, free int64, err error) { return math.MaxInt64, math.MaxInt64, nil }

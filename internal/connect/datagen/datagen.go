@@ -11,6 +11,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -23,7 +24,7 @@ func Plugin(version string) *connect.Plugin {
 		Class: "io.confluent.kafka.connect.datagen.DatagenConnector", Version: version, Source: newSource, Tasks: worker.Numbered,
 		Options: []connect.Option{
 			{Name: "kafka.topic", Required: true, Importance: "HIGH", Doc: "The topic for the records."},
-			{Name: "quickstart", Default: "orders", Allowed: slices.Sorted(maps.Keys(kinds)), Importance: "HIGH", Doc: "The kind of records to generate."},
+			{Name: "quickstart", Default: "orders", Allowed: slices.Sorted(maps.Keys(kinds)), AnyCase: true, Importance: "HIGH", Doc: "The kind of records to generate."},
 			{Name: "max.interval", Type: connect.LongOption, Default: "500", Importance: "HIGH", Doc: "The longest pause between a task's records, in milliseconds. The average pause is half as long. With 0, a task writes as fast as it can.", Check: notNegative},
 			{Name: "iterations", Type: connect.LongOption, Default: "-1", Importance: "HIGH", Doc: "The number of records that each task writes; -1 means no limit."},
 			{Name: "random.seed", Type: connect.LongOption, Default: "0", Importance: "LOW", Doc: "Connectors with the same seed generate the same records."},
@@ -54,7 +55,7 @@ type source struct {
 
 func newSource(_ context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{
-		topic: config["kafka.topic"], kind: kinds[config["quickstart"]], task: int64(config.Int(worker.TaskOption)), seed: int64(config.Int("random.seed")),
+		topic: config["kafka.topic"], kind: kinds[strings.ToLower(strings.TrimSpace(config["quickstart"]))], task: int64(config.Int(worker.TaskOption)), seed: int64(config.Int("random.seed")),
 		last: int64(config.Int("iterations")), interval: config.Milliseconds("max.interval"), due: time.Now(),
 	}
 	s.next, _ = positions(s.id())["current.iteration"].(int64)

@@ -71,3 +71,9 @@ func TestOnlyTheTopicIsRequired(t *testing.T) {
 		}
 	}
 }
+
+func TestQuickstartIgnoresCase(t *testing.T) {
+	if got := generate(t, "Stock_Trades", "0", nil)[0].ValueSchema; got != generate(t, "stock_trades", "0", nil)[0].ValueSchema {
+		t.Errorf("got the schema %s", got.Name)
+	}
+}

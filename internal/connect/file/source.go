@@ -11,12 +11,11 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"strings"
 	"time"
-	"unicode/utf16"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // pollPause is how often the source checks a file for new lines.
@@ -117,8 +116,10 @@ func (s *source) lines(final bool) (records []connect.SourceRecord, err error) {
 		r := connect.SourceRecord{Record: connect.Record{Topic: s.topic}}
 		if long {
 			r.Err = fmt.Errorf("%s, at byte %d: %w", s.name, s.position, errLongLine)
+		} else if text, invalid := lineText(line, order, s.position == 0); invalid != nil {
+			r.Err = fmt.Errorf("%s, at byte %d: %w", s.name, s.position, invalid)
 		} else {
-			r.ValueSchema, r.Value = lineSchema, lineText(line, order, s.position == 0)
+			r.ValueSchema, r.Value = lineSchema, text
 		}
 		skipped := s.skipping
 		s.position, s.skipping = s.position+int64(len(line)), long
@@ -148,13 +149,8 @@ func (s *source) lines(final bool) (records []connect.SourceRecord, err error) {
 func byteOrder(file *os.File) binary.ByteOrder {
 	var start [2]byte
 	_, _ = file.ReadAt(start[:], 0)
-	switch start {
-	case [2]byte{0xff, 0xfe}:
-		return binary.LittleEndian
-	case [2]byte{0xfe, 0xff}:
-		return binary.BigEndian
-	}
-	return nil
+	order, _ := textfile.Mark(start[:])
+	return order
 }
 
 // readLine is like r.ReadSlice('\n'), but also reads UTF-16.
@@ -172,19 +168,14 @@ func readLine(r *bufio.Reader, order binary.ByteOrder) ([]byte, error) {
 }
 
 // lineText returns a line without its line break, and the first line without a byte order mark.
-func lineText(line []byte, order binary.ByteOrder, first bool) string {
+func lineText(line []byte, order binary.ByteOrder, first bool) (text string, err error) {
+	if _, mark := textfile.Mark(line); first {
+		line = line[mark:]
+	}
 	if order != nil {
-		units := make([]uint16, len(line)/2)
-		for i := range units {
-			units[i] = order.Uint16(line[2*i:])
-		}
-		line = []byte(string(utf16.Decode(units)))
+		line, err = textfile.AppendUTF16(nil, line, order)
 	}
-	text := string(bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r")))
-	if first {
-		return strings.TrimPrefix(text, "\ufeff")
-	}
-	return text
+	return string(bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))), err
 }
 
 func (s *source) Close() error {

@@ -24,6 +24,7 @@ func (s *source) tls() (*tls.Config, error) {
 		return nil, nil
 	}
 	settings := admin.TLS{CA: s.config["database.ssl.truststore"], Cert: keys, Key: keys, SkipVerify: mode == "preferred" || mode == "required" || mode == "trust", SkipHostname: mode == "verify_ca" || mode == "verify-ca"}
+	settings.CAPassword, settings.StorePassword = s.config["database.ssl.truststore.password"], s.config["database.ssl.keystore.password"]
 	config, err := settings.Config()
 	if err != nil {
 		return nil, err

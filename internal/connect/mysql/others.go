@@ -23,7 +23,6 @@ func others() []connect.OtherOptions {
 		other(connect.Harmless, "Gregor takes table definitions from the binary log, and needs no schema history",
 			`schema.history.internal schema.history.internal.* inconsistent.schema.handling.mode resolve.create.table.like.schema`),
 		other(connect.Harmless, "Gregor writes no schema change topic, and logs a warning if this is true; the records for rows are the same", `include.schema.changes`),
-		other(connect.Harmless, "Gregor reads PEM files, which have no password", `database.ssl.keystore.password database.ssl.truststore.password`),
 		other(connect.Harmless, "Gregor manages its connections itself, and reads times in UTC",
 			`connect.timeout.ms connect.keep.alive connect.keep.alive.* use.nongraceful.disconnect binlog.net.* binlog.buffer.size min.row.count.to.stream.results
 			database.jdbc.driver database.protocol database.connectionTimeZone database.serverTimezone database.allowPublicKeyRetrieval`),

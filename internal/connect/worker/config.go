@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	properties "github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // Option group names, as shown in user interfaces.
@@ -271,7 +272,9 @@ func checkOption(option connect.Option, value string) string {
 	if err != nil {
 		return "Not a number of type " + string(option.Type)
 	}
-	if len(option.Allowed) > 0 && !slices.Contains(option.Allowed, trimmed) {
+	if len(option.Allowed) > 0 && !slices.ContainsFunc(option.Allowed, func(allowed string) bool {
+		return allowed == trimmed || option.AnyCase && strings.EqualFold(allowed, trimmed)
+	}) {
 		return "use one of " + strings.Join(option.Allowed, ", ")
 	}
 	if option.Check != nil {
@@ -372,8 +375,7 @@ func Providers(worker map[string]string) (map[string]func(path, key string) (str
 				if key != filepath.Base(key) {
 					return "", fmt.Errorf("invalid file name %q", key)
 				}
-				b, err := os.ReadFile(filepath.Join(path, key))
-				return string(b), err
+				return textfile.Read(filepath.Join(path, key), textfile.Unchanged)
 			}
 		case "EnvVarConfigProvider":
 			providers[name] = func(_, key string) (string, error) {
@@ -396,7 +398,7 @@ func fromProperties(path, key string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	parsed, err := properties.ParseProperties(string(b))
+	parsed, err := properties.ParseProperties(b)
 	if err != nil {
 		return "", fmt.Errorf("%s is not a properties file", path) // err quotes the file, which may hold secrets
 	}

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // maxRequest is the maximum size of a request body.
@@ -48,7 +50,24 @@ func refuse(status int, format string, args ...any) error {
 }
 
 // ServeHTTP serves the Kafka Connect REST API.
-func (w *Worker) ServeHTTP(rw http.ResponseWriter, r *http.Request) { w.http.ServeHTTP(rw, r) }
+func (w *Worker) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
+	w.http.ServeHTTP(rw, withoutLastSlash(r))
+}
+
+// withoutLastSlash removes the slashes at the end of a request's path, which Kafka Connect ignores.
+func withoutLastSlash(r *http.Request) *http.Request {
+	escaped := r.URL.EscapedPath()
+	extra := len(escaped) - max(len(strings.TrimRight(escaped, "/")), 1)
+	if extra <= 0 {
+		return r
+	}
+	r = r.Clone(context.WithValue(r.Context(), hadSlash{}, true))
+	r.URL.Path, r.URL.RawPath = r.URL.Path[:len(r.URL.Path)-extra], escaped[:len(escaped)-extra]
+	return r
+}
+
+// hadSlash is the context key that marks a request whose path ended in a slash.
+type hadSlash struct{}
 
 // describing lists the requests that require the Describe operation on the cluster. All other requests require Alter,
 // because a connector can access any topic, and its configuration can contain passwords.
@@ -58,6 +77,7 @@ var describing = []string{"GET /{$}", "GET /health", "GET /connectors", "GET /co
 // Serve serves the REST API to a client with limited permissions. It uses the may callback to check whether the client
 // is allowed to perform an operation on the cluster.
 func (w *Worker) Serve(rw http.ResponseWriter, r *http.Request, may func(auth.Operation) bool) {
+	r = withoutLastSlash(r)
 	needed := auth.Alter
 	if _, pattern := w.mux.Handler(r); slices.Contains(describing, pattern) && !slices.Contains(r.URL.Query()["expand"], "info") {
 		needed = auth.Describe
@@ -201,6 +221,9 @@ func write(rw http.ResponseWriter, r *http.Request, status int, body []byte) {
 		if r.PathValue("name") != "" {
 			directory = "../"
 		}
+		if r.Context().Value(hadSlash{}) != nil {
+			directory = "../" + directory
+		}
 		rw.Header().Set("Location", directory+url.PathEscape(created.Name))
 	}
 	if len(body) > 0 {
@@ -274,9 +297,14 @@ func (w *Worker) ask(ctx context.Context, address string, r *http.Request, body 
 
 // decodeBody decodes the body of a request. A number that is decoded into an interface value becomes a json.Number.
 func decodeBody(r *http.Request, into any) error {
-	d := json.NewDecoder(r.Body)
-	d.UseNumber()
-	if err := d.Decode(into); err != nil {
+	var first json.RawMessage
+	err := json.NewDecoder(textfile.NewReader(r.Body, textfile.Strict)).Decode(&first)
+	if err == nil {
+		d := json.NewDecoder(bytes.NewReader(first))
+		d.UseNumber()
+		err = cmp.Or(textfile.CheckEscapes(first), d.Decode(into))
+	}
+	if err != nil {
 		return refuse(http.StatusBadRequest, "invalid JSON: %v", err)
 	}
 	return nil

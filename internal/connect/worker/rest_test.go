@@ -155,3 +155,28 @@ func TestLogLevelOfAllWorkers(t *testing.T) {
 		t.Error("connectors do not log debug messages")
 	}
 }
+
+// Kafka Connect ignores a slash at the end of a path and a byte order mark, and many published examples rely on that.
+func TestRESTAcceptsSlashesAndMarks(t *testing.T) {
+	w := startWorker(t, gregortest.Start(t).Addr())
+	w.until("GET", "/health/", "", "healthy")
+	config := `{"connector.class": "FileStreamSink", "file": "` + t.TempDir() + `/out", "topics": "t"}`
+	for _, c := range []struct {
+		method, path, body, want string
+		status                   int
+	}{
+		{"POST", "/connectors/", "\ufeff" + `{"name": "a", "config": ` + config + `}`, `"name":"a"`, 201},
+		{"PUT", "/connectors/b%25/config/", config, `"name":"b%"`, 201},
+		{"GET", "/connectors/b%25/", "", `"name":"b%"`, 200},
+		{"GET", "/connectors/?expand=info", "", `"a":{"info"`, 200},
+		{"PUT", "/connector-plugins/FileStreamSink/config/validate/", config, "error_count", 200},
+		{"GET", "/connector-plugins/", "", "FileStreamSink", 200},
+		{"PUT", "/connectors/c/config", strings.Replace(config, `"t"`, "\"caf\xe9\"", 1), "line 1: the byte 0xE9 is not UTF-8", 400},
+		{"PUT", "/connectors/a/pause/", "", "", 202},
+		{"DELETE", "/connectors/a/", "", "", 204},
+	} {
+		if status, got := w.wait(c.method, c.path, c.body, c.want); status != c.status || !strings.Contains(got, c.want) {
+			t.Errorf("%s %s: %d %s", c.method, c.path, status, got)
+		}
+	}
+}

@@ -1,0 +1,161 @@
+package cli
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/textfile/textfiletest"
+)
+
+func saved(t *testing.T, name string, data []byte) string {
+	t.Helper()
+	name = filepath.Join(t.TempDir(), name)
+	if err := os.WriteFile(name, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return name
+}
+
+func TestProduceReadsTextInEveryEncoding(t *testing.T) {
+	start(t)
+	topics := 0
+	produced := func(stdin string, args ...string) string {
+		topics++
+		topic := fmt.Sprint("t", topics)
+		must(t, "", "topic", "create", topic, "-p", "1")
+		must(t, stdin, append([]string{"produce", topic}, args...)...)
+		return must(t, "", "consume", topic, "-e", "-f", `%k=%v;`, "--null-value", "~")
+	}
+	const want = "a=café;b=~;"
+	for text, args := range map[string][]string{
+		"a:café\nb:\n":   {"--key-delimiter", ":", "-Z"},
+		"a café!\nb !\n": {"-f", `%k %v!\n`, "-Z"},
+		"{\"key\": \"a\", \"value\": \"café\"}\n\n{\"key\": \"b\"}\n": {"--json"},
+	} {
+		for name, data := range textfiletest.Variants(text) {
+			if got := produced(string(data), args...); got != want {
+				t.Errorf("%v, %s: got %q", args, name, got)
+			}
+		}
+	}
+	unfinished := saved(t, "a.txt", []byte("\ufeffx"))
+	if got := produced("", "-F", unfinished, "-F", unfinished); got != "~=x;~=x;" {
+		t.Errorf("two files without a last line end give %q", got)
+	}
+	const bytes = "\xff\xfea\r\n\xe9"
+	for _, got := range []string{produced(bytes, "--whole"), produced("6 "+bytes, "-f", "%V %v"), produced(bytes+"\x00", "-f", `%v\x00`)} {
+		if got != "~="+bytes+";" {
+			t.Errorf("exact input became %q", got)
+		}
+	}
+	for stdin, want := range map[string]string{"{}\n{\"value\": \"caf\xe9\"}": "line 2: the byte 0xE9 is not UTF-8", `{"value": "\ud83d"}`: "half of a character"} {
+		if r := run(stdin, "produce", "t1", "--json"); r.status != 1 || !strings.Contains(r.stderr, want) {
+			t.Errorf("%q: %s", stdin, r.text())
+		}
+	}
+}
+
+func TestConnectorFilesInEveryFormat(t *testing.T) {
+	want := map[string]string{"name": "c", "connector.class": "X", "tasks.max": "2", "v": "café #1", "n": "9007199254740993"}
+	const yamlOptions = "v: \"café #1\" # a comment\nn: 9007199254740993\nnone:\n"
+	indented := func(spaces, text string) string { return spaces + strings.ReplaceAll(text, "\n", "\n"+spaces) + "\n" }
+	for file, text := range map[string]string{
+		"a.json":       `{"name": "c", "config": {"connector.class": "X", "tasks.max": 2.0,` + "\n" + `"v": "café #1", "n": 9007199254740993, "none": null}}`,
+		"a.properties": "name: c\nconnector.class: X\ntasks.max=2\nv=café #1\nn 9007199254740993\n",
+		"a.YML":        "---\nname: 'c'\nconnector.class: X\ntasks.max: 2\n" + yamlOptions,
+		"unnamed":      "name: c\nconfig:\n  connector.class: X\n  tasks.max: 2\n" + indented("  ", yamlOptions),
+		"strimzi.yaml": "kind: KafkaConnector\nmetadata:\n  name: c\nspec:\n  class: X\n  tasksMax: 2\n  config:\n" + indented("    ", yamlOptions),
+	} {
+		variants := textfiletest.Variants(text)
+		latin1 := []byte(strings.ReplaceAll(text, "é", "\xe9"))
+		if file == "a.properties" {
+			variants["Latin-1"] = latin1
+		} else if _, err := readConnector(nil, saved(t, file, latin1)); err == nil || !strings.Contains(err.Error(), "0xE9") {
+			t.Errorf("%s in Latin-1: %v", file, err)
+		}
+		for name, data := range variants {
+			if got, err := readConnector(nil, saved(t, file, data)); err != nil || !maps.Equal(got, want) {
+				t.Errorf("%s, %s: got %q, %v", file, name, got, err)
+			}
+		}
+	}
+	for text, want := range map[string]string{
+		"{\n\"a\": 1,\n}": "line 3, column 1", "connector.class: X\ntopics: [a, b]": `line 2: the value of "topics"`, "connector.class: X\n---\nname: d": "more than one",
+	} {
+		if _, err := readConnector(strings.NewReader(text), "-"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+}
+
+func TestSettingsAndPasswordsInEveryEncoding(t *testing.T) {
+	b := gregortest.Start(t)
+	t.Setenv("GREGOR_BOOTSTRAP", freeAddress(t)) // where a command goes that loses the file's first key
+	for name, data := range textfiletest.Variants("bootstrap.servers=PLAINTEXT://" + b.Addr() + "\nflag\n") {
+		if r := run("", "topic", "list", "--command-config", saved(t, "client.properties", data)); r.status != 0 {
+			t.Errorf("%s: %s", name, r.text())
+		}
+	}
+	for name, data := range textfiletest.Variants("my café \n") {
+		if got, err := newPassword(data); err != nil || got != "my café " {
+			t.Errorf("%s: got %q, %v", name, got, err)
+		}
+	}
+	if r := run("", "user", "create", "u", "-b", b.Addr(), "--password-file", saved(t, "p", []byte("caf\xe9"))); !strings.Contains(r.stderr, "not UTF-8") {
+		t.Error(r.text())
+	}
+}
+
+func TestNamesFromClientsCannotControlTheTerminal(t *testing.T) {
+	b := start(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "", "produce", "t", "x")
+	const group = "g\x1b[2J\nforged"
+	member, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ClientID("c\x1b[2J\nforged"), kgo.ConsumerGroup(group), kgo.ConsumeTopics("t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer member.Close()
+	if err := member.PollFetches(t.Context()).Err(); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][]string{{"reset", group, "--topic", "t", "--to", "earliest"}, {"describe", group}, {"list"}, {"delete", group}} {
+		got := run("", append([]string{"group"}, args...)...)
+		if text := got.stdout + got.stderr; !strings.Contains(text, "forged") || strings.Contains(text, "\x1b") || strings.Contains(text, "\nforged") {
+			t.Errorf("%s: %q", args[0], text)
+		}
+	}
+}
+
+func TestSettingsOfAStoppedSecureNodeAreNotUsed(t *testing.T) {
+	h := host{t, t.TempDir()}
+	for _, name := range []string{"XDG_DATA_HOME", "XDG_CONFIG_HOME", "GREGOR_BOOTSTRAP", "GREGOR_DATA_DIR"} {
+		t.Setenv(name, "")
+	}
+	t.Setenv("HOME", h.home)
+	secure := h.start(0, "--secure")
+	if found, err := new(connection).resolve(); err != nil || found.TLS == nil {
+		t.Errorf("while the node runs: %+v, %v", found, err)
+	}
+	_ = secure.Process.Kill()
+	_ = secure.Wait()
+	if found, err := new(connection).resolve(); err != nil || found.TLS != nil || found.Bootstrap[0] != defaultBootstrap {
+		t.Errorf("after it has stopped: %+v, %v", found, err)
+	}
+}
+
+func TestVersionOfAnInstalledModule(t *testing.T) {
+	for version, want := range map[string]string{"v1.2.3": "v1.2.3", "v1.2.3+dirty": "v1.2.3-dirty", "(devel)": "unknown"} {
+		if got := moduleVersion(&debug.BuildInfo{Main: debug.Module{Version: version}}); got != want {
+			t.Errorf("%s: got %s", version, got)
+		}
+	}
+}

@@ -1,0 +1,189 @@
+package daemon
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/textfile/textfiletest"
+)
+
+// container returns the options of Gregor's image with an environment block and mounted files.
+func container(t *testing.T, block string, files map[string]string) Options {
+	t.Helper()
+	root := t.TempDir()
+	for name, text := range files {
+		if err := os.MkdirAll(filepath.Dir(root+name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		writeFile(t, root+name, text)
+	}
+	return Options{NodeID: -1, KafkaEnv: true, Insecure: true, DataDir: root + "/data", root: root,
+		Environ: append(strings.Fields(block), "GREGOR_LISTENERS=0.0.0.0:9092")}
+}
+
+// startContainer starts a node as Run does.
+func startContainer(t *testing.T, o Options) *Daemon {
+	t.Helper()
+	static, _, err := o.Resolve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return start(t, Config{Static: static, Insecure: o.Insecure, KafkaEnv: true})
+}
+
+func TestImageBlocksGiveTheListenersOfTheirImage(t *testing.T) {
+	host, _ := os.Hostname()
+	for block, want := range map[string]string{
+		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092,HOST://[::1]:9092 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT": "PLAINTEXT 0.0.0.0:29092 kafka, HOST 0.0.0.0:9092 ::1",
+		"KAFKA_ADVERTISED_LISTENERS=IN://kafka:29092 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=IN:PLAINTEXT KAFKA_ZOOKEEPER_CONNECT=z:2181":                 "IN 0.0.0.0:29092 kafka",
+		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://:9092 KAFKA_LOG_RETENTION_MS= KAFKA_BROKER_ID=-1":                                                      "PLAINTEXT 0.0.0.0:9092 " + host,
+		"KAFKA_ADVERTISED_HOST_NAME=kafka": "PLAINTEXT 0.0.0.0:9092 kafka",
+		// Bitnami's image does not derive the listeners, so its users publish port 9092 under the advertised number.
+		"KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://localhost:29092": "PLAINTEXT 0.0.0.0:9092 localhost",
+		"KAFKA_CFG_LISTENERS=PLAINTEXT://:9094,CONTROLLER://:9093 KAFKA_CFG_CONTROLLER_LISTENER_NAMES=CONTROLLER KAFKA_CFG_ADVERTISED_LISTENERS= KAFKA_ENABLE_KRAFT=yes": "PLAINTEXT :9094 ",
+	} {
+		static, _, err := container(t, block, nil).Resolve()
+		listens, err1 := listeners(layersOf(static))
+		addresses, err2 := advertised(layersOf(static))
+		var got []string
+		for _, l := range listens {
+			got = append(got, fmt.Sprintf("%s %s:%d %s", l.name, l.host, l.port, addresses[l.name].host))
+		}
+		if err != nil || err1 != nil || err2 != nil || strings.Join(got, ", ") != want {
+			t.Errorf("%s:\ngot %q, %v, %v, %v", block, got, err, err1, err2)
+		}
+	}
+}
+
+func TestImageBlocksAreRefusedWithTheCause(t *testing.T) {
+	const mixed = "KAFKA_LISTENERS=PLAINTEXT://:9092,SASL_PLAINTEXT://:9093 "
+	files := map[string]string{
+		"/plain.conf": `KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_ann="secret"; };`,
+		"/scram.conf": `KafkaServer { org.apache.kafka.common.security.scram.ScramLoginModule required; }; Client { x.Digest required; };`,
+	}
+	for block, want := range map[string]string{
+		"KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092":                               "KAFKA_CFG_LISTENERS: all listeners require a login, but a new cluster has no users",
+		"KAFKA_CFG_ADVERTISED_LISTENERS=SASL_SSL://kafka:9092":                     "there is no listener SASL_SSL",
+		"KAFKA_LISTENERS=PLAINTEXT://:9092 KAFKA_ADVERTISED_LISTENERS=OUT://a:1":   "KAFKA_ADVERTISED_LISTENERS: there is no listener OUT",
+		"KAFKA_CLIENT_USERS=ann KAFKA_CFG_NODE_ID=0":                               "KAFKA_CLIENT_USERS asks for security",
+		"KAFKA_SSL_KEYSTORE_FILENAME=k.jks":                                        "KAFKA_SSL_KEYSTORE_FILENAME asks for security",
+		"KAFKA_AUTHORIZER_CLASS=x":                                                 "KAFKA_AUTHORIZER_CLASS seems to restrict clients",
+		"KAFKA_OPTS=-Djava.security.auth.login.config=/plain.conf":                 "asks for logins",
+		mixed + "KAFKA_OPTS=-Djava.security.auth.login.config=/plain.conf":         "does not take users",
+		mixed + "KAFKA_OPTS=-Djava.security.auth.login.config=/none.conf":          "none.conf: no such file",
+		mixed + "KAFKA_OPTS=-Djava.security.auth.login.config=/scram.conf":         "",
+		mixed + "KAFKA_CLIENT_USERS=ann KAFKA_CLIENT_PASSWORDS=secret":             "KAFKA_CLIENT_USERS: Gregor does not take users",
+		mixed + "KAFKA_LISTENER_NAME_SASL_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG=secret": "listener.name.sasl_plaintext.plain.sasl.jaas.config is not supported",
+		"KAFKA_ADVERTISED_LISTENERS=SSL://a:1 KAFKA_SSL_KEY_CREDENTIALS=none":      "KAFKA_SSL_KEY_CREDENTIALS: open ",
+		"KAFKA_ZOOKEEPER_CONNECT=z:2181 KAFKA_DEFAULT_REPLICATION_FACTOR=3":        "GREGOR_JOIN",
+		"KAFKA_ZOOKEEPER_CONNECT=z:2181 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1":  "",
+		"KAFKA_BROKER_ID=-2": "KAFKA_BROKER_ID: invalid node id -2",
+	} {
+		_, _, err := container(t, block, files).Resolve()
+		if got := fmt.Sprint(err); !strings.Contains(got, want) || (err == nil) != (want == "") || strings.Contains(got, "=secret") {
+			t.Errorf("%s:\ngot %v, want %q", block, err, want)
+		}
+	}
+	mounted := container(t, "", map[string]string{imageFiles[0]: "listeners=SASL_SSL://:9092\n"})
+	if _, _, err := mounted.Resolve(); err == nil || !strings.Contains(err.Error(), "server.properties: all listeners require a login") {
+		t.Errorf("a mounted file gives %v", err)
+	}
+}
+
+func TestNodeWithDataStillStartsWithItsBlock(t *testing.T) {
+	o := container(t, "KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", nil)
+	if err := startContainer(t, o).Close(); err != nil {
+		t.Fatal(err)
+	}
+	o.Environ = append(o.Environ, "KAFKA_CFG_NODE_ID=5", "KAFKA_CLIENT_USERS=ann")
+	if _, notices, _ := o.Resolve(); !strings.Contains(fmt.Sprint(notices), "KAFKA_CLIENT_USERS asks for security") {
+		t.Errorf("notices: %q", notices)
+	}
+	if err := produce(t, startContainer(t, o)); err != nil {
+		t.Error(err)
+	}
+}
+
+// The blocks are those of the images' TLS examples. Each has to admit only clients with a certificate.
+func TestTLSBlocksOfTheImagesWork(t *testing.T) {
+	t.Parallel()
+	a := newAuthority(t)
+	own := a.issue(t, certificateFor("node", time.Now().Add(time.Hour)))
+	chain, key, _ := strings.Cut(own, "-----BEGIN PRIVATE")
+	stores := map[string]string{
+		imageSecrets + "/node.pem": own, imageSecrets + "/ca.pem": a.pem, imageSecrets + "/creds": "\ufeffsecret\r\n",
+		"/opt/bitnami/kafka/config/certs/kafka.keystore.pem": chain, "/opt/bitnami/kafka/config/certs/kafka.keystore.key": "-----BEGIN PRIVATE" + key,
+		"/opt/bitnami/kafka/config/certs/kafka.truststore.pem": a.pem,
+	}
+	const apache = `KAFKA_NODE_ID=1 KAFKA_PROCESS_ROLES=broker,controller KAFKA_CONTROLLER_QUORUM_VOTERS=1@broker:29093 KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
+		KAFKA_LISTENERS=SSL_OUT://127.0.0.1:0,CONTROLLER://:29093,SSL-INTERNAL://127.0.0.1:0 KAFKA_INTER_BROKER_LISTENER_NAME=SSL-INTERNAL
+		KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=SSL_OUT:SSL,CONTROLLER:PLAINTEXT,SSL-INTERNAL:SSL KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM=
+		KAFKA_SSL_KEYSTORE_FILENAME=node.pem KAFKA_SSL_KEYSTORE_CREDENTIALS=creds KAFKA_SSL_KEY_CREDENTIALS=creds
+		KAFKA_SSL_TRUSTSTORE_FILENAME=ca.pem KAFKA_SSL_TRUSTSTORE_CREDENTIALS=creds `
+	for _, block := range []string{
+		apache + "KAFKA_SSL_CLIENT_AUTH=required",
+		apache + "KAFKA_LISTENER_NAME_SSL_OUT_SSL_CLIENT_AUTH=required",
+		"KAFKA_CFG_LISTENERS=SSL://127.0.0.1:0 KAFKA_TLS_TYPE=PEM",
+	} {
+		o := container(t, block, stores)
+		address := startContainer(t, o).Addresses()[0].String()
+		if err := ping(t, address, kgo.DialTLSConfig(a.client(t, own))); err != nil {
+			t.Errorf("%s:\n%v", block, err)
+		}
+		if ping(t, address, kgo.DialTLSConfig(a.client(t, ""))) == nil || !o.imageAsksForSecurity() {
+			t.Errorf("%s:\na client needs no certificate", block)
+		}
+	}
+}
+
+// The image passes --insecure by default, which must not turn the HTTP port into a way around a block's logins.
+func TestBlockWithLoginsDoesNotOpenTheHTTPPort(t *testing.T) {
+	for _, c := range []struct {
+		listens []listener
+		want    bool
+	}{
+		{[]listener{{host: "", protocol: protocolSASLPlaintext}, {host: "127.0.0.1", protocol: protocolPlaintext}}, true},
+		{[]listener{{host: "0.0.0.0", protocol: protocolSSL}}, true},
+		{[]listener{{host: "", protocol: protocolSASLSSL}, {host: "", protocol: protocolPlaintext}}, false},
+	} {
+		d := &Daemon{http: &httpHost{listener: everywhere{}}, logger: slog.New(slog.DiscardHandler)}
+		if d.limitHTTP(Config{Insecure: true, guardHTTP: true}, c.listens); d.ownMachineOnly != c.want {
+			t.Errorf("%v: only this machine may use the port: %v", c.listens, d.ownMachineOnly)
+		}
+	}
+}
+
+// everywhere stands for a socket that listens on all interfaces, which tests do not open.
+type everywhere struct{ net.Listener }
+
+func (everywhere) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4zero} }
+
+func TestWritingOutDefaultsEqualsLeavingThemOut(t *testing.T) {
+	// For the other keys, the default depends on the node.
+	want := config.Static{"default.replication.factor": "1", "authorizer.class.name": "", "audit.log.max.bytes": "0"}
+	text := ""
+	for _, k := range config.BrokerKeys() {
+		text += k.Name + " = " + k.Default + "\n"
+	}
+	file := filepath.Join(t.TempDir(), "server.properties")
+	for name, data := range textfiletest.Variants(text + "node.id=-1\n") {
+		writeFile(t, file, string(data))
+		if static, notices, err := (Options{NodeID: -1, File: file}).Resolve(); err != nil || len(notices) > 0 || !maps.Equal(static, want) {
+			t.Errorf("%s: got %v, %q, %v", name, static, notices, err)
+		}
+	}
+	d := startContainer(t, container(t, "KAFKA_BROKER_ID=-1 KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", nil))
+	if err := produce(t, d); err != nil || d.Node().ID() != 0 {
+		t.Errorf("node %d: %v", d.Node().ID(), err)
+	}
+}
