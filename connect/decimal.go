@@ -5,6 +5,8 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/schema/decimal"
 )
 
 // Decimal is the number Unscaled / 10^Scale. It keeps trailing zeros.
@@ -13,33 +15,10 @@ type Decimal struct {
 	Scale    int
 }
 
-// maxExponent is the largest exponent that ParseDecimal accepts, as in Java.
-const maxExponent = 1<<31 - 1
-
 // ParseDecimal parses a number such as "-10.50" or "1e400".
 func ParseDecimal(s string) (Decimal, error) {
-	invalid := func() error { return fmt.Errorf("invalid decimal number %q", s) }
-	digits, exponent := s, 0
-	if i := strings.IndexAny(s, "eE"); i >= 0 {
-		n, err := strconv.Atoi(s[i+1:])
-		if err != nil || n > maxExponent || n < -maxExponent {
-			return Decimal{}, invalid()
-		}
-		digits, exponent = s[:i], n
-	}
-	whole, fraction, _ := strings.Cut(digits, ".")
-	sign := strings.TrimLeft(whole, "+-")
-	if sign+fraction == "" || len(whole)-len(sign) > 1 || strings.Trim(sign+fraction, "0123456789") != "" {
-		return Decimal{}, invalid()
-	}
-	if n, err := strconv.ParseInt(whole+fraction, 10, 64); err == nil { // much faster than SetString
-		return Decimal{big.NewInt(n), len(fraction) - exponent}, nil
-	}
-	unscaled, _ := new(big.Int).SetString(whole+fraction, 10)
-	if unscaled == nil {
-		return Decimal{}, invalid()
-	}
-	return Decimal{unscaled, len(fraction) - exponent}, nil
+	d, err := decimal.Parse(s)
+	return Decimal(d), err
 }
 
 // String returns the number in the format of Java's BigDecimal. The result has an exponent if the scale is negative or

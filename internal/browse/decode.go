@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -46,8 +45,8 @@ type Schemas func(ctx context.Context, id int) (*schema.Schema, error)
 // safe for concurrent use.
 type Decoder struct {
 	Format  Format
-	Schemas Schemas // needed only for the Schema format
-	Tagged  bool    // tag Avro union values with their type names; see schema.Schema.DecodeTagged
+	Schemas Schemas     // needed only for the Schema format
+	Form    schema.Form // of the JSON in the Schema format
 
 	known map[int]*schema.Schema // cached schemas by id; the value is nil if an id has no schema
 	line  bytes.Buffer
@@ -70,25 +69,17 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (shown []byte, isJSON
 	if s == nil {
 		return data, false, err
 	}
-	decode := s.Decode
-	if d.Tagged {
-		decode = s.DecodeTagged
-	}
-	if decoded, err := decode(data[headerSize:]); err == nil {
+	_, encoded, _ := schema.CutID(data)
+	if decoded, err := s.Decode(encoded, d.Form); err == nil {
 		return decoded, true, nil
 	}
 	return data, false, nil
 }
 
-// headerSize is the size of the prefix that serializers write before the data: a zero byte and the schema id.
-const headerSize = 5
-
 // SchemaID returns the schema id that a key or value starts with, or 0 if it has none.
 func SchemaID(data []byte) int {
-	if len(data) < headerSize || data[0] != 0 {
-		return 0
-	}
-	return int(int32(binary.BigEndian.Uint32(data[1:])))
+	id, _, _ := schema.CutID(data)
+	return id
 }
 
 // Schema is like d.Schemas, but caches the result.

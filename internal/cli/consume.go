@@ -60,7 +60,7 @@ With --decode, keys and values are shown in a different format:
 
   json    with -o json, as JSON instead of a string
   base64  as bytes in base64
-  schema  as JSON, decoded with the schema registry
+  schema  as JSON, decoded with the schema registry, with times in ISO 8601
 
 With --where, only the records that match a filter are printed. ` + browse.FilterHelp + ` With --decode schema, the
 filter sees the decoded records.

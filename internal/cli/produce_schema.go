@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"os"
 
@@ -22,11 +21,11 @@ func (e *schemaEncoder) encode(text []byte) ([]byte, error) {
 	if e == nil || text == nil {
 		return text, nil
 	}
-	data, err := e.schema.Encode(text)
+	data, err := e.schema.Encode(text, schema.Readable)
 	if err != nil {
 		return nil, err
 	}
-	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(e.id)), data...), nil
+	return append(schema.AppendID(nil, e.id), data...), nil
 }
 
 // encoders returns the encoders for --key-schema and --value-schema. An encoder is nil if its flag is not set.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/daemon"
 	"github.com/gregorhq/gregor/internal/schema"
 )
@@ -34,9 +35,27 @@ func (r *registryFlags) flag(c *cobra.Command) {
 	_ = c.RegisterFlagCompletionFunc("registry", cobra.NoFileCompletions)
 }
 
+// locate returns the registry's address and login. A user and a password in the URL replace those for the brokers.
+func (r *registryFlags) locate() (service, error) {
+	to, err := r.service(r.url, registryVariable, daemon.RegistryAddress)
+	if err != nil {
+		return to, err
+	}
+	if !strings.Contains(to.url, "://") {
+		to.url = "http://" + to.url
+	}
+	if u, err := url.Parse(to.url); err == nil && u.User != nil {
+		to.user = u.User.Username()
+		to.password, _ = u.User.Password()
+		u.User = nil
+		to.url = u.String()
+	}
+	return to, nil
+}
+
 // client returns a schema registry client.
 func (r *registryFlags) client() (*sr.Client, error) {
-	to, err := r.service(r.url, registryVariable, daemon.RegistryAddress)
+	to, err := r.locate()
 	if err != nil {
 		return nil, err
 	}
@@ -109,25 +128,10 @@ func schemaByID(ctx context.Context, client *sr.Client, id int) (*schema.Schema,
 	if err != nil {
 		return nil, explainRegistry(err)
 	}
-	known := map[sr.SchemaReference]*schema.Schema{}
-	var parse func(name string, s sr.Schema) (*schema.Schema, error)
-	parse = func(name string, s sr.Schema) (*schema.Schema, error) {
-		source := schema.Source{Format: schema.Format(s.Type.String()), Text: s.Schema, Name: name}
-		for _, r := range s.References {
-			if known[r] == nil { // a registry accepts only references to schemas that exist, so there are no cycles
-				target, err := client.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), r.Subject, r.Version)
-				if err != nil {
-					return nil, explainRegistry(err)
-				}
-				if known[r], err = parse(r.Name, target.Schema); err != nil {
-					return nil, err
-				}
-			}
-			source.Imports = append(source.Imports, known[r])
-		}
-		return schema.Parse(source)
-	}
-	return parse("", text)
+	return schema.Load(convert.Stored(text), func(r schema.Reference) (schema.Stored, error) {
+		target, err := client.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), r.Subject, r.Version)
+		return convert.Stored(target.Schema), explainRegistry(err)
+	})
 }
 
 func schemaCommand() *cobra.Command {

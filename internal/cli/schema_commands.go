@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // subjectSchema is a version of a subject as the commands show it.
@@ -142,10 +144,7 @@ func (f *schemaFile) flags(c *cobra.Command) {
 
 // read reads a schema from the named file, or from standard input if name is "-".
 func (f *schemaFile) read(cmd *cobra.Command, name string) (s sr.Schema, err error) {
-	kind := strings.ToLower(f.format)
-	if kind == "" {
-		kind = strings.TrimPrefix(filepath.Ext(name), ".")
-	}
+	kind := strings.ToLower(cmp.Or(f.format, strings.TrimPrefix(filepath.Ext(name), ".")))
 	var known bool
 	if s.Type, known = schemaTypes[kind]; !known {
 		return s, wrongUsage("the type of the schema is unknown: give --type avro, protobuf or json")
@@ -168,9 +167,25 @@ func (f *schemaFile) read(cmd *cobra.Command, name string) (s sr.Schema, err err
 		defer file.Close()
 		in = file
 	}
-	text, err := io.ReadAll(io.LimitReader(in, schema.MaxBytes+1))
-	s.Schema = string(text)
+	if s.Schema, err = readSchema(in); err != nil && name != "-" {
+		err = fmt.Errorf("%s: %w", name, err)
+	}
 	return s, err
+}
+
+func readSchema(in io.Reader) (string, error) {
+	const limit = 2*schema.MaxBytes + 2 // in UTF-16, with a byte order mark
+	data, err := io.ReadAll(io.LimitReader(in, limit+1))
+	if err != nil {
+		return "", err
+	} else if len(data) > limit {
+		return "", fmt.Errorf("%w: the limit is %d bytes", schema.ErrTooLarge, schema.MaxBytes)
+	}
+	text, err := textfile.Decode(data)
+	if err == nil && strings.TrimSpace(text) == "" { // a registry takes an empty schema for the subject's latest one
+		err = errors.New("the schema is empty")
+	}
+	return text, err
 }
 
 func schemaRegister(r *registryFlags) *cobra.Command {

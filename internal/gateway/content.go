@@ -3,7 +3,6 @@ package gateway
 import (
 	"bytes"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/internal/schema"
 )
@@ -98,6 +98,9 @@ func encodePlain(contentType string, data json.RawMessage) ([]byte, error) {
 	if isNull(data) {
 		return nil, nil
 	}
+	if !utf8.Valid(data) { // json.Unmarshal would replace the bytes
+		return nil, invalid(errors.New("the data is not valid UTF-8: send other bytes in base64, with the type BINARY"))
+	}
 	if contentType == jsonContent {
 		var compact bytes.Buffer
 		err := json.Compact(&compact, data) // cannot fail: the data is valid
@@ -129,11 +132,11 @@ func (c *call) encodeWith(r *registered, data json.RawMessage) ([]byte, error) {
 	if err := c.r.Context().Err(); err != nil {
 		return nil, err
 	}
-	encoded, err := r.parsed.Encode(data)
+	encoded, err := r.parsed.Encode(data, schema.Standard)
 	if err != nil {
 		return nil, &Error{codeMismatch, fmt.Sprintf("the data does not match schema %d: %v", r.ID, err)}
 	}
-	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(r.ID)), encoded...), nil
+	return append(schema.AppendID(nil, r.ID), encoded...), nil
 }
 
 const (
@@ -267,7 +270,7 @@ func (c *call) subject(topic string, key bool, v *content) (string, error) {
 	switch {
 	case v.Schema != "":
 		defer c.gateway.schemas.limit(len(v.Schema))()
-		if named, err = schema.Parse(schema.Source{Format: schemaTypes[v.Type], Text: v.Schema}); err != nil {
+		if named, err = schema.Parse(schema.Source{Format: schemaTypes[v.Type], Text: v.Schema, Lenient: true}); err != nil {
 			err = &Error{codeInvalidSchema, "invalid schema: " + err.Error()}
 		}
 	case v.ID != 0:

@@ -2,7 +2,6 @@ package registry
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"sync"
@@ -81,10 +80,10 @@ func (c *checker) check(topic string, isKey bool, strategy schema.Strategy, data
 	if isKey {
 		part = "key"
 	}
-	if len(data) < 5 || data[0] != 0 {
+	id, _, ok := schema.CutID(data)
+	if !ok {
 		return fmt.Sprintf("the %s does not begin with a schema ID: the producer must use a Schema Registry serializer", part), false
 	}
-	id := int(int32(binary.BigEndian.Uint32(data[1:])))
 	valid, unnamed := false, []*version(nil)
 	c.registry.log.current().withID(defaultContext, id, func(v *version) bool {
 		if v.Deleted {

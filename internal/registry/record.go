@@ -59,11 +59,7 @@ type version struct {
 }
 
 // reference names a schema that another schema depends on.
-type reference struct {
-	Name    string `json:"name"`
-	Subject string `json:"subject"`
-	Version int    `json:"version"`
-}
+type reference = schema.Reference
 
 // deletion is the value of a DELETE_SUBJECT record.
 type deletion struct {
@@ -116,10 +112,15 @@ func (v *version) identify() {
 	h.Sum(v.guid[:0])
 }
 
-// same reports whether two versions have the same schema. It compares metadata and rules only if v has any.
-func (v *version) same(other *version) bool {
-	return v.Schema == other.Schema && v.Format == other.Format && slices.Equal(v.References, other.References) &&
+// alike reports whether two versions have the same schema, apart from its text. It compares metadata and rules only if v
+// has any.
+func (v *version) alike(other *version) bool {
+	return v.Format == other.Format && slices.Equal(v.References, other.References) &&
 		(v.Metadata == nil || bytes.Equal(v.Metadata, other.Metadata)) && (v.RuleSet == nil || bytes.Equal(v.RuleSet, other.RuleSet))
+}
+
+func (v *version) stored() schema.Stored {
+	return schema.Stored{Format: v.Format, Text: v.Schema, References: v.References}
 }
 
 // property returns a value from the metadata.

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,7 +20,10 @@ func register(c *call) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if known := find(c.state.versions(c.subject, false), v); known != nil && (sent.ID == 0 || sent.ID == known.ID) {
+		known, err := c.match(c.state.versions(c.subject, false), v)
+		if err != nil {
+			return nil, err
+		} else if known != nil && (sent.ID == 0 || sent.ID == known.ID) {
 			return registered(known), nil
 		}
 		created, err := c.create(sent, v)
@@ -53,6 +57,9 @@ func (c *call) create(sent *submission, v *candidate) (*version, error) {
 		return nil, &Error{codeInvalidSubject, fmt.Sprintf("the subject name %s is reserved: choose another name", name)}
 	}
 	mode, rules, last := c.state.mode(c.subject), c.state.effective(c.subject), c.state.last(c.subject)
+	if v.flaw != nil && (mode != importing || v.parsed == nil) { // an import copies what another registry has accepted
+		return nil, v.flaw
+	}
 	if err := c.checkWritable(mode); err != nil {
 		return nil, err
 	}
@@ -139,7 +146,8 @@ func (c *call) check(v *candidate, versions []*version, rules settings) ([]strin
 		}
 		parsed, err := c.parse(old)
 		if err != nil {
-			return nil, &Error{codeInvalidSchema, fmt.Sprintf("cannot compare the schema with version %d: %v", old.Version, err)}
+			return nil, &Error{codeInvalidSchema, fmt.Sprintf("cannot compare the schema with version %d: %v; "+
+				"delete that version, or set the subject's compatibility level to NONE", old.Version, err)}
 		}
 		problems, err := schema.Compare(parsed, v.parsed, level, rules.CompatibilityPolicy == "LENIENT")
 		if err != nil {
@@ -180,6 +188,12 @@ func (c *call) verdict(versions []*version) (any, error) {
 	_, v, err := c.submitted()
 	if err != nil {
 		return nil, err
+	}
+	if v.flaw != nil {
+		known, err := c.match(c.state.versions(c.subject, true), v)
+		if known == nil || v.parsed == nil {
+			return nil, cmp.Or(err, v.flaw)
+		}
 	}
 	problems, err := c.check(v, versions, c.state.effective(c.subject))
 	if err != nil {

@@ -79,6 +79,7 @@ type Registry struct {
 	work    chan struct{}
 	bodies  *server.Bodies
 	checker checker
+	forms   forms
 }
 
 // New returns a registry.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // answer is a schema as it is returned to clients.
@@ -153,9 +154,9 @@ func (c *call) formatted(v *version) (*answer, error) {
 	if c.query.Get("format") != "serialized" || v.Format != schema.Protobuf {
 		return a, nil
 	}
-	source, err := c.source(v)
+	parsed, err := c.parse(v)
 	if err == nil {
-		a.Schema, err = schema.Compile(source)
+		a.Schema, err = parsed.Compile()
 	}
 	return a, err
 }
@@ -333,16 +334,22 @@ type submission struct {
 
 // unmarshal decodes the request body.
 func (c *call) unmarshal(v any) error {
-	if err := json.Unmarshal(c.Body, v); err != nil {
+	text, err := textfile.Decode(c.Body)
+	if err == nil {
+		err = json.Unmarshal([]byte(text), v)
+	}
+	if err != nil {
 		return &Error{codeMalformed, "invalid JSON in the request: " + err.Error()}
 	}
 	return nil
 }
 
-// candidate is a valid schema that may become a version.
+// candidate is a schema that a client has sent. It may be a version that an older registry has accepted, so its flaws
+// count only when it is about to become a new version.
 type candidate struct {
 	version
-	parsed *schema.Schema
+	parsed *schema.Schema // nil if the schema cannot be parsed; the version then has the text as the client sent it
+	flaw   error          // the response for a schema that must not become a new version
 }
 
 // submitted returns the schema in the request, in the form in which it is stored.
@@ -368,32 +375,42 @@ func (c *call) submitted() (*submission, *candidate, error) {
 		context, _ := splitSubject(c.subject)
 		r.Subject = qualify(context, r.Subject)
 		if !repeats && c.May != nil && !c.May(auth.Describe, topicOf(r.Subject), false) { // as if the subject did not exist
-			return nil, nil, invalidSchema(r.missing())
+			return nil, nil, invalidSchema(missing(*r))
 		}
 		if latest := c.state.latest(r.Subject); r.Version == -1 && latest != nil {
 			r.Version = latest.Version
 		}
 	}
 	parsed, err := c.parse(&v)
-	if errors.Is(err, schema.ErrTooLarge) {
-		return nil, nil, &Error{codeTooLarge, err.Error()}
+	if c.ctx.Err() != nil {
+		return nil, nil, c.ctx.Err()
 	} else if err != nil {
-		return nil, nil, invalidSchema(err)
+		return s, &candidate{v, nil, invalidSchema(err)}, nil
 	}
 	normalize := c.state.effective(c.subject).Normalize
 	if v.Schema = parsed.Canonical(); c.flag("normalize") || normalize != nil && *normalize {
 		v.Schema = parsed.Normal()
 	}
 	v.identify()
-	return s, &candidate{v, parsed}, nil
+	if repeats {
+		return s, &candidate{v, parsed, nil}, nil
+	}
+	return s, &candidate{v, parsed, invalidSchema(parsed.Flaw())}, nil
 }
 
+// invalidSchema returns the response for an error in a schema, or nil if err is nil.
 func invalidSchema(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, schema.ErrTooLarge):
+		return &Error{codeTooLarge, err.Error()}
+	}
 	return &Error{codeInvalidSchema, "Invalid schema: " + err.Error()}
 }
 
 // missing returns the error for a reference to a schema that does not exist.
-func (r *reference) missing() error {
+func missing(r reference) error {
 	return fmt.Errorf("reference %q: there is no version %d of subject %q", r.Name, r.Version, r.Subject)
 }
 
@@ -405,62 +422,18 @@ func compact(text json.RawMessage) json.RawMessage {
 	return b.Bytes()
 }
 
+// parse parses a version together with the schemas that it refers to.
 func (c *call) parse(v *version) (*schema.Schema, error) {
-	source, err := c.source(v)
-	if err != nil {
+	if err := c.acquire(); err != nil {
 		return nil, err
 	}
-	return schema.Parse(source)
-}
-
-const (
-	// maxReferences limits how many schemas a schema can refer to, directly or indirectly.
-	maxReferences = 500
-	// maxReferencedBytes limits the total size of these schemas.
-	maxReferencedBytes = 8 << 20
-)
-
-// source returns a schema with all schemas that it refers to.
-func (c *call) source(v *version) (schema.Source, error) {
-	if err := c.acquire(); err != nil {
-		return schema.Source{}, err
-	}
-	type name struct {
-		name, subject string
-		version       int
-	}
-	known, size := map[name]*schema.Schema{}, 0
-	var resolve func(v *version) ([]*schema.Schema, error)
-	resolve = func(v *version) (all []*schema.Schema, err error) {
-		for _, r := range v.References {
-			n := name{r.Name, r.Subject, r.Version}
-			s, found := known[n]
-			if !found {
-				known[n] = nil // nil marks a schema that is being resolved, to detect cycles
-				target := c.state.version(r.Subject, r.Version)
-				if target == nil {
-					return nil, r.missing()
-				}
-				if size += len(target.Schema); size > maxReferencedBytes || len(known) > maxReferences {
-					return nil, fmt.Errorf("%w: it refers to more than %d schemas or %d bytes", schema.ErrTooLarge, maxReferences, maxReferencedBytes)
-				}
-				imports, err := resolve(target)
-				if err != nil {
-					return nil, err
-				}
-				if s, err = schema.Parse(schema.Source{Format: target.Format, Text: target.Schema, Name: r.Name, Imports: imports}); err != nil {
-					return nil, fmt.Errorf("reference %q: %w", r.Name, err)
-				}
-				known[n] = s
-			} else if s == nil {
-				return nil, fmt.Errorf("reference %q: the schema refers to itself", r.Name)
-			}
-			all = append(all, s)
+	return schema.Load(v.stored(), func(r reference) (schema.Stored, error) {
+		target := c.state.version(r.Subject, r.Version)
+		if target == nil {
+			return schema.Stored{}, missing(r)
 		}
-		return all, nil
-	}
-	imports, err := resolve(v)
-	return schema.Source{Format: v.Format, Text: v.Schema, Imports: imports}, err
+		return target.stored(), nil
+	})
 }
 
 // lookUp finds the version of a subject that has the schema in the request.
@@ -472,10 +445,15 @@ func lookUp(c *call) (any, error) {
 	deleted := c.flag("deleted")
 	for range 2 {
 		all, err := c.versions(deleted)
-		if err != nil {
+		if err != nil && sent.parsed == nil {
+			break
+		} else if err != nil {
 			return nil, err
 		}
-		if v := find(all, sent); v != nil {
+		v, err := c.match(all, sent)
+		if err != nil {
+			return nil, err
+		} else if v != nil {
 			a := v.answer()
 			a.Written, a.Deleted = 0, nil
 			return a, nil
@@ -484,15 +462,8 @@ func lookUp(c *call) (any, error) {
 			return nil, err
 		}
 	}
-	return nil, errNoSchema
-}
-
-// find returns the last of the versions that has the same schema as the candidate, or nil.
-func find(all []*version, sent *candidate) *version {
-	for _, v := range slices.Backward(all) {
-		if sent.same(v) {
-			return v
-		}
+	if sent.parsed == nil {
+		return nil, sent.flaw
 	}
-	return nil
+	return nil, errNoSchema
 }

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,8 +19,9 @@ type avroType struct {
 	types    []*avroType // the branches of a union, or the elements of an array or map
 	symbols  []string    // of an enum
 	fallback *value      // the default of an enum
-	size     string      // of a fixed type
-	other    *value      // an object with all properties, including those that Avro does not define
+	size     int         // of a fixed type
+	logical  Logical
+	other    *value // an object with all properties, including those that Avro does not define
 }
 
 type avroField struct {
@@ -42,17 +44,22 @@ func (n avroName) within(space string) string {
 	return n.space + "." + n.short
 }
 
-func newAvroName(name, space string) (avroName, error) {
+func newAvroName(name, space string) avroName {
 	if i := strings.LastIndexByte(name, '.'); i >= 0 {
 		space, name = name[:i], name[i+1:]
 	}
-	if !validAvroName(name) {
-		return avroName{}, fmt.Errorf("invalid name %q: use letters, digits and '_'", name)
+	return avroName{space, name}
+}
+
+// check returns an error if a new type must not have the name n.
+func (n avroName) check() error {
+	if !validAvroName(n.short) {
+		return fmt.Errorf("invalid name %q: use letters, digits and '_'", n.short)
 	}
-	if space != "" && !slicesAll(strings.Split(space, "."), validAvroName) {
-		return avroName{}, fmt.Errorf("invalid namespace %q", space)
+	if n.space != "" && !slicesAll(strings.Split(n.space, "."), validAvroName) {
+		return fmt.Errorf("invalid namespace %q: use letters, digits, '_' and '.'", n.space)
 	}
-	return avroName{space, name}, nil
+	return nil
 }
 
 func slicesAll(all []string, ok func(string) bool) bool {
@@ -76,10 +83,15 @@ type avroSchema struct {
 	defaults defaults
 	own      map[avroName]bool      // the names that the schema defines itself
 	names    map[avroName]*avroType // includes the names from its imports
+	flaws
+
+	// A schema may use a type before it defines it. Until then, the type is in names, but has no kind.
+	early     []*avroType // the types that were used in this way
+	unchecked []*avroType // the records whose defaults may depend on such types
 }
 
 func parseAvro(source Source) (string, rules, error) {
-	v, err := parseJSON(source.Text)
+	v, err := jsonParser{java: true}.parse(source.Text)
 	if err != nil {
 		return "", nil, err
 	}
@@ -90,14 +102,28 @@ func parseAvro(source Source) (string, rules, error) {
 	if s.root, err = s.parse(v, ""); err != nil {
 		return "", nil, err
 	}
-	return s.print(false), s, nil
+	for _, t := range s.early {
+		if t.kind == "" {
+			return "", nil, fmt.Errorf("unknown type %q: define it, or add the schema that defines it to the references", t.name)
+		}
+	}
+	for _, t := range s.unchecked {
+		s.checkDefaults(t)
+	}
+	canonical := s.print(false)
+	if len(s.early) > 0 { // the canonical text defines each type where it is first used, so it can have more levels
+		if _, err := (jsonParser{}).parse(canonical); err != nil {
+			return "", nil, err
+		}
+	}
+	return canonical, s, nil
 }
 
 // parse parses a type. Unqualified names belong to the given namespace.
 func (s *avroSchema) parse(v *value, space string) (*avroType, error) {
 	switch v.kind {
 	case text:
-		return s.find(v.text, space)
+		return s.find(v.text, space), nil
 	case array:
 		return s.parseUnion(v, space)
 	case object:
@@ -113,6 +139,7 @@ func (s *avroSchema) parse(v *value, space string) (*avroType, error) {
 	case inner.kind != text:
 		return s.parse(inner, space)
 	case slices.Contains(avroPrimitives, t.kind):
+		t.logical = logicalOf(t)
 		return t, nil
 	case t.kind == "array" || t.kind == "map":
 		key := map[string]string{"array": "items", "map": "values"}[t.kind]
@@ -124,27 +151,23 @@ func (s *avroSchema) parse(v *value, space string) (*avroType, error) {
 		t.types = []*avroType{of}
 		return t, err
 	case t.kind == "record" || t.kind == "error" || t.kind == "enum" || t.kind == "fixed":
-		return t, s.parseNamed(t, v, space)
+		return s.parseNamed(t, v, space)
 	}
-	return s.find(t.kind, space)
+	return s.find(t.kind, space), nil
 }
 
-// find returns the type with this name.
-func (s *avroSchema) find(name, space string) (*avroType, error) {
+// find returns the type with this name, even if the schema has not defined it yet.
+func (s *avroSchema) find(name, space string) *avroType {
 	if slices.Contains(avroPrimitives, name) {
-		return &avroType{kind: name}, nil
+		return &avroType{kind: name}
 	}
-	full, err := newAvroName(name, space)
-	if err != nil {
-		return nil, err
+	full := newAvroName(name, space)
+	t := cmp.Or(s.names[full], s.names[avroName{"", name}])
+	if t == nil {
+		t = &avroType{name: full}
+		s.names[full], s.early = t, append(s.early, t)
 	}
-	if t := s.names[full]; t != nil {
-		return t, nil
-	}
-	if t := s.names[avroName{"", name}]; t != nil {
-		return t, nil
-	}
-	return nil, fmt.Errorf("unknown type %q: define it first, or add the schema that defines it to the references", full)
+	return t
 }
 
 func (s *avroSchema) parseUnion(v *value, space string) (*avroType, error) {
@@ -154,11 +177,8 @@ func (s *avroSchema) parseUnion(v *value, space string) (*avroType, error) {
 		if err != nil {
 			return nil, err
 		}
-		name := branch.kind
-		if branch.name.short != "" {
-			name = branch.name.String()
-		}
-		if name == "union" {
+		name := branch.tag()
+		if branch.kind == "union" {
 			return nil, fmt.Errorf("a union contains a union")
 		}
 		if seen[name] {
@@ -170,51 +190,61 @@ func (s *avroSchema) parseUnion(v *value, space string) (*avroType, error) {
 	return t, nil
 }
 
-func (s *avroSchema) parseNamed(t *avroType, v *value, space string) error {
-	name, ok := v.str("name")
-	if !ok {
-		return fmt.Errorf("missing \"name\" in type %q", t.kind)
-	}
+func (s *avroSchema) parseNamed(t *avroType, v *value, space string) (*avroType, error) {
+	name, _ := v.str("name")
 	if own, ok := v.str("namespace"); ok {
 		space = own
 	}
-	var err error
-	if t.name, err = newAvroName(name, space); err != nil {
-		return err
+	if t.name = newAvroName(name, space); t.name.short == "" {
+		return nil, fmt.Errorf("missing \"name\" in type %q", t.kind)
+	} else if slices.Contains(avroPrimitives, t.name.String()) {
+		return nil, fmt.Errorf("invalid name %q: it is the name of a primitive type", name)
 	}
-	if slices.Contains(avroPrimitives, t.name.String()) {
-		return fmt.Errorf("invalid name %q: it is the name of a primitive type", name)
-	}
-	if s.own[t.name] {
-		return fmt.Errorf("type %q is defined twice", t.name)
-	}
-	s.own[t.name], s.names[t.name] = true, t
+	s.note(t.name.check())
 	aliases, err := avroAliases(v)
-	if err != nil {
-		return err
-	}
 	for _, a := range aliases {
-		alias, err := newAvroName(a, t.name.space)
-		if err != nil {
-			return err
-		}
-		t.aliases = append(t.aliases, alias)
+		t.aliases = append(t.aliases, newAvroName(a, t.name.space))
+		s.note(t.aliases[len(t.aliases)-1].check())
 	}
-	switch t.kind {
-	case "enum":
-		return t.parseEnum(v)
-	case "fixed":
-		size := v.get("size")
-		if size == nil || size.kind != number {
-			return fmt.Errorf("missing \"size\" in fixed %q", name)
-		}
-		t.size = size.text
-		if n, err := strconv.ParseInt(size.text, 10, 32); err != nil || n < 0 {
-			return fmt.Errorf("invalid size %s in fixed %q", size.text, name)
-		}
-		return nil
+	switch {
+	case err != nil:
+	case t.kind == "enum":
+		err = s.parseEnum(t, v)
+	case t.kind == "fixed":
+		err = t.parseFixed(v)
 	}
-	return s.parseFields(t, v)
+	if err != nil {
+		return nil, err
+	}
+	isRecord := t.Kind() == "record"
+	switch before := s.names[t.name]; {
+	case s.own[t.name] && !isRecord && before.kind == t.kind && before.size == t.size && before.logical == t.logical &&
+		slices.Equal(before.symbols, t.symbols):
+		return before, nil
+	case s.own[t.name]:
+		return nil, fmt.Errorf("type %q is defined twice", t.name)
+	case before != nil && before.kind == "":
+		*before = *t
+		t = before
+	}
+	if s.own[t.name], s.names[t.name] = true, t; isRecord {
+		err = s.parseFields(t, v)
+	}
+	return t, err
+}
+
+func (t *avroType) parseFixed(v *value) error {
+	size := v.get("size")
+	if size == nil || size.kind != number {
+		return fmt.Errorf("missing \"size\" in fixed %q", t.name.short)
+	}
+	n, err := strconv.ParseInt(size.text, 10, 32)
+	if err != nil || n < 0 {
+		return fmt.Errorf("invalid size %s in fixed %q", size.text, t.name.short)
+	}
+	t.size = int(n)
+	t.logical = logicalOf(t)
+	return nil
 }
 
 func avroAliases(v *value) ([]string, error) {
@@ -229,7 +259,7 @@ func avroAliases(v *value) ([]string, error) {
 	return names, nil
 }
 
-func (t *avroType) parseEnum(v *value) error {
+func (s *avroSchema) parseEnum(t *avroType, v *value) error {
 	symbols := v.get("symbols")
 	ok := symbols != nil
 	if ok {
@@ -240,14 +270,17 @@ func (t *avroType) parseEnum(v *value) error {
 	}
 	seen := map[string]bool{}
 	for _, symbol := range t.symbols {
-		if !validAvroName(symbol) || seen[symbol] {
-			return fmt.Errorf("invalid or duplicate symbol %q in enum %q", symbol, t.name)
+		if seen[symbol] {
+			return fmt.Errorf("duplicate symbol %q in enum %q", symbol, t.name)
+		} else if !validAvroName(symbol) {
+			s.note(fmt.Errorf("invalid symbol %q in enum %q: use letters, digits and '_'", symbol, t.name))
 		}
 		seen[symbol] = true
 	}
-	t.fallback = v.get("default")
-	if t.fallback != nil && !seen[t.fallback.textOr("")] {
-		return fmt.Errorf("the default of enum %q is not one of its symbols", t.name)
+	if fallback, ok := v.str("default"); seen[fallback] && ok {
+		t.fallback = v.get("default")
+	} else if ok {
+		s.note(fmt.Errorf("the default of enum %q is not one of its symbols", t.name))
 	}
 	return nil
 }
@@ -260,8 +293,10 @@ func (s *avroSchema) parseFields(t *avroType, v *value) error {
 	seen := map[string]bool{}
 	for _, f := range fields.items {
 		name, ok := f.str("name")
-		if !ok || !validAvroName(name) {
-			return fmt.Errorf("invalid field name %q in record %q", name, t.name)
+		if !ok {
+			return fmt.Errorf("missing \"name\" for a field in record %q", t.name)
+		} else if !validAvroName(name) {
+			s.note(fmt.Errorf("invalid field name %q in record %q", name, t.name))
 		}
 		if seen[name] {
 			return fmt.Errorf("record %q has two fields named %q", t.name, name)
@@ -279,98 +314,18 @@ func (s *avroSchema) parseFields(t *avroType, v *value) error {
 		if err != nil {
 			return err
 		}
-		if order := f.get("order"); order != nil && !slices.Contains([]string{"ascending", "descending", "ignore"}, order.textOr("")) {
-			return fmt.Errorf("invalid order for field %q in record %q: use ascending, descending or ignore", name, t.name)
+		if order := f.get("order"); order != nil && !slices.Contains([]string{"ascending", "descending", "ignore"}, strings.ToLower(order.textOr(""))) {
+			s.note(fmt.Errorf("invalid order for field %q in record %q: use ascending, descending or ignore", name, t.name))
+		}
+		if d := f.get("default"); d != nil && d.kind == text && (typ.kind == "float" || typ.kind == "double") {
+			*d = quotedFloat(d.text)
 		}
 		t.fields = append(t.fields, avroField{name, aliases, typ, f})
 	}
-	for _, f := range t.fields { // by now, all fields of recursive records are known
-		if d := f.other.get("default"); d != nil && !s.defaults.accept(f.typ, d) {
-			if s.defaults.exhausted() {
-				return fmt.Errorf("%w: its defaults have too many unions", ErrTooLarge)
-			}
-			return fmt.Errorf("the default %.100s for field %q in record %q does not match the field's type", d.appendTo(nil, false), f.name, t.name)
-		}
+	if len(s.early) > 0 {
+		s.unchecked = append(s.unchecked, t)
+	} else {
+		s.checkDefaults(t)
 	}
 	return nil
-}
-
-// defaults checks and normalizes default values. It counts its steps and gives up after maxSteps. The limit is needed
-// because every branch of a union can contain further unions, so even a small schema can offer a huge number of
-// combinations of branches to try for one default.
-type defaults struct{ steps int }
-
-func (d *defaults) exhausted() bool { return d.steps > maxSteps }
-
-// accept reports whether v is a valid default for type t.
-func (d *defaults) accept(t *avroType, v *value) bool {
-	if d.steps += 1 + len(t.fields) + len(t.symbols)/16; d.exhausted() {
-		return false
-	}
-	switch t.kind {
-	case "null":
-		return v.kind == null
-	case "boolean":
-		return v.kind == yes || v.kind == no
-	case "int", "long":
-		bits := map[string]int{"int": 32, "long": 64}[t.kind]
-		_, err := strconv.ParseInt(v.text, 10, bits)
-		return v.kind == number && err == nil
-	case "float", "double":
-		return v.kind == number
-	case "bytes", "string", "fixed":
-		return v.kind == text
-	case "enum":
-		return v.kind == text && slices.Contains(t.symbols, v.text)
-	case "union":
-		return d.branch(t, v) != nil
-	case "array", "map":
-		ok := t.kind == "array" && v.kind == array || t.kind == "map" && v.kind == object
-		return ok && !slices.ContainsFunc(v.items, func(item *value) bool { return !d.accept(t.types[0], item) })
-	}
-	return v.kind == object && !slices.ContainsFunc(t.fields, func(f avroField) bool {
-		item := v.get(f.name)
-		if item == nil {
-			return f.other.get("default") == nil
-		}
-		return !d.accept(f.typ, item)
-	})
-}
-
-// branch returns the first branch of the union for which v is a valid default, or nil.
-func (d *defaults) branch(union *avroType, v *value) *avroType {
-	for _, t := range union.types {
-		if d.accept(t, v) {
-			return t
-		}
-	}
-	return nil
-}
-
-// normal returns the normal form of a default: float and double values are written with a fractional part.
-func (d *defaults) normal(t *avroType, v *value) *value {
-	switch {
-	case (t.kind == "float" || t.kind == "double") && v.kind == number && !strings.ContainsAny(v.text, ".eE"):
-		return &value{kind: number, text: v.text + ".0"}
-	case t.kind == "union":
-		if branch := d.branch(t, v); branch != nil {
-			return d.normal(branch, v)
-		}
-		return v
-	case v.kind != array && v.kind != object || d.exhausted():
-		return v
-	}
-	changed := *v
-	changed.items = slices.Clone(v.items)
-	if t.kind == "array" || t.kind == "map" {
-		for i, item := range v.items {
-			changed.items[i] = d.normal(t.types[0], item)
-		}
-	}
-	for _, f := range t.fields {
-		if i, ok := v.index[f.name]; ok {
-			changed.items[i] = d.normal(f.typ, v.items[i])
-		}
-	}
-	return &changed
 }

@@ -49,14 +49,7 @@ func (c *avroComparison) readUnion(r, w *avroType, at *path) bool {
 	if slices.ContainsFunc(r.types, func(branch *avroType) bool { return c.try(func() bool { return c.read(branch, w, at) }) }) {
 		return true
 	}
-	return c.report("MISSING_UNION_BRANCH", at, fmt.Sprintf("the reader's union has no branch for %s", w.label()))
-}
-
-func (t *avroType) label() string {
-	if t.name.short != "" {
-		return t.name.String()
-	}
-	return t.kind
+	return c.report("MISSING_UNION_BRANCH", at, fmt.Sprintf("the reader's union has no branch for %s", w.tag()))
 }
 
 // readSame compares types of the same kind, or of kinds that avroPromotions allows.
@@ -73,7 +66,7 @@ func (c *avroComparison) readSame(r, w *avroType, at *path) bool {
 		return c.read(r.types[0], w.types[0], at.at("values"))
 	case "fixed":
 		if r.size != w.size {
-			ok = c.report("FIXED_SIZE_MISMATCH", at, fmt.Sprintf("the reader expects %s bytes, but the writer uses %s", r.size, w.size))
+			ok = c.report("FIXED_SIZE_MISMATCH", at, fmt.Sprintf("the reader expects %d bytes, but the writer uses %d", r.size, w.size))
 		}
 	case "enum":
 		known := map[string]bool{}

@@ -1,6 +1,10 @@
 package schema
 
-import "slices"
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
 
 // avroPrinter prints schemas exactly as the Java library does, because registries compare schemas as text. The
 // properties that Avro defines come first, in a fixed order, followed by all others.
@@ -86,7 +90,7 @@ func (p *avroPrinter) content(t *avroType, space string) {
 		}
 	case "fixed":
 		p.key("size")
-		p.b = append(p.b, t.size...)
+		p.b = strconv.AppendInt(p.b, int64(t.size), 10)
 	case "array":
 		p.key("items")
 		p.print(t.types[0], space)
@@ -111,8 +115,8 @@ func (p *avroPrinter) field(f avroField, space string) {
 		}
 		p.b = d.appendTo(p.b, p.normal)
 	}
-	if order, ok := f.other.str("order"); ok && order != "ascending" {
-		p.string("order", order)
+	if order, ok := f.other.str("order"); ok && !strings.EqualFold(order, "ascending") {
+		p.string("order", strings.ToLower(order))
 	}
 	if len(f.aliases) > 0 {
 		p.strings("aliases", f.aliases)

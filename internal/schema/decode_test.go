@@ -28,8 +28,8 @@ func TestDecode(t *testing.T) {
 		{Avro, nothing, "\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00", ""},
 		{Avro, nothing, "\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00\x00", ""},
 		{Protobuf, file, "\x00\x0a\x01x", `{"s":"x"}`},
-		{Protobuf, file, "\x02\x02\x0a\x02\x01\x02\x12\x02\x08\x05", `{"longOnes":["1","2"],"in":{"n":5}}`},
-		{Protobuf, file, "\x04\x00\x00\x08\x07", `{"n":7}`},
+		{Protobuf, file, "\x02\x02\x0a\x02\x01\x02\x12\x02\x08\x05", `{"@type":"B","longOnes":["1","2"],"in":{"n":5}}`},
+		{Protobuf, file, "\x04\x00\x00\x08\x07", `{"@type":"A.In","n":7}`},
 		{Protobuf, file, "\x02\x04", ""},
 		{Protobuf, file, "\x01", ""},
 		{Protobuf, file, "\x04\x00", ""},
@@ -41,7 +41,7 @@ func TestDecode(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := s.Decode([]byte(c.data)); string(got) != c.want || (err == nil) != (c.want != "") {
+		if got, err := s.Decode([]byte(c.data), Readable); string(got) != c.want || (err == nil) != (c.want != "") {
 			t.Errorf("%.40s with %.40q: %.200s %v, want %s", c.schema, c.data, got, err, c.want)
 		}
 	}

@@ -1,134 +1,42 @@
 package schema
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
-	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/dynamicpb"
+	"github.com/gregorhq/gregor/internal/schema/decimal"
 )
 
-// Encode converts JSON to the data that a serializer writes after the schema id. It is the inverse of Decode,
-// and also accepts what DecodeTagged returns. Missing Avro record fields take their defaults. If the JSON does not
-// match the schema, the error names the field.
-func (s *Schema) Encode(text []byte) ([]byte, error) { return s.rules.encode(text) }
-
-// parseData parses JSON that is data, not a schema.
-func parseData(text []byte) (*value, error) {
-	v, err := parseJSON(string(text))
-	if errors.Is(err, ErrTooLarge) {
-		return nil, fmt.Errorf("the JSON is nested more than %d levels deep", maxDepth)
-	}
-	return v, err
-}
-
-// position matches the prefix of protojson error messages, whose white space varies at random.
-var position = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^proto:[ \x{a0}]*(\(line \d+:\d+\): )?`)
-})
-
-// encode encodes the data as the file's first message type. The data begins with the index of that type, 0, which
-// serializers write as a single zero byte.
-func (f *protobufFile) encode(text []byte) ([]byte, error) {
-	if f.Messages().Len() == 0 {
-		return nil, errors.New("the schema has no message")
-	}
-	message := dynamicpb.NewMessage(f.Messages().Get(0))
-	if err := (protojson.UnmarshalOptions{RecursionLimit: maxDepth}).Unmarshal(text, message); err != nil {
-		return nil, errors.New(position().ReplaceAllString(err.Error(), ""))
-	}
-	return proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte{0}, message)
-}
-
-func (s *avroSchema) encode(text []byte) ([]byte, error) {
+func (s *avroSchema) encode(text []byte, form Form) ([]byte, error) {
 	v, err := parseData(text)
 	if err != nil {
 		return nil, err
 	}
+	w := avroEncoder{form: form, steps: -10 * len(text)} // longer input gets a larger step budget
+
 	if s.root.kind == "bytes" { // serializers write top-level bytes without a length prefix
-		if b, ok := v.bytes(); ok {
-			return b, nil
-		}
-		return nil, mismatch(nil, "bytes", v)
+		return w.content(s.root, v, nil)
 	}
-	w := avroWriter{unions: defaults{steps: -10 * len(text)}} // longer input gets a larger step budget
 	err = w.write(s.root, v, nil, 0)
 	return w.out, err
 }
 
-// avroWriter converts JSON to binary Avro.
-type avroWriter struct {
-	out []byte
-	// unions chooses the branch for each union value. Its step limit also applies to writing, because a short input can
-	// expand into many nested records whose fields take their defaults. These defaults can be long, so maxDecoded also
-	// limits the size of the output.
-	unions defaults
+// avroEncoder converts JSON to binary Avro.
+type avroEncoder struct {
+	out  []byte
+	form Form
+	// steps limits the work. The encoder tries the branches of unions in turn, and a short input can expand into many
+	// nested records whose fields take their defaults. These defaults can be long, so maxDecoded also limits the size of
+	// the output.
+	steps int
 }
 
-// fieldError is an error at a specific location in the data. Validation often tries many schemas and discards their
-// errors, so Error formats the message on demand.
-type fieldError struct {
-	at     *path
-	format string // for the text after the field name
-	args   []any
-}
-
-func (e *fieldError) Error() string {
-	return fmt.Sprintf("field %v"+e.format, append([]any{e.at}, e.args...)...)
-}
-
-func failure(at *path, format string, args ...any) error { return &fieldError{at, format, args} }
-
-// preview formats the beginning of a value.
-type preview struct{ *value }
-
-func (p preview) String() string {
-	shown := p.start(nil)
-	if len(shown) > maxPreview {
-		shown = append(shown[:maxPreview:maxPreview], "…"...)
-	}
-	return strings.ToValidUTF8(string(shown), "")
-}
-
-// maxPreview is the number of bytes in a preview.
-const maxPreview = 40
-
-// start appends the value like appendTo, but may stop after maxPreview bytes.
-func (v *value) start(b []byte) []byte {
-	if v.kind == text && len(v.text) > 2*maxPreview {
-		return appendString(b, strings.ToValidUTF8(v.text[:2*maxPreview], ""))
-	} else if v.kind != array && v.kind != object {
-		return v.appendTo(b, false)
-	}
-	brackets := map[kind]string{array: "[]", object: "{}"}[v.kind]
-	b = append(b, brackets[0])
-	for i, item := range v.items {
-		if len(b) > maxPreview {
-			return b
-		}
-		if b = comma(b, i); v.kind == object {
-			b = append((&value{kind: text, text: v.keys[i]}).start(b), ':')
-		}
-		b = item.start(b)
-	}
-	return append(b, brackets[1])
-}
-
-// mismatch returns the error for a value whose type does not match what the schema expects at the given path.
-func mismatch(at *path, want any, v *value) error {
-	return failure(at, ": expected %v, got %v", want, preview{v})
-}
-
-func (w *avroWriter) write(t *avroType, v *value, at *path, depth int) error {
-	if w.unions.steps += 1 + len(t.symbols)/16; w.unions.exhausted() || depth > 2*maxDepth || len(w.out) > maxDecoded {
+func (w *avroEncoder) write(t *avroType, v *value, at *path, depth int) error {
+	if w.steps += 1 + len(t.symbols)/16 + len(v.text)/64; w.steps > maxSteps || depth > 2*maxDepth || len(w.out) > maxDecoded {
+		w.steps = maxSteps + 1
 		return failure(at, ": the data is too large for this schema")
 	}
 	ok := false
@@ -136,46 +44,25 @@ func (w *avroWriter) write(t *avroType, v *value, at *path, depth int) error {
 	case "null":
 		ok = v.kind == null
 	case "boolean":
-		ok = v.kind == yes || v.kind == no
-		bit := byte(0)
-		if v.kind == yes {
-			bit = 1
-		}
-		w.out = append(w.out, bit)
+		ok, w.out = v.kind == yes || v.kind == no, AppendBool(w.out, v.kind == yes)
 	case "int", "long":
-		bits := 64
-		if t.kind == "int" {
-			bits = 32
+		return w.writeInteger(t, v, at)
+	case "float", "double":
+		ok = w.writeFloat(t, v)
+	case "string", "bytes", "fixed":
+		b, err := w.content(t, v, at)
+		if t.kind == "fixed" {
+			w.out = append(w.out, b...)
+		} else {
+			w.out = AppendBytes(w.out, b)
 		}
-		n, err := strconv.ParseInt(v.text, 10, bits)
-		ok = err == nil && v.kind == number
-		w.out = binary.AppendVarint(w.out, n)
-	case "float":
-		var n float64
-		n, ok = v.decimal(32)
-		w.out = binary.LittleEndian.AppendUint32(w.out, math.Float32bits(float32(n)))
-	case "double":
-		var n float64
-		n, ok = v.decimal(64)
-		w.out = binary.LittleEndian.AppendUint64(w.out, math.Float64bits(n))
-	case "string":
-		ok = v.kind == text
-		w.out = append(binary.AppendVarint(w.out, int64(len(v.text))), v.text...)
-	case "bytes", "fixed":
-		var b []byte
-		b, ok = v.bytes()
-		if t.kind == "bytes" {
-			w.out = binary.AppendVarint(w.out, int64(len(b)))
-		} else if size, _ := strconv.Atoi(t.size); len(b) != size { // the parser has checked the size
-			return mismatch(at, fmt.Sprintf("%d bytes", size), v)
-		}
-		w.out = append(w.out, b...)
+		return err
 	case "enum":
 		i := slices.Index(t.symbols, v.text)
 		if ok = v.kind == text && i >= 0; !ok {
 			return mismatch(at, "one of "+strings.Join(t.symbols[:min(len(t.symbols), 10)], ", "), v)
 		}
-		w.out = binary.AppendVarint(w.out, int64(i))
+		w.out = AppendLong(w.out, int64(i))
 	case "array", "map":
 		return w.writeItems(t, v, at, depth)
 	case "union":
@@ -189,14 +76,69 @@ func (w *avroWriter) write(t *avroType, v *value, at *path, depth int) error {
 	return nil
 }
 
-// decimal parses a floating-point number. NaN and infinity are written as strings, because JSON cannot represent them.
-func (v *value) decimal(bits int) (float64, bool) {
-	n, err := strconv.ParseFloat(v.text, bits)
-	return n, err == nil && (v.kind == number || v.kind == text && (math.IsNaN(n) || math.IsInf(n, 0)))
+// bits returns the size of a type of numbers.
+func (t *avroType) bits() int {
+	if t.kind == "int" || t.kind == "float" {
+		return 32
+	}
+	return 64
 }
 
-// bytes returns the bytes that a string encodes: one per character.
-func (v *value) bytes() ([]byte, bool) {
+func (w *avroEncoder) writeInteger(t *avroType, v *value, at *path) error {
+	n, err := strconv.ParseInt(v.text, 10, t.bits())
+	if l := &t.logical; l.valid && w.form == Readable && v.kind != number {
+		if n, err = l.Unit.parse(v, l.local()); err != nil {
+			return failure(at, ": %v", err)
+		}
+	} else if err != nil || v.kind != number {
+		return mismatch(at, t.kind, v)
+	}
+	w.out = AppendLong(w.out, n)
+	return nil
+}
+
+// writeFloat writes a float or a double. NaN and infinity are strings, because JSON cannot represent them.
+func (w *avroEncoder) writeFloat(t *avroType, v *value) bool {
+	f, err := strconv.ParseFloat(v.text, t.bits())
+	if math.IsNaN(f) {
+		f = math.Float64frombits(0x7ff8 << 48) // the NaN of Java and Python; Go's has another bit pattern
+	}
+	if t.kind == "float" {
+		w.out = AppendFloat(w.out, float32(f))
+	} else {
+		w.out = AppendDouble(w.out, f)
+	}
+	return err == nil && (v.kind == number || v.kind == text && (math.IsNaN(f) || math.IsInf(f, 0)))
+}
+
+// content returns the bytes for a value of the type string, bytes or fixed.
+func (w *avroEncoder) content(t *avroType, v *value, at *path) ([]byte, error) {
+	switch raw := v.get(rawKey); {
+	case w.form == Readable && raw != nil && len(v.keys) == 1 && (t.logical.valid || t.kind == "string"):
+		v = raw
+	case w.form == Readable && t.logical.valid && (t.kind == "string" || !isBinary(v.text)):
+		b, err := t.parseContent(v)
+		if w.steps += len(b) / 16; err != nil {
+			if strings.ContainsAny(v.text, "eE") && v.kind == number { // a short exponent can cause a long computation
+				w.steps += decimal.MaxDigits / 64
+			}
+			return nil, failure(at, ": %v", err)
+		}
+		return b, nil
+	case t.kind == "string" && v.kind == text:
+		return []byte(v.text), nil
+	}
+	b, ok := v.latin1()
+	if t.kind == "fixed" && len(b) != t.size {
+		return nil, mismatch(at, fmt.Sprintf("%d bytes", t.size), v)
+	} else if !ok {
+		return nil, mismatch(at, t.kind, v)
+	}
+	return b, nil
+}
+
+// latin1 returns the bytes that a string encodes: one per character.
+func (v *value) latin1() ([]byte, bool) {
 	b := make([]byte, 0, len(v.text))
 	for _, r := range v.text {
 		if r > 0xff {
@@ -207,60 +149,64 @@ func (v *value) bytes() ([]byte, bool) {
 	return b, v.kind == text
 }
 
-func (w *avroWriter) writeItems(t *avroType, v *value, at *path, depth int) error {
+func (w *avroEncoder) writeItems(t *avroType, v *value, at *path, depth int) error {
 	if t.kind == "array" && v.kind != array || t.kind == "map" && v.kind != object {
 		return mismatch(at, map[string]string{"array": "an array", "map": "an object"}[t.kind], v)
 	}
-	if len(v.items) > 0 {
-		w.out = binary.AppendVarint(w.out, int64(len(v.items)))
-	}
-	for i, item := range v.items {
+	out, err := AppendBlock(w.out, len(v.items), func(b []byte, i int) ([]byte, error) {
 		name := strconv.Itoa(i)
-		if t.kind == "map" {
-			name = v.keys[i]
-			w.out = append(binary.AppendVarint(w.out, int64(len(name))), name...)
+		if w.out = b; t.kind == "map" {
+			name, w.out = v.keys[i], AppendBytes(b, v.keys[i])
 		}
-		if err := w.write(t.types[0], item, at.at(name), depth+1); err != nil {
-			return err
-		}
+		err := w.write(t.types[0], v.items[i], at.at(name), depth+1)
+		return w.out, err
+	})
+	if err == nil {
+		w.out = out
 	}
-	w.out = append(w.out, 0)
-	return nil
+	return err
 }
 
-func (w *avroWriter) writeUnion(t *avroType, v *value, at *path, depth int) error {
-	i, v := w.branch(t, v)
-	if i < 0 {
-		var names []string
-		for _, branch := range t.types {
-			names = append(names, branch.tag())
-		}
-		return mismatch(at, strings.Join(names[:min(len(names), 10)], " or "), v)
+func (w *avroEncoder) writeUnion(t *avroType, v *value, at *path, depth int) error {
+	w.steps += len(t.types) / 16
+	if i := t.tagged(v); i >= 0 {
+		return w.writeBranch(t, i, v.items[0], at, depth)
 	}
-	w.out = binary.AppendVarint(w.out, int64(i))
+	_, err := w.writeUntagged(t, v, at, depth)
+	return err
+}
+
+func (w *avroEncoder) writeBranch(t *avroType, i int, v *value, at *path, depth int) error {
+	w.out = AppendLong(w.out, int64(i))
 	return w.write(t.types[i], v, at, depth+1)
 }
 
-// branch returns the index of the union branch that a value belongs to, or -1, along with the untagged value. The value
-// can name its type, as in {"string": "a"}. If it does not, and more than one type is possible, branch chooses the
-// first type that accepts the value.
-func (w *avroWriter) branch(t *avroType, v *value) (int, *value) {
-	possible, first := 0, -1
-	for i, branch := range t.types {
-		if len(v.keys) == 1 && v.keys[0] == branch.tag() {
-			return i, v.items[0]
-		}
-		if (branch.kind == "null") != (v.kind == null) {
-			continue
-		}
-		if possible++; possible == 1 {
-			first = i
+// writeUntagged writes a union's value that does not name its type, and returns the branch. It chooses the first branch
+// that accepts the value, but it chooses a branch that rounds a number only if no other accepts it.
+func (w *avroEncoder) writeUntagged(t *avroType, v *value, at *path, depth int) (int, error) {
+	if i := t.only(); i >= 0 && v.kind != null {
+		return i, w.writeBranch(t, i, v, at, depth)
+	}
+	start := len(w.out)
+	for _, mayRound := range []bool{false, true} {
+		for i, branch := range t.types {
+			rounds := v.kind == number && (branch.kind == "float" || branch.kind == "double") && !decimal.FitsFloat(v.text, branch.bits())
+			if rounds != mayRound || (branch.kind == "null") != (v.kind == null) {
+				continue
+			}
+			if err := w.writeBranch(t, i, v, at, depth); err == nil || w.steps > maxSteps {
+				return i, err
+			}
+			w.out = w.out[:start]
 		}
 	}
-	if possible > 1 {
-		first = slices.Index(t.types, w.unions.branch(t, v))
+	var names []string
+	for _, branch := range t.types[:min(len(t.types), 10)] {
+		if names = append(names, branch.tag()); branch.logical.valid && w.form == Readable {
+			names[len(names)-1] += " (" + branch.logical.Name + ")"
+		}
 	}
-	return first, v
+	return -1, mismatch(at, strings.Join(names, " or "), v)
 }
 
 // tag returns the name of a type in Avro's JSON encoding.
@@ -271,32 +217,51 @@ func (t *avroType) tag() string {
 	return t.kind
 }
 
-func (w *avroWriter) writeRecord(t *avroType, v *value, at *path, depth int) error {
+// tagged returns the branch of a union that a value names, as in {"string": "a"}, or -1.
+func (t *avroType) tagged(v *value) int {
+	if len(v.keys) != 1 {
+		return -1
+	}
+	return slices.IndexFunc(t.types, func(branch *avroType) bool { return branch.tag() == v.keys[0] })
+}
+
+// only returns the branch of a union that is not null, or -1 unless there is exactly one.
+func (t *avroType) only() int {
+	switch n := len(t.types); {
+	case n == 2 && t.types[0].kind == "null":
+		return 1
+	case n == 2 && t.types[1].kind == "null", n == 1 && t.types[0].kind != "null":
+		return 0
+	}
+	return -1
+}
+
+func (w *avroEncoder) writeRecord(t *avroType, v *value, at *path, depth int) error {
 	if v.kind != object {
 		return mismatch(at, "an object", v)
 	}
-	found := 0
+	found, form := 0, w.form
 	for _, f := range t.fields {
 		item := v.get(f.name)
 		if item != nil {
 			found++
 		} else if item = f.other.get("default"); item == nil {
 			return failure(at.at(f.name), " is missing")
+		} else {
+			w.form = Standard // a default has the stored value of a logical type
 		}
-		if err := w.write(f.typ, item, at.at(f.name), depth+1); err != nil {
+		err := w.write(f.typ, item, at.at(f.name), depth+1)
+		if w.form = form; err != nil {
 			return err
 		}
 	}
-	if found < len(v.keys) {
-		known := map[string]bool{}
-		for _, f := range t.fields {
-			known[f.name] = true
-		}
-		for _, name := range v.keys {
-			if !known[name] {
-				return fmt.Errorf("unknown field %v: the schema does not have it", at.at(name))
-			}
-		}
+	if found == len(v.keys) {
+		return nil
 	}
-	return nil
+	known := map[string]bool{}
+	for _, f := range t.fields {
+		known[f.name] = true
+	}
+	unknown := v.keys[slices.IndexFunc(v.keys, func(name string) bool { return !known[name] })]
+	return fmt.Errorf("unknown field %v: the schema does not have it", at.at(unknown))
 }

@@ -81,11 +81,11 @@ func TestEncode(t *testing.T) {
 		if err != nil {
 			t.Fatal(c.schema, err)
 		}
-		data, err := s.Encode([]byte(c.data))
+		data, err := s.Encode([]byte(c.data), Readable)
 		got := ""
 		if err != nil {
 			got = "!" + err.Error()
-		} else if decoded, err := s.Decode(data); err != nil {
+		} else if decoded, err := s.Decode(data, Readable); err != nil {
 			t.Fatalf("%s: %q cannot be decoded: %v", c.schema, data, err)
 		} else {
 			got = string(decoded)
@@ -103,11 +103,11 @@ func TestUnionsKeepTheirTypeNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	const text = `[null,{"string":"x"},{"a.R":{}}]`
-	data, err := s.Encode([]byte(text))
+	data, err := s.Encode([]byte(text), Standard)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := s.DecodeTagged(data); err != nil || string(got) != text {
+	if got, err := s.Decode(data, Standard); err != nil || string(got) != text {
 		t.Errorf("%s %v", got, err)
 	}
 }
@@ -122,7 +122,7 @@ func TestValidationIsLimited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Encode([]byte("1")); err == nil || !strings.Contains(err.Error(), "too large") {
+	if _, err := s.Encode([]byte("1"), Readable); err == nil || !strings.Contains(err.Error(), "too large") {
 		t.Error(err)
 	}
 }
@@ -144,7 +144,7 @@ func TestEncodingIsLimited(t *testing.T) {
 		if err != nil {
 			t.Fatal(name, err)
 		}
-		if _, err := s.Encode([]byte(c.data)); err == nil || !strings.Contains(err.Error(), "too large") {
+		if _, err := s.Encode([]byte(c.data), Readable); err == nil || !strings.Contains(err.Error(), "too large") {
 			t.Errorf("%s: %.100v", name, err)
 		}
 	}
@@ -156,7 +156,7 @@ func TestErrorsAreShort(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = s.Encode([]byte(`{"a":["` + strings.Repeat("é", 10_000) + `"]}`))
+	_, err = s.Encode([]byte(`{"a":["`+strings.Repeat("é", 10_000)+`"]}`), Readable)
 	if want := `field / matches no schema in anyOf; last error: field /: expected one of ["ééééééééééééééééééé…, got {"a":["éééééééééééééééé…`; err == nil || err.Error() != want {
 		t.Errorf("%.500v, want %s", err, want)
 	}

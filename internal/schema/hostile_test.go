@@ -168,10 +168,10 @@ func TestInvalidDescriptorsAreRejected(t *testing.T) {
 // FuzzProtobufDescriptor covers descriptors, which FuzzProtobuf hardly ever reaches because they are base64-encoded.
 func FuzzProtobufDescriptor(f *testing.F) {
 	for _, c := range readLines[compatCase](f, "compat-cases.jsonl") {
-		if c.Format != Protobuf {
+		if c.Format != Protobuf || c.New == "" {
 			continue
 		}
-		if text, err := Compile(Source{Format: Protobuf, Text: c.New}); err == nil {
+		if text, err := parse(f, Protobuf, c.New).Compile(); err == nil {
 			compiled, _ := base64.StdEncoding.DecodeString(text)
 			f.Add(compiled)
 		}

@@ -3,8 +3,6 @@ package schema
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,80 +29,6 @@ const (
 	array
 	object
 )
-
-// parseJSON parses source, which must contain exactly one JSON value.
-func parseJSON(source string) (*value, error) {
-	d := json.NewDecoder(strings.NewReader(source))
-	d.UseNumber()
-	v, err := readValue(d, 0)
-	if err == io.EOF {
-		return nil, fmt.Errorf("invalid JSON: unexpected end of input")
-	} else if err != nil {
-		return nil, err
-	}
-	if _, err := d.Token(); err != io.EOF {
-		return nil, fmt.Errorf("invalid JSON: trailing data at byte %d", d.InputOffset())
-	}
-	return v, nil
-}
-
-func readValue(d *json.Decoder, depth int) (*value, error) {
-	if depth > maxDepth {
-		return nil, fmt.Errorf("%w: it has more than %d levels", ErrTooLarge, maxDepth)
-	}
-	token, err := d.Token()
-	if err == io.EOF {
-		return nil, err
-	} else if err != nil {
-		return nil, fmt.Errorf("invalid JSON: %w", err)
-	}
-	switch t := token.(type) {
-	case bool:
-		if t {
-			return &value{kind: yes}, nil
-		}
-		return &value{kind: no}, nil
-	case json.Number:
-		return &value{kind: number, text: string(t)}, nil
-	case string:
-		return &value{kind: text, text: t}, nil
-	case json.Delim:
-		v := &value{kind: array}
-		if t == '{' {
-			v.kind, v.index = object, map[string]int{}
-		}
-		err := v.readItems(d, depth)
-		return v, err
-	}
-	return &value{}, nil
-}
-
-func (v *value) readItems(d *json.Decoder, depth int) error {
-	for d.More() {
-		if v.kind == object {
-			token, err := d.Token()
-			if err != nil {
-				return fmt.Errorf("invalid JSON: %w", err)
-			}
-			key := token.(string)
-			if _, twice := v.index[key]; twice {
-				return fmt.Errorf("invalid JSON: duplicate key %q", key)
-			}
-			v.index[key] = len(v.keys)
-			v.keys = append(v.keys, key)
-		}
-		item, err := readValue(d, depth+1)
-		if err != nil {
-			return err
-		}
-		v.items = append(v.items, item)
-	}
-	_, err := d.Token()
-	if err != nil && err != io.EOF {
-		return fmt.Errorf("invalid JSON: %w", err)
-	}
-	return err
-}
 
 // get returns a member of an object, or nil.
 func (v *value) get(key string) *value {
@@ -199,6 +123,9 @@ func comma(b []byte, i int) []byte {
 func appendKey(b []byte, key string) []byte { return append(appendString(b, key), ':') }
 
 func appendString(b []byte, s string) []byte {
+	if !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
+		return append(append(append(b, '"'), s...), '"')
+	}
 	buffer := bytes.NewBuffer(b)
 	e := json.NewEncoder(buffer)
 	e.SetEscapeHTML(false)

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,10 +17,11 @@ import (
 // jsonNode is a JSON Schema or subschema in a form that can be compared: each node has exactly one kind. A schema that
 // combines several kinds of constraint becomes an allOf with one node for each kind.
 type jsonNode struct {
-	kind  string      // "any", "never", "ref", "enum", "const", "not", "allOf", "anyOf", "oneOf", or the name of a type
+	kind  string      // "any", "never", "ref", "enum", "const", "not", "if", "allOf", "anyOf", "oneOf", or the name of a type
 	value *value      // the whole schema; for "enum" and "const", only the value of the keyword
-	parts []*jsonNode // the subschemas of a combination; "not" and "ref" have exactly one
+	parts []*jsonNode // the subschemas of a combination; "not" and "ref" have one; "if" has if, then and else
 
+	conditional  bool // the node is an allOf, and one of its parts is an "if"
 	properties   map[string]*jsonNode
 	patterns     []jsonPattern
 	additional   *jsonNode // for undeclared properties, or items after the tuple; nil allows anything
@@ -45,6 +47,8 @@ type jsonSchema struct {
 	refs     []*jsonNode // nodes that refer to another node
 	external map[string]*jsonSchema
 
+	flaws
+
 	patternSteps int // the estimated cost of compiling the regular expressions
 
 	compiling     sync.Mutex // guards the fields below, which Encode uses
@@ -53,13 +57,17 @@ type jsonSchema struct {
 }
 
 func parseJSONSchema(source Source) (string, rules, error) {
-	v, err := parseJSON(source.Text)
-	if err != nil {
-		return "", nil, err
+	v, err := jsonParser{}.parse(source.Text)
+	flaw := err
+	if err != nil { // older registries accepted duplicate keys
+		if v, err = (jsonParser{java: true}).parse(source.Text); err != nil {
+			return "", nil, flaw
+		}
 	}
 	draft, _ := v.str("$schema")
 	s := &jsonSchema{document: v, places: map[string]*value{}, nodes: map[*value]*jsonNode{}, external: map[string]*jsonSchema{}, base: &url.URL{},
 		newer: strings.Contains(draft, "2019-09") || strings.Contains(draft, "2020-12")}
+	s.note(flaw)
 	if id, ok := v.str("$id"); ok {
 		if s.base, err = url.Parse(id); err != nil {
 			return "", nil, fmt.Errorf("invalid $id: %w", err)
@@ -74,8 +82,9 @@ func parseJSONSchema(source Source) (string, rules, error) {
 	for i := 0; i < len(s.refs); i++ { // no range loop: resolve may parse more of the document and append to s.refs
 		if ref := s.refs[i]; ref.parts == nil {
 			target, err := s.resolve(ref.value.get("$ref").text)
-			if err != nil {
-				return "", nil, err
+			if err != nil { // older registries loaded references from the network
+				s.note(err)
+				target = &jsonNode{kind: "any", value: ref.value}
 			}
 			ref.parts = []*jsonNode{target}
 		}
@@ -228,6 +237,7 @@ func (s *jsonSchema) node(v *value) (*jsonNode, error) {
 		s.refs = append(s.refs, n)
 	default:
 		n.kind, n.parts = "allOf", parts
+		n.conditional = slices.ContainsFunc(parts, func(part *jsonNode) bool { return part.kind == "if" })
 	}
 	return n, nil
 }
@@ -337,6 +347,9 @@ func (s *jsonSchema) parts(v *value) (parts []*jsonNode, err error) {
 	} else if not != nil {
 		parts = append(parts, &jsonNode{kind: "not", value: v, parts: []*jsonNode{not}})
 	}
+	if condition := s.condition(v); condition != nil {
+		parts = append(parts, condition)
+	}
 	if enum := v.get("enum"); enum != nil {
 		if enum.kind != array {
 			return nil, fmt.Errorf("invalid \"enum\": use an array")
@@ -351,6 +364,26 @@ func (s *jsonSchema) parts(v *value) (parts []*jsonNode, err error) {
 		return parts, err
 	}
 	return append(parts, typed), nil
+}
+
+// condition returns the node for the keywords if, then and else, or nil if they do not constrain the data.
+func (s *jsonSchema) condition(v *value) *jsonNode {
+	if v.get("if") == nil {
+		return nil
+	}
+	n := &jsonNode{kind: "if", value: v}
+	for _, key := range []string{"if", "then", "else"} {
+		part, err := s.one(v, key)
+		if err != nil { // earlier releases did not parse these keywords
+			s.note(err)
+			return nil
+		}
+		n.parts = append(n.parts, cmp.Or(part, &jsonNode{kind: "any", value: v}))
+	}
+	if n.parts[1].kind == "any" && n.parts[2].kind == "any" {
+		return nil
+	}
+	return n
 }
 
 // typed returns a node for the types that a schema allows. If the schema names no types, they are inferred from its

@@ -57,6 +57,11 @@ func (c *jsonComparison) accepts(o, n *jsonNode, at *path) bool {
 	return c.once(o, n, at, func() bool {
 		oldCombined, newCombined := strings.HasSuffix(o.kind, "Of"), strings.HasSuffix(n.kind, "Of")
 		switch {
+		case o.kind == "allOf" && (o.conditional || n.kind == "anyOf" && n.value.get("anyOf") == nil) && // the latter is a list of types
+			c.any(o.parts, func(part *jsonNode) bool { return c.accepts(part, n, at) }):
+			return true
+		case n.conditional && !oldCombined && o.kind != "if":
+			return c.refuse("CONDITION_ADDED", at)
 		case oldCombined && newCombined:
 			return c.combinations(o, n, at)
 		case newCombined && n.kind != "allOf" && c.any(n.parts, func(part *jsonNode) bool { return c.accepts(o, part, at) }):
@@ -72,6 +77,18 @@ func (c *jsonComparison) accepts(o, n *jsonNode, at *path) bool {
 		}
 		return c.same(o, n, at)
 	})
+}
+
+// conditions compares two schemas of the kind "if". Data that both conditions send to the same branch must fit the new
+// version of that branch. Data that changes sides must fit the other branch.
+func (c *jsonComparison) conditions(o, n *jsonNode, at *path) bool {
+	within := func(o, n *jsonNode) bool { return c.try(func() bool { return c.accepts(o, n, at) }) }
+	ok := c.accepts(o.parts[1], n.parts[1], at.at("then"))
+	ok = c.accepts(o.parts[2], n.parts[2], at.at("else")) && ok
+	if !within(n.parts[0], o.parts[0]) && !within(o.parts[2], n.parts[1]) || !within(o.parts[0], n.parts[0]) && !within(o.parts[1], n.parts[2]) {
+		return c.refuse("CONDITION_CHANGED", at.at("if"))
+	}
+	return ok
 }
 
 func (c *jsonComparison) any(parts []*jsonNode, ok func(*jsonNode) bool) bool {
@@ -133,6 +150,8 @@ func (c *jsonComparison) same(o, n *jsonNode, at *path) bool {
 	switch n.kind {
 	case "not":
 		return c.try(func() bool { return c.accepts(n.parts[0], o.parts[0], at) }) || c.refuse("NOT_TYPE_EXTENDED", at)
+	case "if":
+		return c.conditions(o, n, at)
 	case "const":
 		return string(o.value.appendTo(nil, true)) == string(n.value.appendTo(nil, true)) || c.refuse("CONST_CHANGED", at)
 	case "enum":

@@ -14,6 +14,7 @@ import (
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 	_ "google.golang.org/protobuf/types/known/anypb" // schemas can import these files
@@ -31,7 +32,11 @@ import (
 )
 
 // protobufFile implements the rules interface.
-type protobufFile struct{ linker.Result }
+type protobufFile struct {
+	linker.Result
+	flaws
+	hasLogical func() bool // reports whether the first message can contain a logical type
+}
 
 func parseProtobuf(source Source) (string, rules, error) {
 	var err error
@@ -74,7 +79,13 @@ func parseProtobuf(source Source) (string, rules, error) {
 	if err != nil {
 		return "", nil, plain(err)
 	}
-	return canonical, &protobufFile{linked}, nil
+	f := &protobufFile{Result: linked, hasLogical: sync.OnceValue(func() bool {
+		return reachesLogical(linked.Messages().Get(0), map[protoreflect.FullName]bool{})
+	})}
+	if tree.Syntax == nil && tree.Edition == nil && len(tree.Decls) == 0 {
+		f.note(errors.New("the schema is empty: define a message"))
+	}
+	return canonical, f, nil
 }
 
 func (f *protobufFile) normal() string {
@@ -143,12 +154,9 @@ func checkMessage(m *descriptorpb.DescriptorProto, depth int, budget *int) error
 	return nil
 }
 
-// Compile returns a Protobuf schema as a base64-encoded descriptor, for clients that cannot parse Protobuf source.
-func Compile(source Source) (string, error) {
-	s, err := Parse(source)
-	if err != nil {
-		return "", err
-	}
+// Compile returns a Protobuf schema as a base64-encoded descriptor, for clients that cannot parse Protobuf source. Like
+// Protobuf, it modifies the schema.
+func (s *Schema) Compile() (string, error) {
 	file, ok := s.rules.(*protobufFile)
 	if !ok {
 		return "", errors.New("only Protobuf schemas can be compiled")

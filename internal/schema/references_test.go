@@ -89,7 +89,7 @@ enum E {
   A = 0;
 }
 `
-	compiled, err := Compile(Source{Format: Protobuf, Text: text})
+	compiled, err := parse(t, Protobuf, text).Compile()
 	if err != nil {
 		t.Fatal(err)
 	}

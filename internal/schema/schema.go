@@ -1,6 +1,7 @@
 // Package schema implements the rules of a schema registry for Avro, Protobuf and JSON Schema: whether a schema is
 // valid, which schemas are the same, and which changes are compatible. It gives the same answers as Confluent Schema
-// Registry.
+// Registry. It is also the codec for data with these schemas: the wire format, Avro's binary encoding, logical types, and
+// the conversion to and from JSON.
 //
 // Schemas come from clients, so every function limits the size and depth of a schema and the work spent on a
 // comparison. Without these limits, a small schema, such as one with nested unions, could take minutes to compare.
@@ -48,10 +49,12 @@ type rules interface {
 	// compare reports to c each difference that prevents a reader using the newer schema from reading data written with
 	// this one. Both schemas have the same format.
 	compare(newer rules, c *collector)
-	// decode implements Schema.Decode and Schema.DecodeTagged.
-	decode(data []byte, tagged bool) ([]byte, error)
+	// decode implements Schema.Decode.
+	decode(data []byte, form Form) ([]byte, error)
 	// encode implements Schema.Encode.
-	encode(text []byte) ([]byte, error)
+	encode(text []byte, form Form) ([]byte, error)
+	// firstFlaw implements Schema.Flaw.
+	firstFlaw() error
 	// typeName implements Schema.TypeName.
 	typeName() string
 }
@@ -65,7 +68,25 @@ type Source struct {
 	// Name is how other schemas refer to this one: the path of an import statement in Protobuf, and a URI in JSON
 	// Schema. In Avro, schemas refer to type names instead.
 	Name string
+	// Lenient accepts a schema with a flaw that older registries did not check for, such as a dash in an Avro namespace or
+	// a default of the wrong type. Use it for every schema that a registry already stores.
+	Lenient bool
 }
+
+// flaws remembers the first flaw that a parser finds. A flaw makes a new schema invalid, but does not keep the parser
+// from understanding the schema.
+type flaws struct{ first error }
+
+func (f *flaws) note(err error) {
+	if f.first == nil {
+		f.first = err
+	}
+}
+
+func (f *flaws) firstFlaw() error { return f.first }
+
+// Flaw returns the reason why Parse accepts the schema only if Source.Lenient is set, or nil.
+func (s *Schema) Flaw() error { return s.rules.firstFlaw() }
 
 // Parse validates a schema.
 func Parse(source Source) (*Schema, error) {
@@ -88,6 +109,9 @@ func Parse(source Source) (*Schema, error) {
 		s.canonical, s.rules, err = parseJSONSchema(source)
 	default:
 		err = fmt.Errorf("unknown schema type %q: use AVRO, PROTOBUF or JSON", source.Format)
+	}
+	if err == nil && !source.Lenient {
+		err = s.Flaw()
 	}
 	if err != nil {
 		return nil, err

@@ -3,7 +3,6 @@ package schema
 import (
 	"encoding/json"
 	"errors"
-	"strconv"
 
 	"github.com/bufbuild/protocompile/options"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -45,10 +44,10 @@ func (t *avroType) Types() []*AvroType { return t.types }
 func (t *avroType) Symbols() []string { return t.symbols }
 
 // Size returns the size, in bytes, of an Avro "fixed" type.
-func (t *avroType) Size() int {
-	size, _ := strconv.Atoi(t.size) // already validated by the parser
-	return size
-}
+func (t *avroType) Size() int { return t.size }
+
+// Logical returns the logical type.
+func (t *avroType) Logical() Logical { return t.logical }
 
 // Property decodes a property of the type, such as logicalType, into a variable, as json.Unmarshal does. It returns the
 // length of the property's JSON text, or 0 if the type has no such property or the value cannot be stored in the

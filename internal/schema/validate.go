@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/pattern"
 )
 
-func (s *jsonSchema) encode(text []byte) ([]byte, error) {
+func (s *jsonSchema) encode(text []byte, _ Form) ([]byte, error) {
 	data, err := parseData(text)
 	if err != nil {
 		return nil, err

@@ -91,7 +91,7 @@ func ReadAvro(config map[string]string, text string) (*connect.Schema, func(data
 	if err != nil {
 		return nil, nil, err
 	}
-	parsed, err := schema.Parse(schema.Source{Format: schema.Avro, Text: text})
+	parsed, err := schema.Parse(schema.Source{Format: schema.Avro, Text: text, Lenient: true})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -101,9 +101,9 @@ func ReadAvro(config map[string]string, text string) (*connect.Schema, func(data
 	}
 	c := opened.(*avroCoder)
 	return c.connect, func(data []byte) (any, []byte, error) {
-		r := &avroReader{b: data, spent: costOf(data)}
+		r := newAvroReader(data)
 		value, err := c.read(r, c.root, c.connect)
-		return value, r.b, err
+		return value, r.Rest, err
 	}, nil
 }
 

@@ -1,10 +1,7 @@
 package convert
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"math"
 	"reflect"
 
 	"github.com/gregorhq/gregor/connect"
@@ -15,68 +12,32 @@ func (c *avroCoder) decode(data []byte) (any, error) {
 	if c.root.Kind() == "bytes" {
 		return logical(c.connect, data)
 	}
-	r := &avroReader{b: data, spent: costOf(data)}
+	r := newAvroReader(data)
 	value, err := c.read(r, c.root, c.connect)
-	if err == nil && len(r.b) > 0 {
-		err = fmt.Errorf("%d trailing bytes after the value", len(r.b))
+	if err == nil && len(r.Rest) > 0 {
+		err = fmt.Errorf("%d trailing bytes after the value", len(r.Rest))
 	}
 	return value, err
 }
 
-var errTruncated = errors.New("the value is corrupt or does not match its schema")
-
-// avroReader reads primitive values.
+// avroReader reads one value, and adds up the memory that the value needs.
 type avroReader struct {
-	b     []byte
+	schema.AvroReader
 	spent cost
 }
 
-func (r *avroReader) take(n int64) ([]byte, error) {
-	if n < 0 || n > int64(len(r.b)) {
-		return nil, errTruncated
-	}
-	taken := r.b[:n:n]
-	r.b = r.b[n:]
-	return taken, nil
-}
-
-func (r *avroReader) long() (int64, error) {
-	v, n := binary.Varint(r.b)
-	if n <= 0 {
-		return 0, errTruncated
-	}
-	r.b = r.b[n:]
-	return v, nil
-}
-
-func (r *avroReader) bytes() ([]byte, error) {
-	n, err := r.long()
-	if err != nil {
-		return nil, err
-	}
-	return r.take(n)
+func newAvroReader(data []byte) *avroReader {
+	return &avroReader{schema.AvroReader{Rest: data}, costOf(data)}
 }
 
 // blocks calls item for each element of an array or a map.
 func (r *avroReader) blocks(item func() error) error {
-	for {
-		n, err := r.long()
-		if err == nil && n < 0 { // the size of the block follows
-			n = -n
-			_, err = r.long()
-		}
-		if err != nil || n == 0 {
+	return r.Blocks(func() error {
+		if err := r.spent.add(fieldCost); err != nil {
 			return err
 		}
-		for ; n != 0; n-- {
-			if err := r.spent.add(fieldCost); err != nil { // the data size does not bound n: some types take zero bytes
-				return err
-			}
-			if err := item(); err != nil {
-				return err
-			}
-		}
-	}
+		return item()
+	})
 }
 
 // read reads a value. s must be the schema that schemaOf returns for t.
@@ -85,10 +46,9 @@ func (c *avroCoder) read(r *avroReader, t *schema.AvroType, s *connect.Schema) (
 	case "null":
 		return nil, nil
 	case "boolean":
-		b, err := r.take(1)
-		return err == nil && b[0] != 0, err
+		return r.Bool()
 	case "int", "long":
-		n, err := r.long()
+		n, err := r.Long()
 		if err != nil {
 			return nil, err
 		}
@@ -105,37 +65,24 @@ func (c *avroCoder) read(r *avroReader, t *schema.AvroType, s *connect.Schema) (
 		}
 		return logical(s, n)
 	case "float":
-		b, err := r.take(4)
-		if err != nil {
-			return nil, err
-		}
-		return math.Float32frombits(binary.LittleEndian.Uint32(b)), nil
+		return r.Float()
 	case "double":
-		b, err := r.take(8)
-		if err != nil {
-			return nil, err
-		}
-		return math.Float64frombits(binary.LittleEndian.Uint64(b)), nil
+		return r.Double()
 	case "string":
-		b, err := r.bytes()
+		b, err := r.Bytes()
 		if err != nil {
 			return nil, err
 		}
 		text := string(b)
 		return text, CheckUTF8(text)
 	case "enum":
-		i, err := r.long()
-		if err != nil || i < 0 || i >= int64(len(t.Symbols())) {
-			return nil, errTruncated
+		i, err := r.Index(len(t.Symbols()))
+		if err != nil {
+			return nil, err
 		}
 		return t.Symbols()[i], nil
 	case "bytes", "fixed":
-		var b []byte
-		if t.Kind() == "fixed" {
-			b, err = r.take(int64(t.Size()))
-		} else {
-			b, err = r.bytes()
-		}
+		b, err := r.Content(t)
 		if err != nil {
 			return nil, err
 		}
@@ -158,9 +105,9 @@ func (c *avroCoder) read(r *avroReader, t *schema.AvroType, s *connect.Schema) (
 }
 
 func (c *avroCoder) readBranch(r *avroReader, t *schema.AvroType, s *connect.Schema) (any, error) {
-	i, err := r.long()
-	if err != nil || i < 0 || i >= int64(len(t.Types())) {
-		return nil, errTruncated
+	i, err := r.Index(len(t.Types()))
+	if err != nil {
+		return nil, err
 	}
 	branch := t.Types()[i]
 	if branch.Kind() == "null" {
@@ -170,7 +117,7 @@ func (c *avroCoder) readBranch(r *avroReader, t *schema.AvroType, s *connect.Sch
 	for j, other := range t.Types() {
 		if other.Kind() != "null" {
 			others++
-			if j < int(i) {
+			if j < i {
 				field++
 			}
 		}
@@ -203,7 +150,7 @@ func (c *avroCoder) readItems(r *avroReader, t *schema.AvroType, s *connect.Sche
 		key, values := any(nil), items
 		if t.Kind() == "map" {
 			var name []byte
-			name, err = r.bytes()
+			name, err = r.Bytes()
 			if key = string(name); err == nil {
 				err = CheckUTF8(key.(string))
 			}

@@ -2,17 +2,16 @@ package convert
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"reflect"
 	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/schema/decimal"
 )
 
 func (c *avroCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, error) {
@@ -44,10 +43,7 @@ func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, valu
 	switch v := value.(type) {
 	case bool:
 		if t.Kind() == "boolean" {
-			if v {
-				return append(b, 1), nil
-			}
-			return append(b, 0), nil
+			return schema.AppendBool(b, v), nil
 		}
 	case int8, int16, int32, int64:
 		n := reflect.ValueOf(v).Int()
@@ -55,34 +51,34 @@ func (c *avroCoder) append(b []byte, t *schema.AvroType, s *connect.Schema, valu
 		case t.Kind() == "int" && n != int64(int32(n)):
 			return nil, fmt.Errorf("the number %d is out of range for the Avro type int", n)
 		case t.Kind() == "int" || t.Kind() == "long":
-			return binary.AppendVarint(b, n), nil
+			return schema.AppendLong(b, n), nil
 		}
 	case float32:
 		switch t.Kind() {
 		case "float":
-			return binary.LittleEndian.AppendUint32(b, math.Float32bits(v)), nil
+			return schema.AppendFloat(b, v), nil
 		case "double":
-			return binary.LittleEndian.AppendUint64(b, math.Float64bits(float64(v))), nil
+			return schema.AppendDouble(b, float64(v)), nil
 		}
 	case float64:
 		if t.Kind() == "double" {
-			return binary.LittleEndian.AppendUint64(b, math.Float64bits(v)), nil
+			return schema.AppendDouble(b, v), nil
 		}
 	case string:
 		switch t.Kind() {
 		case "string":
-			return append(binary.AppendVarint(b, int64(len(v))), v...), CheckUTF8(v)
+			return schema.AppendBytes(b, v), CheckUTF8(v)
 		case "enum":
 			i := slices.Index(t.Symbols(), v)
 			if i < 0 {
 				return nil, fmt.Errorf("%q is not a value of the enum %s", v, t.Name())
 			}
-			return binary.AppendVarint(b, int64(i)), nil
+			return schema.AppendLong(b, int64(i)), nil
 		}
 	case []byte:
 		switch t.Kind() {
 		case "bytes":
-			return append(binary.AppendVarint(b, int64(len(v))), v...), nil
+			return schema.AppendBytes(b, v), nil
 		case "fixed":
 			return appendFixed(b, t, c.meanings[t].decimal, v)
 		}
@@ -109,11 +105,11 @@ func (c *avroCoder) wire(t *schema.AvroType, s *connect.Schema, value any) (any,
 		if !m.decimal {
 			return nil, fmt.Errorf("a decimal number does not match the Avro type %s", cmp.Or(t.Name(), t.Kind()))
 		}
-		d, exact := Rescale(v, m.scale)
-		if !exact || !hasDigits(d.Unscaled, m.precision) {
-			return nil, fmt.Errorf("the number %.100s does not fit into a decimal with precision %d and scale %d", v, m.precision, m.scale)
+		d, err := decimal.Number(v).Fit(m.precision, m.scale)
+		if err != nil {
+			return nil, err
 		}
-		return DecimalBytes(d), nil
+		return d.Bytes(), nil
 	case []byte:
 		if c.meanings[t].decimal {
 			return nil, errors.New("bytes do not match the Avro type decimal")
@@ -127,7 +123,7 @@ func (c *avroCoder) wire(t *schema.AvroType, s *connect.Schema, value any) (any,
 		if _, isTime := number.(time.Time); err != nil || isTime || to.schema == nil || to.unit == timeUnits[s.Name] {
 			return number, err
 		}
-		n, ok := timeUnits[s.Name].in(to.unit, reflect.ValueOf(number).Int())
+		n, ok := timeUnits[s.Name].Convert(reflect.ValueOf(number).Int(), to.unit)
 		if !ok {
 			return nil, fmt.Errorf("the value %v of type %s does not fit the unit of the registered type", value, s.Name)
 		}
@@ -160,33 +156,23 @@ func checkField(t *schema.AvroType, name string, value any) error {
 
 // appendFixed appends bytes or a decimal number as an Avro "fixed" value. It sign-extends a number that is shorter than
 // the fixed size.
-func appendFixed(b []byte, t *schema.AvroType, decimal bool, v []byte) ([]byte, error) {
-	size := t.Size()
-	if decimal && len(v) < size {
-		fill := byte(0)
-		if v[0] >= 0x80 {
-			fill = 0xff
-		}
-		for range size - len(v) {
-			b = append(b, fill)
-		}
-	} else if len(v) != size {
-		return nil, fmt.Errorf("the type %s needs %d bytes, but the value has %d", t.Name(), size, len(v))
+func appendFixed(b []byte, t *schema.AvroType, isDecimal bool, v []byte) ([]byte, error) {
+	if isDecimal && len(v) < t.Size() {
+		return decimal.AppendExtended(b, v, t.Size()), nil
+	} else if len(v) != t.Size() {
+		return nil, fmt.Errorf("the type %s needs %d bytes, but the value has %d", t.Name(), t.Size(), len(v))
 	}
 	return append(b, v...), nil
 }
 
-// appendBlock appends the elements of an array or a map.
-func appendBlock(b []byte, n int, item func(b []byte, i int) ([]byte, error)) (_ []byte, err error) {
-	if n > 0 {
-		b = binary.AppendVarint(b, int64(n))
-		for i := range n {
-			if b, err = item(b, i); err != nil {
-				return nil, fmt.Errorf("[%d]: %w", i, err)
-			}
+// appendBlock appends the elements of an array or a map. An error names the element.
+func appendBlock(b []byte, n int, item func(b []byte, i int) ([]byte, error)) ([]byte, error) {
+	return schema.AppendBlock(b, n, func(b []byte, i int) (_ []byte, err error) {
+		if b, err = item(b, i); err != nil {
+			err = fmt.Errorf("[%d]: %w", i, err)
 		}
-	}
-	return append(b, 0), nil
+		return b, err
+	})
 }
 
 // appendMap appends a map value. Depending on t, it writes an Avro map, an array of entries, or an Avro record whose
@@ -203,7 +189,7 @@ func (c *avroCoder) appendMap(b []byte, t *schema.AvroType, s *connect.Schema, v
 			if err := CheckUTF8(keys[i]); err != nil {
 				return nil, err
 			}
-			b = append(binary.AppendVarint(b, int64(len(keys[i]))), keys[i]...)
+			b = schema.AppendBytes(b, keys[i])
 			return c.append(b, t.Types()[0], itemsOf(s), object[keys[i]])
 		})
 	case t.Kind() != "array" || !isAvroEntry(t.Types()[0]):
@@ -294,7 +280,7 @@ func (c *avroCoder) appendBranch(b []byte, t *schema.AvroType, s *connect.Schema
 		if (value == nil) != (branch.Kind() == "null") || wanted != "" && wanted != c.branchName(branch) {
 			continue
 		}
-		result, err := c.append(binary.AppendVarint(b, int64(i)), branch, s, value)
+		result, err := c.append(schema.AppendLong(b, int64(i)), branch, s, value)
 		if err == nil {
 			return result, nil
 		}

@@ -36,7 +36,7 @@ type avroCoder struct {
 // avroMeaning says how readers interpret the values of a type.
 type avroMeaning struct {
 	schema           *connect.Schema
-	unit             timeUnit
+	unit             schema.TimeUnit
 	decimal          bool
 	scale, precision int
 }
@@ -64,8 +64,7 @@ func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *c
 	}
 	outer = append(outer[:len(outer):len(outer)], t)
 	s = &connect.Schema{Parameters: map[string]string{}}
-	logicalType := ""
-	c.property(t, "logicalType", &logicalType)
+	logical := t.Logical()
 	switch t.Kind() {
 	case "null":
 		return nil, errors.New("a type whose values are all null is not supported")
@@ -76,9 +75,9 @@ func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *c
 		small := ""
 		c.property(t, "connect.type", &small)
 		switch {
-		case logicalType == "date":
+		case logical.Name == "date":
 			s = connect.DateSchema()
-		case logicalType == "time-millis":
+		case logical.Name == "time-millis":
 			s = connect.TimeSchema()
 		case small == "int8":
 			s.Type = connect.TypeInt8
@@ -87,7 +86,7 @@ func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *c
 		}
 	case "long":
 		s.Type = connect.TypeInt64
-		if logicalType == "timestamp-millis" {
+		if logical.Name == "timestamp-millis" {
 			s = connect.TimestampSchema()
 		}
 	case "float":
@@ -104,10 +103,9 @@ func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *c
 		}
 	case "bytes", "fixed":
 		s.Type = connect.TypeBytes
-		if scale, precision := 0, defaultPrecision; logicalType == "decimal" {
-			c.property(t, "scale", &scale)
-			if s = connect.DecimalSchema(scale); c.property(t, "precision", &precision) && precision != defaultPrecision {
-				s.Parameters[precisionParameter] = strconv.Itoa(precision)
+		if logical.Name == "decimal" {
+			if s = connect.DecimalSchema(logical.Scale); logical.Precision != 0 && logical.Precision != defaultPrecision {
+				s.Parameters[precisionParameter] = strconv.Itoa(logical.Precision)
 			}
 		}
 	case "array":
@@ -141,8 +139,8 @@ func (c *avroCoder) schemaOf(t *schema.AvroType, outer []*schema.AvroType) (s *c
 	if s.Type == connect.TypeStruct && len(outer) > 1 { // all uses of a named record share its properties; see fieldsOf
 		s.Default = nil
 	}
-	m := avroMeaning{schema: s, unit: cmp.Or(timeUnits[logicalType], timeUnits[s.Name])}
-	if logicalType == "decimal" && s.Type == connect.TypeBytes { // Avro's own properties take precedence
+	m := avroMeaning{schema: s, unit: cmp.Or(logical.Unit, timeUnits[s.Name])}
+	if logical.Name == "decimal" && s.Type == connect.TypeBytes { // Avro's own properties take precedence
 		s.Name, s.Parameters[connect.ScaleParameter] = connect.DecimalName, scale
 	}
 	if m.decimal = s.Name == connect.DecimalName; m.decimal {

@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/schema/decimal"
 )
 
 // header is Kafka Connect's SimpleHeaderConverter. Headers are text, and Decode guesses the type of their values. The
@@ -384,7 +385,7 @@ func sameDigits(d connect.Decimal, f float64, bits int) bool {
 		return false
 	}
 	a, b := new(big.Rat), new(big.Rat)
-	if max(len(d.Unscaled.Bits()), d.Scale, -d.Scale) > maxRescale {
+	if max(len(d.Unscaled.Bits()), d.Scale, -d.Scale) > decimal.MaxDigits {
 		return false
 	}
 	a.SetString(d.String())

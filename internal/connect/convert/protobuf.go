@@ -68,10 +68,10 @@ func (protobuf) name() schema.Format { return schema.Protobuf }
 
 // messageTypes maps logical types to messages, and to the files that define them.
 var messageTypes = map[string][2]string{
-	connect.DecimalName:   {"confluent.type.Decimal", "confluent/type/decimal.proto"},
-	connect.DateName:      {"google.type.Date", "google/type/date.proto"},
-	connect.TimeName:      {"google.type.TimeOfDay", "google/type/timeofday.proto"},
-	connect.TimestampName: {"google.protobuf.Timestamp", "google/protobuf/timestamp.proto"},
+	connect.DecimalName:   {schema.DecimalMessage, "confluent/type/decimal.proto"},
+	connect.DateName:      {schema.DateMessage, "google/type/date.proto"},
+	connect.TimeName:      {schema.TimeMessage, "google/type/timeofday.proto"},
+	connect.TimestampName: {schema.TimestampMessage, "google/protobuf/timestamp.proto"},
 }
 
 // protobufTypes maps simple types to the types of Protobuf fields.

@@ -1,11 +1,9 @@
 package convert
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
 	"strconv"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -13,10 +11,11 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/schema"
 )
 
 func (c *protobufCoder) decode(data []byte) (any, error) {
-	m, data, err := c.messageOf(data)
+	m, data, err := schema.CutMessagePath(c.file, data)
 	if err != nil {
 		return nil, err
 	}
@@ -29,36 +28,6 @@ func (c *protobufCoder) decode(data []byte) (any, error) {
 	}
 	r := &protobufReader{costOf(data)}
 	return r.message(message, c.connect)
-}
-
-// messageOf returns the message type of the encoded value, and the data that follows the type's path. The data begins
-// with that path, which consists of the length of the path, the index of the outermost message in the file, and the
-// index of each nested message in its parent. A single 0 stands for the first message in the file.
-func (c *protobufCoder) messageOf(data []byte) (m protoreflect.MessageDescriptor, rest []byte, err error) {
-	next := func() int64 {
-		n, size := binary.Varint(data)
-		if size <= 0 {
-			err = errTruncated
-			return 0
-		}
-		data = data[size:]
-		return n
-	}
-	levels := next()
-	position := int64(0)
-	if levels != 0 {
-		position = next()
-	}
-	for messages := c.file.Messages(); ; messages = m.Messages() {
-		if err != nil || levels < 0 || position < 0 || position >= int64(messages.Len()) {
-			return nil, nil, errTruncated
-		}
-		m = messages.Get(int(position))
-		if levels--; levels <= 0 {
-			return m, data, nil
-		}
-		position = next()
-	}
 }
 
 // protobufReader converts messages to structs.
@@ -209,26 +178,17 @@ func fromLogicalMessage(message protoreflect.Message, s *connect.Schema) (any, e
 		}
 		return true
 	})
-	switch s.Name {
-	case connect.DecimalName:
-		d := DecimalOf(unscaled, numbers["scale"])
-		scale, err := scaleOf(s)
-		if err != nil {
-			return nil, err
-		}
-		result, ok := Rescale(d, scale)
-		if !ok {
-			return nil, fmt.Errorf("the decimal number %s has more than %d decimal places, which is the scale in the schema", d, scale)
-		}
-		return result, nil
-	case connect.DateName:
-		t := time.Date(numbers["year"], time.Month(numbers["month"]), numbers["day"], 0, 0, 0, 0, time.UTC)
-		if int(t.Month()) != numbers["month"] || t.Day() != numbers["day"] { // Protobuf allows 0 for an unknown part
-			return nil, fmt.Errorf("%d-%02d-%02d is not a complete, valid date", numbers["year"], numbers["month"], numbers["day"])
-		}
-		return t, nil
-	case connect.TimeName:
-		return time.Date(1970, 1, 1, numbers["hours"], numbers["minutes"], numbers["seconds"], numbers["nanos"], time.UTC), nil
+	if s.Name != connect.DecimalName {
+		return schema.TimeOf(message.Descriptor().FullName(), numbers)
 	}
-	return time.Unix(int64(numbers["seconds"]), int64(numbers["nanos"])).UTC(), nil
+	d := DecimalOf(unscaled, numbers["scale"])
+	scale, err := scaleOf(s)
+	if err != nil {
+		return nil, err
+	}
+	result, ok := Rescale(d, scale)
+	if !ok {
+		return nil, fmt.Errorf("the decimal number %s has more than %d decimal places, which is the scale in the schema", d, scale)
+	}
+	return result, nil
 }

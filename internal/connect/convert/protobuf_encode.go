@@ -14,6 +14,8 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/schema/decimal"
 )
 
 var errNoPresence = errors.New("the value is null, which this Protobuf field cannot express; " +
@@ -24,7 +26,7 @@ func (c *protobufCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	b = append(b, 0) // the first message in the file
+	b = schema.AppendMessagePath(b, c.main)
 	return proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, v.Interface())
 }
 
@@ -198,10 +200,10 @@ func (c *protobufCoder) toField(f protoreflect.FieldDescriptor, s *connect.Schem
 
 // toLogicalMessage converts a decimal number, a date or a time.
 func (c *protobufCoder) toLogicalMessage(m protoreflect.MessageDescriptor, s *connect.Schema, value any) (none protoreflect.Value, err error) {
-	fields := map[string]any{}
+	var fields map[string]any
 	switch v := value.(type) {
 	case connect.Decimal:
-		fields["value"], fields["precision"], fields["scale"] = DecimalBytes(v), int64(len(strings.TrimPrefix(v.Unscaled.String(), "-"))), int64(v.Scale)
+		fields = schema.DecimalFields(decimal.Number(v))
 	case time.Time:
 		for name, message := range messageTypes { // the value must be valid in its own type and in the message's
 			if message[0] == string(m.FullName()) || s != nil && s.Name == name {
@@ -210,15 +212,7 @@ func (c *protobufCoder) toLogicalMessage(m protoreflect.MessageDescriptor, s *co
 				}
 			}
 		}
-		v = v.UTC()
-		switch m.FullName() {
-		case "google.type.Date":
-			fields["year"], fields["month"], fields["day"] = int64(v.Year()), int64(v.Month()), int64(v.Day())
-		case "google.type.TimeOfDay":
-			fields["hours"], fields["minutes"], fields["seconds"], fields["nanos"] = int64(v.Hour()), int64(v.Minute()), int64(v.Second()), int64(v.Nanosecond())
-		default:
-			fields["seconds"], fields["nanos"] = v.Unix(), int64(v.Nanosecond())
-		}
+		fields = schema.TimeFields(m.FullName(), v)
 	}
 	message := dynamicpb.NewMessage(m)
 	for name, content := range fields {

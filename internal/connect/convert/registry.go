@@ -2,7 +2,6 @@ package convert
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
@@ -34,9 +33,8 @@ type registered struct {
 	normalize bool
 
 	topics  map[string]*topicConverter
-	parsed  map[string]*schema.Schema // during load: the referenced schemas, by subject, version and name
-	written map[int]decoder           // by schema id
-	kept    cost                      // estimated memory used by all cached schemas
+	written map[int]decoder // by schema id
+	kept    cost            // estimated memory used by all cached schemas
 }
 
 // decoder reads values with one schema. If connectors do not support the schema, err says why.
@@ -66,9 +64,6 @@ type coder interface {
 const (
 	// registryTimeout limits how long a registry may take to respond.
 	registryTimeout = 15 * time.Second
-	// maxReferences limits how many schemas a schema can refer to. maxReferenceDepth limits how deeply the references
-	// can be nested.
-	maxReferences, maxReferenceDepth = 500, 50
 	// maxTopics is the number of topics for which a converter caches schemas.
 	maxTopics = 1000
 )
@@ -76,7 +71,7 @@ const (
 // newRegistered returns a converter constructor. The create function parses the format's options.
 func newRegistered(create func(config map[string]string) (format, error)) func(map[string]string, Options) (Converter, error) {
 	return func(config map[string]string, o Options) (Converter, error) {
-		c := &registered{key: o.Key, topics: map[string]*topicConverter{}, parsed: map[string]*schema.Schema{}, written: map[int]decoder{}}
+		c := &registered{key: o.Key, topics: map[string]*topicConverter{}, written: map[int]decoder{}}
 		var err error
 		for _, option := range []struct {
 			name    string
@@ -207,14 +202,16 @@ func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 			"or use a connector or converter that provides a schema")
 	}
 	text, record, id := "", "", 0
+	var flaw error // a registry refuses a schema with a flaw, but may have it from an older registry
 	if s != nil && (!t.latest || t.strategy != schema.TopicName) {
 		if text, err = t.format.text(s); err != nil {
 			return e, err
 		}
-		parsed, err := schema.Parse(schema.Source{Format: t.format.name(), Text: text})
+		parsed, err := schema.Parse(schema.Source{Format: t.format.name(), Text: text, Lenient: true})
 		if err != nil {
-			return e, fmt.Errorf("the record has no valid %s schema: %w", t.format.name(), err)
+			return e, t.invalid(err)
 		}
+		flaw = parsed.Flaw()
 		if e.coder, err = t.format.open(parsed, &t.kept); err != nil {
 			return e, err
 		}
@@ -226,13 +223,16 @@ func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 	case t.latest:
 		found, err = t.client.SchemaByVersion(ctx, subject, -1)
 		id = found.ID
-	case t.register:
+	case t.register && flaw == nil:
 		id, err = t.client.RegisterSchema(ctx, subject, sent, -1, -1)
 	default:
 		found, err = t.client.LookupSchema(ctx, subject, sent)
 		id = found.ID
 	}
 	if err != nil {
+		if _, temporary := errors.AsType[*connect.RetryError](explainRegistry(err)); flaw != nil && !temporary {
+			return e, t.invalid(flaw)
+		}
 		return e, fmt.Errorf("subject %s: %w", subject, explainRegistry(err))
 	}
 	if t.latest {
@@ -245,8 +245,12 @@ func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 			}
 		}
 	}
-	e.header = binary.BigEndian.AppendUint32([]byte{0}, uint32(id))
+	e.header = schema.AppendID(nil, id)
 	return e, nil
+}
+
+func (t *topicConverter) invalid(err error) error {
+	return fmt.Errorf("the record has no valid %s schema: %w", t.format.name(), err)
 }
 
 // subject returns the subject for values whose type has the given full record name.
@@ -262,15 +266,15 @@ func (t *topicConverter) Decode(data []byte) (*connect.Schema, any, error) {
 	if data == nil {
 		return nil, nil, nil
 	}
-	if len(data) < 5 || data[0] != 0 {
+	id, data, ok := schema.CutID(data)
+	if !ok {
 		return nil, nil, errors.New("the value does not begin with a schema id, so it was not written by a schema registry serializer")
 	}
-	id := int(int32(binary.BigEndian.Uint32(data[1:])))
 	c := t.decoder(id)
 	if c.err != nil {
 		return nil, nil, fmt.Errorf("schema %d: %w", id, c.err)
 	}
-	value, err := c.decode(data[5:])
+	value, err := c.decode(data)
 	if err != nil || value == nil {
 		return nil, nil, err
 	}
@@ -339,34 +343,26 @@ func (r *registered) load(ctx context.Context, found sr.Schema) (coder, error) {
 	if found.Type != typeOf(r.format.name()) {
 		return nil, fmt.Errorf("the schema has type %s, but the converter needs %s", found.Type, r.format.name())
 	}
-	clear(r.parsed)
-	parsed, err := r.parse(ctx, found, "", 0)
+	parsed, err := schema.Load(Stored(found), func(to schema.Reference) (schema.Stored, error) {
+		other, err := r.client.SchemaByVersion(ctx, to.Subject, to.Version)
+		if err != nil {
+			return schema.Stored{}, explainRegistry(err)
+		}
+		return Stored(other.Schema), nil
+	})
 	if err != nil {
 		return nil, err
 	}
 	return r.format.open(parsed, &r.kept)
 }
 
-// parse parses a schema and the schemas that it references.
-func (r *registered) parse(ctx context.Context, found sr.Schema, name string, depth int) (*schema.Schema, error) {
-	source := schema.Source{Format: r.format.name(), Text: found.Schema, Name: name}
-	for _, reference := range found.References {
-		key := fmt.Sprintf("%s %d %s", reference.Subject, reference.Version, reference.Name)
-		if r.parsed[key] == nil {
-			if depth >= maxReferenceDepth || len(r.parsed) >= maxReferences {
-				return nil, errors.New("the schema has too many references")
-			}
-			other, err := r.client.SchemaByVersion(ctx, reference.Subject, reference.Version)
-			if err != nil {
-				return nil, explainRegistry(err)
-			}
-			if r.parsed[key], err = r.parse(ctx, other.Schema, reference.Name, depth+1); err != nil {
-				return nil, err
-			}
-		}
-		source.Imports = append(source.Imports, r.parsed[key])
+// Stored converts a schema from a registry's client for schema.Load.
+func Stored(s sr.Schema) schema.Stored {
+	stored := schema.Stored{Format: schema.Format(s.Type.String()), Text: s.Schema}
+	for _, r := range s.References {
+		stored.References = append(stored.References, schema.Reference(r))
 	}
-	return schema.Parse(source)
+	return stored
 }
 
 // explainRegistry returns a *connect.RetryError unless the registry rejects the schema or does not have it. In these
