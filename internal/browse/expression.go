@@ -15,6 +15,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 
 	"github.com/gregorhq/gregor/internal/must"
+	"github.com/gregorhq/gregor/internal/schema"
 )
 
 // Parsing each value as JSON would make an expression ten times slower than a search for text. Two measures avoid
@@ -62,8 +63,8 @@ type expression struct {
 
 // content is a key or value after decoding.
 type content struct {
-	data      []byte
-	hadSchema bool
+	data   []byte
+	format schema.Format // of the schema that the data was decoded with; "" if there is none
 }
 
 // compile compiles text as a CEL expression. It returns nil if text looks like a plain text search instead.
@@ -71,18 +72,14 @@ func compile(text string) (*expression, error) {
 	words := strings.FieldsFunc(text, func(r rune) bool { return r == '-' || !isPlain(r) })
 	if !slices.ContainsFunc(words, func(w string) bool { return slices.Contains(variables, w) }) ||
 		!strings.ContainsAny(text, ".[(=<>!") && !strings.Contains(text, " in ") {
-		return nil, nil
+		return nil, checkWords(text)
 	}
 	checked, issues := environment().Compile(text)
 	if issues.Err() != nil {
 		if !resemblesExpression(text) {
-			return nil, nil
+			return nil, checkWords(text)
 		}
-		first := issues.Errors()[0]
-		message, _, _ := strings.Cut(strings.TrimPrefix(first.Message, "Syntax error: "), " expecting {")
-		message, _, _ = strings.Cut(message, " (in container")
-		message = strings.Replace(message, "mismatched input '<EOF>'", "the expression is incomplete", 1)
-		return nil, &FilterError{message, first.Location.Column() + 1}
+		return nil, explain(text, issues.Errors()[0])
 	}
 	if t := checked.OutputType(); t.Kind() != types.BoolKind && t.Kind() != types.DynKind {
 		return nil, &FilterError{Message: "the expression must be true or false: compare it with something"}
@@ -93,7 +90,8 @@ func compile(text string) (*expression, error) {
 		return nil, err
 	}
 	e := &expression{literals: literals(root), missing: map[string]int64{}, failures: map[string]int64{}}
-	if e.program, err = environment().Program(checked, append(options, cel.EvalOptions(cel.OptOptimize))...); err != nil {
+	options = append(options, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(e.convertOperands))
+	if e.program, err = environment().Program(checked, options...); err != nil {
 		return nil, &FilterError{Message: err.Error()}
 	}
 	return e, nil
@@ -177,7 +175,10 @@ func literals(e ast.Expr) (all [][]byte) {
 	for field.Kind() == ast.SelectKind {
 		field = field.AsSelect().Operand()
 	}
-	if text, ok := stringLiteral(literal); ok && field.Kind() == ast.IdentKind && field.AsIdent() == "value" {
+	text, ok := stringLiteral(literal)
+	if _, isTime := schema.ParseTime(text); isTime && call.FunctionName() == operators.Equals {
+		return nil // the record can spell the same time differently
+	} else if ok && field.Kind() == ast.IdentKind && field.AsIdent() == "value" {
 		return bytes.FieldsFunc([]byte(text), func(r rune) bool { return !isPlain(r) })
 	}
 	return nil
@@ -262,7 +263,7 @@ func (e *expression) variable(name string, c content) ref.Val {
 	if c.data == nil {
 		return types.NullValue
 	}
-	if text := skipSpace(c.data); c.hadSchema || len(text) > 0 && (text[0] == '{' || text[0] == '[') {
+	if text := skipSpace(c.data); c.format != "" || len(text) > 0 && (text[0] == '{' || text[0] == '[') {
 		if v := e.fromJSON(text, nil, name); !types.IsError(v) {
 			return v
 		}

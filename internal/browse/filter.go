@@ -133,23 +133,35 @@ func (f *Filter) Match(ctx context.Context, r *Record) (bool, error) {
 	if f == nil {
 		return true, nil
 	}
-	key, keyIsJSON, err := f.decoder.Decode(ctx, r.Key)
+	key, err := f.decode(ctx, r.Key)
 	if err != nil {
 		return false, err
 	}
-	value, valueIsJSON, err := f.decoder.Decode(ctx, r.Value)
+	value, err := f.decode(ctx, r.Value)
 	if err != nil {
 		return false, err
 	}
 	if f.expression != nil {
-		return f.expression.match(r, content{key, keyIsJSON}, content{value, valueIsJSON}), nil
+		return f.expression.match(r, key, value), nil
 	}
 	for _, word := range f.words {
-		if !bytes.Contains(value, word) && !bytes.Contains(key, word) && !inHeaders(r, word) {
+		if !bytes.Contains(value.data, word) && !bytes.Contains(key.data, word) && !inHeaders(r, word) {
 			return false, nil
 		}
 	}
 	return true, nil
+}
+
+func (f *Filter) decode(ctx context.Context, data []byte) (content, error) {
+	shown, hasSchema, err := f.decoder.Decode(ctx, data)
+	if !hasSchema {
+		return content{data: shown}, err
+	}
+	s, err := f.decoder.Schema(ctx, SchemaID(data))
+	if err != nil {
+		return content{}, err
+	}
+	return content{shown, s.Format()}, nil
 }
 
 // MatchKafka is like Match, for a record from a Kafka client.

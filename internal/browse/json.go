@@ -136,16 +136,22 @@ func (e *expression) fromJSON(text []byte, parent *object, name string) ref.Val 
 		return types.Bool(text[0] == 't')
 	}
 	if !bytes.ContainsAny(text, ".eE") {
-		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil {
-			return types.Int(n)
-		} else if u, err := strconv.ParseUint(string(text), 10, 64); err == nil {
-			return types.Uint(u)
+		if n, ok := integer(string(text)); ok {
+			return n
 		}
 	}
 	if f, err := strconv.ParseFloat(string(text), 64); err == nil {
 		return types.Double(f)
 	}
 	return types.NewErr("invalid JSON")
+}
+
+func integer(text string) (ref.Val, bool) {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return types.Int(n), true
+	}
+	u, err := strconv.ParseUint(text, 10, 64)
+	return types.Uint(u), err == nil
 }
 
 // object is a JSON object as a CEL map. It reads only the members that are asked for.
