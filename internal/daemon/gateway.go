@@ -55,9 +55,10 @@ func (d *Daemon) newGateway(own metadata.Endpoint) *gateway.Gateway {
 			response := d.registry.Do(ctx, registry.Request{Method: method, Path: path, Body: body, May: d.mayUseSchemas(peerOf(c))})
 			return response.Status, response.Body
 		},
-		ClusterID:  func() string { return d.node.ClusterID() },
-		Elsewhere:  d.consumersOf,
-		MaxStreams: int(min(max(d.memory.Connections.Limit()/streamMemory, 1), maxStreams)),
+		ClusterID:     func() string { return d.node.ClusterID() },
+		CreatesTopics: func() bool { return d.node.API.Layers(d.node.Image(), "").Bool("auto.create.topics.enable") },
+		Elsewhere:     d.consumersOf,
+		MaxStreams:    int(min(max(d.memory.Connections.Limit()/streamMemory, 1), maxStreams)),
 	})
 }
 

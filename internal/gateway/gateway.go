@@ -20,6 +20,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,6 +29,7 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/schema"
 	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 const (
@@ -70,6 +72,8 @@ type Options struct {
 	// Elsewhere returns a connection to the node that hosts a group's consumers, or nil if this node hosts them. All v2
 	// API consumers in a group are hosted by the same node.
 	Elsewhere func(group string, s Session) http.RoundTripper
+	// CreatesTopics reports whether brokers create a topic on its first use.
+	CreatesTopics func() bool
 	// MaxStreams limits how many streams and consumers read records at the same time.
 	MaxStreams int
 }
@@ -109,6 +113,7 @@ type connected struct {
 	kafka  *kgo.Client
 	uses   int         // the number of requests that are using the Kafka client
 	idle   *time.Timer // closes the Kafka client; nil while the client is in use
+	seen   seenTopics
 }
 
 // New returns a gateway.
@@ -152,7 +157,13 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, s Session) {
 		handler = http.StripPrefix("/kafka", handler)
 		s.URL += "/kafka"
 	}
-	handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callKey{}, &call{Session: s, gateway: g})))
+	r = r.WithContext(context.WithValue(r.Context(), callKey{}, &call{Session: s, gateway: g}))
+	if path := r.URL.EscapedPath(); path != "/" && strings.HasSuffix(path, "/") { // Java servers ignore a final slash
+		trimmed := *r.URL
+		trimmed.Path, trimmed.RawPath = strings.TrimSuffix(trimmed.Path, "/"), strings.TrimSuffix(trimmed.RawPath, "/")
+		r.URL = &trimmed
+	}
+	handler.ServeHTTP(w, r)
 }
 
 // handle registers a handler for a pattern, which consists of a method and a path. Requests with other methods for the
@@ -346,6 +357,13 @@ func (c *call) decode(into any) error {
 	c.release = release
 	if len(body) == 0 {
 		return nil
+	}
+	if !utf8.Valid(body) || body[0] >= utf8.RuneSelf { // the second condition finds a byte order mark
+		text, err := textfile.Decode(body)
+		if err != nil {
+			return explainJSON(err)
+		}
+		body = []byte(text)
 	}
 	return explainJSON(json.Unmarshal(body, into))
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -73,6 +74,12 @@ type writer struct {
 	found    admin.Topic
 	missing  error
 	lookedUp time.Time
+	// creates is set if the writer has a missing topic created. refused is the reason why brokers do not create it.
+	creates bool
+	refused error
+	// obstacle is the reason why the topic rejects invalid records although it should write dead letters.
+	obstacle     error
+	findObstacle sync.Once
 }
 
 // lookupInterval is the minimum time between topic lookups. Without it, a client that writes many records to a
@@ -85,7 +92,11 @@ func (c *call) writer(topic string) *writer { return &writer{call: c, topic: top
 // until the cluster has acknowledged the record, or returns an error. Once the attempt to send the record has finished,
 // write clears its key, value and headers.
 func (w *writer) write(record *kgo.Record) (wait func() error) {
-	if err := w.checkPartition(record.Partition); err != nil {
+	err := w.create()
+	if err == nil {
+		err = w.checkPartition(record.Partition)
+	}
+	if err != nil {
 		return func() error { return err }
 	}
 	written := make(chan error, 1)
@@ -122,6 +133,11 @@ func (w *writer) cleanUp(err error) error {
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.TopicAuthorizationFailed):
 		// Otherwise, the Kafka client would ask for this topic in all its later metadata requests.
 		w.own.kafka.PurgeTopicsFromProducing(w.topic)
+	case errors.Is(err, kerr.InvalidRecord): // the Kafka client drops the broker's explanation
+		w.findObstacle.Do(func() { w.obstacle = w.brokers.DeadLetterObstacle(w.r.Context(), w.topic) })
+		if e := explain(err); w.obstacle != nil {
+			return &Error{e.Code, e.Message + "; " + w.obstacle.Error()}
+		}
 	}
 	return err
 }

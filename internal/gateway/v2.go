@@ -272,7 +272,7 @@ func (c *call) produceV2() error {
 			}
 		}
 	}
-	w := c.writer(c.r.PathValue("topic"))
+	w := c.creatingWriter(c.r.PathValue("topic"))
 	records, pending := make([]*kgo.Record, len(request.Records)), make([]func() error, len(request.Records))
 	for i, r := range request.Records {
 		record := &kgo.Record{Topic: w.topic, Partition: partition}

@@ -10,8 +10,11 @@ import (
 	"os"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 const (
@@ -96,7 +99,8 @@ func (w *writer) record(r *recordRequest, response *recordResponse) (record *kgo
 func (c *call) produceStream() error {
 	parts := c.gateway.requests.Parts(c.w, c.r, stallTimeout)
 	defer parts.Next()
-	stream := &recordStream{parts: parts, rest: parts, decoder: json.NewDecoder(parts)}
+	text := &unmarked{Reader: parts}
+	stream := &recordStream{parts: parts, rest: text, decoder: json.NewDecoder(text)}
 	request, err := stream.next()
 	if err == io.EOF {
 		return &Error{codeNoRecord, "the request has no record"}
@@ -104,7 +108,7 @@ func (c *call) produceStream() error {
 		return err
 	}
 	_ = http.NewResponseController(c.w).EnableFullDuplex() // not supported with HTTP/2, which needs no such call
-	w := c.writer(c.r.PathValue("topic"))
+	w := c.creatingWriter(c.r.PathValue("topic"))
 	pending, sent := make(chan func() (*recordResponse, error), maxPending), make(chan struct{})
 	go func() {
 		defer close(sent)
@@ -163,6 +167,24 @@ func (c *call) sendResponses(pending <-chan func() (*recordResponse, error)) {
 			_ = control.Flush()
 		}
 	}
+}
+
+// unmarked reads JSON that may begin with a byte order mark. Unlike textfile.NewReader, it needs no buffer for a body
+// without one.
+type unmarked struct {
+	io.Reader
+	begun bool
+}
+
+func (u *unmarked) Read(p []byte) (int, error) {
+	n, err := u.Reader.Read(p)
+	if !u.begun && n > 0 {
+		if u.begun = true; p[0] >= utf8.RuneSelf {
+			u.Reader = textfile.NewReader(io.MultiReader(bytes.NewReader(bytes.Clone(p[:n])), u.Reader), textfile.Strict)
+			return u.Reader.Read(p)
+		}
+	}
+	return n, err
 }
 
 // recordStream reads the records in a request body, which is a sequence of JSON objects.
@@ -233,7 +255,7 @@ func (c *call) produceBatch() error {
 		}
 		seen[e.ID] = true
 	}
-	w := c.writer(c.r.PathValue("topic"))
+	w := c.creatingWriter(c.r.PathValue("topic"))
 	var pending []func() (*recordResponse, error)
 	for i := range request.Entries {
 		pending = append(pending, w.writeRequest(&request.Entries[i].recordRequest))

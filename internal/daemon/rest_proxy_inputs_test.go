@@ -1,0 +1,119 @@
+package daemon
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// wantFromProxy sends a request in the notation of testdata/rest_proxy.txt.
+func (b *browser) wantFromProxy(request, want string) {
+	b.t.Helper()
+	request = strings.ReplaceAll(request, "$ID", b.d.node.ClusterID())
+	if got := sendJSON(b.t, b.d.HTTPURL()+gatewayPath, request); !strings.Contains(got, want) {
+		b.t.Errorf("%s: %q is missing from %s", request, want, got)
+	}
+}
+
+func TestRESTProxyCreatesTopicsOnFirstUse(t *testing.T) {
+	t.Parallel()
+	const v2, v3 = ` as json {"records":[{"value":1}]}`, `/records {"value":{"type":"STRING","data":"x"}}`
+	b := startConsole(t)
+	b.wantFromProxy("POST /topics/a"+v2, `200 {"key_schema_id":null,"offsets":[{"partition":0,"offset":0,`)
+	b.wantFromProxy("POST /topics/b/partitions/0"+v2, `"offset":0,`)
+	b.wantFromProxy("POST /v3/clusters/$ID/topics/c"+v3, `"error_code":200`)
+	b.wantFromProxy(`POST /v3/clusters/$ID/topics/d/records:batch {"entries":[{"id":"1"}]}`, `"failures":[]`)
+	b.wantFromProxy("POST /v1/topics/e/records x", "404")
+	b.wantFromProxy("GET /topics/f", "404")
+	b.wantFromProxy("GET /topics", `["a","b","c","d"]`)
+
+	if _, err := kadm.NewClient(b.kafka()).DeleteTopic(t.Context(), "a"); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(time.Minute); ; { // the gateway remembers for a moment that the topic exists
+		if got := sendJSON(t, b.d.HTTPURL()+gatewayPath, "POST /topics/a"+v2); strings.Contains(got, `"partition":0,`) {
+			break
+		} else if time.Now().After(deadline) {
+			t.Fatal(got)
+		}
+	}
+
+	b = startConsole(t, "auto.create.topics.enable=false")
+	b.wantFromProxy("POST /topics/a"+v2, `404 {"error_code":40401,"message":"Topic not found."}`)
+	b.wantFromProxy("POST /v3/clusters/$ID/topics/c"+v3, `200 {"error_code":40403,`)
+}
+
+func TestRESTProxyAcceptsFinalSlashAndByteOrderMark(t *testing.T) {
+	t.Parallel()
+	b := startConsole(t)
+	for _, c := range [][2]string{
+		{"POST /v3/clusters/$ID/topics/ \ufeff" + `{"topic_name":"a"}`, "201"},
+		{"GET /topics/", `200 ["a"]`}, {"GET /", "200 {}"}, {"GET /topics/a/partitions/0/", `200 {"partition":0`},
+		{"GET /v3/clusters/", "200"}, {"GET /kafka/v3/clusters/$ID/topics/a/", `"topic_name":"a"`}, {"GET /topics/a%2F", `"error_code"`},
+		{"POST /topics/a/ as json \ufeff" + `{"records":[{"value":"é"}]}`, `"offset":0`},
+		{"POST /v3/clusters/$ID/topics/a/records/ \ufeff" + `{"value":{"type":"JSON","data":"é"}}`, `"offset":1`},
+		{"POST /consumers/g/ as v2 \ufeff" + `{"name":"i"}`, `"instance_id":"i"`}, {"DELETE /consumers/g/instances/i/ as v2", "204"},
+	} {
+		b.wantFromProxy(c[0], c[1])
+	}
+	b.want("POST /rest/v3/clusters/"+b.d.node.ClusterID()+"/topics/a/records", `{"value":{"type":"STRING","data":"`+"\xe9"+`"}}`, "not valid UTF-8")
+	b.want("POST /rest/v1/topics/a/records", "\ufeffexact", "200") // this body is the record itself
+	b.want("GET /rest/v1/topics/a/records?from=beginning&until=end", "", `"value":"\"é\""`, "\ufeffexact")
+}
+
+// TestOnlyRESTProxyShowsStoredValues writes the same value through the console and the REST proxy, and reads it everywhere.
+func TestOnlyRESTProxyShowsStoredValues(t *testing.T) {
+	t.Parallel()
+	quoted := func(s string) string { text, _ := json.Marshal(s); return string(text) }
+	const readable, standard = `{"fee":1.25,"at":"1970-01-01T00:00:01.000Z"}`, `{"fee":{"bytes":"}"},"at":1000}`
+	b := startConsole(t)
+	b.wantFromProxy(`POST /topics/pay as avro {"records":[{"value":`+standard+`}],"value_schema":`+quoted(`{"type":"record","name":"P","fields":[
+		{"name":"fee","type":["null",{"type":"bytes","logicalType":"decimal","precision":6,"scale":2}]},
+		{"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}}]}`)+`}`, `"offset":0`)
+	b.want("POST /v1/topics/pay/records", `{"value":{"format":"schema","text":`+quoted(readable)+`}}`, `"offset":"1"`)
+	if one, other := b.text("GET /v1/topics/pay/records/0/0/value", ""), b.text("GET /v1/topics/pay/records/0/1/value", ""); one != other {
+		t.Errorf("%q differs from %q", one, other)
+	}
+	b.want("GET /v1/topics/pay/records?q=value.fee%3E1", "", quoted(readable), `"matches":2`)
+	b.want("GET /rest/v1/topics/pay/records?from=beginning&until=end&format=schema", "", readable)
+	b.wantFromProxy(`POST /consumers/g as v2 {"name":"i","format":"avro","auto.offset.reset":"earliest"}`, "200")
+	b.wantFromProxy(`POST /consumers/g/instances/i/assignments as v2 {"partitions":[{"topic":"pay","partition":0}]}`, "204")
+	got := "200 []"
+	for deadline := time.Now().Add(time.Minute); strings.HasPrefix(got, "200 []") && time.Now().Before(deadline); {
+		got = sendJSON(t, b.d.HTTPURL()+gatewayPath, "GET /consumers/g/instances/i/records as avro")
+	}
+	if !strings.Contains(got, standard) {
+		t.Error(got)
+	}
+}
+
+func TestCSVDownloadSuitsSpreadsheets(t *testing.T) {
+	t.Parallel()
+	b := startConsole(t)
+	b.fill("t", 0)
+	want := [][]string{{"value", "key_format", "value_format"}}
+	for _, c := range [][3]string{{"+inf", "'+inf", "text"}, {"-Inf", "'-Inf", "text"}, {"-0x1p3", "'-0x1p3", "text"},
+		{"-1.5e3", "-1.5e3", "json"}, {"café", "café", "text"}, {"\x1b[0m", "G1swbQ==", "base64"}, {"G1swbQ==", "G1swbQ==", "text"}} {
+		if err := b.kafka().ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte(c[0])}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		want = append(want, []string{c[1], "", c[2]})
+	}
+	text, marked := strings.CutPrefix(b.text("GET /v1/topics/t/download?format=csv", ""), "200 \ufeff")
+	rows, err := csv.NewReader(strings.NewReader(text)).ReadAll()
+	if err != nil || !marked {
+		t.Fatalf("%q: %v", text, err)
+	}
+	for i := range rows {
+		rows[i] = rows[i][4:]
+	}
+	if !reflect.DeepEqual(rows, want) {
+		t.Errorf("got %q, want %q", rows, want)
+	}
+}
