@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,7 +20,7 @@ import (
 const defaultConsole = "127.0.0.1:9465"
 
 func consoleCommand() *cobra.Command {
-	c := &connection{}
+	c := &registryFlags{}
 	var address string
 	var allowChanges bool
 	cmd := &cobra.Command{
@@ -30,8 +31,12 @@ func consoleCommand() *cobra.Command {
 
 The console needs no login, and uses the permissions of this command's connection. It therefore listens only on this
 machine, and changes nothing unless you give --allow-changes. It omits the information that only Gregor nodes
-provide: schemas, connectors, clients, processor time and the audit log.`,
+provide: connectors, clients, processor time and the audit log.
+
+With --registry, the console decodes records and shows the schemas. It logs in to the registry with the same user,
+password and TLS settings as to the brokers, unless the URL contains a user and a password.`,
 		Example: `  gregor console --bootstrap kafka.example.org:9092
+  gregor console -b kafka:9092 --registry http://registry:8081
   gregor console --command-config client.properties --allow-changes`,
 		Args: noArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -40,11 +45,12 @@ provide: schemas, connectors, clients, processor time and the audit log.`,
 	}
 	c.flags(cmd, cmd.Flags())
 	cmd.Flags().StringVar(&address, "http", defaultConsole, "listen on `HOST:PORT`")
+	cmd.Flags().StringVar(&c.url, "registry", "", "`URL` of the schema registry (default $"+registryVariable+")")
 	cmd.Flags().BoolVar(&allowChanges, "allow-changes", false, "let the console change the cluster")
 	return cmd
 }
 
-func (c *connection) serveConsole(ctx context.Context, cmd *cobra.Command, address string, allowChanges bool) error {
+func (c *registryFlags) serveConsole(ctx context.Context, cmd *cobra.Command, address string, allowChanges bool) error {
 	if at, err := net.ResolveTCPAddr("tcp", address); err != nil || !at.IP.IsLoopback() {
 		return wrongUsage("invalid --http %q: the console has no login, so use a loopback address such as %s", address,
 			defaultConsole)
@@ -53,15 +59,25 @@ func (c *connection) serveConsole(ctx context.Context, cmd *cobra.Command, addre
 	if err != nil {
 		return err
 	}
+	name, _, _ := strings.Cut(c.address, ",")
+	watching := monitor.Options{Connect: connect}
+	options := console.Options{Name: name, Version: softwareVersion(), ReadOnly: !allowChanges,
+		Connect: func(console.Client) admin.Connect { return connect }}
+	if c.url != "" || os.Getenv(registryVariable) != "" { // a registry at the usual address may belong to another cluster
+		registry, err := c.forConsole(ctx)
+		if err != nil {
+			return err
+		}
+		defer registry.web.CloseIdleConnections()
+		options.Registry, watching.Subjects = registry, registry.subjects
+	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return fmt.Errorf("%w; choose a different address with --http HOST:PORT", err)
 	}
-	watch := monitor.New(monitor.Options{Connect: connect})
-	defer watch.Close()
-	name, _, _ := strings.Cut(c.address, ",")
-	pages := console.New(console.Options{Monitor: watch, Name: name, Version: softwareVersion(), ReadOnly: !allowChanges,
-		Connect: func(console.Client) admin.Connect { return connect }})
+	options.Monitor = monitor.New(watching)
+	defer options.Monitor.Close()
+	pages := console.New(options)
 	web := server.NewHTTP(pages.Standalone(c.address))
 	defer context.AfterFunc(ctx, func() { pages.Close(); _ = web.Close() })()
 	fmt.Fprintf(cmd.ErrOrStderr(), "The console for %s is at http://%s\nPress Ctrl-C to stop it.\n", c.address,

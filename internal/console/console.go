@@ -33,7 +33,6 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/schema"
 	"github.com/gregorhq/gregor/internal/server"
 )
 
@@ -62,6 +61,7 @@ type Caller struct {
 
 // Host is the node that a console runs in.
 type Host interface {
+	Schemas
 	// May reports whether the ACLs allow an operation. Unless quiet is set, a denial is recorded in the audit log.
 	May(c Client, o auth.Operation, resource auth.ResourceType, name string, quiet bool) bool
 	// Features returns the features that the node offers, out of schemas, connectors, acls and audit.
@@ -72,10 +72,6 @@ type Host interface {
 	SuperUsers() []string
 	// Config returns the value of a cluster-wide config, or "" if it is not set.
 	Config(key string) string
-	// Registry sends a GET request to the schema registry, and returns the status and the body of the response.
-	Registry(ctx context.Context, c Client, path string) (int, []byte)
-	// Schema returns a schema, or nil if it does not exist or the client may not see it.
-	Schema(ctx context.Context, c Client, id int) (*schema.Schema, error)
 	// Series returns the named time series of a node's metrics, keyed by name.
 	Series(ctx context.Context, node int32, names []string, span time.Duration) (map[string]monitor.Samples, error)
 	// Tasks returns an entry for each connector task that runs on a node.
@@ -92,7 +88,9 @@ type Options struct {
 	// Connect returns a function that creates Kafka clients with the given client's permissions.
 	Connect func(Client) admin.Connect
 	// Host is nil if the console does not run in a node. The console then shows everything that the monitor sees.
-	Host          Host
+	Host Host
+	// Registry is the schema registry of a console that has no Host. It may be nil.
+	Registry      Registry
 	Name, Version string // of the cluster and of Gregor
 	ReadOnly      bool
 	HideMessages  bool

@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -28,10 +27,12 @@ const (
 
 // schemas returns a function that looks up schemas with the user's permissions, or nil if there is no registry.
 func (c *call) schemas() browse.Schemas {
-	if c.Host == nil {
+	if c.registry() == nil {
 		return nil
 	}
-	return func(ctx context.Context, id int) (*schema.Schema, error) { return c.Host.Schema(ctx, c.Client, id) }
+	return func(ctx context.Context, id int) (*schema.Schema, error) {
+		return c.registry().Schema(ctx, c.Client, id)
+	}
 }
 
 // presenter converts records for display.
@@ -45,7 +46,7 @@ type presenter struct {
 
 func (c *call) presenter(limit int) (*presenter, error) {
 	p := &presenter{ctx: c.ctx, limit: limit, topic: c.r.PathValue("topic")}
-	if c.Host != nil {
+	if c.registry() != nil {
 		p.decoder = browse.Decoder{Format: browse.Schema, Schemas: c.schemas()}
 	}
 	p.columns = strings.FieldsFunc(c.parameter("columns"), func(r rune) bool { return r == ',' })
@@ -199,18 +200,18 @@ type registered struct {
 }
 
 func (c *call) encodeWithSchema(subject, field string, v *Content) (data []byte, fits string, err error) {
-	if c.Host == nil {
+	if c.registry() == nil {
 		return nil, "", unsupported("encoding with a schema")
 	}
 	found := registered{ID: v.SchemaID}
 	if v.SchemaID == 0 {
-		status, body := c.Host.Registry(c.ctx, c.Client, "/subjects/"+url.PathEscape(subject)+"/versions/latest")
+		status, body := c.registry().Registry(c.ctx, c.Client, "/subjects/"+url.PathEscape(subject)+"/versions/latest")
 		if status != http.StatusOK || json.Unmarshal(body, &found) != nil {
 			return nil, "", invalid(field, "cannot get the latest schema of %s: %s", subject, diagnose.Clip(string(body), 200))
 		}
 	} else {
 		var versions []registered
-		_, body := c.Host.Registry(c.ctx, c.Client, fmt.Sprintf("/schemas/ids/%d/versions", v.SchemaID))
+		_, body := c.registry().Registry(c.ctx, c.Client, fmt.Sprintf("/schemas/ids/%d/versions", v.SchemaID))
 		_ = json.Unmarshal(body, &versions) // if this fails, the schema is named by its id
 		for _, one := range versions {
 			if one.Subject == subject {
@@ -221,7 +222,7 @@ func (c *call) encodeWithSchema(subject, field string, v *Content) (data []byte,
 	if fits = fmt.Sprintf("%s v%d", subject, found.Version); found.Version == 0 {
 		fits = fmt.Sprint("schema ", found.ID)
 	}
-	s, err := c.Host.Schema(c.ctx, c.Client, found.ID)
+	s, err := c.registry().Schema(c.ctx, c.Client, found.ID)
 	if err != nil {
 		return nil, "", err
 	} else if s == nil {
@@ -229,8 +230,8 @@ func (c *call) encodeWithSchema(subject, field string, v *Content) (data []byte,
 	}
 	c.encoding.Lock()
 	defer c.encoding.Unlock()
-	if data, err = s.Encode([]byte(v.Text)); err != nil {
+	if data, err = s.Encode([]byte(v.Text), schema.Readable); err != nil {
 		return nil, "", invalid(field, "the %s does not fit %s: %v", field, fits, err)
 	}
-	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(found.ID)), data...), fits, nil
+	return append(schema.AppendID(nil, found.ID), data...), fits, nil
 }

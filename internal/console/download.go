@@ -6,6 +6,7 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -80,8 +81,11 @@ func (c *call) downloadLines(s *selection) error {
 }
 
 func (c *call) downloadCSV(s *selection, p *presenter) error {
-	out := csv.NewWriter(bufio.NewWriterSize(&stream{call: c, mediaType: "text/csv; charset=utf-8"}, 64<<10))
-	_ = out.Write(append([]string{"time", "partition", "offset", "key", "value"}, p.columns...)) // checked below
+	buffer := bufio.NewWriterSize(&stream{call: c, mediaType: "text/csv; charset=utf-8"}, 64<<10)
+	out := csv.NewWriter(buffer)
+	// Without the byte order mark, Excel does not read the file as UTF-8. Errors are checked below.
+	_, _ = buffer.WriteString("\ufeff")
+	_ = out.Write(slices.Concat([]string{"time", "partition", "offset", "key", "value"}, p.columns, []string{"key_format", "value_format"}))
 	err := c.eachMatch(s, func(r *browse.Record) error {
 		shown, err := p.record(r)
 		if err != nil {
@@ -94,16 +98,30 @@ func (c *call) downloadCSV(s *selection, p *presenter) error {
 			_ = json.Unmarshal([]byte(text), &text) // unquotes a string, and leaves other values unchanged
 			row = append(row, cell(text))
 		}
-		return out.Write(row)
+		return out.Write(append(row, formatCell(shown.Key), formatCell(shown.Value)))
 	})
 	out.Flush()
 	return cmp.Or(err, out.Error())
 }
 
-// cell escapes text that a spreadsheet would otherwise evaluate as a formula (CSV injection).
-func cell(text string) string {
-	if _, err := strconv.ParseFloat(text, 64); err != nil && strings.IndexAny(text, "=+-@\t\r") == 0 {
-		return "'" + text
+// formatCell says how the cell of a key or value is written. It is empty if the key or value is null.
+func formatCell(c *Content) string {
+	switch {
+	case c == nil:
+		return ""
+	case c.Truncated:
+		return c.Format + " (truncated)"
 	}
-	return text
+	return c.Format
+}
+
+// cell escapes text that a spreadsheet would otherwise evaluate as a formula (CSV injection). Only a number in decimal
+// notation may begin with a sign: ParseFloat also accepts -Inf and hexadecimal numbers, but spreadsheets do not.
+func cell(text string) string {
+	if strings.IndexAny(text, "=+-@\t\r") != 0 {
+		return text
+	} else if _, err := strconv.ParseFloat(text, 64); err == nil && strings.Trim(text, "+-.eE0123456789") == "" {
+		return text
+	}
+	return "'" + text
 }

@@ -77,11 +77,14 @@ func (c *call) newRecord(topic string, n *NewRecord) (r *kgo.Record, fits string
 // produceCommand returns the command that writes a record. The command includes the record if it is short and simple.
 func produceCommand(r *kgo.Record) string {
 	arguments := []string{"produce", r.Topic}
-	if len(r.Key)+len(r.Value) > 200 || len(r.Value) == 0 || r.Value[0] == '-' || len(r.Headers) > 0 || r.Partition >= 0 ||
+	if len(r.Key)+len(r.Value) > 200 || len(r.Value) == 0 || r.Value[0] == '-' || len(r.Headers) > 0 ||
 		!isText(r.Key) || !isText(r.Value) || bytes.ContainsAny(r.Value, "\r\n") {
 		return diagnose.Command(append(arguments, "--json")...) + " < record.json"
 	} else if r.Key != nil {
 		arguments = append(arguments, "-k", string(r.Key))
+	}
+	if r.Partition >= 0 {
+		arguments = append(arguments, "-p", fmt.Sprint(r.Partition))
 	}
 	return diagnose.Command(append(arguments, string(r.Value))...)
 }

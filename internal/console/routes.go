@@ -29,8 +29,8 @@ func routes() []route {
 
 func clusterRoutes() []route {
 	return []route{
-		plain("GET /v1/session", "Describe the user, and what the console offers", (*call).session),
-		withoutChange(accepting[Login](plain("POST /v1/session", "Log in, and get a cookie", (*call).session))),
+		plain("GET /v1/session", "Describe the user, and what the console offers", (*call).describeSession),
+		withoutChange(accepting[Login](plain("POST /v1/session", "Log in, and get a cookie", (*call).describeSession))),
 		withoutChange(raw("DELETE /v1/session", "Log out", "", (*call).noContent)),
 		raw("GET /v1/openapi.json", "Describe this API", "application/json", (*call).describeAPI),
 		plain("GET /v1/cluster", "Summarize the cluster", (*call).cluster),

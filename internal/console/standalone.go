@@ -48,10 +48,12 @@ func (c *Console) Standalone(bootstrap string) http.Handler {
 		switch refused := CheckHost(r, nil); {
 		case refused != nil:
 			WriteError(w, refused)
-		case !strings.HasPrefix(r.URL.Path, "/v1/"):
+		case !strings.HasPrefix(r.URL.Path, "/v1/") && !strings.HasPrefix(r.URL.Path, registryPath+"/"):
 			c.ServePage(w, r)
 		case CheckOrigin(r) != nil:
 			WriteError(w, CheckOrigin(r))
+		case !strings.HasPrefix(r.URL.Path, "/v1/"):
+			c.forwardToRegistry(w, r)
 		default:
 			c.Serve(w, r, caller)
 		}

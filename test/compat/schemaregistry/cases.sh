@@ -8,10 +8,14 @@ install_schemas() {
 	[ "$AGAINST" = gregor ] || return 0
 	install_gregor
 	install_franz_go
-	venv schemas-$CONFLUENT_PYTHON "confluent-kafka[avro,json,protobuf,schemaregistry]==$CONFLUENT_PYTHON"
+	install_schemas_python
 	apt_need node nodejs
 	apt_need npm npm
 	once "node/schemas-$(md5sum <"$COMPAT/schemaregistry/package.json" | cut -c-8)" schemas_packages
+}
+# The console's browser tests use this environment, too.
+install_schemas_python() {
+	venv schemas-$CONFLUENT_PYTHON "confluent-kafka[avro,json,protobuf,schemaregistry]==$CONFLUENT_PYTHON"
 }
 schemas_packages() { # DIR
 	cp "$COMPAT/schemaregistry/package.json" "$1"

@@ -56,7 +56,11 @@ export function MessageList({ records, at, stream, columns, word, onScrolled }: 
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users must be able to scroll the list
     <div className="list" ref={box} tabIndex={0} onScroll={(e) => onScrolled(e.currentTarget.scrollTop > 0)}>
-      <table className="records" aria-label="Messages" aria-rowcount={stream.next ? -1 : records.length + 1}>
+      <table
+        className={`records ${columns.length ? '' : 'fits'}`}
+        aria-label="Messages"
+        aria-rowcount={stream.next ? -1 : records.length + 1}
+      >
         <Headings sample={sample} columns={columns} numeric={numeric} dated={dated} />
         <tbody>
           <Gap height={(items[0]?.start ?? headHeight) - headHeight} />
@@ -105,13 +109,15 @@ function Headings({
     <thead>
       <tr>
         <th style={{ width: dated ? 168 : 122 }}>Time, {f.zone()}</th>
-        <th className="num" style={{ width: 66 }}>
+        <th className="num place" style={{ width: 66 }}>
           Partition
         </th>
-        <th className="num" style={{ width: widthOf(6, (m) => f.exact(m.offset)) }}>
+        <th className="num place" style={{ width: widthOf(6, (m) => f.exact(m.offset)) }}>
           Offset
         </th>
-        <th style={{ width: widthOf(5, (m) => m.key?.text) + 10 }}>Key</th>
+        <th className="key-name" style={{ width: widthOf(5, (m) => m.key?.text) + 10 }}>
+          Key
+        </th>
         {columns.map((c) => (
           <th
             key={c}
@@ -156,8 +162,8 @@ const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
         {p.dated && `${f.date(m.time)} `}
         {f.clockMillis(m.time)}
       </td>
-      <td className="num muted">{m.partition}</td>
-      <td className="num">{f.exact(m.offset)}</td>
+      <td className="num place muted">{m.partition}</td>
+      <td className="num place">{f.exact(m.offset)}</td>
       <td className="key">{m.key && <Brief content={m.key} word={word} length={p.length} />}</td>
       {p.columns
         .split(',')
@@ -179,7 +185,11 @@ const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
         {m.value ? (
           <Brief content={m.reading?.content ?? m.value} word={word} length={p.length} />
         ) : (
-          <span className="faint">{m.key ? `deletes ${m.key.text.slice(0, 100)}` : 'no value'}</span>
+          <span className="faint">
+            {m.key
+              ? `deletes ${m.key.format === 'base64' ? binarySummary(m.key) : m.key.text.slice(0, 100)}`
+              : 'no value'}
+          </span>
         )}
       </td>
     </tr>

@@ -1,6 +1,6 @@
 // The message browser: the range and search controls, the search progress, the message list and the selected message.
 
-import { ArrowUp, Columns3, Download, Radio, Repeat2, RotateCw, Square } from 'lucide-react'
+import { ArrowLeft, ArrowUp, Columns3, Download, Radio, Repeat2, RotateCw, Square } from 'lucide-react'
 import { useEffect, useMemo, useState } from 'react'
 import { useSession } from '../api/client'
 import { idOf, type Records, readAhead, useRecords } from '../api/records'
@@ -130,7 +130,7 @@ interface PanesProps {
   onScrolled: (scrolled: boolean) => void
 }
 
-/** Panes shows the list, and the chosen message beside it. */
+/** Panes shows the list, and the chosen message beside it. In a narrow window, the message covers the list. */
 function Panes({ topic, search, stream, records, columns, live, onScrolled }: PanesProps) {
   const wanted = useParam('at')
   const producing = useParam('do') === 'produce'
@@ -159,7 +159,11 @@ function Panes({ topic, search, stream, records, columns, live, onScrolled }: Pa
           </div>
         )}
         {at && (
-          <aside className="detail" aria-label="Message">
+          <aside className={`detail ${wanted ? 'chosen' : ''}`} aria-label="Message">
+            <button type="button" className="button back" onClick={() => setParams({ at: '' })}>
+              <ArrowLeft />
+              Back to the list
+            </button>
             <ErrorNote error={chosen.error} />
             {chosen.message && (
               <Detail

@@ -60,7 +60,9 @@ function Form({ topic, replace, done, ...p }: Props) {
   const masked = JSON.stringify(source ?? '').includes('•••')
   const like = source?.truncated || masked ? undefined : source
   const [key, setKey] = useState(like?.key?.text ?? '')
-  const [partition, setPartition] = useState('')
+  // The original's producer may have used another partitioner, so its key stays in its partition.
+  const [chosen, setPartition] = useState<string>()
+  const partition = chosen ?? (like?.key && key === like.key.text ? String(like.partition) : '')
   const [format, setFormat] = useState(initialFormat(topic, like))
   const [text, setText] = useState(() => editable(like?.value))
   const [headers, setHeaders] = useState(like?.headers ?? [])
@@ -92,6 +94,7 @@ function Form({ topic, replace, done, ...p }: Props) {
   }
   const { user } = useSession()
   const byKey = partition === '' ? (preview.data?.partition ?? undefined) : undefined
+  const lands = partition === '' ? byKey : Number(partition)
   const automatic = key ? ['By key', byKey].filter((part) => part !== undefined).join(': ') : 'Any'
   const numbers = Array.from({ length: topic.partitions }, (_, n) => [`${n}`, `${n}`] as const)
   return (
@@ -123,6 +126,12 @@ function Form({ topic, replace, done, ...p }: Props) {
       </div>
       <HeaderFields headers={headers} set={setHeaders} />
       {like && <Origin like={like} text={text} />}
+      {like?.key && key === like.key.text && lands !== undefined && lands !== like.partition && (
+        <Note>
+          The original is in partition {like.partition}. In another partition, the copy does not follow it in order, and
+          cannot replace it.
+        </Note>
+      )}
       {masked && <Note>The chosen message has masked fields, so the form starts empty.</Note>}
       {source?.truncated && <Note>The chosen message is too large to edit here, so the form starts empty.</Note>}
       {preview.data?.warnings.map((warning) => (
