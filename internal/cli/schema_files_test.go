@@ -51,7 +51,7 @@ func TestSchemaFromOlderRegistry(t *testing.T) {
 		{stored, "produce _schemas --json", ""},
 		{"", "schema register old-value FILE", "version 1, id 1"},
 		{"", "topic create old -p 1 -c confluent.value.schema.validation=true", "created"},
-		{`{"a":1}`, "produce old --value-schema FILE", ""},
+		{"{\"a\":1}\r\n \r\n\r\n", "produce old --value-schema FILE", ""}, // with blank lines
 		{"", "consume old -e --decode schema", `{"a":1}`},
 	} {
 		args := strings.Fields(step.command)

@@ -334,11 +334,7 @@ type submission struct {
 
 // unmarshal decodes the request body.
 func (c *call) unmarshal(v any) error {
-	text, err := textfile.Decode(c.Body)
-	if err == nil {
-		err = json.Unmarshal([]byte(text), v)
-	}
-	if err != nil {
+	if err := textfile.UnmarshalJSON(c.Body, v); err != nil {
 		return &Error{codeMalformed, "invalid JSON in the request: " + err.Error()}
 	}
 	return nil

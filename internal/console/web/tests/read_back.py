@@ -3,9 +3,8 @@
 Usage: read_back.py BOOTSTRAP REGISTRY
 """
 
-import struct
 import sys
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from uuid import UUID
 
@@ -27,7 +26,6 @@ from google.protobuf import (
 )
 from google.type import date_pb2, timeofday_pb2
 
-UTC = timezone.utc
 ID = UUID("123e4567-e89b-12d3-a456-426614174000")
 NANOS = 1709213400_123456789
 
@@ -48,7 +46,7 @@ AVRO = {
     "localNanos": NANOS,
     "id": ID,
     "shortId": ID.bytes,
-    "term": struct.pack("<III", 14, 3, 4500),
+    "term": timedelta(days=14 * 30 + 3, seconds=4.5),  # it counts 30 days a month
     "refund": Decimal("0.10"),
     "parts": {"tax": [Decimal("0.19"), None]},
 }
@@ -74,7 +72,7 @@ def payment_class() -> type:
 
 
 def first_value(bootstrap: str, topic: str) -> tuple[bytes, SerializationContext]:
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "python"})
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "python", "log_level": 3})
     consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
     record = consumer.poll(60)
     consumer.close()

@@ -150,6 +150,7 @@ test.describe('on a phone', () => {
   test('tapping a message shows it', async ({ page }, info) => {
     await page.goto('/topics/payments')
     const row = messages(page).nth(2)
+    await row.scrollIntoViewIfNeeded()
     await expect(row.locator('td').last()).toBeInViewport({ ratio: 0.95 })
     expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(390)
     await expectAccessible(page)
