@@ -129,16 +129,20 @@ func (c *Client) withTimeout(ctx context.Context, f func(context.Context) error)
 }
 
 // Placement returns a plan whose starting point is where the replicas will be once any ongoing reassignments have
-// finished. The plan moves no replicas to fenced brokers, whose ids are returned in down.
+// finished. The plan moves no replicas to fenced brokers, whose ids are returned in down, nor to brokers whose log
+// directories are all cordoned.
 func (c *Client) Placement(ctx context.Context) (plan *placement.Plan, down []int32, err error) {
 	cluster, err := c.brokers(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	var brokers []placement.Broker
-	for _, b := range cluster.Brokers {
+	cordoned := c.cordoned(ctx, cluster.Brokers)
+	for i, b := range cluster.Brokers {
 		if b.Fenced {
 			down = append(down, b.ID)
+		}
+		if b.Fenced || cordoned[i] {
 			continue
 		}
 		one := placement.Broker{ID: b.ID}

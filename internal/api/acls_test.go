@@ -70,7 +70,7 @@ func TestACLs(t *testing.T) {
 	const read, write, prefix, every = "TOPIC:LITERAL:orders User:alice * READ ALLOW", "TOPIC:LITERAL:orders User:bob 10.0.0.0/8 WRITE DENY",
 		"TOPIC:PREFIXED:ord User:alice * ALL ALLOW", "TOPIC:LITERAL:* User:* * DESCRIBE ALLOW"
 	if got := createACLs(t, other, read, write, read, prefix, every, "GROUP:LITERAL:g User:alice * READ ALLOW",
-		"TOPIC:LITERAL:orders alice * READ ALLOW", "TOPIC:LITERAL:orders User:alice host READ ALLOW", "CLUSTER:LITERAL:my-cluster User:alice * ALTER ALLOW",
+		"TOPIC:LITERAL:orders alice * READ ALLOW", "TOPIC:LITERAL:orders User:alice 10.0.0.0/33 READ ALLOW", "CLUSTER:LITERAL:my-cluster User:alice * ALTER ALLOW",
 		"TOPIC:MATCH:orders User:alice * READ ALLOW", "TOPIC:LITERAL:"+strings.Repeat("x", 2100)+" User:alice * READ ALLOW"); got !=
 		"NONE NONE NONE NONE NONE NONE INVALID_REQUEST INVALID_REQUEST INVALID_REQUEST INVALID_REQUEST INVALID_REQUEST" {
 		t.Errorf("create: %s", got)

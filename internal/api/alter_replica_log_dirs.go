@@ -93,6 +93,10 @@ func (a *API) findMove(tp kafka.TopicPartition, dir string) (*replica.Partition,
 		return nil, nil, kafka.AsErrorCode(err)
 	}
 	p, code := a.partition(tp.Topic, tp.Partition)
+	// Moving a replica to the directory that it is in cancels a move, and adds nothing to that directory.
+	if a.Replicas.Directories().Cordoned(to) && (p == nil || p.Log() == nil || p.Log().Directory() != to) {
+		return nil, nil, kafka.InvalidReplicaAssignment
+	}
 	if code == kafka.NotLeaderOrFollower {
 		code = kafka.ReplicaNotAvailable // kafka-reassign-partitions retries until the replica has been created
 	}

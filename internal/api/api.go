@@ -106,6 +106,8 @@ type Options struct {
 	LogLevel *slog.LevelVar
 	// MetadataLost reports whether the node has seen newer metadata than the cluster has; it may be nil.
 	MetadataLost func() bool
+	// Ignored returns the settings that have no effect although a user would expect one; it may be nil.
+	Ignored func() []wire.IgnoredSetting
 	// Observe counts requests; it may be nil.
 	Observe Observer
 }
@@ -388,6 +390,10 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	r := &request{session: s, slot: slot, header: h, body: body, throttle: throttle}
 	if row.tokens && !s.mayUseTokens() {
 		r.reply(refusal(body, kafka.DelegationTokenRequestNotAllowed))
+		return nil
+	}
+	if response := s.api.disabledProtocol(body); response != nil {
+		r.reply(response)
 		return nil
 	}
 	if row.controller && !altersLoggers(body) {

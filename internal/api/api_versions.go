@@ -58,18 +58,27 @@ func (a *API) features(resp *kmsg.ApiVersionsResponse, version int16) {
 		if f.Min == 0 && version < 4 {
 			continue // older clients reject a minimum of 0 (KAFKA-17011)
 		}
+		if f.Name == metadata.NoELRFeature {
+			f.Name = metadata.ELRFeature
+		}
 		supported := kmsg.NewApiVersionsResponseSupportedFeature()
 		supported.Name, supported.MinVersion, supported.MaxVersion = f.Name, f.Min, f.Max
 		resp.SupportedFeatures = append(resp.SupportedFeatures, supported)
 	}
 	image := a.Image()
 	resp.FinalizedFeaturesEpoch = image.Offset()
-	image.Features(func(name string, level int16) bool {
-		finalized := kmsg.NewApiVersionsResponseFinalizedFeature()
-		finalized.Name, finalized.MinVersionLevel, finalized.MaxVersionLevel = name, level, level
-		resp.FinalizedFeatures = append(resp.FinalizedFeatures, finalized)
+	add := func(name string, level int16) bool {
+		if name != metadata.NoELRFeature && level > 0 {
+			finalized := kmsg.NewApiVersionsResponseFinalizedFeature()
+			finalized.Name, finalized.MinVersionLevel, finalized.MaxVersionLevel = name, level, level
+			resp.FinalizedFeatures = append(resp.FinalizedFeatures, finalized)
+		}
 		return true
-	})
+	}
+	if image.ClusterID() != "" { // a node that is starting does not know the level yet
+		add(metadata.ELRFeature, image.ELRLevel())
+	}
+	image.Features(add)
 }
 
 // unsupportedAPIVersions answers an ApiVersions request whose version is not supported. The response uses version 0,
@@ -99,5 +108,5 @@ func SupportedFeatures() []metadata.FeatureRange {
 		{Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
 		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}, {Name: kafka.StreamsTagsFeature},
-		{Name: metadata.TimedFeature}}
+		{Name: metadata.TimedFeature}, {Name: metadata.NoELRFeature, Min: 0, Max: 1}}
 }

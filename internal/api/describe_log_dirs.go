@@ -19,7 +19,8 @@ func handleDescribeLogDirs(a *API, r *request) {
 	}
 	directories := a.Replicas.Directories()
 	for _, d := range directories.All() {
-		dir := kmsg.DescribeLogDirsResponseDir{Dir: d.Path(), TotalBytes: -1, UsableBytes: -1}
+		dir := kmsg.DescribeLogDirsResponseDir{Dir: d.Path(), TotalBytes: -1, UsableBytes: -1,
+			IsCordoned: d.Failed() == nil && directories.Cordoned(d)}
 		if d.Failed() != nil {
 			dir.ErrorCode = kafka.KafkaStorageError.Code()
 		} else if total, free, err := d.Usage(); err == nil {

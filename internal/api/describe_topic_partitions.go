@@ -128,6 +128,9 @@ func (r *request) describeTopic(image *metadata.Image, name string, first int32,
 		part.Partition, part.LeaderID, part.LeaderEpoch = p.Number, int32(p.Leader), p.LeaderEpoch
 		part.Replicas, part.ISR, part.OfflineReplicas = nodeIDs(p.Replicas), nodeIDs(p.ISR), offlineReplicas(image, p)
 		part.EligibleLeaderReplicas, part.LastKnownELR = nodeIDs(p.ELR), nodeIDs(p.LastKnownELR)
+		if image.ELRLevel() == 0 && len(p.ISR) == 0 { // Kafka then keeps the last replica in the ISR
+			part.ISR, part.EligibleLeaderReplicas = part.EligibleLeaderReplicas, part.ISR
+		}
 		if p.Leader == kafka.NoNode {
 			part.ErrorCode = kafka.LeaderNotAvailable.Code()
 		}

@@ -9,9 +9,12 @@ import (
 	"go/token"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/gregorhq/gregor/internal/config"
 )
 
 var update = flag.Bool("update", false, "write docs/protocol.md")
@@ -78,7 +81,59 @@ it has an HTTP port.
 	}
 	b.WriteString("\n## Differences\n\nThe [differential test](../test/differential/README.md) compares Gregor's responses with Kafka's. These\ndifferences are deliberate:\n\n")
 	describeDifferences(t, &b)
+	b.WriteString(otherDifferences)
+	describeIgnoredConfigs(&b)
 	return b.String()
+}
+
+const otherDifferences = `
+The test does not cover these:
+
+- **Cordoned directories**: The controller applies a change of ` + "`cordoned.log.dirs`" + ` at once. The key can also be set
+  for all brokers, and an unknown directory in a node's own configuration is a problem instead of a reason not to start.
+  Moving a replica to the cordoned directory that already holds it succeeds, because that cancels a move.
+- **Eligible leader replicas**: When they are turned off, Metadata still shows an empty ISR for a partition whose last
+  in-sync replica is down. Kafka keeps that replica in the ISR.
+- **DescribeShareGroupOffsets**: Gregor has a start offset as soon as a member has fetched from a partition that has or
+  has had records. Kafka has one only after the first acknowledgement or expired lock.
+
+## Ignored configs
+
+Gregor accepts all of Kafka's configs, except for security settings that it does not implement. It ignores those that
+only tune Kafka's threads, buffers and timers. Ignoring the configs below has consequences. While one differs from its
+default, the node logs a warning, and ` + "`gregor status`, `gregor doctor`" + ` and the console show a
+[problem](operations/monitoring.md).
+
+| configs | consequence |
+|--|--|
+`
+
+// describeIgnoredConfigs lists the keys with a consequence in keys.tsv. Keys with the same consequence share a row.
+func describeIgnoredConfigs(b *strings.Builder) {
+	var order []string
+	keys := map[string][]string{}
+	for _, k := range slices.Concat(config.BrokerKeys(), config.TopicKeys(), config.GroupKeys()) {
+		name := "`" + k.Name + "`"
+		switch {
+		case k.Consequence == "" || k.Consequence == "harmless":
+			continue
+		case strings.HasPrefix(k.Name, "remote."):
+			name = "`remote.*`"
+		case !k.Ignored && strings.HasPrefix(k.Name, "ssl."):
+			name = "`ssl.*` as dynamic configs"
+		case !k.Ignored:
+			name += " as a dynamic config"
+		}
+		if keys[k.Consequence] == nil {
+			order = append(order, k.Consequence)
+		}
+		if !slices.Contains(keys[k.Consequence], name) {
+			keys[k.Consequence] = append(keys[k.Consequence], name)
+		}
+	}
+	for _, consequence := range order {
+		fmt.Fprintf(b, "| %s | %s |\n", strings.Join(keys[consequence], ", "), consequence)
+	}
 }
 
 func versions(low, high string) string {

@@ -17,6 +17,9 @@ import (
 // health returns what is wrong with this node's data.
 func (a *API) health() wire.Health {
 	h := wire.Health{Faults: a.Replicas.Faults(), MetadataLost: a.MetadataLost != nil && a.MetadataLost()}
+	if a.Ignored != nil {
+		h.Ignored = a.Ignored()
+	}
 	for _, s := range a.Replicas.Strays() {
 		h.Strays = append(h.Strays, wire.StrayLog{Topic: s.Topic, TopicID: s.TopicID.String(), Partition: s.Partition,
 			Start: s.Start, End: s.End, LeaderEpoch: s.LeaderEpoch, LastEpoch: s.LastEpoch, Size: s.Size, Replaced: a.Replicas.IsReplaced(s)})

@@ -106,8 +106,6 @@ const maxShareID = 1 << 10
 func (r *request) shareRequest(group, member *string, epoch int32, renews bool) (*shareRequest, share.Failure) {
 	a := r.session.api
 	switch {
-	case a.Image().Feature(ShareVersion) == 0:
-		return nil, share.Failure{Code: kafka.UnsupportedVersion, Message: "Share groups are disabled."}
 	case group == nil || *group == "" || len(*group) > maxShareID:
 		return nil, share.Failure{Code: kafka.InvalidRequest, Message: "The group id is missing or too long."}
 	case !r.may(auth.Read, auth.Group, *group):

@@ -114,7 +114,7 @@ type ACL struct {
 	Pattern    PatternType
 	Name       string
 	Principal  string // such as "User:alice", or "User:*" for all principals
-	Host       string // an IP address, a network such as "10.0.0.0/8", or "*" for all addresses
+	Host       string // an IP address, a network such as "10.0.0.0/8", or "*" for all addresses; see NeverMatches
 	Operation  Operation
 	Permission Permission
 }
@@ -139,8 +139,20 @@ func (a *ACL) Validate() error {
 	if _, err := ParsePrincipal(a.Principal); err != nil {
 		return err
 	}
+	if _, err := parseHost(a.Host); err != nil && (a.Host == "" || len(a.Host) > maxHost || strings.Contains(a.Host, "/")) {
+		return err
+	}
+	return nil
+}
+
+// maxHost is the maximum length of an ACL's host. No host name is longer.
+const maxHost = 255
+
+// NeverMatches reports whether the ACL's host is a name, or other text that is neither an address nor a network. Like
+// Kafka, Gregor stores such an ACL, but compares only the addresses of clients.
+func (a *ACL) NeverMatches() bool {
 	_, err := parseHost(a.Host)
-	return err
+	return err != nil
 }
 
 // parseHost returns the addresses that an ACL's host matches. For "*", it returns the zero prefix.

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 )
@@ -33,8 +34,8 @@ func TestValidateACL(t *testing.T) {
 		{"other cluster", func(a *ACL) { a.Type, a.Name = Cluster, "*" }, "use kafka-cluster"},
 		{"no principal type", func(a *ACL) { a.Principal = "alice" }, "invalid principal"},
 		{"no host", func(a *ACL) { a.Host = "" }, "invalid host"},
-		{"host name", func(a *ACL) { a.Host = "localhost" }, "invalid host"},
-		{"partial address", func(a *ACL) { a.Host = "10.0.0" }, "invalid host"},
+		{"host name", func(a *ACL) { a.Host = "localhost" }, ""},
+		{"long host", func(a *ACL) { a.Host = strings.Repeat("h", 256) }, "invalid host"},
 		{"broken network", func(a *ACL) { a.Host = "10.0.0.0/33" }, "invalid host"},
 	} {
 		a := ACL{Topic, Literal, "t", "User:alice", "*", Read, Allow}
@@ -42,6 +43,16 @@ func TestValidateACL(t *testing.T) {
 		if err := a.Validate(); (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: got %v, want %q", test.name, err, test.want)
 		}
+	}
+}
+
+func TestACLWithHostNameNeverMatches(t *testing.T) {
+	c := Client{Principal{"User", "u"}, netip.MustParseAddr("127.0.0.1")}
+	a := NewAuthorizer(Config{AllowIfNoACL: true}, []ACL{{Topic, Literal, "allowed", "User:u", "localhost", Read, Allow},
+		{Topic, Literal, "denied", "User:u", "localhost", Read, Deny}, {Topic, Literal, "denied", "User:u", "*", Read, Allow}})
+	// As in Kafka, the first ACL still counts as an ACL of its topic.
+	if a.Authorize(c, Read, Topic, "allowed") || !a.Authorize(c, Read, Topic, "denied") {
+		t.Error("an ACL with a host name matches a client")
 	}
 }
 

@@ -126,7 +126,9 @@ func (a *Authorizer) change(c *Change) {
 	if c.ACL.Validate() != nil {
 		return
 	}
-	a.addRules(&c.ACL, c.Removed)
+	if !c.ACL.NeverMatches() {
+		a.addRules(&c.ACL, c.Removed)
+	}
 	if a.config.AllowIfNoACL {
 		a.changeRules(subject{resource: c.ACL.Type, all: true}, indexed(&c.ACL), grant{allow: allOperations}, c.Removed)
 	}

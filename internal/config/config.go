@@ -48,6 +48,8 @@ type Key struct {
 	// DescribeConfigs returns unlisted keys only if they are set.
 	Unlisted bool
 	Ignored  bool // the key has no effect in Gregor
+	// Consequence is what follows from ignoring the key, or from ignoring its dynamic values; see ignored.go.
+	Consequence string
 	// Unsupported marks a key that protects or restricts the cluster in Kafka, but that Gregor does not implement. A
 	// broker refuses to start if such a key is set to anything but its default, because the broker would otherwise
 	// silently run without that protection.
@@ -114,6 +116,9 @@ func parseTable(text string) (brokers, topics, groups []*Key) {
 		mode, unlisted := strings.CutSuffix(f[5], ",unlisted")
 		k := &Key{Name: f[1], Type: typeNames[f[2]], Default: f[3], Valid: f[4], Scope: scopes[mode], Unlisted: unlisted, Doc: f[6],
 			Ignored: strings.HasPrefix(f[6], "Ignored: "), Unsupported: strings.HasPrefix(f[6], unsupportedPrefix)}
+		if len(f) > 7 {
+			k.Consequence = f[7]
+		}
 		switch k.Default {
 		case "null":
 			k.Default, k.Null = "", true

@@ -208,7 +208,7 @@ func TestNearest(t *testing.T) {
 // Kafka's own tests set these keys.
 func TestKeysUsedByKafkaTestsAreAccepted(t *testing.T) {
 	notices, err := Static{"log.initial.task.delay.ms": "500", "producer.id.expiration.check.interval.ms": "500", "unclean.leader.election.interval.ms": "5000"}.Check()
-	if err != nil || len(notices) != 3 {
+	if err != nil || len(notices) != 2 {
 		t.Error(notices, err)
 	}
 }

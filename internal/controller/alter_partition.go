@@ -111,7 +111,7 @@ func (m *machine) changeISR(t *metadata.Topic, p *metadata.Partition, isr []kafk
 	least := m.minISR(t, p)
 	next := *p
 	next.ISR, next.ELR = isr, intersect(p.ELR, without(p.Replicas, isr...))
-	if len(isr) >= least {
+	if len(isr) >= m.elrThreshold(least) {
 		next.ELR = nil
 	} else {
 		for _, id := range p.ISR {

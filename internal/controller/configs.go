@@ -164,6 +164,11 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *apiError) {
 		if value == nil && !had || value != nil && had && *value == was {
 			continue
 		}
+		if value != nil && resource.Type == metadata.BrokerResource && e.key == config.CordonedLogDirs {
+			if apiErr := m.checkCordon(resource, *value); apiErr != nil {
+				return nil, apiErr
+			}
+		}
 		switch {
 		case !had:
 			added++

@@ -35,9 +35,10 @@ type Configs interface {
 	// TopicConfigs returns all effective configs of a topic with the given overrides, as in a CreateTopics v5 response
 	// (KIP-525).
 	TopicConfigs(image *metadata.Image, set *metadata.Configs) []kmsg.CreateTopicsResponseTopicConfig
-	// NumPartitions and ReplicationFactor return the defaults for new topics (KIP-464).
+	// NumPartitions and ReplicationFactor return the defaults for new topics (KIP-464). brokers is the number of
+	// brokers that can get replicas.
 	NumPartitions(image *metadata.Image) int32
-	ReplicationFactor(image *metadata.Image) int16
+	ReplicationFactor(image *metadata.Image, brokers int) int16
 	// MinISR returns the effective min.insync.replicas of a topic.
 	MinISR(image *metadata.Image, topic string) int
 	// InternalReplicas returns the replication factor that an internal topic should have if there are enough brokers.

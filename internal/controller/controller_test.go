@@ -89,8 +89,8 @@ func (testConfigs) IsList(_ metadata.ResourceType, key string) bool { return key
 func (testConfigs) Default(_ *metadata.Image, _ metadata.ResourceType, _, key string) string {
 	return map[string]string{"cleanup.policy": "delete", "retention.ms": "604800000"}[key]
 }
-func (testConfigs) NumPartitions(*metadata.Image) int32     { return 2 }
-func (testConfigs) ReplicationFactor(*metadata.Image) int16 { return 1 }
+func (testConfigs) NumPartitions(*metadata.Image) int32          { return 2 }
+func (testConfigs) ReplicationFactor(*metadata.Image, int) int16 { return 1 }
 func (testConfigs) MinISR(i *metadata.Image, topic string) int {
 	n := 1
 	if v, ok := i.Config(metadata.TopicResource, topic, "min.insync.replicas"); ok {

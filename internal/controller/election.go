@@ -98,6 +98,15 @@ func (m *machine) minISR(t *metadata.Topic, p *metadata.Partition) int {
 	return effectiveMinISR(p, m.options.Configs.MinISR(m.image(), t.Name))
 }
 
+// elrThreshold returns the ISR size below which replicas that leave the ISR move to the ELR. That is normally
+// min.insync.replicas. If eligible leader replicas are turned off, only the last in-sync replica stays eligible.
+func (m *machine) elrThreshold(minISR int) int {
+	if m.image().ELRLevel() == 0 {
+		return 1
+	}
+	return minISR
+}
+
 // changeTo returns the record that changes a partition to an outcome, or nil if nothing changes.
 func changeTo(topic kafka.TopicID, p *metadata.Partition, o outcome) *metadata.PartitionChange {
 	c := &metadata.PartitionChange{Topic: topic, Partition: p.Number}

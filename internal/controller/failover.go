@@ -52,7 +52,7 @@ func (m *machine) removeFromISRs(id kafka.NodeID) []metadata.Record {
 				continue
 			}
 			if min == 0 {
-				min = m.options.Configs.MinISR(image, t.Name)
+				min = m.elrThreshold(m.options.Configs.MinISR(image, t.Name))
 			}
 			o := m.electUncleanIfAllowed(t, p, removeFromISR(p, id, min, m.active), stillLive)
 			if p.Leader == id && len(o.isr) > 1 {
@@ -150,7 +150,7 @@ func (m *machine) removeReplicas(id kafka.NodeID) []metadata.Record {
 	var records []metadata.Record
 	image := m.image()
 	image.Topics(func(t *metadata.Topic) bool {
-		min := m.options.Configs.MinISR(image, t.Name)
+		min := m.elrThreshold(m.options.Configs.MinISR(image, t.Name))
 		for _, p := range t.Partitions {
 			if p.Leader != id && !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) {
 				continue

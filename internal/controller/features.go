@@ -28,7 +28,7 @@ func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, reply func(
 					kind = safeDowngrade
 				}
 			}
-			apiErr := m.checkLevel(u.Feature, u.MaxVersionLevel, kind)
+			changes, apiErr := m.setLevel(u.Feature, u.MaxVersionLevel, kind)
 			if seen[u.Feature] {
 				apiErr = errorf(kafka.InvalidRequest, "the request contains feature %q more than once", u.Feature)
 			}
@@ -36,7 +36,9 @@ func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, reply func(
 			if first == nil {
 				first = apiErr
 			}
-			records = append(records, &metadata.FeatureLevel{Name: u.Feature, Level: u.MaxVersionLevel})
+			if first == nil {
+				records = append(records, changes...)
+			}
 		}
 		if first != nil || req.ValidateOnly {
 			return nil
@@ -64,11 +66,49 @@ func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, reply func(
 	})
 }
 
-// checkLevel returns an error if the feature cannot be set to the level. Some features only have level 0; to check that
-// every broker knows such a feature, call checkLevel(name, 0, upgrade).
-func (m *machine) checkLevel(name string, level int16, kind int8) *apiError {
+// setLevel returns the records that change the level of a feature.
+func (m *machine) setLevel(name string, level int16, kind int8) ([]metadata.Record, *apiError) {
+	switch name {
+	case metadata.ELRFeature:
+		return m.setELRLevel(level, kind)
+	case metadata.NoELRFeature:
+		return nil, errorf(kafka.InvalidUpdateVersion, "feature %q is internal; change %s instead", name, metadata.ELRFeature)
+	}
+	return []metadata.Record{&metadata.FeatureLevel{Name: name, Level: level}}, m.checkLevel(name, level, kind)
+}
+
+// setELRLevel turns eligible leader replicas on or off. When they are turned off, only partitions without an ISR keep
+// their ELR, because they would otherwise never have a leader again.
+func (m *machine) setELRLevel(level int16, kind int8) ([]metadata.Record, *apiError) {
+	now := m.image().ELRLevel()
+	if apiErr := checkDirection(metadata.ELRFeature, now, level, kind); apiErr != nil || level == now {
+		return nil, apiErr
+	}
+	if level > 1 {
+		return nil, errorf(kafka.InvalidUpdateVersion, "feature %q has only the levels 0 and 1", metadata.ELRFeature)
+	}
+	records := []metadata.Record{&metadata.FeatureLevel{Name: metadata.NoELRFeature, Level: 1 - level}}
+	if level == 1 {
+		return records, nil
+	}
+	if apiErr := m.checkLevel(metadata.NoELRFeature, 1, upgrade); apiErr != nil {
+		return nil, errorf(kafka.InvalidUpdateVersion, "upgrade all nodes before you turn off %s: %s",
+			metadata.ELRFeature, apiErr.message)
+	}
+	m.image().Topics(func(t *metadata.Topic) bool {
+		for _, p := range t.Partitions {
+			if len(p.ISR) > 0 && len(p.ELR) > 0 {
+				records = append(records, &metadata.PartitionChange{Topic: t.ID, Partition: p.Number, ELR: []kafka.NodeID{}})
+			}
+		}
+		return true
+	})
+	return records, nil
+}
+
+// checkDirection returns an error unless a request of the given upgrade type may change a level from now to level.
+func checkDirection(name string, now, level int16, kind int8) *apiError {
 	bad := func(text string, args ...any) *apiError { return errorf(kafka.InvalidUpdateVersion, text, args...) }
-	now := m.image().Feature(name)
 	switch {
 	case kind != upgrade && kind != safeDowngrade && kind != unsafeDowngrade:
 		return bad("unknown upgrade type %d", kind)
@@ -78,6 +118,16 @@ func (m *machine) checkLevel(name string, level int16, kind int8) *apiError {
 		return bad("feature %q is at level %d; to lower it to %d, request a downgrade", name, now, level)
 	case level > now && kind != upgrade:
 		return bad("feature %q is at level %d; to raise it to %d, request an upgrade", name, now, level)
+	}
+	return nil
+}
+
+// checkLevel returns an error if the feature cannot be set to the level. Some features only have level 0; to check that
+// every broker knows such a feature, call checkLevel(name, 0, upgrade).
+func (m *machine) checkLevel(name string, level int16, kind int8) *apiError {
+	bad := func(text string, args ...any) *apiError { return errorf(kafka.InvalidUpdateVersion, text, args...) }
+	if apiErr := checkDirection(name, m.image().Feature(name), level, kind); apiErr != nil {
+		return apiErr
 	}
 	if !supports(m.options.Features, name, level) {
 		return bad("the active controller does not support level %d of feature %q; upgrade its node", level, name)

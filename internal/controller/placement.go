@@ -67,12 +67,15 @@ func placePartition(ring []*metadata.Broker, first, shift, replicas int) []kafka
 	return chosen
 }
 
-// brokers returns the active brokers, and the registered brokers that are fenced or shutting down.
+// brokers returns the active brokers, and the registered brokers that are fenced or shutting down. It leaves out
+// cordoned brokers, because they must get no new replicas.
 func (m *machine) brokers() (active, inactive []*metadata.Broker) {
 	m.image().Brokers(func(b *metadata.Broker) bool {
-		if b.Active() {
+		switch {
+		case m.cordoned(b):
+		case b.Active():
 			active = append(active, b)
-		} else {
+		default:
 			inactive = append(inactive, b)
 		}
 		return true
@@ -87,7 +90,14 @@ func (m *machine) brokers() (active, inactive []*metadata.Broker) {
 // rolling restart.
 func (m *machine) placeNewPartitions(partitions, replicas int) ([][]kafka.NodeID, *apiError) {
 	active, inactive := m.brokers()
-	if registered := len(active) + len(inactive); registered < replicas {
+	usable, registered := len(active)+len(inactive), 0
+	m.image().Brokers(func(*metadata.Broker) bool { registered++; return true })
+	if usable < registered && (usable < replicas || len(active) == 0) {
+		return nil, errorf(kafka.InvalidReplicationFactor,
+			"Unable to replicate the partition %d time(s): %d of the %d registered broker(s) have all their log "+
+				"directories cordoned, and %d of the others are running.", replicas, registered-usable, registered, len(active))
+	}
+	if registered < replicas {
 		return nil, errorf(kafka.InvalidReplicationFactor,
 			"Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached "+
 				"because only %d broker(s) are registered.", replicas, replicas, registered)

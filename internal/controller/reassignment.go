@@ -85,6 +85,9 @@ func (m *machine) planReassignment(name string, t *metadata.Topic, a kmsg.AlterP
 		if apiErr := m.checkAssignment(target, len(target)); apiErr != nil {
 			return nil, apiErr
 		}
+		if apiErr := m.checkNotCordoned(target, p.Replicas); apiErr != nil {
+			return nil, apiErr
+		}
 		if original := originalReplicas(p); req.Version >= 1 && !req.AllowReplicationFactorChange && len(target) != len(original) {
 			return nil, errorf(kafka.InvalidReplicationFactor, "The replication factor is changed from %d to %d",
 				len(original), len(target))

@@ -81,7 +81,7 @@ func (m *machine) register(r Registration) ([]metadata.Record, *apiError) {
 				b.ID, old.BootSequence, b.BootSequence)
 		}
 		records = m.removeFromISRs(b.ID)
-		b.ExcludedFromQuorum, b.AwaitingReplicas = old.ExcludedFromQuorum, old.AwaitingReplicas
+		b.ExcludedFromQuorum, b.AwaitingReplicas, b.Cordoned = old.ExcludedFromQuorum, old.AwaitingReplicas, old.Cordoned
 		if !sameDirectories(&b, old) {
 			// An empty disk has replaced the old one.
 			if apiErr := m.checkDataLoss(b.ID); apiErr != nil {

@@ -17,6 +17,8 @@ const (
 	tagBootSequence = 10_000 // in a registration request: uint64
 	tagRaftID       = 10_001 // in a registration request: uint64
 	tagMessage      = 10_000 // in a registration response: the error message
+	// LogDirsTag is the field of a heartbeat request that holds LogDirs; see wire.SetTag.
+	LogDirsTag = 10_000
 )
 
 // Serve handles the requests that nodes send to the active controller. It returns false for any other request.
@@ -132,6 +134,7 @@ func (c *Controller) serveHeartbeat(req *kmsg.BrokerHeartbeatRequest, reply func
 	resp.Version = req.Version
 	h := Heartbeat{Broker: kafka.NodeID(req.BrokerID), Epoch: req.BrokerEpoch, Applied: req.CurrentMetadataOffset,
 		WantFence: req.WantFence, WantShutdown: req.WantShutdown, DiskFull: len(req.OfflineLogDirs) > 0}
+	wire.Tag(&req.UnknownTags, LogDirsTag, &h.LogDirs)
 	c.Heartbeat(h, func(r HeartbeatReply, err error) {
 		if err != nil {
 			resp.ErrorCode = kafka.AsErrorCode(err).Code()

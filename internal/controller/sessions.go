@@ -39,6 +39,8 @@ type session struct {
 	shutdownOffset int64         // metadata offset at which the stopping broker no longer led any partition, or -1
 	suspected      bool          // a connection to the broker broke, and the suspect timer is running
 	diskFull       bool          // as of the last heartbeat
+	reported       bool          // the broker has sent this controller a heartbeat
+	logDirs        LogDirs       // as of the last heartbeat
 }
 
 // session returns a broker's session. If this controller has no session for the broker's current epoch, it starts one.
@@ -60,11 +62,12 @@ func (m *machine) alive(b *metadata.Broker) bool {
 // Heartbeat is a broker's heartbeat.
 type Heartbeat struct {
 	Broker       kafka.NodeID
-	Epoch        int64 // the broker's registration epoch
-	Applied      int64 // the metadata offset that the broker has applied
-	WantFence    bool  // the broker cannot serve clients yet
-	WantShutdown bool  // the broker has started a controlled shutdown
-	DiskFull     bool  // the broker can read and delete, but not append
+	Epoch        int64   // the broker's registration epoch
+	Applied      int64   // the metadata offset that the broker has applied
+	WantFence    bool    // the broker cannot serve clients yet
+	WantShutdown bool    // the broker has started a controlled shutdown
+	DiskFull     bool    // the broker can read and delete, but not append
+	LogDirs      LogDirs // zero if the broker runs an older release
 }
 
 // HeartbeatReply is the controller's response to a heartbeat.
@@ -116,21 +119,27 @@ func (m *machine) heartbeat(h Heartbeat) ([]metadata.Record, *apiError) {
 	now := m.options.Runtime.Now()
 	s.interval += (now.Sub(s.lastHeartbeat) - s.interval) / 8
 	s.lastHeartbeat, s.appliedOffset, s.diskFull = now, h.Applied, h.DiskFull
+	s.reported, s.logDirs = true, h.LogDirs
+	return append(m.storeCordon(b), m.changeState(b, h)...), nil
+}
+
+// changeState returns the records that fence, unfence or shut down a broker, or that relieve its full disk.
+func (m *machine) changeState(b *metadata.Broker, h Heartbeat) []metadata.Record {
 	switch {
 	case h.WantShutdown && !b.Fenced && !b.ShuttingDown:
 		change := &metadata.BrokerChange{ID: b.ID, Epoch: b.Epoch, ShuttingDown: metadata.Set}
-		return append(m.removeFromISRs(b.ID), change), nil
+		return append(m.removeFromISRs(b.ID), change)
 	case h.WantShutdown:
-		return nil, nil
+		return nil
 	case h.WantFence && !b.Fenced:
-		return m.fence(b), nil
+		return m.fence(b)
 	case !h.WantFence && b.Fenced && h.Applied >= b.Epoch:
 		unfenced := &metadata.BrokerChange{ID: b.ID, Epoch: b.Epoch, Fenced: metadata.Cleared}
-		return append([]metadata.Record{unfenced}, m.electAfterUnfencing(b.ID)...), nil
+		return append([]metadata.Record{unfenced}, m.electAfterUnfencing(b.ID)...)
 	case h.DiskFull && b.Active():
-		return m.moveLeadersOff(b.ID), nil
+		return m.moveLeadersOff(b.ID)
 	}
-	return nil, nil
+	return nil
 }
 
 func (m *machine) fence(b *metadata.Broker) []metadata.Record {

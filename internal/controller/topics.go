@@ -265,7 +265,8 @@ func (m *machine) newAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.Nod
 		partitions = m.options.Configs.NumPartitions(m.image())
 	}
 	if replicas == -1 {
-		replicas = m.options.Configs.ReplicationFactor(m.image())
+		active, inactive := m.brokers()
+		replicas = m.options.Configs.ReplicationFactor(m.image(), len(active)+len(inactive))
 	}
 	switch {
 	case replicas <= 0:
@@ -301,6 +302,9 @@ func (m *machine) manualAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.
 		}
 		replicas := toNodeIDs(a.Replicas)
 		if apiErr := m.checkAssignment(replicas, len(t.ReplicaAssignment[0].Replicas)); apiErr != nil {
+			return nil, apiErr
+		}
+		if apiErr := m.checkNotCordoned(replicas, nil); apiErr != nil && !adopts(&t.UnknownTags) {
 			return nil, apiErr
 		}
 		assignment[a.Partition] = replicas
@@ -522,6 +526,9 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	for _, a := range t.Assignment {
 		list := toNodeIDs(a.Replicas)
 		if apiErr := m.checkAssignment(list, replicas); apiErr != nil {
+			return nil, apiErr
+		}
+		if apiErr := m.checkNotCordoned(list, nil); apiErr != nil && !adopts(&t.UnknownTags) {
 			return nil, apiErr
 		}
 		assignment = append(assignment, list)

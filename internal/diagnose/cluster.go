@@ -47,6 +47,9 @@ func (s *Snapshot) Problems() []Problem {
 	for _, p := range s.dataProblems() {
 		add(p)
 	}
+	for _, p := range s.ignoredSettings() {
+		add(p)
+	}
 	for i := range s.Connectors {
 		add(s.connector(&s.Connectors[i]))
 		add(s.noTasks(&s.Connectors[i]))

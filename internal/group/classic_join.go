@@ -11,7 +11,7 @@ import (
 // joinGroup handles a JoinGroup request.
 func (m *Machine) joinGroup(d *decision, c Client, req *kmsg.JoinGroupRequest, reply func(*kmsg.JoinGroupResponse)) {
 	fail := func(memberID string, code kafka.ErrorCode) {
-		answerJoin(d, memberID, reply, joinFailed(memberID, code))
+		answerJoin(d, reply, joinFailed(memberID, code))
 	}
 	g, isClassic := m.groups[req.Group].(*classicGroup)
 	instance := ""
@@ -27,7 +27,7 @@ func (m *Machine) joinGroup(d *decision, c Client, req *kmsg.JoinGroupRequest, r
 	streams, isStreams := m.groups[req.Group].(*streamsGroup)
 	switch {
 	case isShare, isStreams && len(streams.members) > 0:
-		fail(req.MemberID, kafka.InconsistentGroupProtocol)
+		fail("", kafka.InconsistentGroupProtocol)
 		return
 	case ok && len(consumers.members) > 0:
 		consumers.joinClassic(d, c, req, reply)
@@ -146,13 +146,13 @@ func (g *classicGroup) rejoin(
 		code = kafka.UnknownMemberID
 	}
 	if code != kafka.None {
-		answerJoin(d, req.MemberID, reply, joinFailed(req.MemberID, code))
+		answerJoin(d, reply, joinFailed(req.MemberID, code))
 		return
 	}
 	// A member that rejoins with unchanged protocols may have lost the last response, so it gets the same response
 	// again. The exception is the leader of a stable group, which rejoins in order to request a rebalance.
 	if m.matches(req.Protocols) && (g.state == completingRebalance || g.state == stable && g.leader != m.id) {
-		answerJoin(d, m.id, reply, g.joinResponse(m))
+		answerJoin(d, reply, g.joinResponse(m))
 		return
 	}
 	m.update(c, req)

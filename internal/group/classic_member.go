@@ -79,7 +79,7 @@ func (m *member) parkJoin(d *decision, reply func(*kmsg.JoinGroupResponse)) {
 // finishJoin answers the member's JoinGroup request, if one is waiting.
 func (m *member) finishJoin(d *decision, resp *kmsg.JoinGroupResponse) {
 	if m.replyJoin != nil {
-		answerJoin(d, m.id, m.replyJoin, resp)
+		answerJoin(d, m.replyJoin, resp)
 		m.replyJoin = nil
 	}
 }
@@ -89,15 +89,17 @@ func (m *member) failJoin(d *decision, code kafka.ErrorCode) {
 }
 
 // answerJoin answers a JoinGroup request once all records that the coordinator has written so far are committed.
-func answerJoin(d *decision, memberID string, reply func(*kmsg.JoinGroupResponse), resp *kmsg.JoinGroupResponse) {
+func answerJoin(d *decision, reply func(*kmsg.JoinGroupResponse), resp *kmsg.JoinGroupResponse) {
 	d.Answer(func(err error) {
 		if err != nil {
-			resp = joinFailed(memberID, statemachine.CoordinatorError(err))
+			resp = joinFailed("", statemachine.CoordinatorError(err))
 		}
 		reply(resp)
 	})
 }
 
+// joinFailed returns the response for an error. As in Kafka, memberID is empty if the group is not a classic group,
+// if the coordinator cannot handle the request or store its result, and if the member has been removed while it waited.
 func joinFailed(memberID string, code kafka.ErrorCode) *kmsg.JoinGroupResponse {
 	resp := kmsg.NewPtrJoinGroupResponse()
 	resp.ErrorCode, resp.MemberID, resp.Generation = code.Code(), strings.Clone(memberID), -1
@@ -177,7 +179,7 @@ func (g *classicGroup) removeMember(d *decision, m *member) {
 	m.session.clear()
 	g.use(-m.bytes)
 	m.bytes = 0
-	m.failJoin(d, kafka.UnknownMemberID)
+	m.finishJoin(d, joinFailed("", kafka.UnknownMemberID))
 	m.finishSync(d, syncFailed(kafka.UnknownMemberID))
 	delete(g.byID, m.id)
 	delete(g.unsynced, m.id)

@@ -47,5 +47,5 @@ func (g *classicGroup) replaceStatic(
 		// member id as the leader. The client then concludes that it is a follower, and does not send a new assignment.
 		resp.LeaderID, resp.Members = formerLeader, nil
 	}
-	answerJoin(d, m.id, reply, resp)
+	answerJoin(d, reply, resp)
 }

@@ -95,12 +95,9 @@ func (g *classicGroup) assignmentNotStored(generation int32) {
 	})
 }
 
-// syncResponse returns the SyncGroup response for an assignment. Members that the leader left out have a zero-length
-// assignment, which some consumers cannot decode, so consumers are sent a properly encoded empty assignment instead.
+// syncResponse returns the SyncGroup response for an assignment. The assignment is opaque. As in Kafka, a member that
+// the leader has left out gets zero bytes.
 func (g *classicGroup) syncResponse(assignment []byte) *kmsg.SyncGroupResponse {
-	if len(assignment) == 0 && g.protocolType == consumerProtocol {
-		assignment = []byte{0, 0, 0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff} // version 0, no topics, no user data
-	}
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.ProtocolType, resp.Protocol = kmsg.StringPtr(g.protocolType), kmsg.StringPtr(g.protocol)
 	resp.MemberAssignment = append([]byte{}, assignment...)

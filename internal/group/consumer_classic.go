@@ -19,7 +19,7 @@ import (
 
 // joinClassic handles a JoinGroup request for a non-empty consumer group.
 func (g *consumerGroup) joinClassic(d *decision, from Client, req *kmsg.JoinGroupRequest, reply func(*kmsg.JoinGroupResponse)) {
-	fail := func(code kafka.ErrorCode) { answerJoin(d, req.MemberID, reply, joinFailed(req.MemberID, code)) }
+	fail := func(code kafka.ErrorCode) { answerJoin(d, reply, joinFailed("", code)) }
 	if code := g.checkJoin(req); code != kafka.None {
 		fail(code)
 		return
@@ -49,7 +49,7 @@ func (g *consumerGroup) joinClassic(d *decision, from Client, req *kmsg.JoinGrou
 		c.commit(d)
 		d.Answer(func(error) { g.expectSync(resp.MemberID) })
 	}
-	answerJoin(d, resp.MemberID, reply, resp)
+	answerJoin(d, reply, resp)
 }
 
 // checkJoin returns an error if a client cannot join as a classic member.

@@ -35,6 +35,12 @@ func NewService(rt loop.Runtime, config Config, topics Topics, logger *slog.Logg
 	})}
 }
 
+// ConsumerEnabled reports whether groups can use the consumer protocol (KIP-848).
+func (s *Service) ConsumerEnabled() bool { return s.config.Consumer.Enabled() }
+
+// StreamsEnabled reports whether there can be streams groups (KIP-1071).
+func (s *Service) StreamsEnabled() bool { return s.checkStreamsEnabled() == nil }
+
 // TopicsDeleted deletes the offsets of topics that no longer exist.
 func (s *Service) TopicsDeleted(topics ...string) {
 	if len(topics) == 0 {

@@ -21,7 +21,8 @@ func (s *Service) JoinGroup(c Client, req *kmsg.JoinGroupRequest, reply func(*km
 	case session < s.config.MinSessionTimeout || session > s.config.MaxSessionTimeout:
 		fail(kafka.InvalidSessionTimeout)
 	default:
-		s.Decide(req.Group, func(m *Machine, d *decision) { m.joinGroup(d, c, req, answer) }, fail)
+		s.Decide(req.Group, func(m *Machine, d *decision) { m.joinGroup(d, c, req, answer) },
+			func(code kafka.ErrorCode) { answer(joinFailed("", code)) })
 	}
 }
 

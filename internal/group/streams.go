@@ -180,6 +180,6 @@ type StreamsSettings struct {
 	InitialRebalanceDelay time.Duration // streams.initial.rebalance.delay.ms
 	Standbys              int           // streams.num.standby.replicas
 	RackAwareTags         []string      // streams.rack.aware.assignment.tags
-	TaskOffsetInterval    time.Duration // group.streams.task.offset.interval.ms
-	AcceptableRecoveryLag int64         // group.streams.acceptable.recovery.lag
+	TaskOffsetInterval    time.Duration // streams.task.offset.interval.ms
+	AcceptableRecoveryLag int64         // streams.acceptable.recovery.lag
 }

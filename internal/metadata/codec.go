@@ -136,7 +136,7 @@ func versionOf(r Record) byte {
 func newestVersion(kind recordType) byte {
 	switch kind {
 	case typeRegisterBroker, typeBrokerChange:
-		return 2
+		return 3
 	}
 	return 0
 }

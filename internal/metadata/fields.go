@@ -38,12 +38,18 @@ func (r *RegisterBroker) encode(e *encoder) {
 		e.uint(b.RaftID)
 		e.bool(b.ExcludedFromQuorum)
 	}
-	if b.AwaitingReplicas {
+	if b.AwaitingReplicas || b.Cordoned {
+		e.bool(b.AwaitingReplicas)
+	}
+	if b.Cordoned {
 		e.bool(true)
 	}
 }
 
 func (r *RegisterBroker) version() byte {
+	if r.Broker.Cordoned {
+		return 3 | skippable
+	}
 	if r.Broker.AwaitingReplicas {
 		return 2 | skippable
 	}
@@ -82,6 +88,9 @@ func (r *RegisterBroker) decode(d *decoder) {
 	if d.version >= 2 {
 		b.AwaitingReplicas = d.bool()
 	}
+	if d.version >= 3 {
+		b.Cordoned = d.bool()
+	}
 }
 
 func (r *UnregisterBroker) encode(e *encoder) { e.int(int64(r.ID)); e.int(r.Epoch) }
@@ -96,12 +105,18 @@ func (r *BrokerChange) encode(e *encoder) {
 	if r.version() != 0 {
 		e.int(int64(r.ExcludedFromQuorum))
 	}
-	if r.AwaitingReplicas != Unchanged {
+	if r.AwaitingReplicas != Unchanged || r.Cordoned != Unchanged {
 		e.int(int64(r.AwaitingReplicas))
+	}
+	if r.Cordoned != Unchanged {
+		e.int(int64(r.Cordoned))
 	}
 }
 
 func (r *BrokerChange) version() byte {
+	if r.Cordoned != Unchanged {
+		return 3 | skippable
+	}
 	if r.AwaitingReplicas != Unchanged {
 		return 2 | skippable
 	}
@@ -122,6 +137,9 @@ func (r *BrokerChange) decode(d *decoder) {
 	}
 	if d.version >= 2 {
 		r.AwaitingReplicas = FlagChange(d.int(8))
+	}
+	if d.version >= 3 {
+		r.Cordoned = FlagChange(d.int(8))
 	}
 }
 

@@ -266,6 +266,16 @@ const QuotaFeature = "client.quotas"
 // level 0.
 const TimedFeature = "timed.delivery"
 
+// ELRFeature is Kafka's feature for eligible leader replicas (KIP-966). Clients see and change it, but the metadata
+// holds its opposite, NoELRFeature: clusters have always had eligible leader replicas without a finalized level.
+const (
+	ELRFeature   = "eligible.leader.replicas.version"
+	NoELRFeature = "eligible.leader.replicas.disabled"
+)
+
+// ELRLevel returns the level of ELRFeature.
+func (i *Image) ELRLevel() int16 { return 1 - i.Feature(NoELRFeature) }
+
 // QuotaVersion returns a number that changes whenever client quotas change. It is 0 only if there are no quotas.
 func (i *Image) QuotaVersion() int64 { return i.quotaVersion }
 
@@ -392,6 +402,8 @@ type Broker struct {
 	// AwaitingReplicas brokers have joined a cluster that already had partitions. The controller has not yet moved
 	// their share of the replicas to them.
 	AwaitingReplicas bool
+	// Cordoned brokers get no new replicas, because all their log directories are cordoned (KIP-1066).
+	Cordoned bool
 }
 
 // Active reports whether the broker can lead partitions: it is registered, not fenced, and not shutting down.

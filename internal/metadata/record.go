@@ -75,6 +75,7 @@ type BrokerChange struct {
 	Directories        []DirectoryID // nil for no change
 	ExcludedFromQuorum FlagChange
 	AwaitingReplicas   FlagChange
+	Cordoned           FlagChange
 }
 
 // TopicRecord creates a topic without partitions.

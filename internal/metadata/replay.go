@@ -123,6 +123,7 @@ func (d *Delta) changeBroker(r *BrokerChange) {
 	b.ShuttingDown = r.ShuttingDown.apply(b.ShuttingDown)
 	b.ExcludedFromQuorum = r.ExcludedFromQuorum.apply(b.ExcludedFromQuorum)
 	b.AwaitingReplicas = r.AwaitingReplicas.apply(b.AwaitingReplicas)
+	b.Cordoned = r.Cordoned.apply(b.Cordoned)
 	if r.Directories != nil {
 		b.Directories = r.Directories
 	}

@@ -49,6 +49,8 @@ func ms(n int64) time.Duration {
 func newBackgroundTasks(n *Node, l config.Layers) *backgroundTasks {
 	b := &backgroundTasks{node: n}
 	b.add("retention", ms(l.Int("log.retention.check.interval.ms")), n.Replicas.Retain)
+	b.add("producers", ms(l.Int("producer.id.expiration.check.interval.ms")), n.Replicas.ExpireProducers)
+	b.add("ignored settings", ignoredInterval, func() { n.ignored.list() })
 	b.add("removal", min(max(ms(l.Int("log.segment.delete.delay.ms")), minRemovalInterval), maxRemovalInterval), n.Replicas.RemoveDeleted)
 	b.add("checkpoint", ms(l.Int("log.flush.offset.checkpoint.interval.ms")), func() {
 		n.Replicas.Checkpoint()
@@ -63,7 +65,11 @@ func newBackgroundTasks(n *Node, l config.Layers) *backgroundTasks {
 		b.add("probe", probeInterval, n.directories.Probe)
 	}
 	if l.Bool("log.cleaner.enable") {
-		b.add("compaction", ms(l.Int("log.cleaner.backoff.ms")), n.Replicas.Clean)
+		b.add("compaction", ms(l.Int("log.cleaner.backoff.ms")), func() {
+			if n.layers.of(n.Image(), "").Int("log.cleaner.threads") > 0 {
+				n.Replicas.Clean()
+			}
+		})
 	}
 	if every := l.Int("log.flush.interval.ms"); every > 0 && every < math.MaxInt64 {
 		b.add("flush", ms(every), n.Replicas.Flush)

@@ -135,17 +135,12 @@ const maxDefaultReplicas = 3
 // ReplicationFactor returns the replication factor for topics whose creation request does not specify it:
 // default.replication.factor if it is set, and otherwise the number of nodes, up to 3 (docs/decisions/0031). Gregor
 // does not use Kafka's default of 1, because a single disk failure would then lose a topic's data.
-func (c configs) ReplicationFactor(image *metadata.Image) int16 {
+func (c configs) ReplicationFactor(image *metadata.Image, brokers int) int16 {
 	l, key := c.layers.of(image, ""), config.BrokerKey("default.replication.factor")
 	if l.Values(key, false)[0].Source != config.FromDefault {
 		return int16(l.Int(key.Name))
 	}
-	registered := 0
-	image.Brokers(func(*metadata.Broker) bool {
-		registered++
-		return registered < maxDefaultReplicas
-	})
-	return int16(max(1, registered))
+	return int16(max(1, min(brokers, maxDefaultReplicas)))
 }
 
 func (c configs) MinISR(image *metadata.Image, topic string) int {
@@ -229,7 +224,9 @@ func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
 	delta := metadata.Empty().Delta()
 	delta.Replay(0, &metadata.ClusterID{ID: clusterID})
 	for _, f := range api.SupportedFeatures() {
-		delta.Replay(0, &metadata.FeatureLevel{Name: f.Name, Level: f.Max})
+		if f.Name != metadata.NoELRFeature {
+			delta.Replay(0, &metadata.FeatureLevel{Name: f.Name, Level: f.Max})
+		}
 	}
 	err := delta.Image().Snapshot(n.o.Runtime.Now().UnixMilli(), func(batch []byte) error {
 		batches = append(batches, bytes.Clone(batch))

@@ -43,8 +43,8 @@ func (n *Node) streamsGroupConfig(l config.Layers) group.StreamsConfig {
 				InitialRebalanceDelay: ms(g.Int("streams.initial.rebalance.delay.ms")),
 				Standbys:              int(g.Int("streams.num.standby.replicas")),
 				RackAwareTags:         g.List("streams.rack.aware.assignment.tags"),
-				TaskOffsetInterval:    ms(l.Int("group.streams.task.offset.interval.ms")),
-				AcceptableRecoveryLag: l.Int("group.streams.acceptable.recovery.lag"),
+				TaskOffsetInterval:    ms(g.Int("streams.task.offset.interval.ms")),
+				AcceptableRecoveryLag: g.Int("streams.acceptable.recovery.lag"),
 			}
 		},
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // lifecycle registers the node as a broker, sends heartbeats to the active controller, and performs the controlled
@@ -141,6 +142,7 @@ func (l *lifecycle) heartbeat() {
 	request.BrokerID, request.BrokerEpoch = int32(l.node.id), l.epoch
 	request.CurrentMetadataOffset = l.node.publisher.Image().Offset()
 	request.WantShutdown = l.shuttingDown != nil
+	wire.SetTag(&request.UnknownTags, controller.LogDirsTag, l.node.logDirs)
 	for _, d := range l.node.directories.All() {
 		if !d.Full() || d.Failed() != nil {
 			continue
@@ -193,6 +195,7 @@ func (l *lifecycle) heartbeatDelay() time.Duration {
 
 func (l *lifecycle) serve() {
 	l.node.serving.Store(true)
+	l.node.ignored.list() // logs them
 	if l.ready != nil && l.node.serves() {
 		l.ready()
 	}

@@ -137,6 +137,8 @@ type Node struct {
 	newCluster       *newCluster
 	background       *backgroundTasks
 	loss             metadataLoss
+	ignored          ignoredSettings
+	logDirs          controller.LogDirs
 	// reserve is the space for the writes that lead out of a full disk, in the first log directory.
 	reserve *vfs.Reserve
 }
@@ -156,6 +158,7 @@ func Open(o Options) (*Node, error) {
 	n := &Node{o: o, id: kafka.NodeID(static.Int("node.id")), logger: o.Logger}
 	n.layers = layers{node: n.id, static: o.Config}
 	n.loss.node, n.reserve = n, storage.NewReserve(o.FS, o.logDirs()[0])
+	n.ignored.node, n.logDirs = n, o.describeLogDirs()
 	n.follower = metadata.NewFollower()
 	var err error
 	if n.authorizer, err = newAuthorizer(static, n.follower.Image); err != nil {
@@ -329,7 +332,7 @@ func (n *Node) connect(static config.Layers) {
 		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serves, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,
 		RackAware: static.String("replica.selector.class") == rackAwareSelector, Telemetry: n.o.Telemetry,
-		Logger: n.logger, LogLevel: n.o.LogLevel, MetadataLost: n.loss.found.Load,
+		Logger: n.logger, LogLevel: n.o.LogLevel, MetadataLost: n.loss.found.Load, Ignored: n.ignored.list,
 		Quotas: quota.NewLedger(time.Duration(static.Int("quota.window.size.seconds"))*time.Second,
 			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
 	})

@@ -92,6 +92,7 @@ func (p *publisher) next() {
 	p.queue = p.queue[1:]
 	p.mu.Unlock()
 	image := delta.Image()
+	p.node.applyCordon(image)
 	p.node.Replicas.Apply(delta, topicSettings{p.node.layers, image, p.node.o.CheckRecords}, func() { p.applied(delta, image) })
 }
 

@@ -82,7 +82,7 @@ func (testConfigs) TopicConfigs(*metadata.Image, *metadata.Configs) []kmsg.Creat
 	return nil
 }
 func (testConfigs) NumPartitions(*metadata.Image) int32          { return 1 }
-func (testConfigs) ReplicationFactor(*metadata.Image) int16      { return 3 }
+func (testConfigs) ReplicationFactor(*metadata.Image, int) int16 { return 3 }
 func (c testConfigs) MinISR(*metadata.Image, string) int         { return c.cluster.settings.MinInsync }
 func (testConfigs) InternalReplicas(*metadata.Image, string) int { return 0 }
 

@@ -35,6 +35,21 @@ func (m *Manager) Retain() {
 	})
 }
 
+// ExpireProducers drops the state of the producers that have not written for producer.id.expiration.ms.
+func (m *Manager) ExpireProducers() {
+	if !m.registered.Load() {
+		return // as in Retain
+	}
+	now := m.now()
+	m.Partitions(func(p *Partition) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if log := p.log.Load(); log != nil && !log.Offline() && !p.deleted {
+			log.ExpireProducers(now)
+		}
+	})
+}
+
 // RemoveDeleted removes the files of deleted topics and segments, after file.delete.delay.ms. If a disk is almost
 // full, it first applies retention, which otherwise runs only every few minutes.
 func (m *Manager) RemoveDeleted() {

@@ -94,6 +94,14 @@ func (p *partition) acquire(holder *member, b *budget, result *Result) {
 	for reads := 0; err == nil && reads < maxReads && a.wantsMore(); reads++ {
 		err = a.read()
 	}
+	for _, r := range result.Acquired {
+		if r.Count == 1 {
+			p.window.markBatch(r.First, r.Last)
+		}
+	}
+	if a.isolating {
+		b.records = 0
+	}
 	if len(result.Acquired) > 0 && holder.holds[p.id] == nil {
 		holder.holds[p.id], p.holders = p, append(p.holders, holder)
 	}
@@ -122,6 +130,10 @@ type acquisition struct {
 	batches int   // headers read so far
 	skipped bool  // offsets without deliverable records have been archived
 	done    bool
+
+	// If isolating is set, the fetch gets nothing but records that keep failing, up to the offset isolateTo.
+	isolating bool
+	isolateTo int64
 }
 
 func (a *acquisition) wantsMore() bool {
@@ -237,35 +249,40 @@ func (a *acquisition) takeTo(last int64, took bool) bool {
 		if a.budget.strict {
 			n = min(n, int64(a.budget.records))
 		}
-		alone := a.isolate(r.count, &n)
-		if n <= 0 || alone && (took || len(a.result.Acquired) > 0 || !a.budget.empty) {
+		if limit := a.isolation(r); limit > 0 && !a.isolating {
+			if len(a.result.Acquired) > 0 || !a.budget.empty {
+				n = 0
+			} else {
+				a.isolating, a.isolateTo = true, min(r.last, r.first+limit-1)
+			}
+		}
+		if a.isolating {
+			n = min(n, a.isolateTo-r.first+1)
+		}
+		if n <= 0 {
 			a.done = true
 			break
 		}
 		a.take(r.first, r.first+n-1, r.count+1, !took)
-		if took = true; alone {
-			a.done, a.budget.records = true, 0
-		}
+		took, a.done = true, a.isolating && r.first+n > a.isolateTo
 	}
 	return took
 }
 
-// isolate reports whether a range of records must be delivered separately from all other records, given that count
-// deliveries of the range have already failed. If so, it also reduces *n, the number of records to deliver. If a record
-// crashes its consumer, the records that were delivered with it fail too. As in Kafka, records that keep failing are
-// therefore delivered in halves, then in quarters, and on their last attempt one by one.
-func (a *acquisition) isolate(count int16, n *int64) bool {
+// isolation returns how many records of a run may be delivered together, apart from all other records, or 0 if the run
+// needs no special treatment. If a record crashes its consumer, the records that were delivered with it fail too. As in
+// Kafka, records that keep failing are therefore delivered in halves of their first delivery, then in quarters, and on
+// their last attempt one by one.
+func (a *acquisition) isolation(r run) int64 {
 	limit := a.settings.DeliveryLimit
 	threshold := max(2, (limit+1)/2)
 	switch {
-	case count < threshold || *n <= 0:
-		return false
-	case count >= limit-1:
-		*n = 1
-	default:
-		*n = max(1, *n>>(count-threshold+1))
+	case r.count < threshold:
+		return 0
+	case r.count >= limit-1:
+		return 1
 	}
-	return true
+	return max(1, int64(r.batch)>>(r.count-threshold+1))
 }
 
 // take acquires records. newBatch is set if they are the first ones that it takes from their batch.

@@ -14,6 +14,10 @@ import (
 
 type describedPartition = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition
 
+// nothingDelivered is stored as the number of completed records while a group waits at offset 0 for its first record.
+// Kafka stores nothing at all in that state. It sets such a group apart from one that an operator has moved to offset 0.
+const nothingDelivered = -1
+
 // DescribeOffsets returns the start offsets and the lag of a group in the given partitions. This node does not have to
 // lead them. The lag is the number of records whose delivery is not complete yet. A start offset or lag that is unknown
 // is -1.
@@ -46,8 +50,14 @@ func (m *Manager) DescribeOffsets(
 					if results[i].ErrorCode = s.Code.Code(); s.Code != kafka.None || s.Start < 0 {
 						continue
 					}
+					end, ok := ends[names[i]]
+					if s.Start == 0 && s.Complete == nothingDelivered {
+						if s.Complete = 0; ok && end == 0 {
+							continue // as in Kafka, a partition that has never had a record has no offset
+						}
+					}
 					results[i].StartOffset, results[i].LeaderEpoch = s.Start, s.LeaderEpoch
-					if end, ok := ends[names[i]]; ok && s.Complete >= 0 {
+					if ok && s.Complete >= 0 {
 						results[i].Lag = max(end-s.Start-int64(s.Complete), 0)
 					}
 				}

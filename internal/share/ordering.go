@@ -77,7 +77,7 @@ func (p *partition) inKeyOrder(candidates []run) ([]run, error) {
 				if n := len(free) - 1; n >= 0 && free[n].last+1 == offset && free[n].count == s.count {
 					free[n].last = offset
 				} else {
-					free = append(free, run{offset, offset, s.count})
+					free = append(free, run{offset, offset, s.count, s.batch})
 				}
 			}
 			blocked[hash] = true

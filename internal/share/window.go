@@ -31,8 +31,11 @@ type status struct {
 	holder *member // the member that has acquired the records, if any
 	// until is when the lock of acquired records expires, or when available records can be delivered again. It is in
 	// Unix nanoseconds, and 0 if it does not apply.
-	until    int64
-	count    int16 // deliveries so far
+	until int64
+	count int16 // deliveries so far
+	// batch is the number of records that were first delivered together with these; see acquisition.isolation. It is 0
+	// for records that have not been delivered, or are done.
+	batch    int16
 	state    sharestate.Delivery
 	dirty    bool // the share coordinator does not know this status yet
 	rejected bool // the records are archiving because of a rejection, not the delivery limit
@@ -60,6 +63,9 @@ func newWindow(start int64, stored []sharestate.Batch, s *Settings, now time.Tim
 			st.state, st.count, st.rejected = b.State, b.Count, b.State == archiving && b.Count < s.DeliveryLimit
 			if b.State == available || b.State == acquired {
 				st.state, st.until = available, redeliveryTime(b.Count, s, now)
+				if b.Count > 0 {
+					st.batch = int16(min(b.Last-b.First+1, maxWindow))
+				}
 			}
 		})
 	}
@@ -135,6 +141,11 @@ func (w *window) acquire(first, last int64, holder *member, until int64) {
 	})
 }
 
+// markBatch records that a range of records has been delivered together, for the first time.
+func (w *window) markBatch(first, last int64) {
+	w.change(first, last, func(st *status) { st.batch = int16(min(last-first+1, maxWindow)) })
+}
+
 // skip archives the available offsets in a range, because they have no records to deliver.
 func (w *window) skip(first, last int64) {
 	w.change(first, last, func(st *status) {
@@ -150,7 +161,7 @@ func (st *status) release(s *Settings, now time.Time) {
 		st.giveUp(s, false)
 		return
 	}
-	*st = status{state: available, count: st.count, until: redeliveryTime(st.count, s, now), dirty: true}
+	*st = status{state: available, count: st.count, batch: st.batch, until: redeliveryTime(st.count, s, now), dirty: true}
 }
 
 // giveUp archives records. If the group has a dead letter topic, they stay in the archiving state until their dead
@@ -293,6 +304,9 @@ func (w *window) takeChanges() sharestate.State {
 		}
 	}
 	change.Complete, w.dirty = int32(min(complete, 1<<31-1)), false
+	if w.end() == 0 {
+		change.Complete = nothingDelivered
+	}
 	return change
 }
 
@@ -309,6 +323,7 @@ func (w *window) restoreChanges() {
 type run struct {
 	first, last int64
 	count       int16 // deliveries so far
+	batch       int16 // see status.batch
 }
 
 // deliverable appends the records below limit that can be acquired now.
@@ -320,10 +335,10 @@ func (w *window) deliverable(to []run, limit int64) []run {
 		if s.state != available || s.until != 0 {
 			continue
 		}
-		if n := len(to) - 1; n >= 0 && to[n].last+1 == s.first && to[n].count == s.count {
+		if n := len(to) - 1; n >= 0 && to[n].last+1 == s.first && to[n].count == s.count && to[n].batch == s.batch {
 			to[n].last = min(s.last, limit-1)
 		} else {
-			to = append(to, run{s.first, min(s.last, limit-1), s.count})
+			to = append(to, run{s.first, min(s.last, limit-1), s.count, s.batch})
 		}
 	}
 	return to

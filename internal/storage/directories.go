@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/loop"
@@ -33,6 +34,8 @@ type Directories struct {
 	all        []*Directory // those that could be opened, in the configured order; they may have failed since
 	unopened   []Unopened
 	placements *placements
+
+	cordoned atomic.Pointer[[]string] // see Cordon
 
 	creating sync.Mutex // held while a directory is chosen for a new log, until logCount includes that log
 }
@@ -108,6 +111,15 @@ func (s *Directories) Unopened() []Unopened { return s.unopened }
 // Online returns the directories that have not failed.
 func (s *Directories) Online() []*Directory {
 	return slices.DeleteFunc(slices.Clone(s.all), func(d *Directory) bool { return d.Failed() != nil })
+}
+
+// Cordon sets the paths of the directories that get no new logs (KIP-1066). Their existing logs are not affected.
+func (s *Directories) Cordon(paths []string) { s.cordoned.Store(&paths) }
+
+// Cordoned reports whether a directory is cordoned.
+func (s *Directories) Cordoned(d *Directory) bool {
+	paths := s.cordoned.Load()
+	return paths != nil && slices.Contains(*paths, d.path)
 }
 
 // Find returns the directory with the given path. It returns kafka.LogDirNotFound if the path is not a log directory,
@@ -230,12 +242,16 @@ func (d *Directory) has(tp kafka.TopicPartition) (bool, error) {
 	return err == nil || last.recoveryPoint > 0 || last.highWatermark > 0, nil
 }
 
-// createLog creates a log in the directory with the fewest logs, preferring those that are not full.
+// createLog creates a log in the directory with the fewest logs, preferring those that are not full. It uses a
+// cordoned directory only if no other is online: the controller has assigned the replica, so the log has to exist.
 func (s *Directories) createLog(tp kafka.TopicPartition, id kafka.TopicID, o Options) (*Log, RecoveryReport, error) {
 	s.creating.Lock()
 	defer s.creating.Unlock()
-	best := s.First()
-	for _, d := range s.Online() {
+	best, candidates := s.First(), s.Online()
+	if open := slices.DeleteFunc(slices.Clone(candidates), s.Cordoned); len(open) > 0 && len(open) < len(candidates) {
+		best, candidates = open[0], open
+	}
+	for _, d := range candidates {
 		full, bestFull := d.LowOnSpace(), best.LowOnSpace()
 		if bestFull && !full || full == bestFull && d.logCount() < best.logCount() {
 			best = d

@@ -48,7 +48,32 @@ type Health struct {
 	Strays []StrayLog     `json:"strays,omitempty"`
 	// MetadataLost is set if the node has seen newer metadata than the cluster had when the node started.
 	MetadataLost bool `json:"metadata_lost,omitempty"`
+	// Ignored lists the settings that have no effect on the node although a user would expect one.
+	Ignored []IgnoredSetting `json:"ignored,omitempty"`
 }
+
+// IgnoredSetting is a config that a node ignores, or the hosts of ACLs that never match. It holds no config value.
+type IgnoredSetting struct {
+	Scope SettingScope `json:"scope"`
+	Key   string       `json:"key"`
+	// Count is the number of topics, groups or ACLs with the setting. Names are the first of these topics or groups, or
+	// the first hosts.
+	Count       int      `json:"count"`
+	Names       []string `json:"names,omitempty"`
+	Consequence string   `json:"consequence"` // a sentence without a capital and a full stop
+}
+
+// SettingScope says where a setting was made.
+type SettingScope string
+
+const (
+	AtStart      SettingScope = "start"
+	OfBroker     SettingScope = "broker"
+	OfAllBrokers SettingScope = "broker-defaults"
+	OfTopics     SettingScope = "topic"
+	OfGroups     SettingScope = "group"
+	OfACLs       SettingScope = "acl"
+)
 
 // FaultKind says how a replica is affected.
 type FaultKind string

@@ -27,6 +27,8 @@ var known = []struct {
 		"Only Gregor has the features acls, user.credentials, delegation.tokens, invitations, roles, client.quotas and timed.delivery. Each indicates that a node can read certain metadata records.", nil},
 	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[streams\.client\.tags\]: missing -> present$`),
 		"Only Gregor has the feature streams.client.tags, which lets members of streams groups choose their settings.", nil},
+	{regexp.MustCompile(`^ApiVersions FinalizedFeatures \[eligible\.leader\.replicas\.version\]: missing -> present$`),
+		"The test runs Kafka without eligible leader replicas. Gregor has them unless you turn them off.", nil},
 	{regexp.MustCompile(`^ApiVersions FinalizedFeaturesEpoch`),
 		"The epoch of the finalized features is an offset in the metadata log. It differs because Gregor's log contains different records.", nil},
 	{regexp.MustCompile(`^AlterUserSCRAMCredentials Results.ErrorCode: 92 -> `), "If a request changes a user's credentials for both SCRAM mechanisms, Kafka returns DUPLICATE_RESOURCE. Gregor changes both.", nil},
@@ -74,11 +76,7 @@ var known = []struct {
 				return slices.ContainsFunc(t.Partitions, func(p kmsg.ListOffsetsRequestTopicPartition) bool { return p.Timestamp == highestTimestamp })
 			})
 		}},
-	{regexp.MustCompile(`^JoinGroup MemberID: "" -> "@`),
-		"If a JoinGroup request fails, Gregor returns the member id from the request. Kafka sometimes returns an empty one.", nil},
 	{regexp.MustCompile(`^JoinGroup Protocol: null -> ""$`), "If the protocol name is empty, Kafka returns null. Gregor returns the empty name.", nil},
-	{regexp.MustCompile(`^SyncGroup MemberAssignment: "" -> "\\x00\\x00\\x00\\x00\\x00\\x00\\xff\\xff\\xff\\xff"$`),
-		"If the group leader leaves a member out of its assignments, Kafka sends that member zero bytes, which some consumers cannot decode. Gregor sends an assignment without partitions.", nil},
 	{regexp.MustCompile(`^AlterPartitionAssignments AllowReplicationFactorChange: true -> false$`), "Gregor returns the value of AllowReplicationFactorChange from the request, as Kafka's schema specifies.", nil},
 	{regexp.MustCompile(`^Produce Topics.Partitions.(ErrorCode: 2 -> |ErrorMessage: text -> null|(BaseOffset|LogStartOffset): -1 -> )`), "If the format of a batch is unknown, Gregor returns an error for its partition. In Kafka, the whole request fails.", hasUnreadableBatch},
 	{regexp.MustCompile(`^Produce Topics.Partitions.LogStartOffset: \d+ -> -1$`), "After some errors, Kafka returns the log start offset. Gregor does not, because clients use it only after success.", nil},

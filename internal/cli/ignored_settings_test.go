@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/gregortest"
+)
+
+func TestStatusShowsIgnoredSettings(t *testing.T) {
+	b := start(t, gregortest.With("max.connections.per.ip.overrides", "10.0.0.1:0"), gregortest.With("num.io.threads", "3"),
+		gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+		gregortest.With("super.users", "User:ANONYMOUS"))
+	must(t, "", "topic", "create", "cold", "-c", "remote.storage.enable=true")
+	must(t, "", "topic", "create", "plain", "-c", "remote.storage.enable=false")
+	must(t, "", "config", "set", "--broker-defaults", "max.connections=500")
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	acl := kadm.NewACLs().Topics("cold").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead).
+		Deny("User:a").DenyHosts("host1")
+	if results, err := kadm.NewClient(client).CreateACLs(t.Context(), acl); err != nil || results[0].Err != nil {
+		t.Fatal(results, err)
+	}
+	remedies := []string{"config unset --topic cold remote.storage.enable", "config unset --broker-defaults max.connections"}
+	status := must(t, "", "status")
+	for _, want := range append([]string{"ignores max.connections.per.ip.overrides", "remote.storage.enable has no effect",
+		"for topic cold, but", "1 ACL never matches", "host1"}, remedies...) {
+		if !strings.Contains(strings.Join(strings.Fields(status), " "), want) {
+			t.Errorf("the status lacks %q:\n%s", want, status)
+		}
+	}
+	for _, remedy := range remedies {
+		must(t, "", strings.Fields(remedy)...)
+	}
+	if status := must(t, "", "status"); strings.Contains(status, "has no effect") || strings.Contains(status, "num.io.threads") {
+		t.Errorf("the status reports settings that are removed or harmless:\n%s", status)
+	}
+}
