@@ -117,3 +117,11 @@ func TestCSVDownloadSuitsSpreadsheets(t *testing.T) {
 		t.Errorf("got %q, want %q", rows, want)
 	}
 }
+
+func TestGatewayExplainsMissingDeadLetters(t *testing.T) {
+	t.Parallel()
+	b := startConsole(t)
+	b.want("POST /v1/topics", `{"name":"strict.dlq"}`, "200 ")
+	b.want("POST /v1/topics", `{"name":"strict","config":{"confluent.value.schema.validation":"true","schema.validation.on.error":"dead-letter"}}`, "200 ")
+	b.want("POST /rest/v1/topics/strict/records", "no schema", `400 {"error_code":40002,`, "errors.deadletterqueue.group.enable")
+}

@@ -41,6 +41,7 @@ var encodings = []encoding{
 	{Avro, `{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}`, `{"a":1,"b":2}`, "!unknown field /b"},
 	{Avro, `{"type":"record","name":"R","fields":[{"name":"a","type":"R","default":{}}]}`, `{}`, "!too large"}, // the default contains itself
 	{Protobuf, `syntax = "proto3"; message M { int32 a = 1; repeated string b = 2; }`, `{"a":1,"b":["x"]}`, `{"a":1,"b":["x"]}`},
+	{Protobuf, `syntax = "proto2"; message M { extensions 5; } extend M { optional int32 e = 5; }`, `{"[e]":1}`, `{"[e]":1}`},
 	{Protobuf, `syntax = "proto3"; message M { int32 a = 1; }`, `{"c":1}`, `!unknown field "c"`},
 	{JSON, `{"type":"object","properties":{"a":{"type":"integer"}},"additionalProperties":false}`, `{"a": 1}`, `{"a":1}`},
 	{JSON, `{"type":"object","properties":{"a":{"type":"integer"}},"additionalProperties":false}`, `{"a":1.5}`, "!field /a: expected integer, got 1.5"},

@@ -27,7 +27,7 @@ func (f *protobufFile) decode(data []byte, form Form) ([]byte, error) {
 		return nil, err
 	}
 	message := dynamicpb.NewMessage(m)
-	if err := (proto.UnmarshalOptions{RecursionLimit: maxDepth}).Unmarshal(data, message); err != nil {
+	if err := (proto.UnmarshalOptions{RecursionLimit: maxDepth, Resolver: f.types()}).Unmarshal(data, message); err != nil {
 		return nil, err
 	}
 	shown, err := protojson.MarshalOptions{Resolver: f.types()}.Marshal(message)
@@ -94,7 +94,8 @@ func (f *protobufFile) standard(readable []byte) (protoreflect.MessageDescriptor
 	return m, v.appendTo(nil, false), nil
 }
 
-// messageTypes finds the types that a google.protobuf.Any can hold: those of a schema, and the well-known types.
+// messageTypes finds the extensions of a schema, and the types that a google.protobuf.Any can hold: those of the
+// schema, and the well-known types.
 type messageTypes struct {
 	linker.Resolver
 }

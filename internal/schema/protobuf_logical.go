@@ -25,23 +25,30 @@ func isLogical(m protoreflect.MessageDescriptor) bool {
 	return name == DecimalMessage || name == DateMessage || name == TimeMessage
 }
 
-// DecimalFields returns the fields of a DecimalMessage.
-func DecimalFields(d decimal.Number) map[string]any {
-	return map[string]any{"value": d.Bytes(), "precision": int64(d.Precision()), "scale": int64(d.Scale)}
+// Field is a field of one of these messages. Its value is an int64 or a []byte.
+type Field struct {
+	Name  string
+	Value any
 }
 
-// TimeFields returns the fields of a DateMessage, a TimeMessage or a TimestampMessage.
-func TimeFields(message protoreflect.FullName, t time.Time) map[string]any {
+// AppendDecimalFields appends the fields of a DecimalMessage.
+func AppendDecimalFields(to []Field, d decimal.Number) []Field {
+	return append(to, Field{"value", d.Bytes()}, Field{"precision", int64(d.Precision())}, Field{"scale", int64(d.Scale)})
+}
+
+// AppendTimeFields appends the fields of a DateMessage, a TimeMessage or a TimestampMessage.
+func AppendTimeFields(to []Field, message protoreflect.FullName, t time.Time) []Field {
 	switch t = t.UTC(); message {
 	case DateMessage:
-		return map[string]any{"year": int64(t.Year()), "month": int64(t.Month()), "day": int64(t.Day())}
+		return append(to, Field{"year", int64(t.Year())}, Field{"month", int64(t.Month())}, Field{"day", int64(t.Day())})
 	case TimeMessage:
-		return map[string]any{"hours": int64(t.Hour()), "minutes": int64(t.Minute()), "seconds": int64(t.Second()), "nanos": int64(t.Nanosecond())}
+		return append(to, Field{"hours", int64(t.Hour())}, Field{"minutes", int64(t.Minute())}, Field{"seconds", int64(t.Second())},
+			Field{"nanos", int64(t.Nanosecond())})
 	}
-	return map[string]any{"seconds": t.Unix(), "nanos": int64(t.Nanosecond())}
+	return append(to, Field{"seconds", t.Unix()}, Field{"nanos", int64(t.Nanosecond())})
 }
 
-// TimeOf is the inverse of TimeFields. A field that is not in the map is 0.
+// TimeOf is the inverse of AppendTimeFields. A field that is not in the map is 0.
 func TimeOf(message protoreflect.FullName, fields map[string]int) (time.Time, error) {
 	switch message {
 	case DateMessage:
@@ -119,8 +126,8 @@ func showLogical(message protoreflect.FullName, v *value) (*value, error) {
 	}
 	t, err := TimeOf(message, fields)
 	valid := err == nil && t.Year() >= 1 && t.Year() <= 9999
-	for name, n := range TimeFields(message, t) { // any order
-		valid = valid && n == int64(fields[name])
+	for _, f := range AppendTimeFields(nil, message, t) {
+		valid = valid && f.Value == int64(fields[f.Name])
 	}
 	switch {
 	case !valid:
@@ -136,13 +143,13 @@ func parseLogical(message protoreflect.FullName, v *value) (*value, error) {
 	if v.kind == object || v.kind == null {
 		return v, nil
 	}
-	var fields map[string]any
+	var fields []Field
 	if message == DecimalMessage {
 		d, err := v.decimal()
 		if err != nil {
 			return nil, err
 		}
-		fields = DecimalFields(d)
+		fields = AppendDecimalFields(nil, d)
 	} else {
 		unit := Days
 		if message == TimeMessage {
@@ -152,15 +159,15 @@ func parseLogical(message protoreflect.FullName, v *value) (*value, error) {
 		if err != nil {
 			return nil, err
 		}
-		fields = TimeFields(message, unit.Time(n))
+		fields = AppendTimeFields(nil, message, unit.Time(n))
 	}
 	result := &value{kind: object}
-	for name, content := range fields { // any order
-		item := &value{kind: number, text: fmt.Sprint(content)}
-		if b, ok := content.([]byte); ok {
+	for _, f := range fields {
+		item := &value{kind: number, text: fmt.Sprint(f.Value)}
+		if b, ok := f.Value.([]byte); ok {
 			item = &value{kind: text, text: base64.StdEncoding.EncodeToString(b)}
 		}
-		result.keys, result.items = append(result.keys, name), append(result.items, item)
+		result.keys, result.items = append(result.keys, f.Name), append(result.items, item)
 	}
 	return result, nil
 }

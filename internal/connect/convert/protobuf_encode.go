@@ -200,10 +200,10 @@ func (c *protobufCoder) toField(f protoreflect.FieldDescriptor, s *connect.Schem
 
 // toLogicalMessage converts a decimal number, a date or a time.
 func (c *protobufCoder) toLogicalMessage(m protoreflect.MessageDescriptor, s *connect.Schema, value any) (none protoreflect.Value, err error) {
-	var fields map[string]any
+	fields := make([]schema.Field, 0, 4)
 	switch v := value.(type) {
 	case connect.Decimal:
-		fields = schema.DecimalFields(decimal.Number(v))
+		fields = schema.AppendDecimalFields(fields, decimal.Number(v))
 	case time.Time:
 		for name, message := range messageTypes { // the value must be valid in its own type and in the message's
 			if message[0] == string(m.FullName()) || s != nil && s.Name == name {
@@ -212,15 +212,15 @@ func (c *protobufCoder) toLogicalMessage(m protoreflect.MessageDescriptor, s *co
 				}
 			}
 		}
-		fields = schema.TimeFields(m.FullName(), v)
+		fields = schema.AppendTimeFields(fields, m.FullName(), v)
 	}
 	message := dynamicpb.NewMessage(m)
-	for name, content := range fields {
-		f := m.Fields().ByName(protoreflect.Name(name))
+	for _, field := range fields {
+		f := m.Fields().ByName(protoreflect.Name(field.Name))
 		if f == nil {
 			return none, fmt.Errorf("a value of type %T does not match the message %s", value, m.FullName())
 		}
-		if err := c.setField(message, f, nil, content); err != nil {
+		if err := c.setField(message, f, nil, field.Value); err != nil {
 			return none, err
 		}
 	}
