@@ -59,7 +59,11 @@ type version struct {
 }
 
 // reference names a schema that another schema depends on.
-type reference = schema.Reference
+type reference struct {
+	Name    string `json:"name"`
+	Subject string `json:"subject"`
+	Version int    `json:"version"`
+}
 
 // deletion is the value of a DELETE_SUBJECT record.
 type deletion struct {
@@ -120,7 +124,11 @@ func (v *version) alike(other *version) bool {
 }
 
 func (v *version) stored() schema.Stored {
-	return schema.Stored{Format: v.Format, Text: v.Schema, References: v.References}
+	s := schema.Stored{Format: v.Format, Text: v.Schema}
+	for _, r := range v.References {
+		s.References = append(s.References, schema.Reference(r))
+	}
+	return s
 }
 
 // property returns a value from the metadata.

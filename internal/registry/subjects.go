@@ -423,10 +423,10 @@ func (c *call) parse(v *version) (*schema.Schema, error) {
 	if err := c.acquire(); err != nil {
 		return nil, err
 	}
-	return schema.Load(v.stored(), func(r reference) (schema.Stored, error) {
+	return schema.Load(v.stored(), func(r schema.Reference) (schema.Stored, error) {
 		target := c.state.version(r.Subject, r.Version)
 		if target == nil {
-			return schema.Stored{}, missing(r)
+			return schema.Stored{}, missing(reference(r))
 		}
 		return target.stored(), nil
 	})

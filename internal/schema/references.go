@@ -4,9 +4,9 @@ import "fmt"
 
 // Reference names a version of a subject that a schema depends on.
 type Reference struct {
-	Name    string `json:"name"` // see Source.Name
-	Subject string `json:"subject"`
-	Version int    `json:"version"`
+	Name    string // see Source.Name
+	Subject string
+	Version int
 }
 
 // Stored is a schema as a registry stores it.
