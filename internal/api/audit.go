@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -24,6 +25,9 @@ type AuditEvent struct {
 	Granted   bool      `json:"granted"`
 	Reason    string    `json:"reason,omitempty"`
 	Change    any       `json:"change,omitempty"` // what the request changed
+	// Recurs is set for a change that a program may make all day, such as a commit. It names what is changed. The audit
+	// log then writes only some of the events.
+	Recurs string `json:"-"`
 }
 
 // AuditType is the type of an AuditEvent.
@@ -44,8 +48,9 @@ func (s *session) audit(e AuditEvent) {
 	}
 }
 
-// auditChange records the request in the audit log if it changed anything.
-func (r *request) auditChange(resp kmsg.Response) {
+// auditChange records the request in the audit log if it changed anything. It takes the names of topics from the
+// metadata before the request.
+func (r *request) auditChange(before *metadata.Image, resp kmsg.Response) {
 	key := r.body.Key()
 	if row := r.session.api.rows[key]; row.callers == nodes || row.cluster == auth.Describe || hasError(resp, kafka.NotController) {
 		return
@@ -59,14 +64,16 @@ func (r *request) auditChange(resp kmsg.Response) {
 	if parts, failed := countErrors(reflect.ValueOf(resp)); parts > 0 && failed == parts {
 		return
 	}
-	left := maxAuditedValues
-	change := audited(request, &left)
+	change := (&auditor{before, maxAuditedValues}).audited(request)
+	if users := newUsers(before, r.body); users != nil {
+		change.(map[string]any)["NewUsers"] = users // a request with users has fields
+	}
 	if repair, changed, ok := auditedRepair(r.body, resp); ok {
 		if change = repair; !changed {
 			return
 		}
 	}
-	r.session.audit(AuditEvent{Type: AuditChange, Subject: "Cluster/" + auth.ClusterName, API: wire.Name(key), Granted: true, Change: change})
+	r.session.audit(AuditEvent{Type: AuditChange, Subject: "Cluster/" + auth.ClusterName, API: wire.Name(key), Granted: true, Change: change, Recurs: auditSource(r.body)})
 }
 
 // countErrors returns the number of parts in a response and how many of them failed. A part is an element with its own
@@ -106,9 +113,9 @@ func countErrors(v reflect.Value) (parts, failed int) {
 
 // withAudit returns a copy of r whose reply method also records the change in the audit log.
 func (r *request) withAudit() *request {
-	audited := *r
+	audited, before := *r, r.session.api.Image()
 	audited.intercept = func(resp kmsg.Response) {
-		r.auditChange(resp)
+		r.auditChange(before, resp)
 		r.reply(resp)
 	}
 	return &audited
@@ -126,27 +133,36 @@ var auditedFields = map[string]bool{
 	"Topic": true, "TopicNames": true, "Name": true, "ResourceName": true, "Principal": true, "Host": true, "Group": true, "Groups": true, "Feature": true,
 	"BrokerID": true, "VoterID": true, "ResourceType": true, "ResourcePatternType": true, "Operation": true, "Op": true, "PermissionType": true,
 	"Partition": true, "NumPartitions": true, "ReplicationFactor": true, "Count": true, "Replicas": true, "Offset": true, "MaxVersionLevel": true,
-	"Type": true, "Key": true, "Remove": true,
+	"Type": true, "Key": true, "Remove": true, "MemberID": true, "InstanceID": true, "GroupID": true, "StartOffset": true, "ProducerID": true, "Committed": true,
 	"Mechanism": true, "PrincipalType": true, "PrincipalName": true, "OwnerPrincipalType": true, "OwnerPrincipalName": true,
 }
 
-// audited returns the request fields that may appear in the audit log. It includes at most *left values, and decrements
-// *left for each value.
-func audited(v reflect.Value, left *int) any {
+// auditor extracts the fields of a request that may appear in the audit log.
+type auditor struct {
+	image *metadata.Image
+	left  int // how many more values it may include
+}
+
+func (a *auditor) audited(v reflect.Value) any {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			return audited(v.Elem(), left)
+			return a.audited(v.Elem())
 		}
 	case reflect.Struct:
 		fields := map[string]any{}
 		for i := range v.NumField() {
 			name, f := v.Type().Field(i).Name, v.Field(i)
+			if name == "TopicID" { // it follows the name, which newer versions leave empty
+				if t := a.image.TopicByID(f.Interface().([16]byte)); t != nil {
+					fields["Topic"] = t.Name
+				}
+			}
 			isQuota := name == "Value" && f.Kind() == reflect.Float64
 			if !auditedFields[name] && !isQuota && !holdsStructs(f.Type()) {
 				continue
 			}
-			if value := audited(f, left); value != nil {
+			if value := a.audited(f); value != nil && (value != "" || name != "MemberID") {
 				fields[name] = value
 			}
 		}
@@ -155,8 +171,8 @@ func audited(v reflect.Value, left *int) any {
 		}
 	case reflect.Slice:
 		var all []any
-		for i := 0; i < v.Len() && *left > 0; i++ {
-			if value := audited(v.Index(i), left); value != nil {
+		for i := 0; i < v.Len() && a.left > 0; i++ {
+			if value := a.audited(v.Index(i)); value != nil {
 				all = append(all, value)
 			}
 		}
@@ -164,9 +180,12 @@ func audited(v reflect.Value, left *int) any {
 			return all
 		}
 	default:
-		if *left--; *left >= 0 {
-			return AuditText(fmt.Sprint(v.Interface()))
+		if a.left--; a.left < 0 {
+			return nil
+		} else if v.Interface() == kmsg.ConfigResourceType(metadata.RoleResource) {
+			return "ROLE"
 		}
+		return AuditText(fmt.Sprint(v.Interface()))
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func TestAuditLimitsLargeRequests(t *testing.T) {
 		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: strings.Repeat("x", 10_000), Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "k", Value: kmsg.StringPtr("secret")}}})
 	}
 	left := maxAuditedValues
-	text, err := json.Marshal(audited(reflect.ValueOf(req), &left))
+	text, err := json.Marshal((&auditor{left: left}).audited(reflect.ValueOf(req)))
 	if err != nil || len(text) > 2*maxAuditedValues*maxAuditedText || !strings.Contains(string(text), `"Name":"k"`) || strings.Contains(string(text), "secret") {
 		t.Errorf("%d bytes, %v: %.300s", len(text), err, text)
 	}

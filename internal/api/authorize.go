@@ -109,7 +109,7 @@ func (r *request) mayUseCluster(o auth.Operation) bool {
 // serve handles a request if the client may perform the cluster operation that the API requires, and refuses the
 // request otherwise. For inter-node APIs, session.Request has already made this check.
 func (row *row) serve(a *API, r *request) {
-	if a.Audit != nil && (row.controller || row.changes) {
+	if a.Audit != nil && (row.controller || row.changes || row.changesIf != nil && row.changesIf(r)) {
 		r = r.withAudit()
 	}
 	if row.cluster == 0 || row.callers == nodes || !r.refused(row.cluster, auth.Cluster, auth.ClusterName) {

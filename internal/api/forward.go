@@ -106,10 +106,11 @@ func (a *API) forward(peer server.Peer, principal string, frame []byte, token [1
 	}, answered)
 }
 
-// askController sends one of this node's own requests to the active controller, as if it came from peer. If the active
-// controller is on this node, askController calls local instead. It calls done even if the request fails.
-func (a *API) askController(peer server.Peer, request kmsg.Request, local func(done func()), done func()) {
-	a.forward(peer, "", wire.AppendRequest(nil, 0, "", request)[4:], [16]byte{}, forwardTimeout, func(answered func(kmsg.Response, error)) {
+// askController sends one of this node's own requests to the active controller, as if it came from peer. The principal
+// is as for forward. If the active controller is on this node, askController calls local instead. It calls done even if
+// the request fails.
+func (a *API) askController(peer server.Peer, principal string, request kmsg.Request, local func(done func()), done func()) {
+	a.forward(peer, principal, wire.AppendRequest(nil, 0, "", request)[4:], [16]byte{}, forwardTimeout, func(answered func(kmsg.Response, error)) {
 		local(func() { answered(nil, nil) })
 	}, func(kmsg.Response, error) { done() })
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // handleInitProducerID returns an id for an idempotent producer (KIP-98, KIP-360). Requests from transactional
@@ -16,7 +17,13 @@ func handleInitProducerID(a *API, r *request) {
 			return
 		}
 		confirmFinal(a, func(done func(*kmsg.InitProducerIDResponse)) {
-			a.Transactions.InitProducerID(req, done)
+			a.Transactions.InitProducerID(req, func(resp *kmsg.InitProducerIDResponse, aborted bool) {
+				if aborted && req.ProducerID == -1 { // otherwise the producer has aborted its own transaction
+					r.session.audit(AuditEvent{Type: AuditChange, Subject: "Cluster/" + auth.ClusterName, API: wire.Name(req.Key()), Granted: true,
+						Change: map[string]string{"TransactionalID": AuditText(*req.TransactionalID)}})
+				}
+				done(resp)
+			})
 		}, func(resp *kmsg.InitProducerIDResponse, visit func(*int16)) {
 			visit(&resp.ErrorCode)
 		}, func(resp *kmsg.InitProducerIDResponse) { r.reply(resp) })

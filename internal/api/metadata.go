@@ -67,7 +67,9 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest) {
 		missing = r.refuseCreation(resp, missing)
 	}
 	r.reply(resp)
-	a.autoCreate(r.session.peer, missing)
+	if len(missing) > 0 {
+		a.autoCreate(r.session.peer, r.session.principal, missing)
+	}
 }
 
 // refuseCreation returns the missing topics that the client may create. For the rest, it sets the error in the response
@@ -162,11 +164,12 @@ func (a *API) toCreate(req *kmsg.MetadataRequest) []string {
 // AutoCreate starts creating a topic that this node needs. An internal topic gets its own configs instead of the given
 // ones.
 func (a *API) AutoCreate(name string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
-	a.autoCreate(server.Peer{}, []string{name}, configs...)
+	a.autoCreate(server.Peer{}, auth.Principal{}, []string{name}, configs...)
 }
 
-// autoCreate starts creating topics. It does not wait, because clients retry until the topics exist.
-func (a *API) autoCreate(peer server.Peer, names []string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
+// autoCreate starts creating topics. It does not wait, because clients retry until the topics exist. The audit
+// log names the client, which is the zero value if this node needs the topics.
+func (a *API) autoCreate(peer server.Peer, client auth.Principal, names []string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version, create.TimeoutMillis = 7, int32(forwardTimeout.Milliseconds())
 	var created []string
@@ -185,8 +188,17 @@ func (a *API) autoCreate(peer server.Peer, names []string, configs ...kmsg.Creat
 		create.Topics = append(create.Topics, topic)
 	}
 	if len(create.Topics) > 0 {
-		a.askController(peer, create, func(done func()) {
-			a.Controller.CreateTopics(create, func(*kmsg.CreateTopicsResponse) { done() })
+		principal := ""
+		if client != (auth.Principal{}) {
+			principal = client.String()
+		}
+		a.askController(peer, principal, create, func(done func()) {
+			a.Controller.CreateTopics(create, func(resp *kmsg.CreateTopicsResponse) {
+				if a.Audit != nil && principal != "" {
+					(&request{session: &session{api: a, peer: peer, principal: client}, body: create}).auditChange(a.Image(), resp)
+				}
+				done()
+			})
 		}, func() { a.creating.remove(created...) })
 	}
 }

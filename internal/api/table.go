@@ -30,6 +30,8 @@ type row struct {
 	// changes marks APIs that make changes without involving the controller. Their requests are recorded in the audit
 	// log, like controller requests.
 	changes bool
+	// changesIf is like changes, for APIs of which only some requests are changes. See audit_rules.go.
+	changesIf func(r *request) bool
 	// timeout is how long a controller request waits for an active controller; 0 for forwardTimeout.
 	timeout time.Duration
 
@@ -65,12 +67,12 @@ var table = []row{
 	{key: kmsg.Fetch, min: 4, max: 18, handle: handleFetch, quota: quota.Fetch},
 	{key: kmsg.ListOffsets, min: 1, max: 11, handle: handleListOffsets},
 	{key: kmsg.Metadata, min: 0, max: 13, handle: handleMetadata},
-	{key: kmsg.OffsetCommit, min: 2, max: 10, handle: handleOffsetCommit},
+	{key: kmsg.OffsetCommit, min: 2, max: 10, handle: handleOffsetCommit, changesIf: commitsAsNoMember},
 	{key: kmsg.OffsetFetch, min: 1, max: 10, handle: handleOffsetFetch},
 	{key: kmsg.FindCoordinator, min: 0, max: 6, handle: handleFindCoordinator},
 	{key: kmsg.JoinGroup, min: 0, max: 9, handle: handleJoinGroup},
 	{key: kmsg.Heartbeat, min: 0, max: 4, handle: handleHeartbeat},
-	{key: kmsg.LeaveGroup, min: 0, max: 5, handle: handleLeaveGroup},
+	{key: kmsg.LeaveGroup, min: 0, max: 5, handle: handleLeaveGroup, changesIf: removesOthers},
 	{key: kmsg.SyncGroup, min: 0, max: 5, handle: handleSyncGroup},
 	{key: kmsg.DescribeGroups, min: 0, max: 6, handle: handleDescribeGroups},
 	{key: kmsg.ListGroups, min: 0, max: 5, handle: handleListGroups},
@@ -83,8 +85,8 @@ var table = []row{
 	{key: kmsg.AddPartitionsToTxn, min: 0, max: 5, nodesFrom: 4, handle: handleAddPartitionsToTxn},
 	{key: kmsg.AddOffsetsToTxn, min: 0, max: 4, handle: handleAddOffsetsToTxn},
 	{key: kmsg.EndTxn, min: 0, max: 5, handle: handleEndTxn},
-	{key: kmsg.WriteTxnMarkers, min: 1, max: 2, nodesFrom: 1, handle: handleWriteTxnMarkers},
-	{key: kmsg.TxnOffsetCommit, min: 0, max: 6, handle: handleTxnOffsetCommit},
+	{key: kmsg.WriteTxnMarkers, min: 1, max: 2, nodesFrom: 1, handle: handleWriteTxnMarkers, changesIf: notFromNode},
+	{key: kmsg.TxnOffsetCommit, min: 0, max: 6, handle: handleTxnOffsetCommit, changesIf: commitsAsNoMember},
 	{key: kmsg.OffsetForLeaderEpoch, min: 2, max: 4, handle: handleOffsetForLeaderEpoch},
 	{key: kmsg.DescribeACLs, min: 1, max: 3, handle: handleDescribeACLs, cluster: auth.Describe},
 	{key: kmsg.CreateACLs, min: 1, max: 3, handle: handleCreateACLs, controller: true, cluster: auth.Alter},

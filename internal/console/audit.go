@@ -2,16 +2,12 @@ package console
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
 // auditLine is a line of an audit log; see docs/operations/audit.md.
@@ -24,15 +20,6 @@ type auditLine struct {
 		Change                                     json.RawMessage
 		Times                                      int
 	}
-}
-
-// auditVerbs maps the most common requests to the phrases that describe them in an audit entry.
-var auditVerbs = map[string]string{
-	"CreateTopics": "created", "DeleteTopics": "deleted", "CreatePartitions": "added partitions to",
-	"DeleteRecords": "deleted records of", "AlterConfigs": "changed the configs of", "DeleteGroups": "deleted the group",
-	"IncrementalAlterConfigs": "changed the configs of", "CreateAcls": "added ACLs for", "DeleteAcls": "removed ACLs of",
-	"AlterUserScramCredentials": "changed the password of", "ElectLeaders": "elected leaders for",
-	"AlterClientQuotas": "changed the quotas of", "AlterShareGroupOffsets": "moved a share group's offsets in",
 }
 
 func (c *call) audit() (List[AuditEntry], error) {
@@ -49,10 +36,17 @@ func (c *call) audit() (List[AuditEntry], error) {
 	by, on := c.parameter("by"), c.parameter("on")
 	logs, nodes := fromNodes(c, v, c.Host.Audit)
 	for i, log := range logs {
+		var password *auditLine // the last change of a password, unless it is complete
 		for text := range bytes.Lines(log) {
 			var l auditLine
 			if json.Unmarshal(text, &l) != nil { // the first and the last line may be incomplete
 				continue
+			}
+			if l.continues(password) {
+				password = nil
+				continue
+			} else if l.Data.API == passwordsAPI {
+				password = &l
 			}
 			e := l.entry(nodes[i])
 			if (by == "" || e.Principal == by || e.Principal == userPrefix+by) && strings.Contains(e.Sentence+e.Change, on) {
@@ -71,10 +65,7 @@ func (l *auditLine) entry(node int32) AuditEntry {
 	user := strings.TrimPrefix(d.Principal, userPrefix)
 	switch e.Type {
 	case "change":
-		var change any
-		_ = json.Unmarshal(d.Change, &change) // if this fails, the sentence names no resources
-		e.Sentence = user + " " + cmp.Or(auditVerbs[d.API], "sent "+d.API+" for") + " " +
-			cmp.Or(diagnose.Names(slices.Compact(namesIn(change, false))), "the cluster")
+		e.Sentence = user + " " + l.deed()
 	case "authorization":
 		e.Sentence = fmt.Sprintf("%s lacked the %s permission on %s", user, d.Operation, l.Subject)
 	case "authentication":
@@ -83,29 +74,4 @@ func (l *auditLine) entry(node int32) AuditEntry {
 		e.Sentence = strings.TrimSpace(strings.Join([]string{l.Subject + ":", d.Operation, d.Reason}, " "))
 	}
 	return e
-}
-
-// namesIn returns the names of the topics, groups and other resources in a logged request. If named is set, change is
-// the value of a field that holds such names.
-func namesIn(change any, named bool) (names []string) {
-	switch change := change.(type) {
-	case string:
-		if named && change != "" {
-			return []string{change}
-		}
-	case []any:
-		for _, one := range change {
-			names = append(names, namesIn(one, named)...)
-		}
-	case map[string]any:
-		for _, key := range []string{"Principal", "Topic", "TopicNames", "ResourceName", "Group", "Groups", "Name"} {
-			if change[key] != nil {
-				return namesIn(change[key], true)
-			}
-		}
-		for _, key := range slices.Sorted(maps.Keys(change)) {
-			names = append(names, namesIn(change[key], false)...)
-		}
-	}
-	return names
 }

@@ -40,7 +40,7 @@ type auditLog struct {
 	size     int64
 	entries  int64
 	reported int64                        // the value of dropped as of the last report
-	refused  map[api.AuditEvent]*repeated // denials in the last auditInterval
+	refused  map[api.AuditEvent]*repeated // denials and recurring changes in the last auditInterval
 }
 
 type queued struct {
@@ -48,13 +48,20 @@ type queued struct {
 	time time.Time
 }
 
-// repeated counts how many times a denial has recurred since it was last written.
-type repeated struct{ times int }
+// repeated is the state of an event that recurs.
+type repeated struct {
+	written int // how many of the events have their own entry
+	times   int // how many others have occurred since the last entry
+	change  any // of the latest event
+}
 
 const (
 	auditFiles = 5
 	// auditInterval is how often a recurring denial is written.
 	auditInterval = time.Minute
+	// maxRecurring is how many recurring changes get their own entry before the log only counts them. A person does not
+	// make that many in an auditInterval.
+	maxRecurring = 10
 	// maxAuditQueue limits the number of events waiting to be written.
 	maxAuditQueue = 1024
 	// maxAuditRefusals limits the number of distinct denials that are tracked for deduplication.
@@ -147,15 +154,22 @@ func (l *auditLog) run() {
 }
 
 // handle writes an event. If an identical denial or failed login was already written in the last auditInterval, handle
-// only counts the event, and writeRepeated writes the count later.
+// only counts the event, and writeRepeated writes the count later. The same holds for a change that keeps recurring.
 func (l *auditLog) handle(e queued) {
-	if e.Type == api.AuditAuthorization || e.Type == api.AuditAuthentication {
-		if known := l.refused[e.AuditEvent]; known != nil {
-			known.times++
-			return
+	if most := 1; e.Type == api.AuditAuthorization || e.Type == api.AuditAuthentication || e.Recurs != "" {
+		key := e.AuditEvent
+		if key.Change = nil; e.Recurs != "" {
+			most = maxRecurring
 		}
-		if len(l.refused) < maxAuditRefusals {
-			l.refused[e.AuditEvent] = &repeated{}
+		switch known := l.refused[key]; {
+		case known == nil && len(l.refused) < maxAuditRefusals:
+			l.refused[key] = &repeated{written: 1}
+		case known == nil:
+		case known.written < most:
+			known.written++
+		default:
+			known.times, known.change = known.times+1, e.Change
+			return
 		}
 	}
 	l.write(e, 1)
@@ -167,6 +181,7 @@ func (l *auditLog) writeRepeated() {
 			delete(l.refused, e)
 			continue
 		}
+		e.Change = r.change
 		l.write(queued{e, time.Now()}, r.times)
 		r.times = 0
 	}

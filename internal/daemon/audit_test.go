@@ -89,3 +89,16 @@ func TestAuditLogRotates(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditLogSummarizesRecurringChanges(t *testing.T) {
+	fs := vfs.NewMemory()
+	log := newAuditLog(fs, "", 1<<20, slog.New(slog.DiscardHandler))
+	for i := range 100 {
+		log.add(api.AuditEvent{Type: api.AuditChange, Recurs: "Group/g", Change: map[string]int{"Offset": i}})
+	}
+	go log.run()
+	log.close()
+	if text := auditText(t, fs, "audit.log"); strings.Count(text, "\n") != maxRecurring+1 || !strings.HasSuffix(text, `{"Offset":99},"times":90}}`+"\n") {
+		t.Error(text)
+	}
+}

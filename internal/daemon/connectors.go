@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"sync"
@@ -183,6 +184,7 @@ func (d *Daemon) serveConnectors(w http.ResponseWriter, r *http.Request) {
 	if client == nil {
 		return
 	}
+	r = r.WithContext(d.auditing(r.Context(), principalOf(client), client.RemoteHost))
 	d.connectors.serve(w, r, func(o auth.Operation) bool { return d.node.API.MayUseCluster(*client, o) })
 }
 
@@ -226,6 +228,7 @@ func (o ownRegistry) RoundTrip(r *http.Request) (*http.Response, error) {
 		defer r.Body.Close()
 	}
 	w := &recorder{header: http.Header{}}
+	r = r.WithContext(o.auditing(r.Context(), auth.Principal{Type: auth.NodeType, Name: fmt.Sprint(o.node.ID())}, ""))
 	o.registry.Serve(w, r, r.URL.EscapedPath(), nil)
 	return w.response(r), nil
 }

@@ -77,7 +77,7 @@ func TestSessions(t *testing.T) {
 	ann.want("GET /v1/session", "", `"user":"ann"`, `"can_log_out":true`, `"may":[]`)
 	ann.want("GET /registry/subjects", "", "200")
 	stranger.want("GET /v1/session", "", "401") // on a connection that ann has used
-	admin.want("GET /v1/audit", "", "A login from 127.0.0.1 failed", "admin changed the password of ann")
+	admin.want("GET /v1/audit", "", "A login from 127.0.0.1 failed", "admin created the user ann")
 
 	access, encode := stranger.d.http.access, base64.RawURLEncoding.EncodeToString
 	name, value, _ := strings.Cut(ann.header[1], "=")

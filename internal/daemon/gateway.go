@@ -52,7 +52,7 @@ func (d *Daemon) newGateway(own metadata.Endpoint) *gateway.Gateway {
 			return d.registry.Schema(ctx, id, d.mayUseSchemas(peerOf(c)))
 		},
 		Registry: func(ctx context.Context, c gateway.Client, method, path string, body []byte) (int, []byte) {
-			response := d.registry.Do(ctx, registry.Request{Method: method, Path: path, Body: body, May: d.mayUseSchemas(peerOf(c))})
+			response := d.registry.Do(d.auditing(ctx, c.Principal, c.Host), registry.Request{Method: method, Path: path, Body: body, May: d.mayUseSchemas(peerOf(c))})
 			return response.Status, response.Body
 		},
 		ClusterID:     func() string { return d.node.ClusterID() },

@@ -135,7 +135,7 @@ func TestAdvertisedListeners(t *testing.T) {
 		"IN://a:1,OUT://[2001::1]:2": {"IN": {"IN", "a", 1, ""}, "OUT": {"OUT", "2001::1", 2, ""}},
 		"0.0.0.0:9092":               nil,
 		"PLAINTEXT://[::]:9092":      nil,
-		":9092":          nil,
+		":9092":                      nil,
 	} {
 		got, err := advertised(layersOf(config.Static{"advertised.listeners": text}))
 		if (err != nil) != (want == nil) || len(got) != len(want) {

@@ -183,6 +183,7 @@ func (d *Daemon) serveRegistry(w http.ResponseWriter, r *http.Request) {
 	if client == nil {
 		return
 	}
+	r = r.WithContext(d.auditing(r.Context(), principalOf(client), client.RemoteHost))
 	d.registry.Serve(w, r, cmp.Or(strings.TrimPrefix(r.URL.EscapedPath(), registryPath), "/"), d.mayUseSchemas(*client))
 }
 

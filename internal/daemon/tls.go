@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/api"
@@ -235,12 +236,14 @@ type tlsConn struct {
 	identity *tlsIdentity
 }
 
+var errDistrusted = errors.New("the client rejected this node's certificate")
+
 // Authenticate is like authenticate, but also reports failures to the audit log.
 func (c *tlsConn) Authenticate() (kind, name string, err error) {
 	kind, name, err = c.authenticate()
 	// A client that hangs up has not tried to log in. For example, browsers open connections in advance and close the
-	// ones that they do not need.
-	if err != nil && c.identity.audit != nil && !errors.Is(err, io.EOF) {
+	// ones that they do not need. Neither has a client that does not trust this node's certificate.
+	if err != nil && c.identity.audit != nil && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, errDistrusted) {
 		host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
 		c.identity.audit.add(api.AuditEvent{Type: api.AuditAuthentication, Subject: "TLS", Address: host, Listener: c.identity.listener, Reason: api.AuditText(err.Error())})
 	}
@@ -263,7 +266,7 @@ func (c *tlsConn) authenticate() (kind, name string, err error) {
 		// An OpenSSL client may send its alert unencrypted, which Go reports as a bad record MAC.
 		var alert *net.OpError
 		if errors.As(err, &alert) && (alert.Op == "remote error" || strings.Contains(err.Error(), "bad record MAC")) {
-			return "", "", fmt.Errorf("TLS handshake: the client rejected this node's certificate: %w", err)
+			return "", "", fmt.Errorf("TLS handshake: %w: %w", errDistrusted, err)
 		}
 		return "", "", fmt.Errorf("TLS handshake: %w", err)
 	}

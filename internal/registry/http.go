@@ -139,6 +139,7 @@ type call struct {
 	subject  string
 	rest     string // the other variable part of the path: a version, ID or GUID
 	query    url.Values
+	wrote    bool // whether the request has changed anything, if it succeeds
 	working  bool // whether the request holds a slot in Registry.work
 }
 

@@ -127,9 +127,12 @@ func (g *Registry) Do(ctx context.Context, r Request) Response {
 		c.release()
 		if err == errForward {
 			result, err = c.forward()
+			c.wrote = route.operation == auth.Alter
 		}
 		if !isRetriable(err) {
-			return c.respond(result, err)
+			response := c.respond(result, err)
+			c.reportChange(route, response)
+			return response
 		} else if r.Forwarded {
 			return Response{}
 		}
@@ -230,7 +233,11 @@ func (c *call) change(decide func(*state) ([]*record, error)) error {
 		return err
 	}
 	c.release()
-	return c.registry.log.write(c.ctx, decide)
+	return c.registry.log.write(c.ctx, func(s *state) ([]*record, error) {
+		records, err := decide(s)
+		c.wrote = c.wrote || err == nil && len(records) > 0
+		return records, err
+	})
 }
 
 // refresh updates c.state with the records that have been written to the topic since c.state was obtained. Another node

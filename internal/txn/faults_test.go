@@ -142,7 +142,7 @@ func (p *producer) retry(code int16, request func()) {
 func (p *producer) init() {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, &p.id, 20_000
-	p.service.InitProducerID(req, func(resp *kmsg.InitProducerIDResponse) {
+	p.service.InitProducerID(req, func(resp *kmsg.InitProducerIDResponse, _ bool) {
 		if resp.ErrorCode != 0 {
 			p.retry(resp.ErrorCode, p.init)
 			return

@@ -147,7 +147,9 @@ func (c *cluster) initProducer(id string, has kafka.Producer) string {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, &id, 60_000
 	req.ProducerID, req.ProducerEpoch = has.ID, has.Epoch
-	resp := await(c, func(reply func(*kmsg.InitProducerIDResponse)) { c.service.InitProducerID(req, reply) })
+	resp := await(c, func(reply func(*kmsg.InitProducerIDResponse)) {
+		c.service.InitProducerID(req, func(resp *kmsg.InitProducerIDResponse, _ bool) { reply(resp) })
+	})
 	return result(resp.ProducerID, resp.ProducerEpoch, resp.ErrorCode)
 }
 

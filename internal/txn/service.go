@@ -62,12 +62,14 @@ func (s *Service) decide(id string, decide func(*Machine, *decision) (answer fun
 
 // InitProducerID gives a transactional producer its id and epoch. The previous producer with the same transactional id
 // is fenced, and its transaction is aborted.
-func (s *Service) InitProducerID(req *kmsg.InitProducerIDRequest, reply func(*kmsg.InitProducerIDResponse)) {
+// The reply also says whether the request has aborted an open transaction.
+func (s *Service) InitProducerID(req *kmsg.InitProducerIDRequest, reply func(resp *kmsg.InitProducerIDResponse, aborted bool)) {
+	aborted := false
 	answer := func(producer kafka.Producer, code kafka.ErrorCode) {
 		resp := kmsg.NewPtrInitProducerIDResponse()
 		resp.Version, resp.ErrorCode = req.Version, errorFor(code, req.Version >= 4)
 		resp.ProducerID, resp.ProducerEpoch = producer.ID, producer.Epoch
-		reply(resp)
+		reply(resp, aborted)
 	}
 	fail := func(code kafka.ErrorCode) { answer(kafka.NoProducer, code) }
 	id, given := *req.TransactionalID, kafka.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
@@ -87,8 +89,12 @@ func (s *Service) InitProducerID(req *kmsg.InitProducerIDRequest, reply func(*km
 			return
 		}
 		s.decide(id, func(m *Machine, d *decision) func() {
+			open := m.ids[id] != nil && m.ids[id].state == ongoing
 			producer, code := m.initProducer(d, id, given, newID, req.TransactionTimeoutMillis)
-			return func() { answer(producer, code) }
+			return func() {
+				aborted = open && code == kafka.ConcurrentTransactions
+				answer(producer, code)
+			}
 		}, fail)
 	})
 }

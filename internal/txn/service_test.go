@@ -63,7 +63,9 @@ func TestInvalidRequests(t *testing.T) {
 	for timeout, want := range map[int32]kafka.ErrorCode{0: kafka.InvalidTransactionTimeout, 900_001: kafka.InvalidTransactionTimeout, 900_000: kafka.None} {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.TransactionalID, req.TransactionTimeoutMillis = kmsg.StringPtr("a"), timeout
-		resp := await(c, func(reply func(*kmsg.InitProducerIDResponse)) { c.service.InitProducerID(req, reply) })
+		resp := await(c, func(reply func(*kmsg.InitProducerIDResponse)) {
+			c.service.InitProducerID(req, func(resp *kmsg.InitProducerIDResponse, _ bool) { reply(resp) })
+		})
 		expect(t, fmt.Sprint("timeout ", timeout), kafka.ErrorCode(resp.ErrorCode), want)
 	}
 	expect(t, "end without id", c.end(5, "", first, true), "INVALID_REQUEST")

@@ -19,6 +19,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/server"
 	"github.com/gregorhq/gregor/internal/textfile"
 )
 
@@ -225,6 +226,14 @@ func write(rw http.ResponseWriter, r *http.Request, status int, body []byte) {
 			directory = "../" + directory
 		}
 		rw.Header().Set("Location", directory+url.PathEscape(created.Name))
+	}
+	if status < http.StatusMultipleChoices && r.Method != http.MethodGet && r.Method != http.MethodHead && r.PathValue("class") == "" {
+		kind := "Connector"
+		if strings.HasPrefix(r.URL.Path, "/admin/") {
+			kind = "Logger"
+		}
+		server.ReportChange(r.Context(), server.Change{Route: r.Pattern, Kind: kind, Name: cmp.Or(created.Name, r.PathValue("name")),
+			Details: map[string]string{"Task": r.PathValue("task")}})
 	}
 	if len(body) > 0 {
 		rw.Header().Set("Content-Type", "application/json")
