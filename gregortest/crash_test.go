@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"strconv"
@@ -19,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/server/porttest"
 )
 
 // If the environment variable named by brokerDir is set, the test binary runs a broker instead of the tests. That
@@ -57,7 +57,7 @@ func TestAcknowledgedRecordsSurviveKills(t *testing.T) {
 	times := kills * rounds()
 	ctx, cancel := context.WithTimeout(context.Background(), maxSeconds*time.Second)
 	defer cancel()
-	b := &process{t: t, dir: t.TempDir(), port: freePort(t)}
+	b := &process{t: t, dir: t.TempDir(), port: porttest.Port()}
 	t.Cleanup(b.kill)
 	b.start()
 	var acked acknowledged
@@ -100,15 +100,6 @@ type process struct {
 	port int
 	cmd  *exec.Cmd
 	log  bytes.Buffer
-}
-
-func freePort(t *testing.T) int {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
 }
 
 func (p *process) address() string { return fmt.Sprintf("127.0.0.1:%d", p.port) }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/json"
-	"net"
 	"os/exec"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/server/porttest"
 )
 
 // within repeats a command until its result is as expected, because a cluster's responses can be slightly stale.
@@ -63,14 +63,7 @@ func TestHealthPrefersListenersWithoutTLS(t *testing.T) {
 }
 
 // freeAddress returns an address on which nothing listens.
-func freeAddress(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
+func freeAddress(*testing.T) string { return porttest.Address() }
 
 func TestClusterWithoutAControllerShowsWhichBrokersAreDown(t *testing.T) {
 	var nodes []*exec.Cmd

@@ -13,7 +13,17 @@ BROKER_LOG=/dev/null
 # Settings shared by all brokers.
 settings=group.initial.rebalance.delay.ms=0
 
-free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
+# The port is below the range that the kernel gives to other sockets, so it stays free while its node is down.
+free_port() {
+	python3 -c '
+import random, socket
+while True:
+    port = random.randrange(10000, 30000)
+    with socket.socket() as s:
+        if s.connect_ex(("127.0.0.1", port)):
+            break
+print(port)'
+}
 
 broker_start() {
 	PORT=$(free_port)

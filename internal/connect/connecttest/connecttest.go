@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"os/user"
@@ -20,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/gregorhq/gregor/internal/connect/workertest"
+	"github.com/gregorhq/gregor/internal/server/porttest"
 )
 
 // Eventually waits until done returns true. It fails the test after two minutes. The timeout is that long because the
@@ -72,15 +72,45 @@ func newServer(t testing.TB, owner string) server {
 	return s
 }
 
-// FreePort returns an unused port.
-func FreePort(t testing.TB) int {
-	t.Helper()
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+// FreePort returns an unused port, which stays free while its server is down.
+func FreePort(testing.TB) int { return porttest.Port() }
+
+// run starts the server's process, and waits until it is ready. If the process exits instead, as it may while the
+// system still cleans up after a killed one, run starts it again.
+func (s *server) run(command func() *exec.Cmd, ready func() bool) {
+	s.t.Helper()
+	log, err := os.CreateTemp(s.dir, "output")
 	if err != nil {
-		t.Fatal(err)
+		s.t.Fatal(err)
 	}
-	defer free.Close()
-	return free.Addr().(*net.TCPAddr).Port
+	defer log.Close()
+	started := false
+	defer func() {
+		if text, _ := os.ReadFile(log.Name()); !started {
+			s.t.Logf("the end of the server's output:\n%s", text[max(0, len(text)-4000):])
+		}
+	}()
+	s.process = nil
+	Eventually(s.t, func() bool {
+		if s.process != nil && isRunning(s.process.Process.Pid) {
+			return ready()
+		} else if s.process != nil {
+			s.t.Logf("starting the server again after: %v", s.process.Wait())
+		}
+		s.process = command()
+		s.process.Stdout, s.process.Stderr = log, log
+		if err := s.process.Start(); err != nil {
+			s.t.Fatal(err)
+		}
+		return false
+	}, "the database did not start")
+	started = true
+}
+
+// isRunning reports whether a child process has not exited yet.
+func isRunning(pid int) bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return err != nil || !bytes.Contains(stat, []byte(") Z ")) // without /proc, assume that it runs
 }
 
 func (s *server) command(path string, args ...string) *exec.Cmd {
@@ -154,14 +184,12 @@ func (p *Postgres) Psql(input io.Reader, command string) {
 // Start starts the server. Tests can call it after Kill.
 func (p *Postgres) Start() {
 	p.t.Helper()
-	p.process = p.Command("postgres", "-D", p.dir+"/data", "-p", strconv.Itoa(p.Port), "-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "wal_level=logical")
-	if err := p.process.Start(); err != nil {
-		p.t.Fatal(err)
-	}
-	Eventually(p.t, func() bool {
+	p.run(func() *exec.Cmd {
+		return p.Command("postgres", "-D", p.dir+"/data", "-p", strconv.Itoa(p.Port), "-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "wal_level=logical")
+	}, func() bool {
 		_, err := p.Query("SELECT 1")
 		return err == nil
-	}, "the database did not start")
+	})
 }
 
 // Query sends one or more statements in a single query, and returns the rows of the last one. Columns are separated by
@@ -236,15 +264,14 @@ func (m *MariaDB) start(program, option string) {
 // Start starts the server. Tests can call it after Kill.
 func (m *MariaDB) Start() {
 	m.t.Helper()
-	m.process = m.command(m.program, append([]string{"--no-defaults", "--datadir=" + m.dir + "/data", "--tmpdir=" + m.dir, "--bind-address=127.0.0.1", "--port=" + strconv.Itoa(m.Port),
-		"--socket=" + m.dir + "/socket", "--server-id=7", "--log-bin=log", "--binlog-format=ROW", "--binlog-row-metadata=FULL"}, m.options...)...)
-	if err := m.process.Start(); err != nil {
-		m.t.Fatal(err)
-	}
-	Eventually(m.t, func() bool {
+	m.run(func() *exec.Cmd {
+		_ = os.Remove(m.dir + "/socket.lock") // MySQL refuses to start if any process has the id in this file
+		return m.command(m.program, append([]string{"--no-defaults", "--datadir=" + m.dir + "/data", "--tmpdir=" + m.dir, "--bind-address=127.0.0.1", "--port=" + strconv.Itoa(m.Port),
+			"--socket=" + m.dir + "/socket", "--server-id=7", "--log-bin=log", "--binlog-format=ROW", "--binlog-row-metadata=FULL"}, m.options...)...)
+	}, func() bool {
 		_, err := m.Query("CREATE DATABASE IF NOT EXISTS test")
 		return err == nil
-	}, "the database did not start")
+	})
 }
 
 // Query runs statements, and returns the rows of their results. Columns are separated by "|".
