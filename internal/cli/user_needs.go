@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/auth"
 )
 
 func userNeeds(c *connection) *cobra.Command {
@@ -35,6 +36,12 @@ JSON fields of each item: operation, resource, name, times, last.`,
 		}
 		if needs == nil {
 			needs = []admin.Need{}
+		}
+		for _, r := range admin.GrantFor(needs).Others {
+			if r.Resource == auth.Topic && r.Operation == auth.Describe {
+				s.notice("the program was stopped before it could use the topic %s; if it writes or reads it, add --produce %[2]s or --consume %[2]s",
+					r.Name, shellWord(listItem(r.Name)))
+			}
 		}
 		return s.print(needs, func(w *strings.Builder) error {
 			g := admin.GrantFor(needs)
