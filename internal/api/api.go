@@ -122,6 +122,8 @@ type API struct {
 	Options
 	Throttled [quota.Kinds]ThrottleStats
 	Stats     Stats
+	// Connectors is set by the process that runs the node's connectors.
+	Connectors atomic.Pointer[ConnectorStates]
 
 	rows       map[int16]*row
 	advertised []*row

@@ -45,7 +45,7 @@ func handleDescribeLogDirs(a *API, r *request) {
 			addLog(&resp.Dirs[slices.Index(directories.All(), move.Target())], p.Topic, part)
 		}
 	})
-	r.reply(resp)
+	a.replyWithConnectors(r, req, resp)
 }
 
 // addLog adds a log to the description of its directory, unless the directory has failed.

@@ -10,7 +10,7 @@ import (
 
 // handleListOffsets returns the offset for a given timestamp, or the log start or end offset (KIP-79, KIP-734, KIP-405,
 // KIP-1005).
-func handleListOffsets(_ *API, r *request) {
+func handleListOffsets(a *API, r *request) {
 	req := r.body.(*kmsg.ListOffsetsRequest)
 	resp := kmsg.NewPtrListOffsetsResponse()
 	count := 0
@@ -33,6 +33,7 @@ func handleListOffsets(_ *API, r *request) {
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
+	a.addCounts(req, resp)
 	r.reply(resp)
 }
 

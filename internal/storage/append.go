@@ -274,6 +274,7 @@ func (w *appender) write() error {
 			l.startEpoch(epoch, b.BaseOffset())
 		}
 		s.indexBatch(b, w.position, int64(len(b)), w.options.IndexIntervalBytes)
+		s.counts.appended(b)
 		w.position += int64(len(b))
 	}
 	if l.dir.health.full.Load() && !l.dir.reserve.Short() {

@@ -47,6 +47,8 @@ type segment struct {
 
 	flaw atomic.Pointer[Flaw] // nil if no damage is known; changed only with mu held
 
+	counts segmentCounts // see count.go
+
 	indexUsed atomic.Bool // the index was used since the cache last checked it
 	// Guarded by indexCache.mu.
 	cached   *list.Element // this segment's entry in the index cache, or nil
