@@ -31,6 +31,18 @@ type Plugin struct {
 	// Check returns error messages by option name. The worker calls it only if each of the connector's options is valid
 	// on its own. Check is nil if there is nothing more to check.
 	Check func(ctx context.Context, config Config) (map[string]string, error)
+	// Lag returns how many records a source has yet to copy from each source partition. The worker calls it when a client
+	// asks for the connector's offsets, whether or not tasks are running. The positions function is as for Source. Lag
+	// is nil if the source cannot tell. It has no effect if the connector runs as a separate plugin process.
+	Lag func(ctx context.Context, config Config, positions func(source map[string]any) map[string]any) ([]Lag, error)
+}
+
+// Lag is the number of records that a source has yet to copy from one source partition.
+type Lag struct {
+	Source  map[string]any // as in SourceRecord
+	Records int64
+	UpTo    bool   // Records is an upper bound
+	Unknown string // if it is not empty, the number is unknown for this reason
 }
 
 // Source is a task that reads from another system. The worker calls its methods one at a time.

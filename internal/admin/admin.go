@@ -1,7 +1,7 @@
 // Package admin inspects and manages a Kafka cluster as a client: topics, partitions, groups, configs, brokers, the
 // metadata quorum, reassignments and records.
 //
-// Every method of Client takes a context first, returns typed results and prints nothing. The package uses only Kafka's
+// Every method of Client takes a context first, returns typed results and prints nothing. The package needs only Kafka's
 // public protocol, so it works against any Kafka cluster. If an older cluster does not support a request, the fields
 // that depend on it are nil, empty or -1. The struct tags on the result types define the JSON that "gregor -o json"
 // prints.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/sorting"
 )
 
@@ -48,10 +49,14 @@ type Group struct {
 	Type        string        `json:"type"`
 	Assignor    string        `json:"assignor"`
 	Coordinator int32         `json:"coordinator"`
-	Lag         int64         `json:"lag"` // total across all partitions
+	Lag         int64         `json:"lag"`                   // total across the partitions where it is known
+	LagUpTo     bool          `json:"lag_up_to,omitempty"`   // Lag is an upper bound
+	LagUnknown  bool          `json:"lag_unknown,omitempty"` // the lag of some partitions is unknown
 	Members     []Member      `json:"members"`
 	Offsets     []GroupOffset `json:"offsets"`
 	NewProtocol bool          `json:"-"` // the coordinator assigns the partitions (KIP-848, KIP-1071)
+
+	reads func(topic string) bool // the topics of a sink connector; nil for other groups
 }
 
 // Member is a member of a group.
@@ -72,16 +77,32 @@ type GroupOffset struct {
 	Partition int32  `json:"partition"`
 	Committed *int64 `json:"committed"` // nil if the group has committed nothing
 	End       *int64 `json:"end"`
-	Lag       *int64 `json:"lag"`
+	Lag       *int64 `json:"lag"` // nil if it is unknown
+	LagUpTo   bool   `json:"lag_up_to,omitempty"`
 	Metadata  string `json:"metadata,omitempty"`
 	Member    string `json:"member"`
 	Client    string `json:"client"`
 	Host      string `json:"host"`
 	Error     string `json:"error,omitempty"`
+
+	start      *int64 // the log start offset
+	unfinished int64  // see diagnose.Cursor
 }
 
 // Group returns a group. It fails with a NotFoundError if the group does not exist.
 func (c *Client) Group(ctx context.Context, name string) (Group, error) {
+	g, err := c.describeGroup(ctx, name)
+	if err != nil {
+		return g, err
+	}
+	groups := []Group{g}
+	c.addSinks(ctx, groups)
+	err = c.addLags(ctx, groups)
+	return groups[0], err
+}
+
+// describeGroup is like Group, but leaves out the lags.
+func (c *Client) describeGroup(ctx context.Context, name string) (Group, error) {
 	lags, err := c.admin.Lag(ctx, name)
 	if err != nil {
 		return Group{}, err
@@ -165,7 +186,8 @@ func (c *Client) Lags(ctx context.Context) ([]Group, error) {
 			incomplete = ErrIncomplete
 		}
 	}
-	return groups, incomplete
+	c.addSinks(ctx, groups)
+	return groups, cmp.Or(c.addLags(ctx, groups), incomplete)
 }
 
 func groupOf(g kadm.DescribedGroupLag) Group {
@@ -182,7 +204,6 @@ func groupOf(g kadm.DescribedGroupLag) Group {
 	}
 	for _, l := range g.Lag.Sorted() {
 		d.Offsets = append(d.Offsets, groupOffsetOf(l))
-		d.Lag += max(l.Lag, 0)
 	}
 	sorting.Sort(d.Members, func(a, b Member) int { return cmp.Compare(a.Member, b.Member) })
 	return d
@@ -196,7 +217,10 @@ func groupOffsetOf(l kadm.GroupMemberLag) GroupOffset {
 	if l.Err != nil {
 		o.Error = Explain(l.Err, "").Error()
 	} else {
-		o.End, o.Lag = &l.End.Offset, &l.Lag
+		o.End = &l.End.Offset
+	}
+	if l.Start.Err == nil {
+		o.start = &l.Start.Offset
 	}
 	if l.Member != nil {
 		o.Member, o.Client, o.Host = l.Member.MemberID, l.Member.ClientID, strings.TrimPrefix(l.Member.ClientHost, "/")
@@ -262,7 +286,7 @@ func (c *Client) RemoveMember(ctx context.Context, group, member string) error {
 
 // DeleteGroup deletes a group and all of its committed offsets. It fails if the group has members.
 func (c *Client) DeleteGroup(ctx context.Context, name string) error {
-	g, err := c.Group(ctx, name)
+	g, err := c.describeGroup(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -273,7 +297,7 @@ func (c *Client) DeleteGroup(ctx context.Context, name string) error {
 // DeleteGroupOffsets deletes the offsets that a group has committed for a topic. It fails if the group's members
 // subscribe to the topic.
 func (c *Client) DeleteGroupOffsets(ctx context.Context, name, topic string) error {
-	g, err := c.Group(ctx, name)
+	g, err := c.describeGroup(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -366,12 +390,14 @@ type OffsetReset struct {
 	Before    *int64 `json:"before"` // nil if nothing was committed
 	After     int64  `json:"after"`
 	Change    int64  `json:"change"` // After - Before; a nil Before counts as the partition's first offset
+	// Records is the number of records between the two offsets.
+	Records diagnose.Amount `json:"-"`
 }
 
 // PlanReset returns the offsets that a group would have after a reset to a position, without changing anything. If
 // partitions is empty, it covers all partitions with committed offsets. If create is set, the group need not exist.
 func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicPartition, to Position, create bool) ([]OffsetReset, error) {
-	g, err := c.Group(ctx, name)
+	g, err := c.describeGroup(ctx, name)
 	var missing *NotFoundError
 	if err != nil && (!create || !errors.As(err, &missing)) {
 		return nil, err
@@ -386,7 +412,7 @@ func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicP
 // PreviewReset is like PlanReset, but also works while the group has members. It also returns the number of members.
 func (c *Client) PreviewReset(ctx context.Context, name string, partitions []TopicPartition, to Position) (
 	plan []OffsetReset, members int, err error) {
-	g, err := c.Group(ctx, name)
+	g, err := c.describeGroup(ctx, name)
 	if err == nil {
 		plan, err = c.planReset(ctx, g, partitions, to)
 	}
@@ -410,6 +436,7 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 		return nil, err
 	}
 	plan, beyond := []OffsetReset{}, 0
+	var passed []Range
 	for _, p := range partitions {
 		start, offset, end, err := s.resolve(to, p.Topic, p.Partition)
 		if err != nil {
@@ -428,10 +455,13 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 		}
 		one.After = min(max(offset, start), end)
 		one.Change = one.After - before
-		plan = append(plan, one)
+		plan, passed = append(plan, one), append(passed, Range{p, max(min(before, one.After), start), min(max(before, one.After), end)})
 	}
 	if to.Kind == AtOffset && beyond == len(partitions) {
 		return nil, beyondEnd(to.N, partitions, s)
+	}
+	for i, records := range c.CountRanges(ctx, passed, true) {
+		plan[i].Records = records
 	}
 	return plan, nil
 }
@@ -439,7 +469,7 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 // ResetGroup commits the offsets in plan. The group must have no members. If the group does not exist, the share
 // argument determines whether it is created as a share group.
 func (c *Client) ResetGroup(ctx context.Context, name string, plan []OffsetReset, share bool) error {
-	if g, err := c.Group(ctx, name); err == nil && share && g.Type != ShareType {
+	if g, err := c.describeGroup(ctx, name); err == nil && share && g.Type != ShareType {
 		return fmt.Errorf("group %q exists and is not a share group", name)
 	} else if share || g.Type == ShareType {
 		return c.resetShareGroup(ctx, name, plan)

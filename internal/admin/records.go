@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/sorting"
 )
 
@@ -133,11 +134,12 @@ func (s span) resolve(at Position, topic string, partition int32) (start, offset
 
 // Trim describes the deletion of a partition's oldest records.
 type Trim struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Before    int64  `json:"before"` // the old start offset
-	After     int64  `json:"after"`  // the new start offset
-	Error     string `json:"error,omitempty"`
+	Topic     string          `json:"topic"`
+	Partition int32           `json:"partition"`
+	Before    int64           `json:"before"` // the old start offset
+	After     int64           `json:"after"`  // the new start offset
+	Records   diagnose.Amount `json:"-"`      // between the two offsets
+	Error     string          `json:"error,omitempty"`
 }
 
 // PlanTrim returns the start offsets that the partitions would have if the records before the given position were
@@ -160,6 +162,13 @@ func (c *Client) PlanTrim(ctx context.Context, partitions []TopicPartition, befo
 	}
 	if before.Kind == AtOffset && beyond > 0 && beyond == len(partitions) {
 		return nil, beyondEnd(before.N, partitions, s)
+	}
+	deleted := make([]Range, len(plan))
+	for i, t := range plan {
+		deleted[i] = Range{partitions[i], t.Before, t.After}
+	}
+	for i, records := range c.CountRanges(ctx, deleted, true) {
+		plan[i].Records = records
 	}
 	return plan, nil
 }

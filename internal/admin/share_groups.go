@@ -56,28 +56,17 @@ func (c *Client) shareGroup(ctx context.Context, name string) (Group, error) {
 	for topic, partitions := range offsets[name].Offsets { // any order: sorted below
 		for number, o := range partitions { // any order
 			g.Offsets = append(g.Offsets, shareOffsetOf(o, readers[TopicPartition{topic, number}]))
-			g.Lag += max(o.Lag, 0)
 		}
 	}
 	sortByPartition(g.Offsets, func(o GroupOffset) TopicPartition { return TopicPartition{o.Topic, o.Partition} })
-	if len(g.Offsets) == 0 {
-		return g, nil
-	}
-	ends, err := c.EndOffsets(ctx, topicsOf(g.partitions())...)
-	for i, o := range g.Offsets {
-		g.Offsets[i].End = ends.Known(o.Topic, o.Partition)
-	}
-	return g, err
+	return g, nil
 }
 
 func shareOffsetOf(from kadm.ShareOffset, readers []Member) GroupOffset {
-	o := GroupOffset{Topic: from.Topic, Partition: from.Partition}
+	o := GroupOffset{Topic: from.Topic, Partition: from.Partition, unfinished: from.Lag}
 	switch {
 	case from.Err != nil:
 		o.Error = Explain(from.Err, "").Error()
-	case from.Lag >= 0:
-		o.Lag = &from.Lag
-		fallthrough
 	case from.StartOffset >= 0:
 		o.Committed = &from.StartOffset
 	}

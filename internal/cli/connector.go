@@ -217,14 +217,33 @@ func (r reportedState) state() connectorState {
 	return c
 }
 
-// running returns the number of running tasks.
-func (c connectorState) running() (n int) {
+// count returns the number of tasks in a state.
+func (c connectorState) count(state string) (n int) {
 	for _, t := range c.Tasks {
-		if t.State == "running" {
+		if t.State == state {
 			n++
 		}
 	}
 	return n
+}
+
+// condition says whether the connector copies records, as in "is running". Its own state says that only in part: a
+// connector whose tasks have all failed is still "running".
+func (c connectorState) condition() string {
+	failed, all := c.count("failed"), len(c.Tasks)
+	switch idle := all - c.count("running"); {
+	case c.State == "failed" || failed > 0 && failed == all:
+		return "has failed"
+	case failed > 0:
+		return fmt.Sprintf("has %s out of %d", plural(failed, "failed task"), all)
+	case c.State != "running":
+		return "is " + c.State
+	case idle == all:
+		return "has no running task"
+	case idle > 0:
+		return fmt.Sprintf("runs only %d of its %d tasks", all-idle, all)
+	}
+	return "is running"
 }
 
 // reason returns the first line of the first error.
@@ -265,7 +284,7 @@ func connectorList(f *connectorFlags) *cobra.Command {
 		return printResult(s.cmd, s.flags.output, list, func(w *strings.Builder) error {
 			t := newTable("CONNECTOR", "TYPE", "STATE", "TASKS", "ERROR")
 			for _, c := range list {
-				t.add(c.Name, c.Type, c.State, fmt.Sprintf("%d/%d running", c.running(), len(c.Tasks)), c.reason())
+				t.add(c.Name, c.Type, c.State, fmt.Sprintf("%d/%d running", c.count("running"), len(c.Tasks)), c.reason())
 			}
 			return t.write(w)
 		})
@@ -287,7 +306,7 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 		}
 		c := reported.state()
 		return printResult(s.cmd, s.flags.output, c, func(w *strings.Builder) error {
-			fmt.Fprintf(w, "%s is a %s and is %s.\n", c.Name, c.Type, c.State)
+			fmt.Fprintf(w, "%s is a %s and %s.\n", c.Name, c.Type, c.condition())
 			if c.Error != "" {
 				fmt.Fprintf(w, "%s\n", c.Error)
 			}
@@ -406,62 +425,4 @@ func connectorChange(f *connectorFlags, verb, short, done, method, path string) 
 			return nil
 		})
 	})
-}
-
-func connectorOffsets(f *connectorFlags) *cobra.Command {
-	reset := false
-	c := f.command(&cobra.Command{
-		Use:   "offsets CONNECTOR",
-		Short: "Show or reset a connector's offsets",
-		Long: `After --reset, the connector starts from the beginning. Stop the connector before you reset it.
-
-JSON fields of each item: partition, offset.`,
-		Example: `  gregor connector offsets orders
-  gregor connector stop orders
-  gregor connector offsets orders --reset
-  gregor connector resume orders`,
-		Args: exactly(1, "connector"),
-	}, func(s *connectorSession, args []string) error {
-		path := "/" + url.PathEscape(args[0]) + "/offsets"
-		if reset {
-			if err := s.call(http.MethodDelete, path, nil, nil); err != nil {
-				return err
-			}
-		}
-		answer := struct {
-			Offsets []struct {
-				Partition json.RawMessage `json:"partition"`
-				Offset    json.RawMessage `json:"offset"`
-			} `json:"offsets"`
-		}{}
-		if err := s.call(http.MethodGet, path, nil, &answer); err != nil {
-			return err
-		}
-		return printResult(s.cmd, s.flags.output, answer.Offsets, func(w *strings.Builder) error {
-			if len(answer.Offsets) == 0 {
-				fmt.Fprintf(w, "%s starts from the beginning\n", args[0])
-				return nil
-			}
-			t := newTable("PARTITION", "OFFSET")
-			for _, o := range answer.Offsets {
-				t.add(readable(o.Partition), readable(o.Offset))
-			}
-			return t.write(w)
-		})
-	})
-	c.Flags().BoolVar(&reset, "reset", false, "delete all offsets")
-	return c
-}
-
-// readable formats a JSON object as key=value pairs, such as "position=17".
-func readable(object json.RawMessage) string {
-	var fields map[string]json.RawMessage
-	if json.Unmarshal(object, &fields) != nil {
-		return string(object)
-	}
-	var list []string
-	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		list = append(list, name+"="+strings.Trim(string(fields[name]), `"`))
-	}
-	return strings.Join(list, " ")
 }

@@ -60,8 +60,8 @@ func doctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check this machine and a cluster, and say what to do",
 		Long: `The command checks the data directory, the limits and the settings of a node on this machine, even if that
-node does not start. It then looks for all problems that the console shows, and for risks such as topics with one
-replica. Clocks, certificates and connectors are checked only if a node's HTTP port answers.
+node does not start. It then looks for all problems that the console shows, and for risks such as nodes with
+different versions. Clocks and certificates are checked only if a node's HTTP port answers.
 
 Exit status: 0 if there is no error, 1 if there is one, 2 for a usage error.
 
@@ -287,9 +287,9 @@ func (d *doctor) askConsole(ctx context.Context) []diagnose.Problem {
 		d.http = d.getJSON(ctx, "/v1/problems", &problems)
 	}
 	if d.http != nil && (d.url != "" || os.Getenv(consoleVariable) != "") {
-		d.add("console", "warning", "clocks, certificates and connectors were not checked: %v", d.http)
+		d.add("console", "warning", "clocks and certificates were not checked: %v", d.http)
 	} else if d.http != nil {
-		d.add("console", "ok", "not found; give --console URL to check clocks, certificates and connectors, too")
+		d.add("console", "ok", "not found; give --console URL to check clocks and certificates, too")
 	}
 	return problems.Items
 }

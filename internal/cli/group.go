@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
 func groupCommand() *cobra.Command {
@@ -29,9 +30,9 @@ func groupList(c *connection) *cobra.Command {
 		Use:     "list [TEXT]",
 		Aliases: []string{"ls"},
 		Short:   "List groups, or those whose names contain TEXT",
-		Long: `LAG is the number of records that a group has not read yet.
+		Long: `LAG is the number of records that a group has not read yet. "gregor group describe --help" has the details.
 
-JSON fields of each item: group, state, type, coordinator; --lag adds members, lag.`,
+JSON fields of each item: group, state, type, coordinator; --lag adds members, lag, lag_up_to, lag_unknown.`,
 		Example: `  gregor group list --lag
   gregor group list bill -o json`,
 		Args: atMost(1),
@@ -77,6 +78,8 @@ func (s *session) listLags(matches func(string) bool) error {
 		admin.ListedGroup
 		Members int   `json:"members"`
 		Lag     int64 `json:"lag"`
+		UpTo    bool  `json:"lag_up_to,omitempty"`
+		Unknown bool  `json:"lag_unknown,omitempty"`
 	}
 	groups, err := s.admin.Lags(s.ctx)
 	if err = s.incomplete(err); err != nil {
@@ -85,13 +88,13 @@ func (s *session) listLags(matches func(string) bool) error {
 	list := []listed{}
 	for _, g := range groups {
 		if matches(g.Group) {
-			list = append(list, listed{admin.ListedGroup{Group: g.Group, State: g.State, Type: g.Type, Coordinator: g.Coordinator}, len(g.Members), g.Lag})
+			list = append(list, listed{admin.ListedGroup{Group: g.Group, State: g.State, Type: g.Type, Coordinator: g.Coordinator}, len(g.Members), g.Lag, g.LagUpTo, g.LagUnknown})
 		}
 	}
 	return s.printList("groups", len(list), list, func() *table {
 		t := newTable("GROUP", "STATE", "TYPE", "COORDINATOR", "MEMBERS", "LAG")
 		for _, g := range list {
-			t.add(g.Group, g.State, g.Type, g.Coordinator, g.Members, g.Lag)
+			t.add(g.Group, g.State, g.Type, g.Coordinator, g.Members, amountText(diagnose.Amount{N: g.Lag, UpTo: g.UpTo, Unknown: g.Unknown}))
 		}
 		return t
 	})

@@ -2,11 +2,13 @@ package cli
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
 func groupDescribe(c *connection) *cobra.Command {
@@ -15,10 +17,13 @@ func groupDescribe(c *connection) *cobra.Command {
 		Use:   "describe GROUP…",
 		Short: "Show the offsets, lag and members of groups",
 		Long: `COMMITTED is the next offset that the group will read, END is the offset after the last record, and LAG
-is the number of records in between. For a share group, START is the offset of the first record that the
-group has not finished processing, and LAG is the number of such records. In JSON, START is called committed.
+is the number of records in between. Transaction markers and aborted records do not count. "up to" marks an upper
+bound: the group has no commit yet in a partition, or the brokers cannot count records.
 
-JSON fields of each item: group, state, type, assignor, coordinator, lag, members (member, instance, client, host, partitions, tasks, standbys), offsets (topic, partition, committed, end, lag, metadata, member, client, host, error).`,
+For a share group, START is the offset of the first record that the group has not finished processing, and LAG is
+the number of such records. In JSON, START is called committed.
+
+JSON fields of each item: group, state, type, assignor, coordinator, lag, lag_up_to, lag_unknown, members (member, instance, client, host, partitions, tasks, standbys), offsets (topic, partition, committed, end, lag, lag_up_to, metadata, member, client, host, error).`,
 		Example: `  gregor group describe billing
   gregor group describe billing --members
   gregor group describe billing -o json | jq '.[0].lag'`,
@@ -54,7 +59,7 @@ func writeGroup(w *strings.Builder, g admin.Group, showMembers bool) error {
 	if g.Assignor != "" {
 		fmt.Fprintf(w, "assignor     %s\n", cell(g.Assignor))
 	}
-	fmt.Fprintf(w, "members      %d\nlag          %d\n", len(g.Members), g.Lag)
+	fmt.Fprintf(w, "members      %d\nlag          %s\n", len(g.Members), amountText(g.Amount()))
 	t := newTable("TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "CLIENT", "HOST")
 	if showMembers && g.Type == admin.StreamsType {
 		t = newTable("MEMBER", "INSTANCE", "CLIENT", "HOST", "TASKS", "STANDBYS")
@@ -70,11 +75,11 @@ func writeGroup(w *strings.Builder, g admin.Group, showMembers bool) error {
 		t = newTable("TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS", "CLIENTS")
 		for _, o := range g.Offsets {
 			members := strings.FieldsFunc(o.Member, func(r rune) bool { return r == ',' })
-			t.add(o.Topic, o.Partition, o.Committed, o.End, o.Lag, len(members), o.Client)
+			t.add(o.Topic, o.Partition, committedText(o), o.End, amountText(o.Amount()), len(members), o.Client)
 		}
 	} else {
 		for _, o := range g.Offsets {
-			t.add(o.Topic, o.Partition, o.Committed, o.End, o.Lag, o.Member, o.Client, o.Host)
+			t.add(o.Topic, o.Partition, committedText(o), o.End, amountText(o.Amount()), o.Member, o.Client, o.Host)
 		}
 	}
 	if len(t.rows) == 0 {
@@ -82,4 +87,26 @@ func writeGroup(w *strings.Builder, g admin.Group, showMembers bool) error {
 	}
 	w.WriteString("\n")
 	return t.write(w)
+}
+
+// noCommit takes the place of the offset that a group has not committed.
+const noCommit = "no commit yet"
+
+func committedText(o admin.GroupOffset) any {
+	if o.Committed == nil && o.Error == "" {
+		return noCommit
+	}
+	return o.Committed
+}
+
+// amountText formats a number of records for a table.
+func amountText(a diagnose.Amount) string {
+	switch n := strconv.FormatInt(a.N, 10); {
+	case a.Unknown:
+		return "unknown"
+	case a.UpTo:
+		return "up to " + n
+	default:
+		return n
+	}
 }

@@ -27,14 +27,14 @@ func statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the health of a cluster on one screen",
 		Long: `The command lists each problem with its cause and how to fix it. A cluster is healthy if it has no
-critical problems, all replicas are in sync, and no node is waiting to become a voter. Warnings, such as a group that
-is behind, do not change the exit status.
+critical problems, all replicas are in sync, and no node is waiting to become a voter. A failed connector is a
+critical problem. Warnings, such as a group that is behind or a topic with one replica, do not change the exit status.
 
 Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable.
 
 JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, disks, leaders, replicas),
-topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, problems, warnings, and details,
-which lists the problems and warnings with their causes and remedies.`,
+topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, connectors, problems, warnings, and
+details, which lists the problems and warnings with their causes and remedies.`,
 		Example: `  gregor status
   gregor status -b kafka.example.org:9092 -o json
   gregor status > status.txt || mail -s kafka ops@example.org < status.txt`,
@@ -79,8 +79,9 @@ type clusterStatus struct {
 	UnderReplicated int                `json:"under_replicated"`
 	Moving          int                `json:"moving"` // partitions whose replicas are being moved
 	Groups          int                `json:"groups"`
-	Problems        []string           `json:"problems"` // why the cluster is not healthy
-	Warnings        []string           `json:"warnings"` // what else needs attention
+	Connectors      *int               `json:"connectors"` // nil if no broker reports them
+	Problems        []string           `json:"problems"`   // why the cluster is not healthy
+	Warnings        []string           `json:"warnings"`   // what else needs attention
 	Details         []diagnose.Problem `json:"details"`
 }
 
@@ -101,6 +102,9 @@ func degrades(p diagnose.Problem) bool {
 func statusOf(v *monitor.View) clusterStatus {
 	s := clusterStatus{Cluster: v.ID, Controller: v.Controller, Groups: len(v.Groups), Problems: []string{},
 		Warnings: []string{}, Details: v.Found}
+	if !v.ConnectorsUnknown {
+		s.Connectors = new(len(v.Connectors))
+	}
 	for _, p := range s.Details {
 		if degrades(p) {
 			s.Problems = append(s.Problems, p.Sentence)
@@ -149,7 +153,13 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 	if s.Moving > 0 {
 		fmt.Fprintf(w, "moving      %s\n", plural(s.Moving, "partition"))
 	}
-	fmt.Fprintf(w, "groups      %s\n\n", countText(int64(s.Groups)))
+	fmt.Fprintf(w, "groups      %s\n", countText(int64(s.Groups)))
+	if s.Connectors == nil {
+		w.WriteString("connectors  unknown; see \"gregor connector list\"\n")
+	} else if *s.Connectors > 0 {
+		fmt.Fprintf(w, "connectors  %s\n", countText(int64(*s.Connectors)))
+	}
+	w.WriteString("\n")
 	t := newTable("BROKER", "ADDRESS", "STATE", "LEADERS", "REPLICAS", "DISK")
 	for _, b := range s.Brokers {
 		t.add(strconv.Itoa(int(b.ID)), b.Address(), string(b.State), b.Leaders, b.Replicas, disksText(b.Disks))

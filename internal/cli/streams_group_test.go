@@ -41,7 +41,7 @@ func TestGroupCommandsShowStreamsGroups(t *testing.T) {
 		}
 	}
 	want("compact", "topic", "describe", "app-changelog")
-	want("app Stable streams 0 1 1", "group", "list", "--lag")
+	want("app Stable streams 0 1 up to 1", "group", "list", "--lag")
 	want("m counter 127.0.0.1", "group", "describe", "app")
 	want("TASKS STANDBYS m - counter 127.0.0.1 0_0,0_1", "group", "describe", "app", "--members")
 	want("is in use", "group", "delete", "app")

@@ -9,11 +9,13 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
 type describedTopic struct {
 	topicSummary
-	Size       *int64               `json:"size"` // nil if no broker reports it
+	Size *int64 `json:"size"` // nil if no broker reports it
+	recordCount
 	Configs    []admin.Config       `json:"configs"`
 	Partitions []describedPartition `json:"partition_list"`
 	timed      bool
@@ -24,18 +26,34 @@ type describedPartition struct {
 	Start *int64 `json:"start"`
 	End   *int64 `json:"end"`
 	Size  *int64 `json:"size"`
+	recordCount
 	// Delayed is nil unless the topic has timed delivery.
 	Delayed *admin.Delayed `json:"delayed,omitempty"`
+}
+
+// recordCount is the number of records in a topic or a partition.
+type recordCount struct {
+	Records *int64 `json:"records"` // nil if it is unknown
+	UpTo    bool   `json:"records_up_to,omitempty"`
+	text    string
+}
+
+func countOf(a diagnose.Amount) recordCount {
+	if a.Unknown {
+		return recordCount{text: amountText(a)}
+	}
+	return recordCount{&a.N, a.UpTo, amountText(a)}
 }
 
 func topicDescribe(c *connection) *cobra.Command {
 	return argumentFlag(c.command(&cobra.Command{
 		Use:   "describe TOPIC…",
 		Short: "Show partitions, replicas, offsets, sizes and changed configs of topics",
-		Long: `START is the offset of the first record, and END is the offset after the last record. SIZE is the total
-disk space used by all replicas. For a topic with timed delivery, DELAYED is the number of records that are not due yet.
+		Long: `START is the offset of the first record, and END is the offset after the last record. RECORDS leaves out
+transaction markers and aborted records. SIZE is the total disk space used by all replicas.
+For a topic with timed delivery, DELAYED is the number of records that are not due yet.
 
-JSON fields of each item: topic, id, internal, partitions, replication, size, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, delayed, error).`,
+JSON fields of each item: topic, id, internal, partitions, replication, size, records, records_up_to, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, records, records_up_to, delayed, error).`,
 		Example: `  gregor topic describe orders
   gregor topic describe orders -o json | jq '.[0].partition_list[].end'`,
 		Args:              atLeast(1, "topic name"),
@@ -81,6 +99,7 @@ func (s *session) describeTopic(topic admin.Topic) describedTopic {
 		}
 		d.Partitions = append(d.Partitions, one)
 	}
+	d.countRecords(s)
 	entries, _ := s.admin.Configs(s.ctx, admin.TopicResource(topic.Name))
 	for _, e := range entries {
 		if e.Source == "topic" {
@@ -91,6 +110,19 @@ func (s *session) describeTopic(topic admin.Topic) describedTopic {
 		}
 	}
 	return d
+}
+
+func (d *describedTopic) countRecords(s *session) {
+	var ranges []admin.Range
+	for _, p := range d.Partitions {
+		ranges = append(ranges, admin.Range{TopicPartition: admin.TopicPartition{Topic: p.Topic, Partition: p.Partition.Partition},
+			From: admin.OrUnknown(p.Start), To: admin.OrUnknown(p.End)})
+	}
+	var total diagnose.Amount
+	for i, records := range s.admin.CountRanges(s.ctx, ranges, false) {
+		d.Partitions[i].recordCount, total = countOf(records), total.Add(records)
+	}
+	d.recordCount = countOf(total)
 }
 
 func (d *describedTopic) addDelayed(delayed map[int32]admin.Delayed) {
@@ -104,6 +136,7 @@ func (d *describedTopic) addDelayed(delayed map[int32]admin.Delayed) {
 
 func (d describedTopic) write(w *strings.Builder) error {
 	fmt.Fprintf(w, "topic        %s\nid           %s\npartitions   %d\nreplication  %d\n", d.Topic, d.ID, len(d.Partitions), d.Replication)
+	fmt.Fprintf(w, "records      %s\n", d.text)
 	if d.Size != nil {
 		fmt.Fprintf(w, "size         %s\n", bytesText(*d.Size))
 	}
@@ -111,7 +144,7 @@ func (d describedTopic) write(w *strings.Builder) error {
 		fmt.Fprintf(w, "%-13s%s=%s\n", map[bool]string{true: "configs"}[i == 0], e.Key, configText(e))
 	}
 	w.WriteString("\n")
-	columns := []string{"PARTITION", "LEADER", "REPLICAS", "ISR", "START", "END", "SIZE"}
+	columns := []string{"PARTITION", "LEADER", "REPLICAS", "ISR", "START", "END", "SIZE", "RECORDS"}
 	if d.timed {
 		columns = append(columns, "DELAYED", "NEXT DUE")
 	}
@@ -127,8 +160,8 @@ func (d describedTopic) write(w *strings.Builder) error {
 				due = p.Delayed.NextDue.Format(time.RFC3339)
 			}
 		}
-		row := []any{p.Partition.Partition, leaderText(p.Partition), p.Replicas, p.ISR, p.Start, p.End, size, pending,
-			due}
+		row := []any{p.Partition.Partition, leaderText(p.Partition), p.Replicas, p.ISR, p.Start, p.End, size, p.text,
+			pending, due}
 		t.add(row[:len(columns)]...)
 	}
 	return t.write(w)

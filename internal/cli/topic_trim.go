@@ -62,7 +62,7 @@ JSON fields of each item: topic, partition, before (old first offset), after (ne
 			t := newTable("TOPIC", "PARTITION", "OLD START", "NEW START", "DELETED")
 			for _, p := range plan {
 				if p.Error == "" {
-					t.add(p.Topic, p.Partition, p.Before, p.After, p.After-p.Before)
+					t.add(p.Topic, p.Partition, p.Before, p.After, amountText(p.Records))
 				}
 			}
 			return t.write(w)

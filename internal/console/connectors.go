@@ -25,6 +25,13 @@ func (c *call) connectors() (List[ConnectorActivity], error) {
 		}
 	}
 	return whole(convert(v.Connectors, func(one *diagnose.Connector) ConnectorActivity {
-		return ConnectorActivity{one.Name, round(sums[one.Name].Records), sums[one.Name].Skipped}
+		a := ConnectorActivity{Name: one.Name, Records: round(sums[one.Name].Records), Skipped: sums[one.Name].Skipped}
+		if g := v.SinkGroup(one.Name); g != nil {
+			p := g.Progress()
+			if a.LagSeconds = seconds(p.Waiting); !p.LagUnknown {
+				a.Lag, a.LagUpTo = &p.Lag, p.LagUpTo
+			}
+		}
+		return a
 	})), nil
 }

@@ -29,8 +29,9 @@ const (
 func groupOf(g *diagnose.Group, behind bool) Group {
 	p := g.Progress()
 	return Group{Name: g.Name, Type: g.Type, State: g.State, Members: len(g.Members), Lag: p.Lag,
-		Topics:     slices.Compact(convert(g.Positions, func(p *diagnose.Position) string { return p.Topic })),
-		LagSeconds: seconds(p.Waiting), Written: known(p.Written), Read: known(p.Read), Behind: behind}
+		LagAccuracy: LagAccuracy{p.LagUpTo, p.LagUnknown},
+		Topics:      slices.Compact(convert(g.Positions, func(p *diagnose.Position) string { return p.Topic })),
+		LagSeconds:  seconds(p.Waiting), Written: known(p.Written), Read: known(p.Read), Behind: behind}
 }
 
 func (c *call) groups() (List[Group], error) {
@@ -97,7 +98,7 @@ func (c *call) group() (GroupDetail, error) {
 func offsetOf(p *diagnose.Position) GroupOffset {
 	member := cmp.Or(p.Member, &diagnose.Member{})
 	return GroupOffset{TopicPartition{p.Topic, p.Partition}, member.Name, member.Host, known(p.Committed), known(p.End),
-		p.Lag, seconds(p.Waiting), known(p.Written), known(p.Read)}
+		p.Lag, LagAccuracy{p.LagUpTo, p.LagUnknown}, seconds(p.Waiting), known(p.Written), known(p.Read)}
 }
 
 func (c *call) deleteGroup() (Change, error) {
@@ -200,18 +201,24 @@ func (c *call) moved(plan []admin.OffsetReset, members int) MovedOffsets {
 	m := MovedOffsets{Members: members, Partitions: convert(plan, func(r *admin.OffsetReset) MovedOffset {
 		return MovedOffset{r.Partition, r.Before, r.After, r.Change}
 	})}
+	var again, skipped diagnose.Amount
 	for _, p := range plan {
-		m.ReadAgain, m.Skipped = m.ReadAgain+max(-p.Change, 0), m.Skipped+max(p.Change, 0)
+		if p.Change < 0 {
+			again = again.Add(p.Records)
+		} else {
+			skipped = skipped.Add(p.Records)
+		}
 	}
+	m.ReadAgain, m.Skipped = again.N, skipped.N
 	sorting.Stable(m.Partitions, func(a, b MovedOffset) int {
 		return cmp.Compare(max(b.Change, -b.Change), max(a.Change, -a.Change))
 	})
 	var effects []string
 	if m.ReadAgain > 0 {
-		effects = append(effects, "reads "+diagnose.Count(m.ReadAgain, "record")+" again")
+		effects = append(effects, "reads "+again.Records()+" again")
 	}
 	if m.Skipped > 0 {
-		effects = append(effects, "skips "+diagnose.Count(m.Skipped, "record"))
+		effects = append(effects, "skips "+skipped.Records())
 	}
 	m.Change = c.change("", "The group %s.", cmp.Or(diagnose.Names(effects), "stays where it is"))
 	if members > 0 && c.dryRun {

@@ -61,7 +61,7 @@ func (c *call) cluster() (Cluster, error) {
 	}
 	s.addTopics(v)
 	s.addNodes(v)
-	s.Headline, s.Summary = diagnose.Headline(len(problems)), s.summary(len(problems) > 0)
+	s.Headline, s.Summary = diagnose.Headline(len(problems)), s.summary(len(problems) > 0, v.Partial)
 	if v.Failure != "" {
 		s.Summary = "This page shows the last known values."
 	}
@@ -80,7 +80,9 @@ func (s *Cluster) addTopics(v *monitor.View) {
 	for i := range v.Topics {
 		t := summarize(&v.Topics[i])
 		s.Size, s.Offline, s.UnderReplicated = s.Size+t.Size, s.Offline+t.Offline, s.UnderReplicated+t.UnderReplicated
-		if !t.Internal {
+		if t.Internal {
+			s.InternalUnderReplicated += t.UnderReplicated
+		} else {
 			s.Topics, s.Partitions = s.Topics+1, s.Partitions+t.Partitions
 			records, bytes = diagnose.AddKnown(records, orUnknown(t.RecordsIn)), diagnose.AddKnown(bytes, orUnknown(t.BytesIn))
 		}
@@ -107,12 +109,16 @@ func (s *Cluster) addNodes(v *monitor.View) {
 	}
 }
 
-func (s *Cluster) summary(hasProblems bool) string {
+func (s *Cluster) summary(hasProblems, partial bool) string {
 	nodes := fmt.Sprintf("all %d nodes are up", s.Nodes)
 	if s.Nodes == 1 {
 		nodes = "the node is up"
 	}
-	switch fine := nodes + " and every partition has a leader and all its replicas."; {
+	every := "every partition"
+	if partial {
+		every += " that you may see"
+	}
+	switch fine := nodes + " and " + every + " has a leader and all its replicas."; {
 	case s.NodesUp < s.Nodes || s.Offline > 0 || s.UnderReplicated > 0:
 		text := fmt.Sprintf("%d of %s %s up.", s.NodesUp, diagnose.Count(s.Nodes, "node"),
 			diagnose.Verb(s.NodesUp, "is", "are"))
@@ -120,7 +126,11 @@ func (s *Cluster) summary(hasProblems bool) string {
 			text += " " + diagnose.Count(n, "partition") + diagnose.Verb(n, " has", " have") + " no leader."
 		}
 		if n := s.UnderReplicated; n > 0 {
-			text += " " + diagnose.Count(n, "partition") + diagnose.Verb(n, " lacks", " lack") + " a replica."
+			text += " " + diagnose.Count(n, "partition") + diagnose.Verb(n, " lacks", " lack") + " a replica"
+			if s.InternalUnderReplicated > 0 {
+				text += ", including " + diagnose.Number(s.InternalUnderReplicated) + " of internal topics"
+			}
+			text += "."
 		}
 		return text
 	case hasProblems:
@@ -285,13 +295,13 @@ func eachName(v *monitor.View, visit func(kind, path, name string, internal bool
 	for i := range v.Topics {
 		visit("topic", "/topics/", v.Topics[i].Name, v.Topics[i].Internal, func() string {
 			t := summarize(&v.Topics[i])
-			return diagnose.Count(t.Records, "record") + " in " + diagnose.Count(t.Partitions, "partition")
+			return t.amount().Records() + " in " + diagnose.Count(t.Partitions, "partition")
 		})
 	}
 	for i := range v.Groups {
 		visit("group", "/consumers/", v.Groups[i].Name, false, func() string {
 			g := &v.Groups[i]
-			return diagnose.Count(len(g.Members), "member") + ", " + diagnose.Count(g.Progress().Lag, "record") + " to read"
+			return diagnose.Count(len(g.Members), "member") + ", " + g.Progress().Amount().Records() + " to read"
 		})
 	}
 	for _, subject := range v.Subjects {

@@ -29,10 +29,15 @@ func summarize(t *diagnose.Topic) Topic {
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		s.Replicas, s.Size = max(s.Replicas, len(p.Replicas)), s.Size+p.TotalSize
-		s.Records, s.Deleted = s.Records+p.Records(), s.Deleted+max(p.Start, 0)
+		s.Records, s.Deleted = s.Records+p.Records.N, s.Deleted+max(p.Start, 0)
+		s.RecordsUpTo, s.RecordsUnknown = s.RecordsUpTo || p.Records.UpTo, s.RecordsUnknown || p.Records.Unknown
 		s.Offline, s.UnderReplicated = s.Offline+count(p.Leader < 0), s.UnderReplicated+count(p.UnderReplicated())
 	}
 	return s
+}
+
+func (t Topic) amount() diagnose.Amount {
+	return diagnose.Amount{N: t.Records, UpTo: t.RecordsUpTo, Unknown: t.RecordsUnknown}
 }
 
 // readersByTopic returns the groups that read each topic.
@@ -40,8 +45,8 @@ func (c *call) readersByTopic(v *monitor.View) map[string][]Reader {
 	readers, behind := make(map[string][]Reader, len(v.Topics)), c.behind(v)
 	for _, g := range v.Groups {
 		for topic, p := range g.Topics() {
-			readers[topic] = append(readers[topic], Reader{g.Name, g.State, len(g.Members), p.Lag, seconds(p.Waiting),
-				behind[g.Name] && p.Waiting >= v.LagLimit})
+			readers[topic] = append(readers[topic], Reader{g.Name, g.State, len(g.Members), p.Lag,
+				LagAccuracy{p.LagUpTo, p.LagUnknown}, seconds(p.Waiting), behind[g.Name] && p.Waiting >= v.LagLimit})
 		}
 	}
 	return readers
@@ -137,7 +142,7 @@ func (c *call) partitions() (List[Partition], error) {
 	all := make([]Partition, len(t.Partitions))
 	for i, p := range t.Partitions {
 		all[i] = Partition{int32(i), p.Leader, append([]int32{}, p.Replicas...), append([]int32{}, p.InSync...),
-			known(p.Start), known(p.End), p.Records(), p.Size, known(p.Rate)}
+			known(p.Start), known(p.End), p.Records.N, RecordsAccuracy{p.Records.UpTo, p.Records.Unknown}, p.Size, known(p.Rate)}
 	}
 	return page(c, all, ordering[Partition]{func(p *Partition) string { return strconv.Itoa(int(p.Partition)) },
 		"partition", map[string]func(*Partition) float64{
@@ -212,7 +217,7 @@ func (c *call) addPartitions(change *TopicChange) (Change, error) {
 	}
 	result := c.change(diagnose.Command("topic", "alter", t.Name, "-p", strconv.Itoa(change.Partitions)),
 		"%s grows from %d to %d partitions. This cannot be undone.", t.Name, len(t.Partitions), change.Partitions)
-	if summarize(t).Records > 0 {
+	if s := summarize(t); s.Records > 0 || s.RecordsUnknown {
 		result.warn("Most keys move to other partitions, so consumers may see a key's new records before its old ones.")
 	}
 	return c.apply(result, func(brokers *admin.Client) error {
@@ -229,8 +234,12 @@ func (c *call) deleteTopic() (Change, error) {
 		return Change{}, err
 	}
 	s := summarize(t)
-	result := c.change(diagnose.Command("topic", "delete", t.Name), "%s and its %s (%s) are deleted for good.", t.Name,
-		diagnose.Count(s.Records, "record"), diagnose.Bytes(s.Size))
+	records := "its " + diagnose.Count(s.Records, "record")
+	if s.RecordsUpTo || s.RecordsUnknown {
+		records = s.amount().Records()
+	}
+	result := c.change(diagnose.Command("topic", "delete", t.Name), "%s and %s (%s) are deleted for good.", t.Name,
+		records, diagnose.Bytes(s.Size))
 	if groups := convert(c.readersByTopic(v)[t.Name], func(r *Reader) string { return r.Group }); len(groups) > 0 {
 		result.warn("%s %s it.", diagnose.Names(groups), diagnose.Verb(len(groups), "reads", "read"))
 	}

@@ -72,19 +72,21 @@ type Cluster struct {
 	Critical int       `json:"critical"` // the number of critical problems
 	Warnings int       `json:"warnings"`
 
-	Nodes            int  `json:"nodes"`
-	NodesUp          int  `json:"nodes_up"`
-	Topics           int  `json:"topics"`     // without internal topics
-	Partitions       int  `json:"partitions"` // of those topics
-	UnderReplicated  int  `json:"under_replicated"`
-	Offline          int  `json:"offline"`
-	Groups           int  `json:"groups"`
-	GroupsBehind     int  `json:"groups_behind"`
-	Schemas          int  `json:"schemas"`
-	Connectors       int  `json:"connectors"`
-	ConnectorsFailed int  `json:"connectors_failed"`
-	Transactions     int  `json:"transactions"` // open ones
-	Connections      *int `json:"connections"`  // from Kafka clients, excluding those that nodes open
+	Nodes           int `json:"nodes"`
+	NodesUp         int `json:"nodes_up"`
+	Topics          int `json:"topics"`           // without internal topics
+	Partitions      int `json:"partitions"`       // of those topics
+	UnderReplicated int `json:"under_replicated"` // partitions of all topics, including internal ones
+	Offline         int `json:"offline"`          // likewise
+	// InternalUnderReplicated is how many of the under-replicated partitions belong to internal topics.
+	InternalUnderReplicated int  `json:"internal_under_replicated"`
+	Groups                  int  `json:"groups"`
+	GroupsBehind            int  `json:"groups_behind"`
+	Schemas                 int  `json:"schemas"`
+	Connectors              int  `json:"connectors"`
+	ConnectorsFailed        int  `json:"connectors_failed"`
+	Transactions            int  `json:"transactions"` // open ones
+	Connections             *int `json:"connections"`  // from Kafka clients, excluding those that nodes open
 
 	Size          int64    `json:"size"`      // bytes on disk, counting all replicas
 	DiskUsed      *float64 `json:"disk_used"` // used fraction of the fullest disk, from 0 to 1
@@ -207,6 +209,10 @@ type ConnectorActivity struct {
 	Name    string  `json:"name"`
 	Records float64 `json:"records"` // written per second, averaged over about a minute
 	Skipped int64   `json:"skipped"` // records that the tasks have skipped because of errors
+	// Lag is the number of records that a sink has yet to write. It is null for a source, and if it is unknown.
+	Lag        *int64   `json:"lag"`
+	LagUpTo    bool     `json:"lag_up_to"`   // the lag is an upper bound
+	LagSeconds *float64 `json:"lag_seconds"` // how long the oldest of those records has been waiting
 }
 
 // Transaction is an open transaction.

@@ -14,9 +14,8 @@ type Topic struct {
 	Replicas        int    `json:"replicas"`
 	UnderReplicated int    `json:"under_replicated"`
 	Offline         int    `json:"offline"`
-	// Records is the number of offsets between the start offsets and the end offsets of the partitions. A compacted
-	// topic may contain fewer records than this.
-	Records     int64     `json:"records"`
+	Records         int64  `json:"records"`
+	RecordsAccuracy
 	Deleted     int64     `json:"deleted"` // the number of offsets below the log start offsets
 	Size        int64     `json:"size"`    // bytes on disk, summed over all replicas
 	RecordsIn   *float64  `json:"records_in"`
@@ -27,6 +26,18 @@ type Topic struct {
 	Groups      int       `json:"groups"`  // the number of groups that read it
 	Slowest     *Reader   `json:"slowest"` // the group that is furthest behind
 	Schema      string    `json:"schema"`  // the schema registry subject for its values; empty if there is none
+}
+
+// RecordsAccuracy says how accurate the field "records" is.
+type RecordsAccuracy struct {
+	RecordsUpTo    bool `json:"records_up_to"`   // it is an upper bound
+	RecordsUnknown bool `json:"records_unknown"` // it leaves out partitions that could not be examined
+}
+
+// LagAccuracy says how accurate the field "lag" is.
+type LagAccuracy struct {
+	LagUpTo    bool `json:"lag_up_to"`   // it is an upper bound, for example because there is no commit yet
+	LagUnknown bool `json:"lag_unknown"` // it leaves out partitions that could not be examined
 }
 
 // TopicDetail describes a topic.
@@ -42,10 +53,11 @@ type TopicDetail struct {
 
 // Reader is a group that reads a topic.
 type Reader struct {
-	Group      string   `json:"group"`
-	State      string   `json:"state"`
-	Members    int      `json:"members"`
-	Lag        int64    `json:"lag"` // in this topic
+	Group   string `json:"group"`
+	State   string `json:"state"`
+	Members int    `json:"members"`
+	Lag     int64  `json:"lag"` // in this topic
+	LagAccuracy
 	LagSeconds *float64 `json:"lag_seconds"`
 	Behind     bool     `json:"behind"` // the group's lag is reported as a problem
 }
@@ -92,13 +104,14 @@ type ConfigChange struct {
 
 // Partition describes a partition.
 type Partition struct {
-	Partition int32    `json:"partition"`
-	Leader    int32    `json:"leader"`   // -1 for none
-	Replicas  []int32  `json:"replicas"` // the first is the preferred leader
-	InSync    []int32  `json:"in_sync"`
-	Start     *int64   `json:"start,string"`
-	End       *int64   `json:"end,string"`
-	Records   int64    `json:"records"`
+	Partition int32   `json:"partition"`
+	Leader    int32   `json:"leader"`   // -1 for none
+	Replicas  []int32 `json:"replicas"` // the first is the preferred leader
+	InSync    []int32 `json:"in_sync"`
+	Start     *int64  `json:"start,string"`
+	End       *int64  `json:"end,string"`
+	Records   int64   `json:"records"`
+	RecordsAccuracy
 	Size      int64    `json:"size"` // of one replica
 	RecordsIn *float64 `json:"records_in"`
 }
@@ -118,6 +131,7 @@ type Group struct {
 	Members int      `json:"members"`
 	Topics  []string `json:"topics"`
 	Lag     int64    `json:"lag"`
+	LagAccuracy
 	// LagSeconds is how long the oldest unread record has been waiting.
 	LagSeconds *float64  `json:"lag_seconds"`
 	Written    *float64  `json:"written"` // records per second that are written to the group's partitions
@@ -157,11 +171,12 @@ type Member struct {
 // GroupOffset is the position of a group in a partition.
 type GroupOffset struct {
 	TopicPartition
-	Member     string   `json:"member"` // the name of the member that reads it; empty for none
-	Host       string   `json:"host"`
-	Committed  *int64   `json:"committed,string"`
-	End        *int64   `json:"end,string"`
-	Lag        int64    `json:"lag"`
+	Member    string `json:"member"` // the name of the member that reads it; empty for none
+	Host      string `json:"host"`
+	Committed *int64 `json:"committed,string"`
+	End       *int64 `json:"end,string"`
+	Lag       int64  `json:"lag"`
+	LagAccuracy
 	LagSeconds *float64 `json:"lag_seconds"`
 	Written    *float64 `json:"written"`
 	Read       *float64 `json:"read"`

@@ -81,7 +81,8 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 		}
 		return c.may(auth.Describe, auth.Topic, t.Name)
 	})
-	v.Groups = keep(all.Groups, func(g *diagnose.Group) bool {
+	v.Partial = len(v.Topics) < len(all.Topics)
+	seesGroup := func(g *diagnose.Group) bool {
 		if !c.may(auth.Describe, auth.Group, g.Name) {
 			return false
 		}
@@ -92,7 +93,8 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 			return v.Topic(p.Topic) != nil
 		})
 		return true
-	})
+	}
+	v.Groups, v.Unstarted = keep(all.Groups, seesGroup), keep(all.Unstarted, seesGroup)
 	v.Transactions = keep(all.Transactions, func(t *diagnose.Transaction) bool {
 		t.Partitions = keep(t.Partitions, func(p *diagnose.PartitionID) bool { return v.Topic(p.Topic) != nil })
 		return c.may(auth.Describe, auth.TransactionalID, t.ID)

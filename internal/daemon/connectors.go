@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/internal/must"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/peer"
@@ -38,7 +39,7 @@ const (
 )
 
 // connectorsTopic contains the configurations of all connectors. It exists if the cluster has ever had a connector.
-const connectorsTopic = "_connect-configs"
+const connectorsTopic = monitor.ConnectorsTopic
 
 // connectors is this node's Kafka Connect worker. It starts as soon as the cluster has a connector.
 //

@@ -309,3 +309,27 @@ func (c *webConsole) connectorStates(ctx context.Context) ([]diagnose.Connector,
 	}
 	return monitor.ParseConnectors(body)
 }
+
+// reportTimeout limits how long a Kafka client waits for the states of the connectors.
+const reportTimeout = 2 * time.Second
+
+// reportConnectors implements api.ConnectorStates.
+func (c *webConsole) reportConnectors(done func(json.RawMessage)) {
+	go func() {
+		ctx, cancel := context.WithTimeout(c.connectors.ctx, reportTimeout)
+		defer cancel()
+		states, err := c.connectorStates(ctx)
+		if err != nil {
+			done(nil)
+			return
+		}
+		for i := range states { // problems show only the beginning of a trace
+			states[i].Trace = diagnose.Clip(states[i].Trace, 1000)
+			for j, t := range states[i].Tasks {
+				states[i].Tasks[j].Trace = diagnose.Clip(t.Trace, 1000)
+			}
+		}
+		text, _ := json.Marshal(states) // cannot fail
+		done(text)
+	}()
+}

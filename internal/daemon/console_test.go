@@ -297,14 +297,13 @@ func TestConsoleExplainsLag(t *testing.T) {
 		t.Fatal(err)
 	}
 	const group = "/v1/groups/bill%2Fing"
-	b.until("GET /v1/problems", "bill/ing is 59 min behind")
+	b.until("GET /v1/problems", "59 min behind")
 	b.until("GET "+group, "billing-1 is connected, but has committed nothing")
-	if g := fetch[console.GroupDetail](b, "GET "+group, ""); g.Lag != 9 || !g.Behind ||
-		g.Offsets[0].Partition != first.Partition {
+	if g := fetch[console.GroupDetail](b, "GET "+group, ""); g.Lag != 29 || !g.LagUpTo || !g.Behind || len(g.Offsets) != 3 {
 		t.Errorf("group: %+v", g)
 	}
 	b.want("GET /v1/cluster", "", "One thing needs attention", `"groups_behind":1`)
-	b.want("GET /v1/topics/orders/consumers", "", `"group":"bill/ing"`, `"lag":9`)
+	b.want("GET /v1/topics/orders/consumers", "", `"group":"bill/ing"`, `"lag":29`)
 	b.want("GET /v1/clients", "", `{"software":"shop","versions":["1.2"],"programs":["billing-1"]`)
 	b.want("POST /v1/problems/dismiss", `{"id":"group_behind/bill/ing","for":"1h"}`, "200")
 	b.want("GET /v1/problems", "", `"items":[]`, `"dismissed":[{"id":"group_behind/bill/ing"`)

@@ -86,9 +86,15 @@ func (c *collector) cluster(e *emitter, v *monitor.View) {
 		for state, n := range states { // any order
 			e.emit("gregor_connector_tasks", "Tasks of a connector.", n, "connector", connector.Name, "state", state)
 		}
-		if g := v.Group("connect-" + connector.Name); g != nil && g.Progress().Waiting >= 0 {
-			e.emit("gregor_connector_lag_seconds", "How long a sink's oldest unwritten record has been waiting.",
-				g.Progress().Waiting.Seconds(), "connector", connector.Name)
+		if g := v.SinkGroup(connector.Name); g != nil {
+			p := g.Progress()
+			if !p.LagUnknown {
+				e.emit("gregor_connector_lag", "Records that a sink has not written yet.", float64(p.Lag), "connector", connector.Name)
+			}
+			if p.Waiting >= 0 {
+				e.emit("gregor_connector_lag_seconds", "How long a sink's oldest unwritten record has been waiting.",
+					p.Waiting.Seconds(), "connector", connector.Name)
+			}
 		}
 	}
 	states, oldest := map[string]float64{"Ongoing": 0, "PrepareCommit": 0, "PrepareAbort": 0}, 0.0
@@ -116,8 +122,12 @@ func (c *collector) groupProgress(e *emitter, v *monitor.View) {
 		e.emit("gregor_consumer_group_members", "Members of a group.", float64(n), "group", group)
 	}
 	lag := func(group, topic string, p diagnose.Progress) {
-		e.emit("gregor_consumer_group_lag", "Records that a group has not read yet.", float64(p.Lag),
-			"group", group, "topic", topic)
+		if !p.LagUnknown {
+			e.emit("gregor_consumer_group_lag", "Records that a group has not read yet.", float64(p.Lag),
+				"group", group, "topic", topic)
+		}
+		e.emit("gregor_consumer_group_lag_exact", "1 if a group's lag is exact, and 0 if it is an upper bound or unknown.",
+			bit(!p.LagUpTo && !p.LagUnknown), "group", group, "topic", topic)
 		if p.Waiting >= 0 {
 			e.emit("gregor_consumer_group_lag_seconds", "How long a group's oldest unread record has been waiting.",
 				p.Waiting.Seconds(), "group", group, "topic", topic)
@@ -128,6 +138,7 @@ func (c *collector) groupProgress(e *emitter, v *monitor.View) {
 		if p := progress[g]; i >= limit || g.Name == otherLabel {
 			others, otherMembers = others+1, otherMembers+len(g.Members)
 			rest.Lag, rest.Waiting = rest.Lag+p.Lag, max(rest.Waiting, p.Waiting)
+			rest.LagUpTo, rest.LagUnknown = rest.LagUpTo || p.LagUpTo, rest.LagUnknown || p.LagUnknown
 			continue
 		}
 		members(g.Name, len(g.Members))
@@ -173,13 +184,17 @@ func exporterMetrics(e *emitter, v *monitor.View) {
 		for _, p := range g.Positions {
 			labels := []string{"consumergroup", g.Name, "topic", p.Topic, "partition", strconv.Itoa(int(p.Partition))}
 			e.emit("kafka_consumergroup_current_offset", "Committed offset, or -1.", float64(p.Committed), labels...)
-			e.emit("kafka_consumergroup_lag", "Unread records.", float64(p.Lag), labels...)
+			if !p.LagUnknown {
+				e.emit("kafka_consumergroup_lag", "Unread records.", float64(p.Lag), labels...)
+			}
 			sums[p.Topic] += max(p.Committed, 0)
 		}
 		for topic, p := range g.Topics() {
 			labels := []string{"consumergroup", g.Name, "topic", topic}
 			e.emit("kafka_consumergroup_current_offset_sum", "Sum of the committed offsets.", float64(sums[topic]), labels...)
-			e.emit("kafka_consumergroup_lag_sum", "Unread records of a topic.", float64(p.Lag), labels...)
+			if !p.LagUnknown {
+				e.emit("kafka_consumergroup_lag_sum", "Unread records of a topic.", float64(p.Lag), labels...)
+			}
 		}
 	}
 }

@@ -37,7 +37,7 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	page := b.want("GET /metrics?names=cluster,kafka_exporter", "", `gregor_topic_records_in_total{topic="orders"} 30`,
 		`gregor_consumer_group_lag_seconds{group="billing",topic="orders"} 35`, "gregor_ready 1",
 		"gregor_active_controller 1",
-		`kafka_consumergroup_lag_sum{consumergroup="billing",topic="orders"} 6`)
+		`kafka_consumergroup_lag_sum{consumergroup="billing",topic="orders"} 26`)
 	if strings.Contains(page, `gregor_acknowledge_seconds_count{waits_for="disk"} 0`) {
 		t.Error("no write latency was recorded")
 	}

@@ -8,8 +8,10 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/replica"
+	"github.com/gregorhq/gregor/internal/storage"
 )
 
 // A node can have tens of thousands of series for its partitions. A Prometheus registry would validate, hash and sort
@@ -34,7 +36,7 @@ var (
 const groupLag = "gregor_consumer_group_lag"
 
 // row holds the values of a replica or of a committed offset, by column. If there are too many rows, those with the
-// highest first value are kept. A negative first value is unknown.
+// highest first value are kept. A negative value is unknown.
 type row struct {
 	group string
 	kafka.TopicPartition
@@ -44,23 +46,53 @@ type row struct {
 // partitions returns the metrics of up to limit replicas on this node, and of up to limit offsets of the groups that it
 // coordinates. It also returns how many of both there are, and how many it has left out.
 func (c *collector) partitions(limit int) (families []*dto.MetricFamily, total, omitted int) {
-	var replicas, offsets []row
+	var replicas []row
 	c.d.node.Replicas.Partitions(func(p *replica.Partition) {
 		if log := p.Log(); log != nil && !log.Offline() {
 			replicas = append(replicas, row{"", p.TopicPartition, [4]int64{log.Size(), log.LogStart(), log.End(), p.HighWatermark()}})
 		}
 	})
-	c.d.node.Groups.Offsets(func(group string, tp kafka.TopicPartition, offset int64) {
-		lag := int64(-1)
-		if p := c.d.node.Replicas.TopicNamed(tp.Topic).Partition(tp.Partition); p != nil {
-			lag = max(p.HighWatermark()-offset, 0)
-		}
-		if utf8.ValidString(group) && utf8.ValidString(tp.Topic) { // one invalid label would fail the whole scrape
-			offsets = append(offsets, row{group, tp, [4]int64{lag, offset}})
-		}
-	})
+	offsets := c.groupRows()
 	families = append(tabulate(replicaColumns, highest(replicas, limit), false), tabulate(offsetColumns, highest(offsets, limit), true)...)
 	return families, len(replicas) + len(offsets), max(len(replicas)-limit, 0) + max(len(offsets)-limit, 0)
+}
+
+// maxUncommittedRows limits the rows for partitions in which a group has no commit.
+const maxUncommittedRows = 200_000
+
+// groupRows returns the lags and the committed offsets of the groups that this node coordinates, in the topics where they
+// have commits.
+func (c *collector) groupRows() (rows []row) {
+	type groupTopic struct{ group, topic string }
+	committed := map[groupTopic][]int32{}
+	c.d.node.Groups.Offsets(func(group string, tp kafka.TopicPartition, offset int64) {
+		if utf8.ValidString(group) && utf8.ValidString(tp.Topic) { // one invalid label would fail the whole scrape
+			rows = append(rows, row{group, tp, [4]int64{diagnose.Unknown, offset}})
+			committed[groupTopic{group, tp.Topic}] = append(committed[groupTopic{group, tp.Topic}], tp.Partition)
+		}
+	})
+	limit := len(rows) + maxUncommittedRows
+	for key, numbers := range committed { // any order
+		t := c.d.node.Replicas.TopicNamed(key.topic)
+		slices.Sort(numbers)
+		for n := int32(0); t != nil && int(n) < t.Count() && len(rows) < limit; n++ {
+			if _, found := slices.BinarySearch(numbers, n); !found && t.Partition(n) != nil {
+				rows = append(rows, row{key.group, kafka.TopicPartition{Topic: key.topic, Partition: n}, [4]int64{diagnose.Unknown, diagnose.Unknown}})
+			}
+		}
+	}
+	budget := storage.NewCountBudget()
+	for i := range rows {
+		r := &rows[i]
+		if p := c.d.node.Replicas.TopicNamed(r.Topic).Partition(r.Partition); p != nil {
+			if log := p.Log(); log != nil && !log.Offline() {
+				cursor := diagnose.Cursor{Committed: r.values[1], Start: log.LogStart(), End: p.HighWatermark()}
+				from, to := cursor.Unread()
+				r.values[0] = cursor.Lag(diagnose.Amount{N: p.Count(from, to, budget).Records}).N
+			}
+		}
+	}
+	return rows
 }
 
 // highest returns up to limit rows, sorted by their labels. It reorders rows.
@@ -91,7 +123,7 @@ func tabulate(columns []column, rows []row, withGroup bool) (families []*dto.Met
 	for n, c := range columns {
 		f := &dto.MetricFamily{Name: &c.name, Help: &c.help, Type: dto.MetricType_GAUGE.Enum()}
 		for i := range rows {
-			if value := rows[i].values[n]; value >= 0 || n > 0 {
+			if value := rows[i].values[n]; value >= 0 {
 				f.Metric = append(f.Metric, &dto.Metric{Label: labels[i], Gauge: &dto.Gauge{Value: new(float64(value))}})
 			}
 		}

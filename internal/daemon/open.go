@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/api"
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/loop"
@@ -97,6 +98,9 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 	d.node, err = node.Open(o)
 	if err != nil {
 		return explainLock(err, c.Dir)
+	}
+	if d.connectors != nil {
+		d.node.API.Connectors.Store(new(api.ConnectorStates(d.console.reportConnectors)))
 	}
 	if err := d.identify(auth.NodeIdentity{Cluster: d.node.ClusterID(), Node: d.node.ID()}); err != nil {
 		return errors.Join(err, d.stopNode())

@@ -50,6 +50,9 @@ func (s *Snapshot) Problems() []Problem {
 	for _, p := range s.ignoredSettings() {
 		add(p)
 	}
+	if s.allUp() {
+		add(s.oneReplica())
+	}
 	for i := range s.Connectors {
 		add(s.connector(&s.Connectors[i]))
 		add(s.noTasks(&s.Connectors[i]))
@@ -90,7 +93,7 @@ func (p *Problem) fact(format string, args ...any) {
 // sentence turns the first line of an error message into a sentence.
 func sentence(message string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(message), "\n")
-	return strings.TrimSuffix(Clip(line, 300), ".") + "."
+	return strings.TrimSuffix(Clip(line, 500), ".") + "."
 }
 
 // NodeSubject returns the subject for a node.
@@ -147,10 +150,14 @@ func (s *Snapshot) nodeDown(n *Node) *Problem {
 	}
 	switch p.Cause = strings.Join(effects, " "); {
 	case all.partitions == 0:
-		p.Cause = "It has no replicas, so no partition is affected."
+		// Brokers leave out the topics that a user may not describe, without saying that they do.
+		p.Cause = "None of the topics that you may see has a replica on it."
 	case p.Cause == "":
 		p.Cause = fmt.Sprintf("%s %s one replica fewer. Other nodes lead them, so clients can still read and write.",
 			Count(all.partitions, "partition"), Verb(all.partitions, "has", "have"))
+	}
+	if s.Partial {
+		p.Cause += " Topics that you may not see can be affected."
 	}
 	id := p.Subject.Name
 	if !s.explainAbsence(n, p) {
@@ -310,17 +317,40 @@ func abortRemedy(t *Transaction) Remedy {
 		Command: Command("txn", "abort", t.ID), Label: "See transactions", Link: "/transactions"}
 }
 
+func (s *Snapshot) allUp() bool {
+	return !slices.ContainsFunc(s.Nodes, func(n Node) bool { return !n.Up() })
+}
+
+// oneReplica reports the topics of a cluster that the loss of a single node takes offline. While a node is down, it is
+// only advice, because the node comes first.
+func (s *Snapshot) oneReplica() *Problem {
+	var topics []string
+	for _, internal := range []bool{false, true} {
+		topics = append(topics, s.partitionsWhere(func(t *Topic, p *Partition) bool {
+			return t.Internal == internal && len(p.Replicas) == 1
+		}).topics...)
+	}
+	n := len(topics)
+	if n == 0 || len(s.Nodes) < 2 {
+		return nil
+	}
+	p := s.problem("one_replica", Warning, Subject{"cluster", ""}, Count(n, "topic")+Verb(n, " has ", " have "), "one replica", "")
+	p.Cause = "A node that is down takes a part of " + Names(topics) + " offline, and a lost disk loses its records."
+	replicas := strconv.Itoa(min(len(s.Nodes), 3))
+	command := Command("topic", "alter", topics[0], "-r", replicas)
+	if strings.HasPrefix(topics[0], "-") {
+		command = Command("topic", "alter", "-r", replicas, "--", topics[0])
+	}
+	p.remedy(Remedy{Text: Verb(n, "Add replicas.", "Add replicas to each of them."), Command: command,
+		Label: "See the partitions", Link: "/topics/" + topics[0] + "/partitions"})
+	return p
+}
+
 // Advice returns warnings about risks in the cluster's setup that have not caused a failure yet.
 func (s *Snapshot) Advice() (all []Problem) {
 	cluster := Subject{"cluster", ""}
-	single := s.partitionsWhere(func(_ *Topic, p *Partition) bool { return len(p.Replicas) == 1 })
-	if n := len(single.topics); n > 0 && len(s.Nodes) > 1 {
-		p := s.problem("one_replica", Warning, cluster, Count(n, "topic")+Verb(n, " has ", " have "), "one replica", "")
-		p.Cause = "A lost disk loses records of " + Names(single.topics) + "."
-		if s.Controller >= 0 {
-			p.remedy(Remedy{Text: `Add replicas with "gregor partition move".`})
-		}
-		all = append(all, *p)
+	if p := s.oneReplica(); p != nil && !s.allUp() {
+		all = append(all, s.withUsableRemedies(*p))
 	}
 	strict := s.partitionsWhere(func(t *Topic, p *Partition) bool {
 		return len(p.Replicas) > 1 && t.MinInSync >= len(p.Replicas)

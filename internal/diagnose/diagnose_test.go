@@ -159,6 +159,8 @@ func TestCausesOfLag(t *testing.T) {
 func TestAdvice(t *testing.T) {
 	s := healthy()
 	s.Topics[0].Partitions[0].Replicas, s.Topics[0].MinInSync, s.Nodes[2].Version = []int32{0}, 3, "1.1"
+	check(t, &s.Problems()[0], []string{"warning: 1 topic has one replica", "gregor topic alter payments -r 3"})
+	s.Nodes[1].State = "fenced"
 	advice := s.Advice()
 	for i, want := range []string{"1 topic has one replica", "1 topic needs all replicas", "They run 1.0 and 1.1"} {
 		check(t, &advice[i], []string{want})
@@ -174,4 +176,46 @@ func TestLagOfShareGroup(t *testing.T) {
 	check(t, s.Lag(g), []string{"2 workers finish 5 records/s, and 8 are written", "more workers than partitions"})
 	p.Stalled = 5 * time.Minute
 	check(t, s.Lag(g), []string{"No worker has finished offset 990 in partition 0 of payments", "/topics/payments/0/990"})
+}
+
+func TestPartitionWithoutCommitIsAProblemOnlyIfRecordsArrive(t *testing.T) {
+	s := healthy()
+	g := &s.Groups[0]
+	p := &g.Positions[2]
+	p.Committed, p.Lag, p.LagUpTo, p.Waiting = Unknown, 1000, true, time.Hour
+	check(t, s.Lag(g), []string{"info: billing is up to 60 min behind", "up to 1,030 records", "no commit yet in partition 2"})
+	p.Stalled = 3 * time.Minute
+	check(t, s.Lag(g), []string{"warning:", "has never committed an offset for partition 2"})
+}
+
+func TestLagAtACursor(t *testing.T) {
+	for _, c := range []struct {
+		cursor  Cursor
+		markers int64
+		want    Amount
+	}{
+		{Cursor{Committed: 4, Start: 0, End: 10}, 2, Amount{N: 4}},
+		{Cursor{Committed: 9, Start: 0, End: 10}, 1, Amount{}},
+		{Cursor{Committed: 1, Start: 7, End: 10}, 0, Amount{N: 3}},
+		{Cursor{Committed: 12, Start: 0, End: 10}, 0, Amount{}},
+		{Cursor{Committed: Unknown, Start: 7, End: 10}, 0, Amount{N: 3, UpTo: true}},
+		{Cursor{Committed: Unknown, Start: 10, End: 10}, 0, Amount{}},
+		{Cursor{Committed: 4, Start: Unknown, End: Unknown}, 0, Amount{Unknown: true}},
+		{Cursor{Committed: 4, End: 10, Share: true, Unfinished: 2}, 0, Amount{N: 2}},
+		{Cursor{Committed: 4, End: 10, Share: true, Unfinished: 6}, 1, Amount{N: 5}},
+		{Cursor{Committed: 4, End: 10, Share: true, Unfinished: 2}, 1, Amount{N: 2, UpTo: true}},
+		{Cursor{Committed: 4, End: 10, Share: true, Unfinished: Unknown}, 0, Amount{N: 6, UpTo: true}},
+	} {
+		unread := Between(c.cursor.Unread())
+		unread.N, unread.UpTo = unread.N-c.markers, false
+		if got := c.cursor.Lag(unread); got != c.want {
+			t.Errorf("%+v: got %+v, want %+v", c.cursor, got, c.want)
+		}
+	}
+}
+
+func TestNodeDownDoesNotSpeakOfHiddenTopics(t *testing.T) {
+	s := healthy()
+	s.Topics, s.Groups, s.Partial, s.Nodes[2].State = nil, nil, true, "fenced"
+	check(t, &s.Problems()[0], []string{"None of the topics that you may see", "Topics that you may not see can be affected"})
 }

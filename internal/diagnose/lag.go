@@ -30,7 +30,7 @@ type lag struct {
 // shrinking, or if the group is not in use.
 func (s *Snapshot) Lag(g *Group) *Problem {
 	total := g.Progress()
-	if total.Lag == 0 || total.Waiting < min(minLag, s.LagLimit) {
+	if total.Lag == 0 && !total.LagUnknown || total.Waiting < min(minLag, s.LagLimit) {
 		return nil
 	}
 	l := &lag{s: s, group: g, total: total, worst: g.Worst()}
@@ -38,22 +38,32 @@ func (s *Snapshot) Lag(g *Group) *Problem {
 	if total.Read >= 0 && total.Written > total.Read*rateTolerance {
 		trend = " and falling further"
 	}
-	l.Problem = s.problem("group_behind", Warning, Subject{"group", g.Name},
-		g.Name+" is ", Duration(total.Waiting)+" behind", trend)
+	behind := Duration(total.Waiting) + " behind"
+	if l.worst.Committed < 0 {
+		behind = "up to " + behind
+	}
+	l.Problem = s.problem("group_behind", Warning, Subject{"group", g.Name}, g.Name+" is ", behind, trend)
 	if began := s.Time.Add(-total.Waiting); began.Before(l.Since) {
 		l.Since = began
 	}
-	if total.Waiting < s.LagLimit {
+	// A consumer that began at the end of a partition has nothing to commit there until a record arrives. So a partition
+	// without a commit is a problem only if records have arrived and there is still none.
+	late := Group{Positions: slices.DeleteFunc(slices.Clone(g.Positions), func(p Position) bool {
+		return p.Waiting < s.LagLimit || p.Committed < 0 && p.Stalled < s.LagLimit
+	})}
+	if len(late.Positions) == 0 {
 		l.Severity = Info
+	} else {
+		l.worst = late.Worst()
 	}
 	l.history()
 	for _, explains := range []func() bool{l.noMembers, l.noLeader, l.heldByTransaction, l.queue, l.rebalancing,
-		l.stuck, l.catchingUp, l.onePartition, l.tooSlow} {
+		l.stuck, l.uncommitted, l.catchingUp, l.onePartition, l.tooSlow} {
 		if explains() {
 			return l.Problem
 		}
 	}
-	l.Cause = fmt.Sprintf("It has %s to read. The oldest is in %s.", Count(total.Lag, "record"), l.partition())
+	l.Cause = fmt.Sprintf("It has %s to read. The oldest is in %s.", total.Amount().Records(), l.partition())
 	l.remedy(Remedy{Text: "Look at the group's partitions and members.", Command: Command("group", "describe", g.Name)})
 	return l.Problem
 }
@@ -82,6 +92,9 @@ func (l *lag) history() {
 	for _, p := range l.group.Positions {
 		lost += p.Lost
 	}
+	if n := l.total.Uncommitted; n > 0 {
+		l.fact("There is no commit yet in %s, so all records there count as unread.", Count(n, "partition"))
+	}
 	if lost > 0 {
 		l.fact("Retention has deleted %s that the group had not read.", Count(lost, "record"))
 	}
@@ -97,7 +110,7 @@ func (l *lag) noMembers() bool {
 		return false
 	}
 	l.Cause = fmt.Sprintf("No consumer is running, and %s %s waiting.",
-		Count(l.total.Lag, "record"), Verb(l.total.Lag, "is", "are"))
+		l.total.Amount().Records(), Verb(l.total.Lag, "is", "are"))
 	if l.total.Written > 0 {
 		l.Cause += fmt.Sprintf(" %s more arrive each second.", Rate(max(l.total.Written, 0.1)))
 	} else {
@@ -138,7 +151,7 @@ func (l *lag) heldByTransaction() bool {
 func (l *lag) queue() bool {
 	w, members := l.worst, len(l.group.Members)
 	switch {
-	case l.group.Type != "share":
+	case l.group.Type != "share" || w.Committed < 0:
 		return false
 	case l.stalled():
 		l.Cause = fmt.Sprintf("No worker has finished offset %d in %s for %s. The group can read only "+
@@ -191,6 +204,16 @@ func (l *lag) stuck() bool {
 		Label: "See the record", Link: fmt.Sprintf("/topics/%s/%d/%d", w.Topic, w.Partition, w.Committed+w.Lost)})
 	l.remedy(Remedy{Text: "To skip the record, stop the consumers and move the offset.", Command: Command("group", "reset",
 		l.group.Name, "--topic", fmt.Sprintf("%s:%d", w.Topic, w.Partition), "--to", fmt.Sprint(w.Committed+w.Lost+1))})
+	return true
+}
+
+func (l *lag) uncommitted() bool {
+	if l.worst.Committed >= 0 {
+		return false
+	}
+	l.Cause = fmt.Sprintf("It has %s to read. It has no commit yet in %s, so its position there is unknown.",
+		l.total.Amount().Records(), l.partition())
+	l.remedy(Remedy{Text: "Look at the group's partitions and members.", Command: Command("group", "describe", l.group.Name)})
 	return true
 }
 

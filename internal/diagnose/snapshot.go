@@ -7,9 +7,12 @@ package diagnose
 import (
 	"cmp"
 	"iter"
+	"regexp"
+	"slices"
 	"sort"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -28,11 +31,14 @@ type Snapshot struct {
 	Failure    string
 	Controller int32         // Unknown if there is none
 	Voters     []int32       // of the metadata quorum; empty if the cluster does not report them
+	Partial    bool          // there are topics that the user may not see
 	LagLimit   time.Duration // how far a group may be behind before that is a problem
 
-	Nodes        []Node  // by id
-	Topics       []Topic // by name
-	Groups       []Group // by name
+	Nodes  []Node  // by id
+	Topics []Topic // by name
+	Groups []Group // by name
+	// Unstarted holds the groups of sink connectors that do not exist yet, by name.
+	Unstarted    []Group
 	Connectors   []Connector
 	Transactions []Transaction        // open ones, oldest first
 	Events       []Event              // oldest first
@@ -77,16 +83,10 @@ type Partition struct {
 	Moving           bool
 	Faulty           bool // a node reports its replica as offline; see Node.Health
 	Start, End       int64
+	Records          Amount
+	Appended         int64   // records written since the monitor began to watch
 	Size, TotalSize  int64   // bytes of the largest replica, and of all replicas
 	Rate             float64 // records per second
-}
-
-// Records returns the number of offsets in the partition.
-func (p *Partition) Records() int64 {
-	if p.Start < 0 || p.End < p.Start {
-		return 0
-	}
-	return p.End - p.Start
 }
 
 // UnderReplicated reports whether a replica is out of sync. It returns false during a reassignment, because new
@@ -107,6 +107,7 @@ type Group struct {
 	Members                     []Member
 	Positions                   []Position // by topic and partition
 	Departures                  int        // how often members have left in the last ten minutes
+	Incomplete                  bool       // the snapshot had no room for all of its positions
 }
 
 // Member is a member of a group.
@@ -117,19 +118,17 @@ type Member struct {
 
 // Position is the progress of a group in a partition.
 type Position struct {
-	Topic          string
-	Partition      int32
-	Member         *Member // nil for none
-	Committed, End int64
-	Lag            int64
-	Lost           int64         // unread records that retention has deleted
-	Waiting        time.Duration // how long the oldest unread record has been waiting
-	Stalled        time.Duration // how long Committed has not advanced even though there is lag
-	Written, Read  float64       // records per second
-	// Unfinished is the lag that the brokers report for a share group. It is 0 or negative for other groups. In a share
-	// group, Committed is the offset of the oldest unfinished record. Later records may already be finished, so the lag
-	// cannot be computed from Committed.
-	Unfinished int64
+	Topic               string
+	Partition           int32
+	Member              *Member // nil for none
+	Committed, End      int64
+	Lag                 int64 // with the next two fields, an Amount; see Cursor
+	LagUpTo, LagUnknown bool
+	Lost                int64         // unread records that retention has deleted
+	Waiting             time.Duration // how long the oldest unread record has been waiting
+	Stalled             time.Duration // how long Committed has not advanced even though it should have
+	Written, Read       float64       // records per second
+	Unfinished          int64         // in a share group; see Cursor
 	// HotKey is the most frequent key among the newest records, and HotShare is its share of them, from 0 to 1.
 	HotKey   string
 	HotShare float64
@@ -137,13 +136,22 @@ type Position struct {
 
 // Progress is the total of several positions.
 type Progress struct {
-	Lag           int64
-	Waiting       time.Duration
-	Written, Read float64
+	Lag                 int64 // with the next two fields, an Amount
+	LagUpTo, LagUnknown bool
+	Uncommitted         int // partitions with records, but without a commit
+	Waiting             time.Duration
+	Written, Read       float64
 }
 
 // Progress returns the group's progress in all its topics.
-func (g *Group) Progress() Progress { return progressOf(g.Positions) }
+func (g *Group) Progress() Progress {
+	p := progressOf(g.Positions)
+	p.LagUnknown = p.LagUnknown || g.Incomplete
+	return p
+}
+
+// Amount returns the lag.
+func (p Progress) Amount() Amount { return Amount{p.Lag, p.LagUpTo, p.LagUnknown} }
 
 // Topics yields each topic that the group reads, with the group's progress in it.
 func (g *Group) Topics() iter.Seq2[string, Progress] {
@@ -163,12 +171,15 @@ func progressOf(positions []Position) Progress {
 	sum, estimated := Progress{Written: Unknown, Read: Unknown}, false
 	for i := range positions {
 		p := &positions[i]
-		sum.Lag += p.Lag
+		sum.Lag, sum.LagUpTo, sum.LagUnknown = sum.Lag+p.Lag, sum.LagUpTo || p.LagUpTo, sum.LagUnknown || p.LagUnknown
+		if p.Committed < 0 && p.Lag > 0 {
+			sum.Uncommitted++
+		}
 		sum.Waiting = max(sum.Waiting, p.Waiting)
-		estimated = estimated || p.Lag > 0 && p.Waiting >= 0
+		estimated = estimated || p.Lag > 0 && p.Waiting >= 0 || p.Waiting > 0
 		sum.Written, sum.Read = AddKnown(sum.Written, p.Written), AddKnown(sum.Read, p.Read)
 	}
-	if sum.Lag > 0 && !estimated {
+	if (sum.Lag > 0 || sum.LagUnknown) && !estimated {
 		sum.Waiting = Unknown
 	}
 	return sum
@@ -191,14 +202,29 @@ func AddKnown(a, b float64) float64 {
 	return a + b
 }
 
-// Connector is a connector with its tasks.
+// Connector is a connector with its tasks. Nodes send it as JSON under wire.ConnectorsTag, so its fields keep their names.
 type Connector struct {
 	Name, State, Trace string
 	Tasks              []Task
 	Ignored            []string // why options that would change the connector's data have no effect
+	Topics             []string // the topics that a sink reads
+	TopicsRegex        string   // or a pattern for their whole names
 	// Changed is when the connector appeared, or its state or its number of tasks or of waiting tasks changed. It is zero
 	// if that was before the first snapshot.
 	Changed time.Time
+}
+
+// SinkGroupPrefix, followed by the name of a sink connector, is the name of its group.
+const SinkGroupPrefix = "connect-"
+
+// Reads returns a function that reports whether a sink reads a topic. It returns nil for a source.
+func (c *Connector) Reads() func(topic string) bool {
+	if pattern, err := regexp.Compile("^(?:" + c.TopicsRegex + ")$"); c.TopicsRegex != "" && err == nil {
+		return func(topic string) bool { return !kafka.IsInternal(topic) && pattern.MatchString(topic) }
+	} else if len(c.Topics) == 0 {
+		return nil
+	}
+	return func(topic string) bool { return slices.Contains(c.Topics, topic) }
 }
 
 // Waiting returns the tasks that should run, but that no worker is running.
@@ -246,6 +272,12 @@ func (s *Snapshot) Topic(name string) *Topic {
 // Group returns the group with the given name, or nil.
 func (s *Snapshot) Group(name string) *Group {
 	return find(s.Groups, name, func(g *Group) string { return g.Name })
+}
+
+// SinkGroup returns the group of a sink connector, even if the connector has never joined it. It returns nil for a source.
+func (s *Snapshot) SinkGroup(connector string) *Group {
+	name := SinkGroupPrefix + connector
+	return cmp.Or(s.Group(name), find(s.Unstarted, name, func(g *Group) string { return g.Name }))
 }
 
 // Partition returns a partition, or nil.

@@ -24,15 +24,17 @@ import (
 type collection struct {
 	*tracker
 	*View
-	names    map[[16]byte]string // of topics, by id
-	assigned atomic.Int64        // see maxAssigned
+	names    map[[16]byte]string    // of topics, by id
+	assigned atomic.Int64           // see maxAssigned
+	parts    map[string]*groupParts // the groups that the coordinators have described; guarded by mu
 
 	mu sync.Mutex // guards the parts of View that are filled in from the brokers' responses
 }
 
 // collect asks the cluster for its state.
 func (t *tracker) collect(ctx context.Context) (*View, error) {
-	c := &collection{tracker: t, View: &View{Usage: map[int32]*Usage{}}, names: map[[16]byte]string{}}
+	c := &collection{tracker: t, View: &View{Usage: map[int32]*Usage{}}, names: map[[16]byte]string{},
+		parts: map[string]*groupParts{}}
 	if err := c.layout(ctx); err != nil {
 		return nil, err
 	}
@@ -47,16 +49,35 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 		}
 	}
 	all.Go(func() { c.configs(ctx) })
-	all.Go(func() { c.Connectors = orPrevious(ctx, t.options.Connectors, t.previous.Connectors) })
+	var connectors []diagnose.Connector
+	all.Go(func() { connectors = c.connectors(ctx) })
 	all.Go(func() { c.Subjects = orPrevious(ctx, t.options.Subjects, t.previous.Subjects) })
 	all.Wait()
-	sorting.Sort(c.Groups, func(a, b diagnose.Group) int { return cmp.Compare(a.Name, b.Name) })
-	c.Groups = slices.CompactFunc(c.Groups, func(a, b diagnose.Group) bool { return a.Name == b.Name })
+	c.assembleGroups(connectors)
 	sorting.Stable(c.Transactions, func(a, b diagnose.Transaction) int {
 		return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.ID, b.ID))
 	})
 	return c.View, nil
 }
+
+// connectors returns the cluster's connectors. The lag of the sinks depends on them, even if the snapshot does not
+// show them.
+func (c *collection) connectors(ctx context.Context) []diagnose.Connector {
+	if c.options.Connectors != nil {
+		c.Connectors = orPrevious(ctx, c.options.Connectors, c.previous.Connectors)
+		return c.Connectors
+	} else if c.Topic(ConnectorsTopic) == nil {
+		return nil
+	}
+	reported, err := c.brokers.Connectors(ctx)
+	if c.showConnectors {
+		c.Connectors, c.ConnectorsUnknown = reported, err != nil
+	}
+	return reported
+}
+
+// ConnectorsTopic holds the configurations of the connectors that Gregor's nodes run. It exists if there has ever been one.
+const ConnectorsTopic = "_connect-configs"
 
 // orPrevious returns the result of calling ask. If ask fails, it returns previous instead.
 func orPrevious[T any](ctx context.Context, ask func(context.Context) ([]T, error), previous []T) []T {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,7 +23,8 @@ type groupParts struct {
 	diagnose.Group
 	owners     map[diagnose.PartitionID]string // member ids
 	committed  map[diagnose.PartitionID]int64  // nil until the coordinator has answered
-	unfinished map[diagnose.PartitionID]int64  // see diagnose.Position.Unfinished
+	unfinished map[diagnose.PartitionID]int64  // see diagnose.Cursor
+	topics     map[string]bool                 // the existing topics that the group reads
 }
 
 // groups finds the groups that a node coordinates.
@@ -36,7 +38,7 @@ func (c *collection) groups(ctx context.Context, n *diagnose.Node) {
 		var classic, consumer, streams, share []string
 		for _, l := range chunk {
 			g := &groupParts{Group: diagnose.Group{Name: l.Group, State: l.GroupState, Type: typeOf(l), Coordinator: n.ID},
-				owners: map[diagnose.PartitionID]string{}}
+				owners: map[diagnose.PartitionID]string{}, topics: map[string]bool{}}
 			switch parts[l.Group] = g; {
 			case g.Type == admin.ShareType:
 				share = append(share, l.Group)
@@ -58,7 +60,7 @@ func (c *collection) groups(ctx context.Context, n *diagnose.Node) {
 		c.mu.Lock()
 		for _, g := range parts {
 			if g.committed != nil && g.Name != connectGroup {
-				c.Groups = append(c.Groups, g.assemble(&c.Snapshot))
+				c.parts[g.Name] = g
 			}
 		}
 		c.mu.Unlock()
@@ -90,7 +92,7 @@ func (g *groupParts) addMember(id string, instance *string, client, host string)
 	g.Members = append(g.Members, m)
 }
 
-// maxAssigned limits the number of assigned partitions in a snapshot. In classic groups, clients write the assignments
+// maxAssigned limits the number of assigned partitions in a snapshot, and that of partitions without a commit. In classic groups, clients write the assignments
 // and can make them arbitrarily large, and each assigned partition takes a hundred times more memory here than in the
 // coordinator.
 const maxAssigned = 200_000
@@ -99,6 +101,15 @@ func (c *collection) assign(g *groupParts, member, topic string, partitions []in
 	for _, number := range partitions {
 		if c.Partition(topic, number) != nil && c.assigned.Add(1) <= maxAssigned {
 			g.owners[diagnose.PartitionID{Topic: topic, Partition: number}] = member
+		}
+	}
+}
+
+// subscribe notes that a group reads topics.
+func (c *collection) subscribe(g *groupParts, topics ...string) {
+	for _, name := range topics {
+		if t := c.Topic(name); t != nil {
+			g.topics[t.Name] = true
 		}
 	}
 }
@@ -117,6 +128,10 @@ func (c *collection) classicMembers(ctx context.Context, node int32, names []str
 			g.State, g.Assignor = d.State, d.Protocol
 			for _, m := range d.Members {
 				g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+				var joined kmsg.ConsumerMemberMetadata
+				if d.ProtocolType == "consumer" && joined.ReadFrom(m.ProtocolMetadata) == nil {
+					c.subscribe(g, joined.Topics...)
+				}
 				var assigned kmsg.ConsumerMemberAssignment
 				if d.ProtocolType == "consumer" && assigned.ReadFrom(m.MemberAssignment) == nil {
 					for _, t := range assigned.Topics {
@@ -144,6 +159,7 @@ func (c *collection) consumerMembers(ctx context.Context, node int32, names []st
 			g.State, g.Assignor = d.State, d.AssignorName
 			for _, m := range d.Members {
 				g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+				c.subscribe(g, m.SubscribedTopics...)
 				for _, t := range m.Assignment.TopicPartitions {
 					c.assign(g, m.MemberID, t.Topic, t.Partitions)
 				}
@@ -232,6 +248,7 @@ func (c *collection) shareOffsets(ctx context.Context, node int32, names []strin
 		}
 		g.committed, g.unfinished = map[diagnose.PartitionID]int64{}, map[diagnose.PartitionID]int64{}
 		for _, t := range answer.Topics {
+			c.subscribe(g, t.Topic)
 			for _, p := range t.Partitions {
 				if id := (diagnose.PartitionID{Topic: t.Topic, Partition: p.Partition}); p.ErrorCode == 0 && p.StartOffset >= 0 {
 					g.committed[id], g.unfinished[id] = p.StartOffset, p.Lag
@@ -274,6 +291,57 @@ func (c *collection) commits(ctx context.Context, node int32, parts map[string]*
 	}
 }
 
+// assembleGroups adds the groups to the snapshot, including those of sinks that have not started.
+func (c *collection) assembleGroups(connectors []diagnose.Connector) {
+	unstarted := map[string]bool{}
+	for _, one := range connectors {
+		reads, name := one.Reads(), diagnose.SinkGroupPrefix+one.Name
+		if reads == nil {
+			continue
+		}
+		if c.parts[name] == nil {
+			unstarted[name], c.parts[name] = true, &groupParts{Group: diagnose.Group{Name: name},
+				committed: map[diagnose.PartitionID]int64{}, topics: map[string]bool{}}
+		}
+		for _, t := range c.Topics {
+			if reads(t.Name) {
+				c.parts[name].topics[t.Name] = true
+			}
+		}
+	}
+	room := maxAssigned
+	for _, name := range slices.Sorted(maps.Keys(c.parts)) {
+		g := c.parts[name]
+		if c.addUncommitted(g, &room); unstarted[name] {
+			c.Unstarted = append(c.Unstarted, g.assemble(&c.Snapshot))
+		} else {
+			c.Groups = append(c.Groups, g.assemble(&c.Snapshot))
+		}
+	}
+}
+
+// addUncommitted adds the partitions of a group's topics in which it has no commit. room is how many may still be added.
+func (c *collection) addUncommitted(g *groupParts, room *int) {
+	for id := range g.owners {
+		c.subscribe(g, id.Topic)
+	}
+	for id := range g.committed {
+		c.subscribe(g, id.Topic)
+	}
+	for _, name := range slices.Sorted(maps.Keys(g.topics)) {
+		for number := range c.Topic(name).Partitions {
+			id := diagnose.PartitionID{Topic: name, Partition: int32(number)}
+			if _, ok := g.committed[id]; ok {
+				continue
+			} else if g.Incomplete = *room == 0; g.Incomplete {
+				return
+			}
+			g.committed[id] = diagnose.Unknown
+			*room--
+		}
+	}
+}
+
 // assemble returns the group with its positions. It does not fill in their lag.
 func (g *groupParts) assemble(s *diagnose.Snapshot) diagnose.Group {
 	sorting.Stable(g.Members, func(a, b diagnose.Member) int {
@@ -290,11 +358,6 @@ func (g *groupParts) assemble(s *diagnose.Snapshot) diagnose.Group {
 			m.Name = fmt.Sprintf("%s-%s", m.Name, m.ID[max(len(m.ID)-4, 0):])
 		}
 		m.Name = diagnose.Clip(m.Name, 100)
-	}
-	for id := range g.owners {
-		if _, ok := g.committed[id]; !ok {
-			g.committed[id] = diagnose.Unknown
-		}
 	}
 	g.Positions = make([]diagnose.Position, 0, len(g.committed))
 	for id, offset := range g.committed {

@@ -5,16 +5,21 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/gregorhq/gregor/internal/diagnose"
 )
 
 // ConnectorsPath is the resource of Kafka Connect's REST API that ParseConnectors reads.
-const ConnectorsPath = "/connectors?expand=status"
+const ConnectorsPath = "/connectors?expand=status&expand=info"
 
 // ParseConnectors returns the connectors in a response, sorted by name.
 func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 	var byName map[string]struct {
+		Info struct {
+			Type   string
+			Config map[string]string
+		}
 		Status struct {
 			Connector struct{ State, Trace string }
 			Tasks     []diagnose.Task
@@ -29,6 +34,10 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name].Status
 		c := diagnose.Connector{Name: name, State: s.Connector.State, Trace: s.Connector.Trace, Tasks: s.Tasks}
+		if info := byName[name].Info; info.Type == "sink" {
+			c.TopicsRegex = info.Config["topics.regex"]
+			c.Topics = strings.FieldsFunc(info.Config["topics"], func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+		}
 		for _, id := range s.Waiting {
 			c.Tasks = append(c.Tasks, diagnose.Task{ID: id, State: "UNASSIGNED"})
 		}

@@ -55,6 +55,8 @@ type View struct {
 	Quorum   *admin.Quorum  // nil if unknown
 	Usage    map[int32]*Usage
 	Subjects []string
+	// ConnectorsUnknown is set if the cluster has had connectors, but no broker has reported them.
+	ConnectorsUnknown bool
 	// Found is the result of Snapshot.Problems.
 	Found []diagnose.Problem
 }
@@ -91,10 +93,12 @@ func New(o Options) *Monitor {
 }
 
 // Examine takes one snapshot of a cluster. The snapshot has no rates, and its time-based lag is computed from the
-// records' timestamps.
+// records' timestamps. Unless o.Connectors is set, it asks the brokers for the connectors.
 func Examine(ctx context.Context, client *kgo.Client, o Options) *View {
 	o.LagLimit = cmp.Or(o.LagLimit, diagnose.DefaultLagLimit)
-	return newTracker(client, o).snapshot(ctx)
+	t := newTracker(client, o)
+	t.showConnectors = true
+	return t.snapshot(ctx)
 }
 
 // Close stops the monitor.

@@ -27,7 +27,7 @@ func TestLagInTimeMatchesArrivals(t *testing.T) {
 			end += random.Int64N(100 * (hour%5 + 1))
 		}
 		ends = append(ends, mark{now, end})
-		p := &diagnose.Position{Committed: end / 2}
+		p := &diagnose.Position{Committed: end / 2, Lag: end - end/2}
 		k.update(p, &diagnose.Partition{End: end}, now, minGroupSpan)
 		if p.Lag == 0 {
 			continue
@@ -47,7 +47,7 @@ func TestOldTimestampsCountOnlyBeforeTheFirstMark(t *testing.T) {
 	k := &track{probe: &probe{first: now.Add(-time.Hour).UnixMilli()}}
 	observe := func(committed, end int64) time.Duration {
 		now = now.Add(10 * time.Second)
-		p := &diagnose.Position{Committed: committed}
+		p := &diagnose.Position{Committed: committed, Lag: end - committed}
 		k.update(p, &diagnose.Partition{End: end}, now.UnixMilli(), minGroupSpan)
 		k.applyProbe(p, now, time.Minute)
 		return p.Waiting
@@ -60,14 +60,24 @@ func TestOldTimestampsCountOnlyBeforeTheFirstMark(t *testing.T) {
 	}
 }
 
-func TestTransactionMarkersAreNotLag(t *testing.T) {
-	k, p := &track{}, &diagnose.Position{Committed: 5}
-	if !k.update(p, &diagnose.Partition{End: 6}, 1000, minGroupSpan) {
-		t.Fatal("the tracker does not read the last offset")
+func TestTransactionMarkersDoNotWait(t *testing.T) {
+	k := &track{}
+	for now := int64(1000); now <= 3_600_000; now += 1000 { // the partition ends with a marker
+		k.update(&diagnose.Position{Committed: 5}, &diagnose.Partition{End: 6}, now, minGroupSpan)
 	}
-	k.probe = &probe{next: 5, end: 6, empty: true}
-	if k.applyProbe(p, time.UnixMilli(1000), time.Minute); p.Lag != 0 {
-		t.Errorf("lag is %d", p.Lag)
+	p := &diagnose.Position{Committed: 5, Lag: 1}
+	if k.update(p, &diagnose.Partition{End: 8}, 3_601_000, minGroupSpan); p.Waiting > time.Second {
+		t.Errorf("a record that has just arrived has waited for %v", p.Waiting)
+	}
+}
+
+func TestPartitionWithoutLeaderHasNoKnownWaitingTime(t *testing.T) {
+	k, p := &track{}, &diagnose.Position{Committed: 5, LagUnknown: true}
+	k.update(&diagnose.Position{Committed: 5}, &diagnose.Partition{End: 5}, 1000, minGroupSpan)
+	k.update(p, &diagnose.Partition{Start: diagnose.Unknown, End: diagnose.Unknown}, 2000, minGroupSpan)
+	g := diagnose.Group{Positions: []diagnose.Position{*p, {Committed: 7}}}
+	if got := g.Progress(); !got.LagUnknown || got.Waiting != diagnose.Unknown {
+		t.Errorf("got %+v", got)
 	}
 }
 

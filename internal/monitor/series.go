@@ -125,7 +125,11 @@ func (h *history) add(v *View) {
 	h.groups.forget(func(name string) bool { return v.Group(name) == nil && len(h.groups.subjects) >= maxCharted })
 	for i := range v.Groups {
 		p := v.Groups[i].Progress()
-		h.groups.add(v.Groups[i].Name, v.Time, p.Waiting.Seconds(), p.Written, p.Read, float64(p.Lag), p.Waiting.Seconds())
+		lag := float64(p.Lag)
+		if p.LagUnknown {
+			lag = diagnose.Unknown
+		}
+		h.groups.add(v.Groups[i].Name, v.Time, p.Waiting.Seconds(), p.Written, p.Read, lag, p.Waiting.Seconds())
 	}
 }
 
@@ -191,7 +195,7 @@ func TopicRates(t *diagnose.Topic) (records, bytes float64) {
 	for i := range t.Partitions {
 		if p := &t.Partitions[i]; p.Rate >= 0 {
 			records = diagnose.AddKnown(records, p.Rate)
-			bytes = diagnose.AddKnown(bytes, p.Rate*float64(p.Size)/float64(max(p.Records(), 1)))
+			bytes = diagnose.AddKnown(bytes, p.Rate*float64(p.Size)/float64(max(p.Records.N, 1)))
 		}
 	}
 	return records, bytes

@@ -25,12 +25,10 @@ const (
 	// A rate is measured over a period that varies between one and two times the window. The window for groups is long,
 	// because they commit offsets only periodically.
 	topicWindow, groupWindow = 10 * time.Second, time.Minute
-	// minGroupSpan is how long a group has to be watched before its rates mean anything.
-	minGroupSpan = 10 * time.Second
+	// minTopicSpan and minGroupSpan are how long a topic or a group has to be watched before its rates mean anything.
+	minTopicSpan, minGroupSpan = time.Second, 10 * time.Second
 	// maxProbes and probeTimeout limit how many positions one snapshot probes, and for how long.
 	maxProbes, probeTimeout = 200, time.Second
-	// A lag of at most fewOffsets may well consist of nothing but transaction markers.
-	fewOffsets = 8
 	// To find a hot key, a tracker samples hotKeySample records, at most once per hotKeyInterval.
 	hotKeySample, hotKeyInterval = 1000, time.Minute
 )
@@ -41,8 +39,10 @@ type tracker struct {
 	client   *kgo.Client
 	brokers  *admin.Client
 	previous *View
-	topics   map[string][]rate // each partition's write rate, by topic id
+	topics   map[string][]partitionTrack // by topic id and name
 	watched  map[string]*groupTrack
+	// showConnectors makes the connectors that the brokers report part of the snapshots.
+	showConnectors bool
 }
 
 type groupTrack struct {
@@ -67,10 +67,9 @@ func (t *tracker) snapshot(ctx context.Context) *View {
 	}
 	v.Time, v.LagLimit, v.FirstSeen = time.Now().UTC(), t.options.LagLimit, t.previous.FirstSeen
 	if err == nil {
-		t.partitionRates(v)
 		dateConnectors(v, t.previous)
 		v.Events = t.events(v)
-		t.lag(ctx, v)
+		t.measure(ctx, v)
 	}
 	seen := map[string]time.Time{}
 	v.Found = v.Problems()
@@ -105,26 +104,16 @@ func (r *rate) observe(now mark, window, minSpan time.Duration) float64 {
 	return float64(now.offset-r.older.offset) * 1000 / float64(span)
 }
 
-func (t *tracker) partitionRates(v *View) {
-	topics := make(map[string][]rate, len(v.Topics))
-	for _, topic := range v.Topics {
-		key := topic.ID + topic.Name
-		rates := t.topics[key]
-		rates = append(rates, make([]rate, max(len(topic.Partitions)-len(rates), 0))...)
-		for i := range topic.Partitions {
-			p := &topic.Partitions[i]
-			p.Rate = rates[i].observe(mark{v.Time.UnixMilli(), p.End}, topicWindow, time.Second)
-		}
-		topics[key] = rates
-	}
-	t.topics = topics
-}
-
 // track is what a tracker remembers about a group's progress in one partition.
 type track struct {
 	ends          []mark // oldest first; begins with the last mark that the group has read up to
 	written, read rate
+	committed     int64
+	passed        int64 // the number of records that the group's commits have passed
 	next          int64 // the first unread offset
+	drained       int64 // the end offset when the lag was last 0; only markers lie between the commit and it
+	firstEnd      int64 // the end offset when the tracker began to watch
+	waiting       int64 // when the oldest unread record arrived; 0 if there is none, or if that is unknown
 	stalled       int64 // when the group stopped advancing although it had lag
 	probe         *probe
 }
@@ -175,41 +164,43 @@ func (k *track) arrival() (ms int64, exact bool) {
 	return a.time + int64(float64(b.time-a.time)*float64(k.next+1-a.offset)/float64(b.offset-a.offset)), true
 }
 
-// update sets a position's lag and rates. It reports whether probing the unread records would make these values more
-// accurate.
+// update sets the waiting time and the rates of a position whose lag is set. It reports whether probing the unread
+// records would make these values more accurate.
 func (k *track) update(p *diagnose.Position, partition *diagnose.Partition, now int64, minSpan time.Duration) bool {
 	p.End, p.Written, p.Read = partition.End, diagnose.Unknown, diagnose.Unknown
-	if p.End < 0 && len(k.ends) == 0 {
-		return false
-	} else if p.End < 0 {
-		p.End = k.ends[len(k.ends)-1].offset
-	}
-	next := p.Committed
-	if next < 0 { // without a committed offset, count only the records that arrived since the first mark
-		if next = k.next; len(k.ends) == 0 {
-			next = p.End
+	if p.LagUnknown {
+		if p.Waiting = diagnose.Unknown; k.waiting > 0 && p.Committed == k.committed { // that record is still waiting
+			p.Waiting = time.Duration(now-k.waiting) * time.Millisecond
 		}
-	} else {
-		p.Lost = max(partition.Start-next, 0)
+		return false
 	}
-	p.Written = k.written.observe(mark{now, p.End}, groupWindow, minSpan)
-	p.Read = k.read.observe(mark{now, next}, groupWindow, minSpan)
-	if next >= p.End || len(k.ends) == 0 || next > k.next || p.Committed >= 0 && p.Lost == 0 && next != k.next {
+	if p.Committed >= 0 {
+		p.Lost = max(partition.Start-p.Committed, 0)
+	}
+	p.Written = k.written.observe(mark{now, partition.Appended}, groupWindow, minSpan)
+	p.Read = k.read.observe(mark{now, k.passed}, groupWindow, minSpan)
+	first := len(k.ends) == 0
+	if first || p.Committed < k.committed || p.End < k.drained {
+		k.drained, k.firstEnd = 0, p.End
+	}
+	if p.Lag == 0 {
+		k.drained = p.End
+	}
+	if first || p.Lag == 0 || p.Committed != k.committed || p.Committed < 0 && p.End == k.firstEnd {
 		k.stalled = now
 	}
-	k.next = max(next, partition.Start)
-	k.note(mark{now, p.End})
-	if p.Lag = max(p.End-k.next, 0); p.Lag == 0 {
+	k.committed, k.next, k.waiting = p.Committed, max(p.Committed, partition.Start, k.drained), 0
+	if k.note(mark{now, p.End}); p.Lag == 0 {
 		k.probe = nil
 		return false
 	}
 	arrival, exact := k.arrival()
 	p.Waiting, p.Stalled = time.Duration(now-arrival)*time.Millisecond, time.Duration(now-k.stalled)*time.Millisecond
 	known := k.probe != nil && k.probe.next == k.next && (!k.probe.empty || k.probe.end == p.End)
-	return !known && (!exact || p.Lag <= fewOffsets && p.Stalled > 0)
+	return !known && (!exact || p.LagUpTo && p.Stalled > 0)
 }
 
-// applyProbe corrects a position using the results of the last probe.
+// applyProbe corrects a position's waiting time using the results of the last probe.
 func (k *track) applyProbe(p *diagnose.Position, now time.Time, lagLimit time.Duration) {
 	if p.Lag == 0 {
 		return
@@ -218,7 +209,7 @@ func (k *track) applyProbe(p *diagnose.Position, now time.Time, lagLimit time.Du
 	switch found := k.probe; {
 	case found == nil:
 	case found.empty && found.next == k.next && found.end == p.End:
-		p.Lag, p.Waiting, p.Stalled = 0, 0, 0
+		p.Waiting, p.Stalled = 0, 0 // the lag is an upper bound, and no record is waiting
 		return
 	case !exact && found.first > 0:
 		p.Waiting = max(p.Waiting, now.Sub(time.UnixMilli(found.first)))
@@ -231,6 +222,8 @@ func (k *track) applyProbe(p *diagnose.Position, now time.Time, lagLimit time.Du
 	}
 	if !exact && p.Waiting == 0 {
 		p.Waiting = diagnose.Unknown
+	} else {
+		k.waiting = now.Add(-p.Waiting).UnixMilli()
 	}
 }
 
@@ -238,6 +231,7 @@ func (k *track) applyProbe(p *diagnose.Position, now time.Time, lagLimit time.Du
 type tracked struct {
 	*diagnose.Position
 	track *track
+	share bool // it belongs to a share group
 }
 
 // group returns the track of a group.
@@ -251,40 +245,48 @@ func (t *tracker) group(name string, now time.Time) *groupTrack {
 	return g
 }
 
-// lag fills in the lag and rates of every group's positions.
-func (t *tracker) lag(ctx context.Context, v *View) {
-	var all, unsure []tracked
-	for i := range v.Groups {
-		g, watched := &v.Groups[i], t.group(v.Groups[i].Name, v.Time)
-		watched.departures = slices.DeleteFunc(watched.departures, func(at time.Time) bool {
-			return v.Time.Sub(at) > 10*time.Minute
-		})
-		g.Departures = len(watched.departures)
-		positions := make(map[diagnose.PartitionID]*track, len(g.Positions))
-		for j := range g.Positions {
-			p := &g.Positions[j]
-			id := diagnose.PartitionID{Topic: p.Topic, Partition: p.Partition}
-			k := watched.positions[id]
-			if k == nil {
-				k = &track{}
+// positions returns the positions of all groups, with their tracks.
+func (t *tracker) positions(v *View) (all []tracked) {
+	for _, groups := range [][]diagnose.Group{v.Groups, v.Unstarted} {
+		for i := range groups {
+			g, watched := &groups[i], t.group(groups[i].Name, v.Time)
+			watched.departures = slices.DeleteFunc(watched.departures, func(at time.Time) bool {
+				return v.Time.Sub(at) > 10*time.Minute
+			})
+			g.Departures = len(watched.departures)
+			positions := make(map[diagnose.PartitionID]*track, len(g.Positions))
+			for j := range g.Positions {
+				p := &g.Positions[j]
+				id := diagnose.PartitionID{Topic: p.Topic, Partition: p.Partition}
+				if positions[id] = watched.positions[id]; positions[id] == nil {
+					positions[id] = &track{}
+				}
+				all = append(all, tracked{p, positions[id], g.Type == admin.ShareType})
 			}
-			if k.update(p, v.Partition(p.Topic, p.Partition), v.Time.UnixMilli(), min(minGroupSpan, v.LagLimit)) {
-				unsure = append(unsure, tracked{p, k})
-			}
-			positions[id], all = k, append(all, tracked{p, k})
+			watched.positions = positions
 		}
-		watched.positions = positions
 	}
 	for name, g := range t.watched {
 		if v.Time.Sub(g.seen) > groupWindow { // a group can vanish briefly while its coordinator moves
 			delete(t.watched, name)
 		}
 	}
+	return all
+}
+
+// measure fills in the records and rates of the partitions, and the lag and rates of every group's positions.
+func (t *tracker) measure(ctx context.Context, v *View) {
+	all := t.positions(v)
+	t.count(ctx, v, all)
+	var unsure []tracked
+	for _, one := range all {
+		if one.track.update(one.Position, v.Partition(one.Topic, one.Partition), v.Time.UnixMilli(), min(minGroupSpan, v.LagLimit)) {
+			unsure = append(unsure, one)
+		}
+	}
 	t.probe(ctx, v, unsure, all)
 	for _, one := range all {
-		if one.track.applyProbe(one.Position, v.Time, v.LagLimit); one.Unfinished > 0 {
-			one.Lag = min(one.Lag, one.Unfinished)
-		}
+		one.track.applyProbe(one.Position, v.Time, v.LagLimit)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"time"
@@ -25,6 +26,8 @@ const (
 	maxFetch, maxBatch = 8 << 20, 256 << 20
 	// syncInterval is the longest that a copied record waits for its offset sync if no other records follow.
 	syncInterval = time.Second
+	// examineDelay is how long a task waits before it examines a partition that it cannot read.
+	examineDelay = time.Second
 )
 
 // originHeader names the clusters that a record has passed through. It is needed when copied topics keep their names,
@@ -36,20 +39,24 @@ const originHeader = "mirror.origin"
 type copier struct {
 	*task
 	consumer           *kgo.Client
-	reading            map[admin.TopicPartition]string // the partitions that the consumer reads, with their topic ids
-	latest             bool                            // skip existing records, unless an earlier task stored positions
-	unwanted           *regexp.Regexp                  // configs that are not copied
+	reading            map[admin.TopicPartition]bool      // the partitions that the consumer reads
+	reached            map[admin.TopicPartition]*position // also has the partitions that it no longer reads
+	finding            *job                               // runs findPartitions
+	schemas            *targetSchemas                     // nil until the task copies schemas
+	latest             bool                               // skip existing records, unless an earlier task stored positions
+	unwanted           *regexp.Regexp                     // configs that are not copied
 	syncs              *syncWriter
 	sourceID, targetID string // the cluster ids for originHeader; "" for none
 
-	// records is the result of the last call to poll, and originals holds the corresponding source records.
+	// records is the result of the last call to copy, and originals holds the corresponding source records.
 	records   []connect.SourceRecord
 	originals []*kgo.Record // nil where the entry in records only stores a position
 }
 
 // copyTopics is the part of a connector that copies topics. See start in mirror.go.
 func (t *task) copyTopics(ctx context.Context) error {
-	c := &copier{task: t, reading: map[admin.TopicPartition]string{}, latest: t.config["consumer.auto.offset.reset"] == "latest"}
+	c := &copier{task: t, reading: map[admin.TopicPartition]bool{}, reached: map[admin.TopicPartition]*position{},
+		latest: t.config["consumer.auto.offset.reset"] == "latest"}
 	var err error
 	if c.unwanted, err = anyOf(t.config.List("config.properties.exclude")); err != nil {
 		return err
@@ -73,13 +80,15 @@ func (t *task) copyTopics(ctx context.Context) error {
 	}
 	c.syncs = newSyncWriter(writer, topic, int64(t.config.Int("offset.lag.max")))
 	t.closers = append(t.closers, c.syncs.close)
-	c.consumer, err = t.connectSource(kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxBytes(maxFetch), kgo.MaxDecompressBatchBytes(maxBatch))
+	// Transaction markers are not copied, but positions move past them, and so reach the end of their partitions.
+	c.consumer, err = t.connectSource(kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+		kgo.FetchMaxBytes(maxFetch), kgo.MaxDecompressBatchBytes(maxBatch))
 	if err != nil {
 		return err
 	}
 	t.closers = append(t.closers, c.consumer.Close)
 	t.copier = c
-	t.repeat("find topics", t.seconds("refresh.topics.interval.seconds"), c.findPartitions)
+	c.finding = t.repeat("find topics", t.seconds("refresh.topics.interval.seconds"), c.findPartitions)
 	if t.config.Bool("sync.topic.configs.enabled") {
 		t.repeat("copy configs", t.seconds("sync.topic.configs.interval.seconds"), c.copyConfigs)
 	}
@@ -93,113 +102,104 @@ func (t *task) copyTopics(ctx context.Context) error {
 	return nil
 }
 
-// place returns the key under which the task's position in a partition is stored. Kafka Connect calls this key the
-// source partition.
-func (c *copier) place(p admin.TopicPartition) map[string]any {
-	return map[string]any{"cluster": c.sourceAlias, "topic": p.Topic, "partition": int64(p.Partition)}
-}
-
-// position returns a record that only stores a position: last is the offset of the last record that the task has read.
-// The topic id lets a later task detect that the topic was recreated. The lag is purely informational.
-func (c *copier) position(p admin.TopicPartition, id string, last, lag int64) connect.SourceRecord {
-	return connect.SourceRecord{Source: c.place(p), Position: map[string]any{"offset": last, "lag": max(lag, 0), "topic_id": id}}
-}
-
-// noID is the id of every topic if the source is too old to support topic ids.
-var noID = kafka.TopicID{}.String()
-
-// replaced reports whether a topic was recreated, given its previous and current ids. An empty id means that the id is
-// unknown.
-func replaced(before, now string) bool {
-	return before != now && before != "" && before != noID && now != noID
-}
-
-// start returns the offset at which the task begins to read a partition. If that offset no longer exists, the consumer
-// begins at the earliest offset that still exists. If an earlier task has stored a position for the partition, start
-// sets c.latest to false.
-func (c *copier) start(p admin.TopicPartition, id string) kgo.Offset {
-	position := c.positions(c.place(p))
-	last, known := position["offset"].(int64)
-	if !known {
-		return kgo.NewOffset().AtStart()
-	}
-	c.latest = false
-	if before, _ := position["topic_id"].(string); replaced(before, id) {
-		return kgo.NewOffset().AtStart()
-	}
-	return kgo.NewOffset().At(last + 1)
-}
-
-// poll returns the next records.
-func (c *copier) poll(ctx context.Context) ([]connect.SourceRecord, error) {
+// copy returns the copies of fetched records, and the new positions.
+func (c *copier) copy(ctx context.Context, fetches kgo.Fetches) ([]connect.SourceRecord, error) {
 	c.records, c.originals = nil, nil
-	fetches := c.consumer.PollRecords(ctx, maxRecords)
-	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
-		if len(f.Records) == 0 {
-			return
+	// Errors come first: after some of them, the consumer has moved to another offset, and its records do not follow the
+	// position. If the task fails, the next one reads the records again.
+	for _, e := range fetches.Errors() {
+		if err := c.handle(admin.TopicPartition{Topic: e.Topic, Partition: e.Partition}, e.Err); err != nil {
+			return nil, err
 		}
-		name, partition := c.remote(f.Topic), f.Partition
-		for _, r := range f.Records {
-			if c.comesFromTarget(r) {
-				continue
+	}
+	var schemas []*kgo.Record
+	for _, fetch := range fetches {
+		for _, topic := range fetch.Topics {
+			for _, f := range topic.Partitions {
+				first := len(c.originals)
+				if err := c.copyPartition(topic.Topic, kafka.TopicID(topic.TopicID).String(), f); err != nil {
+					return nil, err
+				} else if c.remote(topic.Topic) == schemasTopic && len(c.originals) > first {
+					schemas = append(schemas, c.originals[first:len(c.originals)-1]...) // the last one is the position
+				}
 			}
-			copied := connect.Record{Topic: name, Partition: &partition, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}
-			for _, h := range r.Headers {
-				copied.Headers = append(copied.Headers, connect.Header{Name: h.Key, Value: h.Value})
-			}
-			if c.sourceID != "" {
-				copied.Headers = append(copied.Headers, connect.Header{Name: originHeader, Value: []byte(c.sourceID)})
-			}
-			c.records, c.originals = append(c.records, connect.SourceRecord{Record: copied}), append(c.originals, r)
 		}
-		p, last := admin.TopicPartition{Topic: f.Topic, Partition: partition}, f.Records[len(f.Records)-1].Offset
-		c.records, c.originals = append(c.records, c.position(p, c.reading[p], last, f.HighWatermark-last-1)), append(c.originals, nil)
-	})
-	// Handle errors last: c.handle can remove a topic from c.reading, and the code above needs the topic's id from that
-	// map.
-	var failed error
-	fetches.EachError(func(topic string, partition int32, err error) {
-		if err := c.handle(topic, partition, err); err != nil {
-			failed = err
-		}
-	})
-	if failed != nil {
-		return nil, failed // the next task reads the records again
+	}
+	if err := c.checkSchemas(ctx, schemas); err != nil {
+		return nil, err
 	}
 	return c.records, nil
 }
 
-// comesFromTarget reports whether a record was in the target cluster before it was copied to the source cluster.
-func (c *copier) comesFromTarget(r *kgo.Record) bool {
-	return c.targetID != "" && slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == originHeader && string(h.Value) == c.targetID })
+// copyPartition adds the copies of one partition's records to c.records, followed by the new position.
+func (c *copier) copyPartition(topic, id string, f kgo.FetchPartition) error {
+	p := admin.TopicPartition{Topic: topic, Partition: f.Partition}
+	at := c.reached[p]
+	if len(f.Records) == 0 || !c.reading[p] {
+		return nil
+	} else if replaced(at.topicID, id) {
+		c.forget(topic)
+		return nil
+	} else if start := min(f.LogStartOffset, f.Records[0].Offset); start > at.next {
+		if err := c.lose(trimmed(p, at.next, start)); err != nil {
+			return err
+		}
+	}
+	name := c.remote(topic)
+	for _, r := range f.Records {
+		if r.Attrs.IsControl() || hasOrigin(r, c.targetID) {
+			continue
+		}
+		copied := connect.Record{Topic: name, Partition: &p.Partition, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}
+		for _, h := range r.Headers {
+			copied.Headers = append(copied.Headers, connect.Header{Name: h.Key, Value: h.Value})
+		}
+		if c.sourceID != "" {
+			copied.Headers = append(copied.Headers, connect.Header{Name: originHeader, Value: []byte(c.sourceID)})
+		}
+		c.records, c.originals = append(c.records, connect.SourceRecord{Record: copied}), append(c.originals, r)
+	}
+	last := f.Records[len(f.Records)-1]
+	*at = position{topicID: at.topicID, next: last.Offset + 1, epoch: last.LeaderEpoch}
+	c.records, c.originals = append(c.records, c.store(p, at)), append(c.originals, nil)
+	return nil
+}
+
+// hasOrigin reports whether a record was copied from the cluster with the given id, which may be "" for none.
+func hasOrigin(r *kgo.Record, cluster string) bool {
+	return cluster != "" && slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == originHeader && string(h.Value) == cluster })
 }
 
 // handle handles a partition's fetch error. It returns only permanent errors.
-func (c *copier) handle(topic string, partition int32, err error) error {
-	switch {
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrClientClosed):
-		return nil
-	case errors.Is(err, kerr.UnknownTopicID), errors.Is(err, kerr.UnknownTopicOrPartition):
-		c.forget(topic)
-		return nil
-	}
+func (c *copier) handle(p admin.TopicPartition, err error) error {
 	var lost *kgo.ErrDataLoss
 	var code *kerr.Error
-	if errors.As(err, &lost) || errors.As(err, &code) && code.Retriable {
-		c.host.Logger.Warn("cannot read records", "topic", topic, "partition", partition, "error", err)
-		return nil
+	switch {
+	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrClientClosed):
+	case errors.Is(err, kerr.UnknownTopicID), errors.Is(err, kerr.UnknownTopicOrPartition):
+		c.forget(p.Topic)
+	case errors.Is(err, kerr.OffsetOutOfRange) && c.reached[p] != nil:
+		c.reached[p].outOfRange = true // findPartitions finds out why
+		c.forget(p.Topic)
+	case errors.As(err, &lost) && c.reached[p] != nil:
+		c.reached[p].next, c.reached[p].epoch = lost.ResetTo, -1
+		return c.lose(truncated(p, lost.ConsumedTo))
+	case errors.As(err, &code) && code.Retriable:
+		c.host.Logger.Warn("cannot read records", "topic", p.Topic, "partition", p.Partition, "error", err)
+	default:
+		return fmt.Errorf("read partition %d of topic %s: %w", p.Partition, p.Topic, admin.Explain(err, ""))
 	}
-	return fmt.Errorf("read partition %d of topic %s: %w", partition, topic, admin.Explain(err, ""))
+	return nil
 }
 
-// forget stops reading a topic that was deleted. If the topic was recreated, findPartitions picks it up again.
+// forget stops reading a topic whose positions may no longer be valid. If the topic still exists, findPartitions soon
+// examines it again.
 func (c *copier) forget(topic string) {
-	for p := range c.reading {
-		if p.Topic == topic {
-			delete(c.reading, p)
-		}
-	}
+	maps.DeleteFunc(c.reading, func(p admin.TopicPartition, _ bool) bool { return p.Topic == topic })
 	c.consumer.PurgeTopicsFromConsuming(topic)
+	if soon := time.Now().Add(examineDelay); soon.Before(c.finding.due) {
+		c.finding.due = soon
+	}
 }
 
 // committed writes offset syncs for the records from the last poll, which are now on the target.

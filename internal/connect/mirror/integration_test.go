@@ -7,10 +7,14 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/test/bench/kafka"
 )
 
@@ -51,4 +55,29 @@ func TestMoveFromApacheKafka(t *testing.T) {
 		return c.Ping(t.Context()) == nil
 	}, "Apache Kafka did not start")
 	testMove(t, broker)
+	testLagInApacheKafka(t, broker)
+}
+
+// testLagInApacheKafka checks the lag of a group on brokers that cannot count records.
+func testLagInApacheKafka(t *testing.T, b broker) {
+	createTopic(t, b, "marked", 1)
+	if err := beginWith(t, b, record("marked", 0, 0), record("marked", 0, 1)).EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	cluster := admin.New(client(t, b), time.Minute)
+	want := func(committed int64, lag diagnose.Amount) {
+		t.Helper()
+		if err := cluster.Commit(t.Context(), "marked", map[admin.TopicPartition]admin.Commit{{Topic: "marked"}: {Offset: committed}}); err != nil {
+			t.Fatal(err)
+		}
+		connecttest.Eventually(t, func() bool {
+			g, err := cluster.Group(t.Context(), "marked")
+			watched := monitor.Examine(t.Context(), client(t, b), monitor.Options{}).Group("marked")
+			return err == nil && admin.OrUnknown(g.Offsets[0].End) > 2 && g.Amount() == lag && watched != nil && watched.Progress().Amount() == lag
+		}, fmt.Sprintf("the lag at offset %d is not %+v", committed, lag))
+	}
+	want(2, diagnose.Amount{})
+	want(1, diagnose.Amount{N: 1})
+	produce(t, b, "marked", 1, 2, 102)
+	want(2, diagnose.Amount{N: 101, UpTo: true})
 }

@@ -13,6 +13,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,12 +40,12 @@ const jobTimeout = 5 * time.Minute
 func Plugins(version string) []*connect.Plugin {
 	const javaPackage = "org.apache.kafka.connect.mirror."
 	return []*connect.Plugin{
-		{Class: javaPackage + "MirrorSourceConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, topicOptions), Check: check, Tasks: worker.Numbered,
+		{Class: javaPackage + "MirrorSourceConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, topicOptions), Check: check, Tasks: worker.Numbered, Lag: lag,
 			Source: start((*task).openSource, (*task).copyTopics)},
 		{Class: javaPackage + "MirrorCheckpointConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, groupOptions), Check: check,
 			Source: start((*task).openSource, (*task).copyGroups)},
 		{Class: javaPackage + "MirrorHeartbeatConnector", Version: version, Others: others, Options: options(nil, heartbeatOptions), Source: start((*task).emitHeartbeats)},
-		{Class: "MirrorConnector", Version: version, Others: others, Options: options(moving, sourceOptions, syncOptions, topicOptions, groupOptions), Check: check, Tasks: worker.Numbered,
+		{Class: "MirrorConnector", Version: version, Others: others, Options: options(moving, sourceOptions, syncOptions, topicOptions, groupOptions), Check: check, Tasks: worker.Numbered, Lag: lag,
 			Source: start((*task).openSource, (*task).copyTopics, (*task).copyGroups)},
 	}
 }
@@ -69,7 +70,8 @@ type job struct {
 	every time.Duration
 	run   func(context.Context) ([]connect.SourceRecord, error)
 	due   time.Time
-	works bool // whether it has ever succeeded
+	early time.Duration // run sets it to be called again sooner
+	works bool          // whether it has ever succeeded
 }
 
 // start returns the connect.Plugin.Source function for a connector. That function creates a task and calls each of
@@ -164,8 +166,10 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 const checkTimeout = 8 * time.Second
 
 // repeat adds a periodic job.
-func (t *task) repeat(what string, every time.Duration, run func(context.Context) ([]connect.SourceRecord, error)) {
-	t.jobs = append(t.jobs, &job{what: what, every: every, run: run})
+func (t *task) repeat(what string, every time.Duration, run func(context.Context) ([]connect.SourceRecord, error)) *job {
+	j := &job{what: what, every: every, run: run}
+	t.jobs = append(t.jobs, j)
+	return j
 }
 
 // Poll implements connect.Source.
@@ -174,12 +178,15 @@ func (t *task) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	for _, j := range t.jobs {
 		if time.Now().After(j.due) {
 			limited, cancel := context.WithTimeout(ctx, jobTimeout)
+			j.early = 0
 			records, err := j.run(limited)
 			cancel()
-			j.due = time.Now().Add(j.every)
+			j.due = time.Now().Add(min(j.every, cmp.Or(j.early, j.every)))
 			switch {
 			case ctx.Err() != nil:
 				return nil, nil
+			case errors.As(err, new(fatalError)):
+				return nil, err
 			case err != nil && !j.works: // probably a mistake in the configuration
 				return nil, retriable(fmt.Errorf("%s: %w", j.what, err))
 			case err != nil:
@@ -195,13 +202,16 @@ func (t *task) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			next = j.due
 		}
 	}
-	ctx, cancel := context.WithDeadline(ctx, next)
+	limited, cancel := context.WithDeadline(ctx, next)
 	defer cancel()
 	if t.copier == nil {
-		<-ctx.Done()
+		<-limited.Done()
 		return nil, nil
 	}
-	records, err := t.copier.poll(ctx)
+	records, err := t.copier.copy(ctx, t.copier.consumer.PollRecords(limited, maxRecords))
+	if ctx.Err() != nil {
+		return nil, nil
+	}
 	return records, retriable(err)
 }
 
@@ -226,7 +236,8 @@ func (t *task) Close() error {
 func retriable(err error) error {
 	var code *kerr.Error
 	var retry *connect.RetryError
-	if err == nil || errors.As(err, &retry) || errors.As(err, &code) && !code.Retriable || errors.Is(err, kgo.ErrMaxDecompress) {
+	if err == nil || errors.As(err, &retry) || errors.As(err, &code) && !code.Retriable || errors.Is(err, kgo.ErrMaxDecompress) ||
+		errors.As(err, new(fatalError)) {
 		return err
 	}
 	return &connect.RetryError{Err: err}

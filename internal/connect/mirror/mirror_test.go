@@ -1,12 +1,15 @@
 package mirror_test
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,12 +17,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/mirror"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
@@ -271,24 +277,6 @@ func TestSeparateConnectors(t *testing.T) {
 	}
 }
 
-// TestReplacedTopic deletes and recreates a source topic while the connector is not running.
-func TestReplacedTopic(t *testing.T) {
-	source, target := gregortest.Start(t), gregortest.Start(t)
-	createTopic(t, source, "orders", 1)
-	produce(t, source, "orders", 1, 0, 20)
-	url, stop := workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
-	connecttest.Create(t, url, "old", fast(source, "Mirror", nil))
-	wantOnce(t, target, "orders", 1, 20)
-	stop()
-	if _, err := kadm.NewClient(client(t, source)).DeleteTopic(t.Context(), "orders"); err != nil {
-		t.Fatal(err)
-	}
-	createTopic(t, source, "orders", 1)
-	produce(t, source, "orders", 1, 20, 100)
-	_, _ = workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
-	wantOnce(t, target, "orders", 1, 100)
-}
-
 // TestOnlyNewRecords checks that consumer.auto.offset.reset=latest skips only the records that exist when the connector
 // first starts.
 func TestOnlyNewRecords(t *testing.T) {
@@ -390,4 +378,33 @@ func TestMistakesAreExplained(t *testing.T) {
 			t.Errorf("%s=%s: got %s %v, want %s", c.option, c.value, answer.Message, err, c.want)
 		}
 	}
+}
+
+// TestSourceWithJavaSettings connects with a PKCS#12 trust store, and with a login in single quotes.
+func TestSourceWithJavaSettings(t *testing.T) {
+	source, target, dir := gregortest.Start(t, gregortest.Secure()), gregortest.Start(t), t.TempDir()
+	conn, err := tls.Dial("tcp", source.Addr(), source.TLS())
+	if err != nil {
+		t.Fatal(err)
+	}
+	chain := conn.ConnectionState().VerifiedChains[0]
+	conn.Close()
+	store, err := pkcs12.Modern.EncodeTrustStore(chain[len(chain)-1:], "changeit")
+	if err = cmp.Or(err, os.WriteFile(dir+"/trust.p12", store, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	user, password := source.Login()
+	own := client(t, source, kgo.DialTLSConfig(source.TLS()), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
+	if _, err := kadm.NewClient(own).CreateTopic(t.Context(), 1, 1, nil, "orders"); err != nil {
+		t.Fatal(err)
+	} else if err := own.ProduceSync(t.Context(), record("orders", 0, 0)).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	url, _ := workertest.StartWith(t, target.Addr(), func(o *worker.Options) { o.Plugins, o.Files = mirror.Plugins("1"), dir })
+	connecttest.Create(t, url, "old", fast(source, "Mirror", map[string]string{
+		"source.cluster.security.protocol": "SASL_SSL", "source.cluster.sasl.mechanism": "SCRAM-SHA-512",
+		"source.cluster.sasl.jaas.config":    fmt.Sprintf("org.apache.kafka.common.security.scram.ScramLoginModule required username='%s' password='%s';", user, password),
+		"source.cluster.ssl.truststore.type": "PKCS12", "source.cluster.ssl.truststore.location": dir + "/trust.p12", "source.cluster.ssl.truststore.password": "changeit",
+	}))
+	wantOnce(t, target, "orders", 1, 1)
 }

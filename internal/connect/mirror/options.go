@@ -16,6 +16,7 @@ const (
 	targetAliasOption = "target.cluster.alias"
 	policyOption      = "replication.policy.class"
 	syncsLocation     = "offset-syncs.topic.location"
+	lossOption        = "data.loss.policy"
 )
 
 const heartbeatsTopic = "heartbeats"
@@ -37,6 +38,8 @@ var commonOptions = []connect.Option{
 	{Name: "replication.policy.separator", Default: ".", Importance: "LOW", Group: topicGroup, Doc: "The text between the alias and the topic name."},
 }
 
+var storeTypes = []string{"PEM", "JKS", "PKCS12"}
+
 const byteConverter = "org.apache.kafka.connect.converters.ByteArrayConverter"
 
 // sourceOptions configure the connection to the source cluster, which of its topics are mirrored, and what the copies
@@ -46,11 +49,14 @@ var sourceOptions = []connect.Option{
 	{Name: sourcePrefix + "security.protocol", Default: "PLAINTEXT", Allowed: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Group: clusterGroup, Doc: "Whether the source needs TLS or a login."},
 	{Name: sourcePrefix + "sasl.mechanism", Group: clusterGroup, Doc: "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."},
 	{Name: sourcePrefix + "sasl.jaas.config", Type: connect.PasswordOption, Group: clusterGroup, Doc: `The login, in the form org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…";`},
-	{Name: sourcePrefix + "ssl.truststore.type", Default: "PEM", Allowed: []string{"PEM"}, Importance: "LOW", Group: clusterGroup, Doc: "The format of ssl.truststore.location."},
-	{Name: sourcePrefix + "ssl.truststore.location", Group: clusterGroup, Doc: "A PEM file with the certificates that the connector trusts. By default, it trusts the system's CAs.", File: pemFile},
+	{Name: sourcePrefix + "ssl.truststore.type", Default: "PEM", Allowed: storeTypes, Importance: "LOW", Group: clusterGroup, Doc: "The format of ssl.truststore.location."},
+	{Name: sourcePrefix + "ssl.truststore.location", Group: clusterGroup, Doc: "A PEM, JKS or PKCS#12 file with the certificates that the connector trusts. By default, it trusts the system's CAs.", File: pemFile},
+	{Name: sourcePrefix + "ssl.truststore.password", Type: connect.PasswordOption, Importance: "LOW", Group: clusterGroup, Doc: "The password of a JKS or PKCS#12 trust store."},
 	{Name: sourcePrefix + "ssl.truststore.certificates", Group: clusterGroup, Doc: "The certificates themselves, instead of a file.", File: pemFile},
-	{Name: sourcePrefix + "ssl.keystore.type", Default: "PEM", Allowed: []string{"PEM"}, Importance: "LOW", Group: clusterGroup, Doc: "The format of ssl.keystore.location."},
-	{Name: sourcePrefix + "ssl.keystore.location", Group: clusterGroup, Doc: "A PEM file with the connector's key and certificate, if the source requires one.", File: pemFile},
+	{Name: sourcePrefix + "ssl.keystore.type", Default: "PEM", Allowed: storeTypes, Importance: "LOW", Group: clusterGroup, Doc: "The format of ssl.keystore.location."},
+	{Name: sourcePrefix + "ssl.keystore.location", Group: clusterGroup, Doc: "A PEM, JKS or PKCS#12 file with the connector's key and certificate, if the source requires one.", File: pemFile},
+	{Name: sourcePrefix + "ssl.keystore.password", Type: connect.PasswordOption, Importance: "LOW", Group: clusterGroup, Doc: "The password of a JKS or PKCS#12 key store."},
+	{Name: sourcePrefix + "ssl.key.password", Type: connect.PasswordOption, Importance: "LOW", Group: clusterGroup, Doc: "The password of the key, if it has its own."},
 	{Name: sourcePrefix + "ssl.keystore.certificate.chain", Group: clusterGroup, Doc: "The certificate itself, instead of a file.", File: pemFile},
 	{Name: sourcePrefix + "ssl.keystore.key", Type: connect.PasswordOption, Group: clusterGroup, Doc: "The key itself, instead of a file.", File: pemFile},
 
@@ -77,6 +83,9 @@ var topicOptions = []connect.Option{
 	{Name: "sync.topic.acls.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether topic ACLs are copied. Write permissions are never copied."},
 	{Name: "sync.topic.acls.interval.seconds", Type: connect.LongOption, Default: "600", Importance: "LOW", Group: topicGroup, Doc: "How often the connector syncs ACLs.", Check: atLeastOne},
 	{Name: "consumer.auto.offset.reset", Default: "earliest", Allowed: []string{"earliest", "latest"}, Importance: "LOW", Group: topicGroup, Doc: "With \"latest\", records that exist before the connector starts are not copied."},
+	{Name: lossOption, Default: "fail", Allowed: []string{"fail", "continue"}, Importance: "LOW", Group: topicGroup,
+		Doc: "What a task does if a source topic was recreated or truncated, or if its records were deleted before they were copied. " +
+			"With \"continue\", it logs a warning and copies what the source has now."},
 	{Name: "offset.lag.max", Type: connect.LongOption, Default: "100", Importance: "LOW", Group: groupGroup, Doc: "The maximum number of records between two offset syncs. Consumers may reread this many records when they move to the target.", Check: atLeastOne},
 	{Name: "origin.header.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup,
 		Doc: "Whether to add the " + originHeader + " header when mirrored topics keep their names. The header holds " +

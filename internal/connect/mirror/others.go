@@ -11,7 +11,7 @@ var others = func() []connect.OtherOptions {
 		siblings = append(siblings, o.Name)
 	}
 	return []connect.OtherOptions{
-		{Treatment: connect.Implemented, Names: []string{sourcePrefix + "ssl.endpoint.identification.algorithm", sourcePrefix + "ssl.key.password"}},
+		{Treatment: connect.Implemented, Names: []string{sourcePrefix + "ssl.endpoint.identification.algorithm"}},
 		{Treatment: connect.Harmless, Reason: "it is for another of MirrorMaker's connectors", Names: siblings},
 		{Treatment: connect.Harmless, Reason: "heartbeats and checkpoints are extra records in topics of their own; to have none, do not run their connectors",
 			Names: []string{"emit.heartbeats.enabled", "emit.checkpoints.enabled"}},

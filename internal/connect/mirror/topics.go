@@ -25,7 +25,7 @@ func (t *task) mirrors(topic string) bool {
 }
 
 // findPartitions finds new partitions for this task, and stops reading those that no longer exist.
-func (c *copier) findPartitions(ctx context.Context) (positions []connect.SourceRecord, err error) {
+func (c *copier) findPartitions(ctx context.Context) ([]connect.SourceRecord, error) {
 	found, err := admin.New(c.source, requestTimeout).Topics(ctx)
 	if err != nil {
 		return nil, err
@@ -34,8 +34,8 @@ func (c *copier) findPartitions(ctx context.Context) (positions []connect.Source
 	for _, t := range found {
 		ids[t.Name] = t.ID
 	}
-	for p, id := range maps.Clone(c.reading) {
-		if now, exists := ids[p.Topic]; !exists || replaced(id, now) {
+	for p := range maps.Clone(c.reading) {
+		if now, exists := ids[p.Topic]; c.reading[p] && (!exists || replaced(c.reached[p].topicID, now)) {
 			c.forget(p.Topic)
 		}
 	}
@@ -43,25 +43,55 @@ func (c *copier) findPartitions(ctx context.Context) (positions []connect.Source
 	if err != nil {
 		return nil, err
 	}
-	if c.latest && len(added) > 0 {
-		if positions, err = c.skipExisting(ctx, added, ids); err != nil {
-			return nil, err
+	return c.begin(ctx, slices.Concat(slices.Collect(maps.Values(added))...))
+}
+
+// begin starts to read partitions, and returns the positions to store. It stores a position even before it has read a
+// record, so that a later task notices if the source deletes records in the meantime.
+func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []connect.SourceRecord, err error) {
+	if err := c.examine(ctx, logs); err != nil {
+		c.finding.early = examineDelay
+		return nil, err
+	}
+	starts := map[*sourceLog]*position{}
+	for _, l := range logs {
+		if l.err != nil && c.latest {
+			return nil, l.err
+		} else if l.err != nil {
+			c.finding.early = 5 * examineDelay
+			c.host.Logger.Warn("cannot begin to copy a partition", "error", l.err)
+			continue
 		}
+		from, loss := l.resume()
+		if loss != "" {
+			if err := c.lose(loss); err != nil {
+				return nil, err
+			}
+		}
+		if c.latest {
+			from = l.end
+		}
+		if starts[l] = l.at; l.at == nil || loss != "" || from != l.at.next || l.at.topicID != l.topicID {
+			starts[l] = &position{topicID: l.topicID, next: from, epoch: -1}
+			positions = append(positions, c.store(l.TopicPartition, starts[l]))
+		}
+	}
+	offsets := map[string]map[int32]kgo.Offset{}
+	for l, at := range starts {
+		if offsets[l.Topic] == nil {
+			offsets[l.Topic] = map[int32]kgo.Offset{}
+		}
+		c.reading[l.TopicPartition], c.reached[l.TopicPartition], offsets[l.Topic][l.Partition] = true, at, kgo.NewOffset().At(at.next)
 	}
 	c.latest = false
-	for topic, offsets := range added {
-		for partition := range offsets {
-			c.reading[admin.TopicPartition{Topic: topic, Partition: partition}] = ids[topic]
-		}
-	}
-	c.consumer.AddConsumePartitions(added)
+	c.consumer.AddConsumePartitions(offsets)
 	return positions, nil
 }
 
-// newPartitions returns the partitions that the task has to start reading, with their starting offsets. It creates
+// newPartitions returns the partitions that the task has to start reading, by topic. It creates
 // their topics on the target before the task copies records, so that those topics have the same number of partitions
 // and the same configs as on the source.
-func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[string]map[int32]kgo.Offset, error) {
+func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[string][]*sourceLog, error) {
 	target := admin.New(c.target, requestTimeout)
 	listed, err := target.Topics(ctx)
 	if err != nil {
@@ -71,13 +101,13 @@ func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[st
 	for _, t := range listed {
 		existing[t.Name] = len(t.Partitions)
 	}
-	added := map[string]map[int32]kgo.Offset{}
+	added := map[string][]*sourceLog{}
 	refused, first := 0, error(nil)
 	for chunk := range slices.Chunk(found, maxDescribed) {
 		var missing []string
 		for _, t := range chunk {
-			if offsets := c.newPartitionsOf(t); len(offsets) > 0 {
-				added[t.Name] = offsets
+			if logs := c.newPartitionsOf(t); len(logs) > 0 {
+				added[t.Name] = logs
 				if existing[c.remote(t.Name)] == 0 {
 					missing = append(missing, t.Name)
 				}
@@ -110,37 +140,17 @@ func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[st
 	return added, nil
 }
 
-// newPartitionsOf returns the partitions of a topic that the task has to start reading, with their starting offsets.
-func (c *copier) newPartitionsOf(t admin.Topic) map[int32]kgo.Offset {
-	offsets := map[int32]kgo.Offset{}
-	for _, one := range t.Partitions {
-		p := admin.TopicPartition{Topic: t.Name, Partition: one.Partition}
-		if _, reading := c.reading[p]; !reading && !t.Internal && worker.Owns(c.config, t.Name, p.Partition) && c.mirrors(t.Name) {
-			offsets[p.Partition] = c.start(p, t.ID)
+// newPartitionsOf returns the partitions of a topic that the task has to start reading. If a task has read one of them
+// before, the connector is not new, and so it reads all records of new partitions.
+func (c *copier) newPartitionsOf(t admin.Topic) (logs []*sourceLog) {
+	for _, p := range t.Partitions {
+		if !c.reading[admin.TopicPartition{Topic: t.Name, Partition: p.Partition}] && !t.Internal && worker.Owns(c.config, t.Name, p.Partition) && c.mirrors(t.Name) {
+			l := c.logOf(t, p)
+			l.at = cmp.Or(c.reached[l.TopicPartition], l.at)
+			logs, c.latest = append(logs, l), c.latest && l.at == nil
 		}
 	}
-	return offsets
-}
-
-// skipExisting sets each starting offset in the added map to the end of its partition, and returns the positions to
-// store. Only the tasks of a new connector call it. A task that finds stored positions knows that the connector is not
-// new, and reads all records of new partitions.
-func (c *copier) skipExisting(ctx context.Context, added map[string]map[int32]kgo.Offset, ids map[string]string) (positions []connect.SourceRecord, err error) {
-	ends, err := admin.New(c.source, requestTimeout).EndOffsets(ctx, slices.Collect(maps.Keys(added))...)
-	if err != nil {
-		return nil, err
-	}
-	for topic, offsets := range added {
-		for partition := range offsets {
-			end, err := ends.Of(topic, partition)
-			if err != nil {
-				return nil, fmt.Errorf("find the end of partition %d of topic %s: %w", partition, topic, err)
-			}
-			offsets[partition] = kgo.NewOffset().At(end)
-			positions = append(positions, c.position(admin.TopicPartition{Topic: topic, Partition: partition}, ids[topic], end-1, 0))
-		}
-	}
-	return positions, nil
+	return logs
 }
 
 // prepare makes sure that source topic t exists on the target and has enough partitions. The partitions argument is the

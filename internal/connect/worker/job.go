@@ -18,6 +18,7 @@ import (
 const (
 	checkJob = "check" // connect.Plugin.Check
 	planJob  = "plan"  // connect.Plugin.Tasks
+	lagJob   = "lag"   // connect.Plugin.Lag
 	taskJob  = "task"
 )
 
@@ -26,12 +27,14 @@ type job struct {
 	Task       taskID // only the connector is set unless the job is a task
 	Generation int
 	Config     map[string]string // as stored in the config topic, with unresolved placeholders
+	Positions  map[string][]byte `json:",omitempty"` // for lagJob: the stored positions, by canonical source partition
 }
 
 // outcome is the result of a job.
 type outcome struct {
 	Problems map[string]string   `json:",omitempty"` // of a check, by option
 	Tasks    []map[string]string `json:",omitempty"` // of a plan: the options that differ from the connector's
+	Lags     []connect.Lag       `json:",omitempty"`
 }
 
 // do runs a job. activity is nil unless the job is a task.
@@ -54,6 +57,8 @@ func (o *Options) perform(ctx context.Context, j job, activity *Activity, ask fu
 			result.Problems, err = p.Check(o.contextFor(ctx, config["name"], secrets), config)
 		case planJob:
 			result.Tasks, err = o.plan(ctx, j.Config)
+		case lagJob:
+			result.Lags, err = o.measure(ctx, j)
 		default:
 			t := &task{options: o, ask: ask, id: j.Task, activity: activity, logger: o.Logger.With("connector", j.Task.Connector, "task", j.Task.Task)}
 			err = t.run(ctx, j.Config)

@@ -23,32 +23,54 @@ import (
 type offsetEntry struct {
 	Partition map[string]any `json:"partition"`
 	Offset    map[string]any `json:"offset"`
+	Lag       *lag           `json:"lag,omitempty"` // only in responses
 }
 
+// getOffsets returns a connector's offsets. With expand=lag, which only Gregor knows, it adds the lag of each partition and
+// the total, and lists the partitions that have no stored offset yet.
 func (w *Worker) getOffsets(r *http.Request) (answer, error) {
-	name, isSink := r.PathValue("name"), false
-	entries := []offsetEntry{}
-	if a, err := w.read(r, func(name string, c *connector) (answer, error) {
-		isSink = w.kind(c.config) == "sink"
+	entries, j, err := w.storedOffsets(r)
+	if err != nil {
+		return answer{}, err
+	}
+	var total *lag
+	expand := slices.Contains(r.URL.Query()["expand"], "lag")
+	if p := w.options.plugin(j.Config); p != nil && p.Lag != nil {
+		entries, total = w.sourceLag(r.Context(), j, entries, expand)
+	} else if expand && kindOf(p) == "sink" {
+		entries, total = w.sinkLag(r.Context(), j.Task.Connector, j.Config, entries)
+	}
+	if expand && total != nil {
+		return ok(map[string]any{"offsets": entries, "lag": total})
+	}
+	for i := range entries {
+		entries[i].Lag = nil
+	}
+	return ok(map[string]any{"offsets": entries})
+}
+
+// storedOffsets returns a connector's offsets, and the job that finds the lag of a source at those offsets.
+func (w *Worker) storedOffsets(r *http.Request) ([]offsetEntry, job, error) {
+	entries, j := []offsetEntry{}, job{Kind: lagJob, Task: taskID{Connector: r.PathValue("name")}, Positions: map[string][]byte{}}
+	if _, err := w.read(r, func(name string, c *connector) (answer, error) {
+		j.Config = c.config
 		for _, key := range slices.Sorted(maps.Keys(w.state.positions[name])) {
 			if p := w.state.positions[name][key]; p.position != nil {
-				entries = append(entries, offsetEntry{p.source, withoutPrivate(p.position)})
+				entries, j.Positions[key] = append(entries, offsetEntry{Partition: p.source, Offset: withoutPrivate(p.position)}), p.value
 			}
 		}
 		return answer{}, nil
-	}); err != nil {
-		return a, err
+	}); err != nil || w.kind(j.Config) != "sink" {
+		return entries, j, err
 	}
-	if isSink {
-		committed, err := kadm.NewClient(w.client).FetchOffsets(r.Context(), "connect-"+name)
-		if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-			return answer{}, admin.Explain(err, "")
-		}
-		for _, o := range committed.Sorted() {
-			entries = append(entries, offsetEntry{map[string]any{"kafka_topic": o.Topic, "kafka_partition": o.Partition}, map[string]any{"kafka_offset": o.At}})
-		}
+	committed, err := kadm.NewClient(w.client).FetchOffsets(r.Context(), "connect-"+j.Task.Connector)
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, j, admin.Explain(err, "")
 	}
-	return ok(map[string]any{"offsets": entries})
+	for _, o := range committed.Sorted() {
+		entries = append(entries, offsetEntry{Partition: map[string]any{"kafka_topic": o.Topic, "kafka_partition": o.Partition}, Offset: map[string]any{"kafka_offset": o.At}})
+	}
+	return entries, j, nil
 }
 
 // prepareChange prepares a change to a connector's offsets, and returns the connector's kind: "source" or "sink". It
@@ -104,11 +126,10 @@ func (w *Worker) deleteOffsets(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	current, err := w.getOffsets(r)
+	entries, _, err := w.storedOffsets(r)
 	if err != nil {
 		return answer{}, err
 	}
-	entries := current.body.(map[string]any)["offsets"].([]offsetEntry)
 	for i := range entries {
 		entries[i].Offset = nil
 	}

@@ -1,4 +1,5 @@
 import { expect, test } from '@playwright/test'
+import { readOffsets, withoutSecret } from '../src/api/connect'
 import { diff } from '../src/lib/diff'
 import * as f from '../src/lib/format'
 import { compact, fields, join, pretty, tokens } from '../src/lib/json'
@@ -57,4 +58,16 @@ test('times are parsed in several formats', () => {
 
 test('commands are safe to paste into a shell', () => {
   expect(f.shell('gregor', false, "it's $(bad)", 'a.b')).toBe(`gregor 'it'\\''s $(bad)' a.b`)
+})
+
+test('only secrets are masked', () => {
+  const shown = ['http.authorization.type', 'oauth2.client.authorization.mode', 'oauth2.access.token.url']
+  for (const key of shown) expect(withoutSecret(key, 'static'), key).toBe('static')
+  const masked = ['http.headers.authorization', 'oauth2.client.secret', 'connection.password', 'sasl.jaas.config']
+  for (const key of masked) expect(withoutSecret(key, 'x'), key).toBe('•••')
+})
+
+test("a connector's offsets keep their digits", () => {
+  const { rows } = readOffsets('{"offsets":[{"partition":{"a":"b"},"offset":{"lsn":9007199254740993,"k":{"id":[1]}}}]}')
+  expect([...rows[0].partition, ...rows[0].offset!].join(' ')).toBe('a,b lsn,9007199254740993 k,{"id":[1]}')
 })

@@ -1,6 +1,7 @@
 // The types of Kafka Connect's REST API, and what the console derives from them.
 
 import { some } from '../lib/format'
+import { parse, type Tree, unquoted } from '../lib/json'
 import type { Tone } from '../parts/state'
 
 export interface Part {
@@ -46,6 +47,49 @@ export interface Definition {
 export interface Validation {
   error_count: number
   configs: { definition: Definition; value: { recommended_values: string[]; errors: string[] } }[]
+}
+
+/** Lag is the number of records that a connector has yet to copy. */
+export interface Lag {
+  /** Null if it is unknown. */
+  records: number | null
+  up_to: boolean
+  error?: string
+}
+
+export interface OffsetRow {
+  partition: Map<string, string>
+  /** Absent if a sink has no commit yet. */
+  offset?: Map<string, string>
+  lag?: Lag
+}
+
+const childrenOf = (tree?: Tree) => (tree && 'open' in tree ? tree.children : [])
+
+const childOf = (tree: Tree | undefined, key: string) => childrenOf(tree).find((c) => c.key === `"${key}"`)?.value
+
+function textOf(tree: Tree): string {
+  if (!('open' in tree)) return tree.text
+  const inner = tree.children.map(({ key, value }) => (key ? `${key}:` : '') + textOf(value)).join(',')
+  return tree.open === '{' ? `{${inner}}` : `[${inner}]`
+}
+
+/** readOffsets decodes a connector's offsets. It keeps their fields as text, because JSON.parse rounds large numbers. */
+export function readOffsets(text: string): { rows: OffsetRow[]; lag?: Lag } {
+  const parsed: { offsets: { offset: unknown; lag?: Lag }[]; lag?: Lag } = JSON.parse(text)
+  const fields = (tree?: Tree) =>
+    new Map(
+      childrenOf(tree).map(({ key, value }): [string, string] => [
+        JSON.parse(key ?? '""'),
+        'open' in value ? textOf(value) : unquoted(value),
+      ]),
+    )
+  const rows = childrenOf(childOf(parse(text), 'offsets')).map(({ value }, i) => ({
+    partition: fields(childOf(value, 'partition')),
+    offset: parsed.offsets[i].offset ? fields(childOf(value, 'offset')) : undefined,
+    lag: parsed.offsets[i].lag,
+  }))
+  return { rows, lag: parsed.lag }
 }
 
 export const failures = (s: Status) => [s.connector, ...s.tasks].filter((part) => part.state === 'FAILED')
@@ -109,7 +153,10 @@ export function endsOf(type: string, config: Config): [from: string, to: string]
   return type === 'sink' ? [list, system] : [system, list]
 }
 
-export const isSecret = (key: string) => /password|secret|token|credential|jaas|private|authorization|\.key$/i.test(key)
+/** isSecret reports whether a setting may hold a secret, rather than say how one is obtained or used. */
+export const isSecret = (key: string) =>
+  /password|secret|token|credential|jaas|private|authorization|\.key$/i.test(key) &&
+  !/\.(type|mode|method|class|provider|source|property|scope|location|url|enabled?|ms|seconds)$/i.test(key)
 
 /** withoutSecret masks the value of a secret setting, and any password inside a URL. */
 export const withoutSecret = (key: string, value: string) =>

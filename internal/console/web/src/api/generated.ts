@@ -46,6 +46,7 @@ export interface Cluster {
   partitions: number
   under_replicated: number
   offline: number
+  internal_under_replicated: number
   groups: number
   groups_behind: number
   schemas: number
@@ -70,6 +71,9 @@ export interface ConnectorActivity {
   name: string
   records: number
   skipped: number
+  lag: number | null
+  lag_up_to: boolean
+  lag_seconds: number | null
 }
 
 export interface Content {
@@ -175,6 +179,8 @@ export interface Group {
   members: number
   topics: string[]
   lag: number
+  lag_up_to: boolean
+  lag_unknown: boolean
   lag_seconds: number | null
   written: number | null
   read: number | null
@@ -189,6 +195,8 @@ export interface GroupDetail {
   members: number
   topics: string[]
   lag: number
+  lag_up_to: boolean
+  lag_unknown: boolean
   lag_seconds: number | null
   written: number | null
   read: number | null
@@ -213,6 +221,8 @@ export interface GroupOffset {
   committed: string | null
   end: string | null
   lag: number
+  lag_up_to: boolean
+  lag_unknown: boolean
   lag_seconds: number | null
   written: number | null
   read: number | null
@@ -343,6 +353,8 @@ export interface Partition {
   start: string | null
   end: string | null
   records: number
+  records_up_to: boolean
+  records_unknown: boolean
   size: number
   records_in: number | null
 }
@@ -410,6 +422,8 @@ export interface Reader {
   state: string
   members: number
   lag: number
+  lag_up_to: boolean
+  lag_unknown: boolean
   lag_seconds: number | null
   behind: boolean
 }
@@ -537,6 +551,8 @@ export interface Topic {
   under_replicated: number
   offline: number
   records: number
+  records_up_to: boolean
+  records_unknown: boolean
   deleted: number
   size: number
   records_in: number | null
@@ -561,6 +577,8 @@ export interface TopicDetail {
   under_replicated: number
   offline: number
   records: number
+  records_up_to: boolean
+  records_unknown: boolean
   deleted: number
   size: number
   records_in: number | null

@@ -162,3 +162,19 @@ export const known = <T>(value: T | null | undefined, format: (value: T) => stri
   value === null || value === undefined ? '–' : format(value)
 
 export const seconds = (s: number) => duration(s * second)
+
+/** amount writes a number of records that may be an upper bound, or unknown. */
+export const amount = (n: Numeric, upTo: boolean, unknown: boolean, format: (n: Numeric) => string = count) =>
+  unknown ? 'unknown' : upTo ? `up to ${format(n)}` : format(n)
+
+export const lag = (of: { lag: number; lag_up_to: boolean; lag_unknown: boolean }, format?: (n: Numeric) => string) =>
+  amount(of.lag, of.lag_up_to, of.lag_unknown, format)
+
+type Counted = { records: number; records_up_to: boolean; records_unknown: boolean }
+
+export const records = (of: Counted, format?: (n: Numeric) => string) =>
+  amount(of.records, of.records_up_to, of.records_unknown, format)
+
+/** recordsPhrase is like records, but includes the noun. */
+export const recordsPhrase = (of: Counted) =>
+  of.records_unknown ? 'an unknown number of records' : records(of, (n) => plural(n, 'record'))

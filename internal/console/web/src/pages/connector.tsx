@@ -1,18 +1,16 @@
-import { useQuery } from '@tanstack/react-query'
 import { Pause, Pencil, Play, Rewind, RotateCw, Square, Trash2 } from 'lucide-react'
 import { Fragment } from 'react'
-import { request, send, useLive, useSession } from '../api/client'
+import { send, useLive, useSession } from '../api/client'
 import { type Config, failures, type Status, stateOf, tasksOf, withoutSecret } from '../api/connect'
 import * as f from '../lib/format'
-import { pretty } from '../lib/json'
 import { go, Link, path, useParam } from '../lib/router'
-import { Json } from '../parts/code'
 import { Confirm, closeDialog, Opener, openDialog } from '../parts/dialog'
 import { Menu } from '../parts/menu'
 import { Head, Section } from '../parts/page'
 import { Await } from '../parts/state'
 import { Table } from '../parts/table'
 import { ConnectorForm } from './connector-form'
+import { Figures, Offsets, useOffsets } from './connector-progress'
 import { Flow, Trouble, useControl } from './connectors'
 
 export function ConnectorPage({ name }: { name: string }) {
@@ -29,6 +27,7 @@ function Loaded({ status }: { status: Status }) {
   const session = useSession()
   const dialog = useParam('do')
   const config = useLive<Config>(session.may.includes('alter') && `${to}/config`, { every: 10_000 }).data
+  const offsets = useOffsets(name)
   const [word, tone] = stateOf(status)
   const text = (
     <span className="bar" style={{ gap: 16 }}>
@@ -41,16 +40,17 @@ function Loaded({ status }: { status: Status }) {
       <Head title={name} text={text}>
         {session.can('alter') && <Actions name={name} word={word} />}
       </Head>
+      <Figures status={status} lag={offsets?.lag} />
       {failures(status).length > 0 && <Trouble status={status} />}
       <Warnings status={status} />
       <div className="two">
         <div className="stack">
           <Tasks status={status} />
           <Topics status={status} config={config} />
-          <Offsets to={`${to}/offsets`} />
         </div>
         {config && <Settings config={config} />}
       </div>
+      {offsets && offsets.rows.length > 0 && <Offsets rows={offsets.rows} />}
       {dialog === 'edit' && config && (
         <ConnectorForm
           plugin={{ class: config['connector.class'], type: status.type }}
@@ -193,24 +193,5 @@ function Topics({ status: { name }, config }: { status: Status; config?: Config 
         </div>
       </Section>
     )
-  )
-}
-
-function Offsets({ to }: { to: string }) {
-  // Offsets can be 64-bit numbers, which JSON.parse would round, so keep the response as text.
-  const { data } = useQuery({
-    queryKey: ['text', to],
-    queryFn: async () => (await request('GET', to)).text(),
-    refetchInterval: 10_000,
-  })
-  if (!data || /"offsets":\s*\[\s*\]/.test(data)) return null
-  const lines = pretty(data, 76).split('\n')
-  return (
-    <Section title="Offsets" beside="Where it continues after a restart">
-      <pre className="json mono wrap" style={{ whiteSpace: 'pre-wrap' }}>
-        <Json text={lines.slice(0, 200).join('\n')} />
-        {lines.length > 200 && '\n…'}
-      </pre>
-    </Section>
   )
 }

@@ -4,7 +4,7 @@ import { send, useChange, useLive, useSession } from '../api/client'
 import { type Connector, endsOf, failures, type Status, stateOf } from '../api/connect'
 import type { ConnectorActivity, Group, List, Problems, Series } from '../api/types'
 import * as f from '../lib/format'
-import { Link, path, setParams, useParam, withParams } from '../lib/router'
+import { Link, path, setParams, useParam } from '../lib/router'
 import { Spark, seriesPath } from '../parts/chart'
 import { Filter, matches, Select } from '../parts/form'
 import { Head } from '../parts/page'
@@ -43,7 +43,7 @@ export const connectorsPath = (may: string[]) =>
 
 type Activities = Map<string, ConnectorActivity>
 
-function useActivities(): Activities {
+export function useActivities(): Activities {
   return new Map(useLive<List<ConnectorActivity>>(activityPath).data?.items.map((a) => [a.name, a]))
 }
 
@@ -118,7 +118,6 @@ export function Flow({ connector: { status, info } }: { connector: Connector }) 
 const trends = 30
 
 function Rows({ connectors, activities }: { connectors: Connector[]; activities: Activities }) {
-  // A sink's lag is the lag of its consumer group.
   const groups = useLive<List<Group>>('/v1/groups?q=connect-&limit=1000').data?.items
   return (
     <Scroll>
@@ -172,7 +171,7 @@ function Row(p: { connector: Connector; activity?: ConnectorActivity; group?: Gr
   const { name, tasks } = c.status
   const state = stateOf(c.status)
   const [word, tone] = state[1] === '' && activity?.skipped ? ['Skips records', 'warn'] : state
-  const behind = group?.lag_seconds && failed(c) ? 'strong bad' : group?.behind ? 'strong warn' : ''
+  const behind = activity?.lag_seconds && failed(c) ? 'strong bad' : group?.behind ? 'strong warn' : ''
   return (
     <tr className={failed(c) ? 'open' : ''}>
       <td className="name">
@@ -196,7 +195,7 @@ function Row(p: { connector: Connector; activity?: ConnectorActivity; group?: Gr
       </td>
       <td>{p.trend && tone !== 'off' && <Trend connector={c} group={group} />}</td>
       <td className="num">{tone !== 'off' && activity && f.rate(activity.records)}</td>
-      <td className={`num ${behind}`}>{group && f.known(group.lag_seconds, f.seconds)}</td>
+      <td className={`num ${behind}`}>{c.status.type === 'sink' && f.known(activity?.lag_seconds, f.seconds)}</td>
       <td className={activity?.skipped ? 'num strong warn' : 'num muted'}>
         {tone !== 'off' && activity && f.exact(activity.skipped)}
       </td>
@@ -292,9 +291,7 @@ function Circumstances({ status, worker }: { status: Status; worker: string }) {
   const problem = useLive<Problems>(problemsPath).data?.items.find(
     ({ subject }) => subject.kind === 'connector' && subject.name === status.name,
   )
-  const group = useLive<List<Group>>(
-    status.type === 'sink' && withParams('/v1/groups', { q: groupOf(status) }),
-  ).data?.items.find((g) => g.name === groupOf(status))
+  const activity = useActivities().get(status.name)
   return (
     <div>
       <h2>Where and when</h2>
@@ -309,12 +306,10 @@ function Circumstances({ status, worker }: { status: Status; worker: string }) {
             </dd>
           </>
         )}
-        {!!group?.lag && (
+        {!!activity?.lag && (
           <>
             <dt>Waiting</dt>
-            <dd>
-              <Link to={path`/consumers/${group.name}`}>{f.plural(group.lag, 'record')}</Link> in {f.some(group.topics)}
-            </dd>
+            <dd>{f.amount(activity.lag, activity.lag_up_to, false, (n) => f.plural(n, 'record'))}</dd>
           </>
         )}
       </dl>

@@ -141,7 +141,7 @@ function Figures({ group: g }: { group: GroupDetail }) {
         label="behind the newest record"
         tone={g.behind ? 'warn' : ''}
       />
-      <Figure value={f.count(g.lag)} label={g.lag === 1 ? 'record to read' : 'records to read'} />
+      <Figure value={f.lag(g)} label={g.lag === 1 ? 'record to read' : 'records to read'} />
       <Figure value={f.known(g.written, f.rate)} unit="/s" label="written" />
       <Figure value={f.known(g.read, f.rate)} unit="/s" label="read" />
       {g.diagnosis && g.caught_up_seconds !== null && (
@@ -198,7 +198,7 @@ function Offsets({ group }: { group: GroupDetail }) {
     <Section title="Partitions" beside={shown}>
       <Table
         label="Partitions"
-        className="inset"
+        className="inset fits"
         first={24}
         rows={group.offsets}
         id={(o) => `${o.topic}/${o.partition}`}
@@ -208,40 +208,44 @@ function Offsets({ group }: { group: GroupDetail }) {
           { title: 'Partition', className: 'num', width: 62, cell: (o) => o.partition },
           !isQueue(group) && {
             title: 'Member',
-            className: 'short',
+            className: 'short roomy',
             cell: (o) => (o.member ? <span className="strong">{o.member}</span> : <span className="faint">none</span>),
           },
-          !isQueue(group) && { title: 'Host', className: 'muted', cell: (o) => o.host },
-          { title: 'Written/s', className: 'num', cell: (o) => f.known(o.written, f.rate) },
+          !isQueue(group) && { title: 'Host', className: 'muted roomy', cell: (o) => o.host },
+          { title: 'Written/s', className: 'num roomy', cell: (o) => f.known(o.written, f.rate) },
           {
             title: 'Read/s',
-            className: 'num',
+            className: 'num roomy',
             cell: (o) => <span className={hot(o) ? 'strong warn' : ''}>{f.known(o.read, f.rate)}</span>,
           },
           {
             title: isQueue(group) ? 'Oldest unfinished' : 'Committed',
-            className: 'num muted',
+            className: `num muted ${group.topics.length > 1 ? 'roomy' : ''}`,
             cell: (o) =>
-              o.committed !== null && o.lag > 0 ? (
+              o.committed === null ? (
+                'no commit yet'
+              ) : o.lag > 0 ? (
                 <Link to={next(o)} title="Show the unread records">
                   {f.exact(o.committed)}
                 </Link>
               ) : (
-                f.known(o.committed, f.exact)
+                f.exact(o.committed)
               ),
           },
-          { title: 'End', className: 'num muted', cell: (o) => f.known(o.end, f.exact) },
+          { title: 'End', className: 'num muted roomy', cell: (o) => f.known(o.end, f.exact) },
           {
             title: 'Behind',
             className: 'num',
             cell: (o) => <span className={hot(o) ? 'strong warn' : ''}>{f.known(o.lag_seconds, f.seconds)}</span>,
           },
           {
-            title: 'Records to read',
-            width: 220,
+            title: 'Share of the largest lag',
+            untitled: true,
+            className: 'roomy',
+            width: 180,
             cell: (o) => <Meter share={o.lag / most} tone={hot(o) ? 'warn' : 'quiet'} />,
           },
-          { title: 'Number', untitled: true, className: 'num', cell: (o) => f.exact(o.lag) },
+          { title: 'Records to read', className: 'num', cell: (o) => f.lag(o, f.exact) },
         ]}
       />
     </Section>
@@ -255,14 +259,14 @@ function Members({ group }: { group: GroupDetail }) {
     <Section title="Members" beside={f.exact(group.members)}>
       <Table
         label="Members"
-        className="inset"
+        className="inset fits"
         first={24}
         rows={group.member_list}
         id={(m) => m.id}
         columns={[
           { title: 'Member', className: 'name', cell: (m) => m.name },
-          { title: 'Host', className: 'muted', cell: (m) => m.host },
-          { title: 'Member id', className: 'muted mono name', cell: (m) => m.id },
+          { title: 'Host', className: 'muted roomy', cell: (m) => m.host },
+          { title: 'Member id', className: 'muted mono name roomy', cell: (m) => m.id },
           { title: 'Partitions', className: 'num', cell: (m) => f.exact(m.partitions) },
           removable && {
             title: 'Actions',

@@ -38,22 +38,26 @@ export const groupColumns = {
       </>
     ),
   },
-  trend: { title: 'Last hour', cell: (g) => <Spark values={g.trend} colour={g.behind ? 'warn-mark' : 'ink-3'} /> },
+  trend: {
+    title: 'Last hour',
+    className: 'roomy',
+    cell: (g) => <Spark values={g.trend} colour={g.behind ? 'warn-mark' : 'ink-3'} />,
+  },
   behind: {
     title: 'Behind',
     className: 'num',
     cell: (g) => <span className={g.behind ? 'strong warn' : ''}>{f.known(g.lag_seconds, f.seconds)}</span>,
   },
-  records: { title: 'Records', className: 'num', cell: (g) => f.count(g.lag) },
+  records: { title: 'Records', className: 'num', cell: (g) => f.lag(g) },
 } satisfies Record<string, Column<Group>>
 
 const columns: Column<Group>[] = [
   { ...groupColumns.name, sort: 'name' },
-  { title: 'State', cell: (g) => <GroupState state={g.state} behind={g.behind} /> },
-  { title: 'Reads', className: 'muted short', cell: (g) => f.some(g.topics) },
-  { title: 'Members', className: 'num', sort: '-members', cell: (g) => f.exact(g.members) },
-  { title: 'Read/s', className: 'num', cell: (g) => f.known(g.read, f.rate) },
-  { ...groupColumns.trend, className: 'after', width: 120 },
+  { title: 'State', className: 'roomy', cell: (g) => <GroupState state={g.state} behind={g.behind} /> },
+  { title: 'Reads', className: 'muted short roomy', cell: (g) => f.some(g.topics) },
+  { title: 'Members', className: 'num roomy', sort: '-members', cell: (g) => f.exact(g.members) },
+  { title: 'Read/s', className: 'num roomy', cell: (g) => f.known(g.read, f.rate) },
+  { ...groupColumns.trend, className: 'after roomy', width: 120 },
   { ...groupColumns.behind, sort: '-lag_seconds' },
   { ...groupColumns.records, title: 'Records to read', sort: '-lag' },
 ]
@@ -84,7 +88,7 @@ export function Groups() {
             return (
               <Table
                 label="Consumer groups"
-                className="rows"
+                className="rows fits"
                 rows={items}
                 id={(g) => g.name}
                 columns={columns}

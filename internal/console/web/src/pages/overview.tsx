@@ -136,12 +136,18 @@ function Stats({ cluster: c }: { cluster: Cluster }) {
       {stat(c.topics, 'topic')}
       {stat(c.partitions, 'partition')}
       <div className={c.under_replicated ? 'warn' : ''}>
-        <b>{f.exact(c.under_replicated)}</b> under-replicated
+        <b>{f.exact(c.under_replicated - c.internal_under_replicated)}</b> under-replicated
+        {c.internal_under_replicated > 0 && `, and ${f.exact(c.internal_under_replicated)} internal`}
       </div>
       {c.connections !== null && stat(c.connections, 'connection')}
       <div>
-        <b>{f.bytes(c.size)}</b> on disk{c.disk_used !== null && `, ${f.percent(c.disk_used)} full`}
+        <b>{f.bytes(c.size)}</b> of records
       </div>
+      {c.disk_used !== null && (
+        <div title="Includes the files of other programs">
+          {c.nodes > 1 ? 'fullest disk' : 'disk'} <b>{f.percent(c.disk_used)}</b> full
+        </div>
+      )}
     </div>
   )
 }
@@ -229,7 +235,7 @@ function Furthest({ total }: { total: number }) {
           ) : (
             <Table
               label="Groups furthest behind"
-              className="compact"
+              className="compact fits"
               rows={items}
               id={(row) => row.name}
               columns={[g.name, g.trend, g.behind, g.records]}

@@ -20,7 +20,7 @@ import { Configuration } from './topic-config'
 function describe(t: TopicDetail) {
   const retention =
     t.retention_ms === null ? '' : t.retention_ms < 0 ? ', kept for ever' : `, kept for ${f.kept(t.retention_ms)}`
-  const records = `${t.compacted && t.records ? 'Up to ' : ''}${f.plural(t.records, 'record')}`
+  const records = f.capital(f.recordsPhrase(t))
   const size = `${f.bytes(t.size)} on ${f.plural(t.nodes, 'node')}${t.compacted ? ', compacted' : retention}`
   const arriving = t.records_in ? ` ${f.rate(t.records_in)} arrive each second.` : ''
   return `${records} in ${f.plural(t.partitions, 'partition')}, ${size}.${arriving}`
@@ -218,7 +218,7 @@ const partitionColumns = (topic: TopicDetail, most: number): Column<Partition>[]
   { title: 'Replicas', className: 'muted', cell: (p) => <Replicas partition={p} /> },
   { title: 'First offset', className: 'num muted', cell: (p) => f.known(p.start, f.exact) },
   { title: 'Next offset', className: 'num muted', cell: (p) => f.known(p.end, f.exact) },
-  { title: 'Records', className: 'num', sort: '-records', cell: (p) => f.exact(p.records) },
+  { title: 'Records', className: 'num', sort: '-records', cell: (p) => f.records(p, f.exact) },
   { title: 'Records/s', className: 'num', sort: '-records_in', cell: (p) => f.known(p.records_in, f.rate) },
   { title: 'Size', className: 'num', sort: '-size', cell: (p) => f.bytes(p.size) },
   {
@@ -302,7 +302,7 @@ function Readers({ topic }: { topic: TopicDetail }) {
                 className: 'num',
                 cell: (r) => <span className={r.behind ? 'strong warn' : ''}>{f.known(r.lag_seconds, f.seconds)}</span>,
               },
-              { title: 'Records to read', className: 'num', cell: (r) => f.exact(r.lag) },
+              { title: 'Records to read', className: 'num', cell: (r) => f.lag(r, f.exact) },
             ]}
           />
         )

@@ -53,7 +53,7 @@ const columns: Column<Topic>[] = [
   { ...topicColumns.name, sort: 'name' },
   topicColumns.trend,
   { ...topicColumns.rate, sort: '-records_in' },
-  { title: 'Records', className: 'num', sort: '-records', cell: (t) => f.count(t.records) },
+  { title: 'Records', className: 'num', sort: '-records', cell: (t) => f.records(t) },
   { ...topicColumns.size, sort: '-size' },
   { title: 'Partitions', className: 'num muted', sort: '-partitions', cell: (t) => f.exact(t.partitions) },
   { ...topicColumns.kept, sort: '-retention_ms' },

@@ -6,7 +6,10 @@ import { setParams } from '../lib/router'
 export interface Column<T> {
   title: string
   cell: (row: T) => ReactNode
-  /** The classes of the cells. With "num" or "after", the heading is aligned in the same way. */
+  /**
+   * The classes of the cells. With "num" or "after", the heading is aligned in the same way. With "roomy", the column is
+   * left out at the width of a phone.
+   */
   className?: string
   width?: number | string
   /** The value that the first click on the heading gives the URL parameter "sort", such as -size. */
@@ -119,7 +122,7 @@ function Heading<T>({ column, sort }: { column: Column<T>; sort?: string }) {
   const next = active ? (descending ? sort!.slice(1) : `-${sort}`) : column.sort
   return (
     <th
-      className={column.className?.match(/\b(num|after)\b/)?.[0]}
+      className={column.className?.match(/\b(num|after|roomy)\b/g)?.join(' ')}
       style={{ width: column.width }}
       aria-sort={active ? (descending ? 'descending' : 'ascending') : undefined}
     >

@@ -1,0 +1,222 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/kafka"
+)
+
+// A position is only valid while the source still has the log that it was taken from. If the topic was recreated, the
+// log was truncated, or records were deleted before the task read them, a consumer simply continues somewhere, and the
+// two clusters differ without a sign. So the task compares each position with the source before it begins to read.
+
+// epochField holds the leader epoch of the last record read, or -1. Positions from the first release do not have it.
+const epochField = worker.PrivateField + "epoch"
+
+// position is how far a task has read a partition.
+type position struct {
+	topicID string // "" if it is unknown
+	next    int64  // the offset after the last record or transaction marker
+	epoch   int32  // -1 if it is unknown
+	// beforeMarker means that the offset next probably holds a transaction marker. The first release did not move
+	// positions past markers.
+	beforeMarker bool
+	outOfRange   bool // the source has refused to fetch from next
+}
+
+// place returns the key under which the position in a partition is stored. Kafka Connect calls this key the source
+// partition.
+func (t *task) place(p admin.TopicPartition) map[string]any {
+	return map[string]any{"cluster": t.sourceAlias, "topic": p.Topic, "partition": int64(p.Partition)}
+}
+
+// stored returns the position that the worker has stored for a partition, or nil.
+func (t *task) stored(p admin.TopicPartition) *position {
+	fields := t.positions(t.place(p))
+	last, known := fields["offset"].(int64)
+	if !known {
+		return nil
+	}
+	at := &position{next: last + 1, epoch: -1}
+	at.topicID, _ = fields["topic_id"].(string)
+	if epoch, ok := fields[epochField].(int64); ok {
+		at.epoch = int32(epoch)
+	} else {
+		at.beforeMarker = fields["lag"] == int64(1)
+	}
+	return at
+}
+
+// store returns a record that only stores a position. As in MirrorMaker, "offset" is the last offset that was read.
+func (t *task) store(p admin.TopicPartition, at *position) connect.SourceRecord {
+	return connect.SourceRecord{Source: t.place(p), Position: map[string]any{"offset": at.next - 1, "topic_id": at.topicID, epochField: int64(at.epoch)}}
+}
+
+// noID is the id of every topic if the source is too old to support topic ids.
+var noID = kafka.TopicID{}.String()
+
+// replaced reports whether a topic was recreated, given its previous and current ids. An empty id means that the id is
+// unknown.
+func replaced(before, now string) bool {
+	return before != now && before != "" && before != noID && now != noID
+}
+
+// sourceLog is a partition as the source has it now.
+type sourceLog struct {
+	admin.TopicPartition
+	topicID    string
+	epoch      int32
+	at         *position // nil if no task has read the partition
+	start, end int64
+	diverges   int64 // where the log stops being the one that the position was taken from; -1 if it does not
+	err        error // why start and end are unknown
+}
+
+func (t *task) logOf(topic admin.Topic, p admin.Partition) *sourceLog {
+	tp := admin.TopicPartition{Topic: topic.Name, Partition: p.Partition}
+	return &sourceLog{TopicPartition: tp, topicID: topic.ID, epoch: p.LeaderEpoch, at: t.stored(tp), diverges: -1}
+}
+
+// examine asks the source for the state of the logs.
+func (t *task) examine(ctx context.Context, logs []*sourceLog) error {
+	if len(logs) == 0 {
+		return nil
+	}
+	names, epochs := map[string]bool{}, kadm.OffsetForLeaderEpochRequest{}
+	for _, l := range logs {
+		if names[l.Topic] = true; l.at != nil && l.at.epoch >= 0 && l.at.epoch != l.epoch && !replaced(l.at.topicID, l.topicID) {
+			epochs.Add(l.Topic, l.Partition, l.at.epoch)
+		}
+	}
+	source, topics := admin.New(t.source, requestTimeout), slices.Collect(maps.Keys(names))
+	starts, err := source.StartOffsets(ctx, topics...)
+	if err != nil {
+		return admin.Explain(err, "")
+	}
+	ends, err := source.EndOffsets(ctx, topics...)
+	if err != nil {
+		return admin.Explain(err, "")
+	}
+	var epochEnds kadm.OffsetsForLeaderEpochs
+	if len(epochs) > 0 {
+		epochEnds, _ = kadm.NewClient(t.source).OffsetForLeaderEpoch(ctx, epochs) // not all brokers support it
+	}
+	for _, l := range logs {
+		if l.start, l.err = starts.Of(l.Topic, l.Partition); l.err == nil {
+			l.end, l.err = ends.Of(l.Topic, l.Partition)
+		}
+		if l.err != nil {
+			l.err = fmt.Errorf("find the end of partition %d of topic %s: %w", l.Partition, l.Topic, l.err)
+		} else if e, ok := epochEnds[l.Topic][l.Partition]; ok && e.Err == nil {
+			if e.EndOffset >= 0 && e.EndOffset < l.at.next {
+				l.diverges = e.EndOffset
+			} else if e.EndOffset < 0 && l.epoch >= 0 && l.epoch < l.at.epoch { // the log has never seen that epoch
+				l.diverges = l.start
+			}
+		}
+	}
+	return nil
+}
+
+// resume returns the offset at which to read on. If the position is no longer valid, it also says what has happened.
+func (l *sourceLog) resume() (from int64, loss string) {
+	switch at := l.at; {
+	case at == nil:
+		return l.start, ""
+	case replaced(at.topicID, l.topicID):
+		return l.start, fmt.Sprintf("topic %s was deleted and created again on the source (its id was %s and is %s), so the copy holds records of the old topic",
+			l.Topic, at.topicID, l.topicID)
+	case at.beforeMarker && at.next+1 == l.start:
+		return l.start, ""
+	case at.next < l.start:
+		return l.start, trimmed(l.TopicPartition, at.next, l.start)
+	case l.diverges >= 0:
+		return max(min(l.diverges, l.end), l.start), truncated(l.TopicPartition, at.next)
+	case at.next > l.end || at.outOfRange:
+		return l.start, truncated(l.TopicPartition, at.next)
+	}
+	return l.at.next, ""
+}
+
+func trimmed(p admin.TopicPartition, next, start int64) string {
+	return fmt.Sprintf("the source has deleted offsets %d to %d of partition %d of topic %s before they were copied", next, start-1, p.Partition, p.Topic)
+}
+
+func truncated(p admin.TopicPartition, next int64) string {
+	return fmt.Sprintf("partition %d of topic %s was truncated on the source after it was copied up to offset %d, so the copy holds records that the source has lost",
+		p.Partition, p.Topic, next-1)
+}
+
+// fatalError fails the task, because only a person can decide how to go on.
+type fatalError string
+
+func (e fatalError) Error() string { return string(e) }
+
+// lose handles a position that is no longer valid. It returns an error unless the connector may continue.
+func (t *task) lose(loss string) error {
+	if t.continues() {
+		t.host.Logger.Warn("the copy differs from the source", "reason", loss)
+		return nil
+	}
+	return fatalError(fmt.Sprintf("%s; to accept that and copy what the source has now, set %s=continue, or leave the topic out with topics.exclude", loss, lossOption))
+}
+
+func (t *task) continues() bool { return t.config[lossOption] == "continue" }
+
+// lag implements connect.Plugin.Lag. It needs no running task.
+func lag(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (lags []connect.Lag, err error) {
+	t := &task{naming: newNaming(config), config: config, host: worker.HostOf(ctx), positions: positions}
+	if t.topics, err = newFilter(config.List("topics"), config.List("topics.exclude")); err != nil {
+		return nil, err
+	}
+	if t.source, err = t.connectSource(kgo.DialTimeout(checkTimeout/2), kgo.RequestRetries(2)); err != nil {
+		return nil, err
+	}
+	defer t.source.Close()
+	source := admin.New(t.source, requestTimeout)
+	topics, err := source.Topics(ctx)
+	var logs []*sourceLog
+	for _, topic := range topics {
+		if !topic.Internal && t.mirrors(topic.Name) {
+			for _, p := range topic.Partitions {
+				logs = append(logs, t.logOf(topic, p))
+			}
+		}
+	}
+	if err == nil {
+		err = t.examine(ctx, logs)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot reach the source at %s: %w", config[sourceServers], admin.Explain(err, ""))
+	}
+	cursors := make([]admin.Cursor, len(logs))
+	for i, l := range logs {
+		lags = append(lags, connect.Lag{Source: t.place(l.TopicPartition)})
+		from, loss := l.resume()
+		if l.err != nil {
+			lags[i].Unknown = l.err.Error()
+		} else if loss != "" && !t.continues() {
+			lags[i].Unknown = loss
+		} else {
+			if l.at == nil && config["consumer.auto.offset.reset"] == "latest" {
+				from = diagnose.Unknown
+			}
+			cursors[i].Cursor = diagnose.Cursor{Committed: from, Start: l.start, End: l.end}
+		}
+		cursors[i].TopicPartition = l.TopicPartition
+	}
+	for i, amount := range source.LagsAt(ctx, cursors) {
+		lags[i].Records, lags[i].UpTo = amount.N, amount.UpTo
+	}
+	return lags, nil
+}
