@@ -6,6 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -54,10 +55,12 @@ func lagClient(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (n lagNode) get(path string) string {
-	response, err := http.Get(n.HTTPURL() + path)
+func (n lagNode) get(path string) string { return getText(n.t, n.HTTPURL()+path) }
+
+func getText(t *testing.T, url string) string {
+	response, err := http.Get(url)
 	if err != nil {
-		n.t.Fatal(err)
+		t.Fatal(err)
 	}
 	defer response.Body.Close()
 	text, _ := io.ReadAll(response.Body)
@@ -293,4 +296,48 @@ func TestFailedMirrorShowsWhatRemains(t *testing.T) {
 	if r.status != 1 || status.status != 1 || unreachable.status != 1 {
 		t.Errorf("the exit statuses are %d, %d and %d", r.status, status.status, unreachable.status)
 	}
+}
+
+// TestLostNodeMakesLagUnknown stops the node that has the only replica of a partition.
+func TestLostNodeMakesLagUnknown(t *testing.T) {
+	var nodes []*exec.Cmd
+	first, web := freeAddress(t), freeAddress(t)
+	for i := range 3 {
+		args := []string{"start", "--data-dir", t.TempDir(), "--set", "offsets.topic.num.partitions=2", "--http", web, "--listen", first}
+		if i > 0 {
+			args = append(args[:len(args)-3], "off", "--listen", freeAddress(t), "--join", first)
+		}
+		nodes = append(nodes, process(t, args...))
+		within(t, time.Minute, func(r result) bool { return strings.Count(r.stdout, "serving") == i+1 }, "cluster", "describe", "-b", first)
+	}
+	t.Setenv("GREGOR_BOOTSTRAP", first)
+	within(t, time.Minute, func(r result) bool { return strings.Count(r.stdout, "follower") == 2 }, "cluster", "describe")
+	if _, err := admin.New(lagClient(t, first), time.Minute).CreateTopic(t.Context(),
+		admin.NewTopic{Name: "words", Partitions: -1, Replication: -1, Assignment: map[int32][]int32{0: {2}}}); err != nil {
+		t.Fatal(err)
+	}
+	succeeds := func(r result) bool { return r.status == 0 }
+	within(t, time.Minute, succeeds, "produce", "words", "a")
+	within(t, time.Minute, succeeds, "group", "reset", "g", "--create", "--topic", "words", "--to", "earliest")
+	within(t, time.Minute, func(r result) bool {
+		return r.status == 0 && strings.Contains(r.stdout, "1 topic has one replica") && strings.Contains(r.stdout, "gregor topic alter words -r 3")
+	}, "status")
+	shows := func(path, want string) {
+		t.Helper()
+		for deadline := time.Now().Add(time.Minute); !strings.Contains(getText(t, "http://"+web+path), want); time.Sleep(50 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("%s lacks %s: %s", path, want, getText(t, "http://"+web+path))
+			}
+		}
+	}
+	shows("/v1/problems", "1 topic has one replica")
+
+	if err := nodes[2].Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	shows("/v1/groups/g", `"lag_unknown":true`)
+	shows("/v1/topics/words", `"records_unknown":true`)
+	shows("/v1/cluster", "2 partitions lack a replica, including 2 of internal topics")
+	untilOutput(t, "lag unknown", "group", "describe", "g")
+	untilOutput(t, "records unknown", "topic", "describe", "words")
 }
