@@ -108,15 +108,16 @@ func (c *call) deleteRecords() (Change, error) {
 	if err != nil {
 		return Change{}, err
 	}
-	total, target := int64(0), name
+	total, target := diagnose.Amount{}, name
 	for _, t := range plan {
-		total += t.After - t.Before
+		total = total.Add(t.Records)
 	}
 	if numbers != nil {
 		target += ":" + c.parameter("partition")
 	}
+	amount := total.Records()
 	return c.apply(c.change(diagnose.Command("topic", "trim", target, "--before", c.parameter("before")),
-		"%s of %s %s deleted for good.", diagnose.Count(total, "record"), name, diagnose.Verb(total, "is", "are")),
+		"%s of %s %s deleted for good.", strings.ToUpper(amount[:1])+amount[1:], name, diagnose.Verb(total.N, "is", "are")),
 		func(brokers *admin.Client) error {
 			done, err := brokers.Trim(c.ctx, plan)
 			if i := slices.IndexFunc(done, func(t admin.Trim) bool { return t.Error != "" }); i >= 0 {

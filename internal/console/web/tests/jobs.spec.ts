@@ -43,7 +43,7 @@ test('watch a topic while testing', async ({ page, user }) => {
   await expect(page.getByRole('heading', { name: 'shipments' })).toBeVisible()
   await user.press('l')
   expect(user.steps).toBe(4)
-  await expect(page.locator('.scan')).toContainText('arrive')
+  await expect(page.locator('.scan')).toContainText('messages/s')
   gregor(['produce', 'shipments', unique('parcel')])
   await expect(messages(page).first()).toContainText(unique('parcel'))
   await messages(page).first().click()
