@@ -41,7 +41,7 @@ func parseConnector(file string, data []byte) (map[string]string, error) {
 	parse := connectorFromYAML
 	switch extension := strings.ToLower(filepath.Ext(file)); {
 	case extension == ".yaml" || extension == ".yml":
-	case extension == ".json" && strings.HasPrefix(strings.TrimSpace(text), "["), strings.HasPrefix(strings.TrimSpace(text), "{"):
+	case extension == ".json", strings.HasPrefix(strings.TrimSpace(text), "{"):
 		parse = connectorFromJSON
 	case extension == ".properties" || !yamlClass.MatchString(text):
 		return config.ParseProperties(data)

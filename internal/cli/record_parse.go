@@ -280,6 +280,9 @@ func (s *jsonSource) next(r *kgo.Record) error {
 		if err == io.EOF || errors.As(err, &invalid) {
 			return err
 		}
+		if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && kind.Value == "array" && kind.Field == "" {
+			return errors.New("the input is a JSON array; write one record after the other, as jq '.[]' does")
+		}
 		return fmt.Errorf("%w; a record is {\"key\": …, \"value\": …, \"headers\": [{\"key\": …, \"value\": …}], \"partition\": …, \"timestamp\": …}", err)
 	}
 	var err error

@@ -56,7 +56,7 @@ func TestProduceReadsTextInEveryEncoding(t *testing.T) {
 			t.Errorf("exact input became %q", got)
 		}
 	}
-	for stdin, want := range map[string]string{"{}\n{\"value\": \"caf\xe9\"}": "line 2: the byte 0xE9 is not UTF-8", `{"value": "\ud83d"}`: "half of a character"} {
+	for stdin, want := range map[string]string{"{}\n{\"value\": \"caf\xe9\"}": "line 2: the byte 0xE9 is not UTF-8", `{"value": "\ud83d"}`: "half of a character", "[{}]": "a JSON array"} {
 		if r := run(stdin, "produce", "t1", "--json"); r.status != 1 || !strings.Contains(r.stderr, want) {
 			t.Errorf("%q: %s", stdin, r.text())
 		}

@@ -87,7 +87,8 @@ func TestImageBlocksAreRefusedWithTheCause(t *testing.T) {
 		"KAFKA_ADVERTISED_LISTENERS=SSL://a:1 KAFKA_SSL_KEY_CREDENTIALS=none":      "KAFKA_SSL_KEY_CREDENTIALS: open ",
 		"KAFKA_ZOOKEEPER_CONNECT=z:2181 KAFKA_DEFAULT_REPLICATION_FACTOR=3":        "GREGOR_JOIN",
 		"KAFKA_ZOOKEEPER_CONNECT=z:2181 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1":  "",
-		"KAFKA_BROKER_ID=-2": "KAFKA_BROKER_ID: invalid node id -2",
+		`KAFKA_NUM_PARTITIONS="3"`:                                                 "quotes are part of the value",
+		"KAFKA_BROKER_ID=-2":                                                       "KAFKA_BROKER_ID: invalid node id -2",
 	} {
 		_, _, err := container(t, block, files).Resolve()
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || (err == nil) != (want == "") || strings.Contains(got, "=secret") {

@@ -180,6 +180,9 @@ func (o Options) imageAsksForSecurity() bool {
 func locateError(static config.Static, from map[string]string, invalid error) error {
 	for _, key := range slices.Sorted(maps.Keys(static)) {
 		if _, err := (config.Static{key: static[key]}).Check(); err != nil {
+			if value := static[key]; value != strings.Trim(value, `"'`) {
+				err = fmt.Errorf("%w; quotes are part of the value, so remove them", err)
+			}
 			return fmt.Errorf("%s%w", from[key], err)
 		}
 	}

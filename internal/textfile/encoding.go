@@ -17,8 +17,9 @@ const (
 )
 
 var (
-	errUTF16 = errors.New("the text starts like UTF-16, but is not valid UTF-16; save it as UTF-8")
-	errUTF32 = errors.New("the text is in UTF-32; save it as UTF-8")
+	errUTF16  = errors.New("the text starts like UTF-16, but is not valid UTF-16; save it as UTF-8")
+	errOnlyCR = errors.New(`the lines end with CR alone; convert them with tr '\r' '\n'`)
+	errUTF32  = errors.New("the text is in UTF-32; save it as UTF-8")
 )
 
 // Mark returns the size of the byte order mark at the start of a text. The order is nil unless the text is UTF-16.

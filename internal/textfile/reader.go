@@ -13,7 +13,8 @@ type Mode int
 const (
 	// Strict makes bytes that are not UTF-8 an error. Without it, they are passed on unchanged.
 	Strict Mode = 1 << iota
-	// Lines ends each line with "\n": it replaces "\r\n", and completes the last line.
+	// Lines ends each line with "\n": it replaces "\r\n", and completes the last line. A "\r" alone may be
+	// part of a line, so text that has several of them and no "\n" is an error.
 	Lines
 )
 
@@ -38,6 +39,7 @@ type reader struct {
 	decoded []byte           // the buffer of out
 	out     []byte           // decoded, but not yet returned
 	lines   int              // complete lines so far
+	returns int              // how many "\r" the first line has
 	inLine  bool             // the text so far does not end with a line end
 	heldCR  bool             // the text so far ends with a "\r" that is not in out yet
 	err     error
@@ -123,7 +125,15 @@ func (r *reader) endLines() {
 	if len(r.decoded) > 0 {
 		r.inLine = r.decoded[len(r.decoded)-1] != '\n'
 	}
-	if r.err == io.EOF && r.inLine {
+	if r.lines == 0 {
+		r.returns += bytes.Count(r.decoded, []byte("\r"))
+		if r.heldCR {
+			r.returns-- // it has been counted before
+		}
+	}
+	if r.err == io.EOF && r.lines == 0 && r.returns > 1 {
+		r.err = &Error{Line: 1, Err: errOnlyCR}
+	} else if r.err == io.EOF && r.inLine {
 		r.decoded = append(r.decoded, '\n')
 	}
 	r.decoded, r.heldCR = bytes.CutSuffix(r.decoded, []byte("\r"))

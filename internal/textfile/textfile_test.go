@@ -36,7 +36,7 @@ func (r randomPieces) Read(p []byte) (int, error) { return r.Reader.Read(p[:min(
 func TestResultDoesNotDependOnHowTheInputArrives(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
-		clean := "x"
+		clean := "x\n"
 		for range random.IntN(20) {
 			clean += []string{"a", "é", "€", "😀", "\n", "\rb", "\ufffd"}[random.IntN(7)]
 		}
@@ -108,5 +108,16 @@ func TestJSONErrors(t *testing.T) {
 	var got string
 	if err := UnmarshalJSON([]byte("\ufeff"+`"\ud83d\ude00 \\ud83d"`), &got); err != nil || got != `😀 \ud83d` {
 		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestLinesThatEndWithCRAreNotTakenForOne(t *testing.T) {
+	if _, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader("a\rb\r")), Lines)); err == nil || !strings.Contains(err.Error(), "CR alone") {
+		t.Errorf("got %v", err)
+	}
+	for text, want := range map[string]string{"a\r": "a\n", "a\rb\r\n": "a\rb\n"} {
+		if got, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(text)), Lines)); err != nil || string(got) != want {
+			t.Errorf("%q: got %q, %v", text, got, err)
+		}
 	}
 }
