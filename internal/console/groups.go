@@ -199,7 +199,7 @@ func (c *call) moveOffsets(m *OffsetMove) (result MovedOffsets, err error) {
 
 func (c *call) moved(plan []admin.OffsetReset, members int) MovedOffsets {
 	m := MovedOffsets{Members: members, Partitions: convert(plan, func(r *admin.OffsetReset) MovedOffset {
-		return MovedOffset{r.Partition, r.Before, r.After, r.Change}
+		return MovedOffset{r.Partition, r.Before, r.After, r.Change, r.Records.N}
 	})}
 	var again, skipped diagnose.Amount
 	for _, p := range plan {

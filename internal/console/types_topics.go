@@ -210,6 +210,7 @@ type MovedOffset struct {
 	From      *int64 `json:"from,string"`
 	To        int64  `json:"to,string"`
 	Change    int64  `json:"change"`
+	Records   int64  `json:"records"` // the number of records between the two offsets
 }
 
 // Record is a record, decoded into a human-readable form.

@@ -265,6 +265,7 @@ export interface MovedOffset {
   from: string | null
   to: string
   change: number
+  records: number
 }
 
 export interface MovedOffsets {

@@ -147,7 +147,8 @@ function summary({ read_again, skipped }: MovedOffsets) {
   return parts.filter(Boolean).join(', ') || 'Nothing changes'
 }
 
-function effect(changes: number[]) {
+function effect(moved: { change: number; records: number }[]) {
+  const changes = moved.map((p) => Math.sign(p.change) * p.records)
   const [again, skipped] = [f.sum(changes, (c) => Math.max(0, -c)), f.sum(changes, (c) => Math.max(0, c))]
   return (
     [again && `reads ${f.plural(again, 'record')} again`, skipped && `skips ${f.plural(skipped, 'record')}`]
@@ -182,7 +183,7 @@ function Moves({ moved }: { moved: MovedOffsets }) {
               {p.change > 0 && '+'}
               {f.exact(p.change)}
             </td>
-            <td className="after">{effect([p.change])}</td>
+            <td className="after prose">{effect([p])}</td>
           </tr>
         ))}
         {rest.length > 0 && (
@@ -190,7 +191,7 @@ function Moves({ moved }: { moved: MovedOffsets }) {
             <td className="faint" colSpan={4}>
               and {f.exact(rest.length)} more
             </td>
-            <td className="after muted">{effect(rest.map((p) => p.change))}</td>
+            <td className="after muted prose">{effect(rest)}</td>
           </tr>
         )}
       </tbody>
