@@ -30,6 +30,7 @@ func (c *Controller) AlterPartitionReassignments(
 	resp.Version, resp.AllowReplicationFactorChange = req.Version, req.AllowReplicationFactorChange
 	c.decide(func(m *machine) []metadata.Record {
 		var changes changeSet
+		displaces := false
 		for _, t := range req.Topics {
 			result := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 			result.Topic = t.Topic
@@ -39,6 +40,7 @@ func (c *Controller) AlterPartitionReassignments(
 				r.Partition = a.Partition
 				change, apiErr := m.planReassignment(t.Topic, topic, a, req)
 				if change != nil {
+					displaces = displaces || !onlyAdds(topic.Partition(a.Partition), toNodeIDs(a.Replicas))
 					switch changes.add(change) {
 					case kafka.InvalidRequest:
 						apiErr = errorf(kafka.InvalidRequest,
@@ -55,6 +57,8 @@ func (c *Controller) AlterPartitionReassignments(
 		}
 		if len(changes.records) == 0 {
 			return nil
+		} else if !displaces {
+			return changes.records
 		}
 		return append(changes.records, m.stopRebalance("an operator reassigned partitions")...)
 	}, func(err error) {
@@ -64,6 +68,14 @@ func (c *Controller) AlterPartitionReassignments(
 		}
 		reply(resp)
 	})
+}
+
+// onlyAdds reports whether target has all replicas that a partition has or is moving to, and more.
+func onlyAdds(p *metadata.Partition, target []kafka.NodeID) bool {
+	extends := func(old []kafka.NodeID) bool {
+		return len(target) > len(old) && len(intersect(old, target)) == len(old)
+	}
+	return extends(originalReplicas(p)) || extends(targetReplicas(p))
 }
 
 func (m *machine) planReassignment(name string, t *metadata.Topic, a kmsg.AlterPartitionAssignmentsRequestTopicPartition,

@@ -31,7 +31,8 @@ const (
 //   - A rebalance starts some time after the last new broker has joined, and pauses while any broker is down.
 //   - It ends when the new brokers have their share, or after 15 minutes in which nothing could be moved.
 //   - It also ends when an operator reassigns partitions, because the operator and the controller would undo each
-//     other's moves. For example, if an operator drains a new broker, the controller does not fill it again.
+//     other's moves. For example, if an operator drains a new broker, the controller does not fill it again. A reassignment
+//     that only adds replicas does not end it, or the internal topics would never get their additional replicas.
 //
 // Once the replicas are in place, each new broker takes over leadership of the partitions for which it is the preferred
 // replica.
