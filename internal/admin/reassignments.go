@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,17 +72,23 @@ func (c *Client) alterAssignments(ctx context.Context, request kadm.AlterPartiti
 // replication factor, the request asks the cluster to forbid such changes (KIP-860). The cluster then rejects a move if
 // the replication factor has changed since the move was planned.
 func (c *Client) Reassign(ctx context.Context, moves []placement.Move) error {
-	var request kadm.AlterPartitionAssignmentsReq
-	sameNumber := true
-	for _, m := range moves {
-		request.Assign(m.Topic, m.Partition, m.To)
-		sameNumber = sameNumber && len(m.From) == len(m.To)
-	}
-	if sameNumber {
+	if !slices.ContainsFunc(moves, func(m placement.Move) bool { return len(m.From) != len(m.To) }) {
 		ctx = kadm.ForbidAlterRf(ctx)
 	}
-	return c.alterAssignments(ctx, request)
+	for part := range slices.Chunk(moves, movesPerRequest) {
+		var request kadm.AlterPartitionAssignmentsReq
+		for _, m := range part {
+			request.Assign(m.Topic, m.Partition, m.To)
+		}
+		if err := c.alterAssignments(ctx, request); err != nil {
+			return err
+		}
+	}
+	return nil
 }
+
+// movesPerRequest is below the number of changes that a controller accepts in one request.
+const movesPerRequest = 5000
 
 // ErrMovesContinue is returned by Move if its context is done while replicas are being copied.
 var ErrMovesContinue = errors.New("interrupted; the cluster will finish the moves that have already started")
@@ -132,46 +139,81 @@ func (c *Client) withTimeout(ctx context.Context, f func(context.Context) error)
 // finished. The plan moves no replicas to fenced brokers, whose ids are returned in down, nor to brokers whose log
 // directories are all cordoned.
 func (c *Client) Placement(ctx context.Context) (plan *placement.Plan, down []int32, err error) {
+	l, err := c.layout(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	return l.plan, l.down, nil
+}
+
+// layout is where the replicas of a cluster are, and where they may go.
+type layout struct {
+	plan                   *placement.Plan
+	usable, down, cordoned []int32 // each broker is in one of these
+	topics                 []Topic
+	moving                 map[TopicPartition]Reassignment
+}
+
+func (c *Client) layout(ctx context.Context) (*layout, error) {
 	cluster, err := c.brokers(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
+	l := &layout{moving: map[TopicPartition]Reassignment{}}
 	var brokers []placement.Broker
-	cordoned := c.cordoned(ctx, cluster.Brokers)
-	for i, b := range cluster.Brokers {
-		if b.Fenced {
-			down = append(down, b.ID)
+	for i, cordoned := range c.cordoned(ctx, cluster.Brokers) {
+		switch b := cluster.Brokers[i]; {
+		case b.Fenced:
+			l.down = append(l.down, b.ID)
+		case cordoned:
+			l.cordoned = append(l.cordoned, b.ID)
+		default:
+			l.usable = append(l.usable, b.ID)
+			brokers = append(brokers, placement.Broker{ID: b.ID, Rack: *cmp.Or(b.Rack, new(""))})
 		}
-		if b.Fenced || cordoned[i] {
-			continue
-		}
-		one := placement.Broker{ID: b.ID}
-		if b.Rack != nil {
-			one.Rack = *b.Rack
-		}
-		brokers = append(brokers, one)
 	}
-	topics, err := c.Topics(ctx)
-	if err != nil {
-		return nil, nil, err
+	// The metadata lists both the old and the new replicas of a partition that is moving. A move can start or end at any
+	// time, so the moves are listed before and after it.
+	if err := c.addReassignments(ctx, l.moving); err != nil {
+		return nil, err
 	}
-	current, err := c.Reassignments(ctx)
-	if err != nil {
-		return nil, nil, err
+	if l.topics, err = c.currentTopics(ctx); err != nil {
+		return nil, err
 	}
-	targets := map[TopicPartition][]int32{}
-	for _, r := range current {
-		targets[TopicPartition{r.Topic, r.Partition}] = slices.DeleteFunc(r.Replicas, func(id int32) bool { return slices.Contains(r.Removing, id) })
+	if err := c.addReassignments(ctx, l.moving); err != nil {
+		return nil, err
 	}
 	var partitions []placement.Partition
-	for _, t := range topics {
+	for _, t := range l.topics {
 		for _, p := range t.Partitions {
-			replicas := p.Replicas
-			if target, moving := targets[TopicPartition{p.Topic, p.Partition}]; moving {
-				replicas = target
-			}
-			partitions = append(partitions, placement.Partition{Topic: t.Name, Number: p.Partition, Replicas: replicas})
+			partitions = append(partitions, placement.Partition{Topic: t.Name, Number: p.Partition, Replicas: l.target(p)})
 		}
 	}
-	return placement.New(brokers, partitions), down, nil
+	l.plan = placement.New(brokers, partitions)
+	return l, nil
+}
+
+func (c *Client) addReassignments(ctx context.Context, to map[TopicPartition]Reassignment) error {
+	current, err := c.Reassignments(ctx)
+	for _, r := range current {
+		to[TopicPartition{r.Topic, r.Partition}] = r
+	}
+	return err
+}
+
+// target returns the replicas that a partition has once its reassignment, if any, has finished.
+func (l *layout) target(p Partition) []int32 {
+	if r, moving := l.moving[TopicPartition{p.Topic, p.Partition}]; moving {
+		return without(r.Replicas, r.Removing)
+	}
+	return p.Replicas
+}
+
+// leaving returns the brokers that reassignments only take replicas from, such as one that is being drained.
+func (l *layout) leaving() []int32 {
+	var losing, gaining []int32
+	for _, r := range l.moving { // any order
+		losing, gaining = append(losing, without(r.Removing, losing)...), append(gaining, without(r.Adding, gaining)...)
+	}
+	return without(losing, gaining)
 }

@@ -153,7 +153,7 @@ func partitionMove(c *connection) *cobra.Command {
 		Use:   "move TOPIC[:PARTITION,…]… --to BROKER,…",
 		Short: "Move partitions to the given brokers",
 		Long: `The first broker becomes the preferred leader. To change the number of replicas, list more or fewer
-brokers.
+brokers, or let "gregor topic alter -r" choose them.
 
 The command returns before the replicas have been copied. Follow the progress with "gregor partition moves", or use
 --wait.
@@ -212,13 +212,15 @@ func (s *session) printMoves(moves []placement.Move) error {
 	if moves == nil {
 		moves = []placement.Move{}
 	}
-	return s.printList("partitions to move", len(moves), moves, func() *table {
-		t := newTable("TOPIC", "PARTITION", "FROM", "TO")
-		for _, m := range moves {
-			t.add(m.Topic, m.Partition, m.From, m.To)
-		}
-		return t
-	})
+	return s.printList("partitions to move", len(moves), moves, func() *table { return movesTable(moves) })
+}
+
+func movesTable(moves []placement.Move) *table {
+	t := newTable("TOPIC", "PARTITION", "FROM", "TO")
+	for _, m := range moves {
+		t.add(m.Topic, m.Partition, m.From, m.To)
+	}
+	return t
 }
 
 func partitionMoves(c *connection) *cobra.Command {

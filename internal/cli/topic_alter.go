@@ -1,88 +1,233 @@
 package cli
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/placement"
 )
 
+// alteration is what "topic alter" changes. Numbers that are 0 stay as they are.
+type alteration struct {
+	partitions     int
+	replicas       int16
+	configs        []admin.ConfigChange
+	dryRun, noWait bool
+}
+
 func topicAlter(c *connection) *cobra.Command {
-	partitions := 0
+	var a alteration
 	var set, unset []string
-	cmd := c.command(&cobra.Command{
-		Use:   "alter TOPIC",
-		Short: "Add partitions to a topic, or change its configs",
+	cmd := c.longCommand(&cobra.Command{
+		Use:   "alter TOPIC…",
+		Short: "Add partitions to topics, or change their replicas or configs",
 		Long: `Partitions cannot be removed. After you add partitions, new records may go to a different partition than
 older records with the same key.
 
-JSON fields: topic, partitions, set (keys), unset (keys).`,
+--replication adds or removes replicas while clients keep running, and waits until the new ones are in sync. After
+Ctrl-C, the cluster finishes the work. New replicas go to the nodes that have the fewest, in other racks where possible.
+Replicas that are not in sync are removed first, and leaders stay.
+
+JSON fields: topic, partitions, set (keys), unset (keys), replication, moves (topic, partition, from, to). For several
+topics, the output is a list.`,
 		Example: `  gregor topic alter orders -p 12
+  gregor topic alter orders payments -r 3
   gregor topic alter orders -c retention.ms=3600000
   gregor topic alter orders --unset retention.ms`,
-		Args:              exactly(1, "topic name"),
-		ValidArgsFunction: c.completeOneTopic,
-	}, func(s *session, args []string) error {
-		changes, err := parseChanges(set, unset)
-		if err != nil {
+		Args:              atLeast(1, "topic name"),
+		ValidArgsFunction: c.completeTopics,
+	}, func(s *session, args []string) (err error) {
+		if a.configs, err = parseChanges(set, unset); err != nil {
 			return err
 		}
-		more := s.cmd.Flags().Changed("partitions")
-		if !more && len(changes) == 0 {
-			return wrongUsage("nothing to change: use --partitions, --config or --unset")
+		more, resize := s.cmd.Flags().Changed("partitions"), s.cmd.Flags().Changed("replication")
+		switch {
+		case !more && !resize && len(a.configs) == 0:
+			return wrongUsage("nothing to change: use --partitions, --replication, --config or --unset")
+		case more && a.partitions < 1:
+			return wrongUsage("--partitions must be at least 1 (got %d)", a.partitions)
+		case resize && a.replicas < 1:
+			return wrongUsage("--replication must be at least 1 (got %d)", a.replicas)
+		case a.noWait && (more || !resize):
+			return wrongUsage("--no-wait needs --replication, and cannot be used with --partitions")
 		}
-		if more && partitions < 1 {
-			return wrongUsage("--partitions must be at least 1 (got %d)", partitions)
-		}
-		topics, err := s.admin.Topics(s.ctx, args[0])
-		if err != nil {
-			return err
-		}
-		now := len(topics[0].Partitions)
-		if more && partitions <= now {
-			return fmt.Errorf("topic %q already has %s, and partitions cannot be removed", args[0], plural(now, "partition"))
-		}
-		if err := s.alterConfigs(admin.TopicResource(args[0]), changes, false); err != nil {
-			return err
-		}
-		if more {
-			if err := s.admin.AddPartitions(s.ctx, args[0], partitions); err != nil {
-				return err
-			}
-			now = partitions
-		}
-		return s.printAlteredTopic(args[0], now, more, changes)
+		return s.alterTopics(slices.Compact(slices.Sorted(slices.Values(args))), a)
 	})
 	f := cmd.Flags()
-	f.IntVarP(&partitions, "partitions", "p", 0, "new total `NUMBER` of partitions")
+	f.IntVarP(&a.partitions, "partitions", "p", 0, "new total `NUMBER` of partitions")
+	f.Int16VarP(&a.replicas, "replication", "r", 0, "new `NUMBER` of replicas of each partition")
 	f.StringArrayVarP(&set, "config", "c", nil, "set `KEY=VALUE`; can be repeated")
 	f.StringArrayVar(&unset, "unset", nil, "reset `KEY` to its default; can be repeated")
+	f.BoolVar(&a.noWait, "no-wait", false, "return before the new replicas are in sync")
+	f.BoolVar(&a.dryRun, "dry-run", false, "show what would change")
 	_ = cmd.RegisterFlagCompletionFunc("config", completeTopicConfigs)
 	return argumentFlag(cmd, "topic", c.completeTopics)
 }
 
-func (s *session) printAlteredTopic(topic string, partitions int, more bool, changes []admin.ConfigChange) error {
-	type altered struct {
-		Topic      string   `json:"topic"`
-		Partitions int      `json:"partitions"`
-		Set        []string `json:"set"`
-		Unset      []string `json:"unset"`
+// timed runs one step of a long command, which has to finish within --timeout.
+func (s *session) timed(step func(s *session) error) error {
+	ctx, cancel := context.WithTimeout(s.ctx, s.flags.timeout)
+	defer cancel()
+	limited := *s
+	limited.ctx = ctx
+	return step(&limited)
+}
+
+func (s *session) alterTopics(names []string, a alteration) error {
+	var topics []admin.Topic
+	plan := &admin.ReplicationPlan{}
+	err := s.timed(func(s *session) (err error) {
+		if topics, err = s.checkAlteration(names, a); err == nil && a.replicas > 0 {
+			plan, err = s.admin.PlanReplication(s.ctx, names, int(a.replicas), a.configs)
+		}
+		return err
+	})
+	if err == nil && !a.dryRun {
+		err = s.applyAlteration(names, a, plan)
 	}
-	a := altered{topic, partitions, []string{}, []string{}}
-	for _, c := range changes {
-		if c.Value == nil {
-			a.Unset = append(a.Unset, c.Key)
-		} else {
-			a.Set = append(a.Set, c.Key)
+	if err != nil {
+		return err
+	}
+	if a.dryRun {
+		defer s.notice("dry run: nothing was changed")
+	}
+	return s.printAlteredTopics(topics, a, plan.Moves)
+}
+
+// checkAlteration returns the topics, or an error if one of them cannot get the partitions or the configs.
+func (s *session) checkAlteration(names []string, a alteration) ([]admin.Topic, error) {
+	topics, err := s.admin.Topics(s.ctx, names...)
+	for _, t := range topics {
+		if now := len(t.Partitions); a.partitions > 0 && a.partitions <= now {
+			return nil, fmt.Errorf("topic %q already has %s, and partitions cannot be removed", t.Name, plural(now, "partition"))
+		}
+		if !a.dryRun && a.replicas == 0 && len(topics) == 1 {
+			break // the configs are the first change, so a refusal leaves nothing half done
+		}
+		if err := s.alterConfigs(admin.TopicResource(t.Name), a.configs, true); err != nil {
+			return nil, err
 		}
 	}
-	return s.print(a, func(w *strings.Builder) error {
-		if more {
-			fmt.Fprintf(w, "topic %s has %s\n", topic, plural(partitions, "partition"))
+	return topics, err
+}
+
+// applyAlteration changes the configs before it removes replicas, but after it adds them, so that min.insync.replicas
+// is never above the number of replicas. It adds partitions last, because they get as many replicas as the others have.
+func (s *session) applyAlteration(names []string, a alteration, plan *admin.ReplicationPlan) error {
+	each := func(change func(s *session, topic string) error) func() error {
+		return func() (err error) {
+			for i := 0; i < len(names) && err == nil; i++ {
+				err = s.timed(func(s *session) error { return change(s, names[i]) })
+			}
+			return err
 		}
-		writeChanges(w, admin.TopicResource(topic), changes)
+	}
+	steps := []func() error{
+		each(func(s *session, topic string) error {
+			return s.alterConfigs(admin.TopicResource(topic), a.configs, false)
+		}),
+	}
+	if a.replicas > 0 {
+		if steps = append(steps, func() error { return s.replicate(plan, !a.noWait) }); !plan.Shrinks() {
+			slices.Reverse(steps)
+		}
+	}
+	if a.partitions > 0 {
+		steps = append(steps, each(func(s *session, topic string) error { return s.admin.AddPartitions(s.ctx, topic, a.partitions) }))
+	}
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// progressInterval is the shortest time between two reports of progress. The same report is repeated ten times as rarely.
+const progressInterval = 2 * time.Second
+
+// replicate starts the moves of a plan, and reports their progress if it waits for them.
+func (s *session) replicate(plan *admin.ReplicationPlan, wait bool) error {
+	if err := s.timed(func(s *session) error { return s.admin.Reassign(s.ctx, plan.Moves) }); err != nil || !wait {
+		return err
+	}
+	last, reported := "", time.Now()
+	return s.admin.AwaitReplication(s.ctx, plan, func(p admin.ReplicationProgress) {
+		text := fmt.Sprintf("%d of %s done", p.Done, plural(p.Partitions, "partition"))
+		if len(p.Waiting) > 0 {
+			text += "; waiting for " + nodesText(p.Waiting) + " to catch up"
+		}
+		if quiet := time.Since(reported); quiet > progressInterval && text != last || quiet > 10*progressInterval {
+			s.notice("%s", text)
+			last, reported = text, time.Now()
+		}
+	})
+}
+
+func nodesText(ids []int32) string {
+	text := strings.ReplaceAll(strings.Trim(fmt.Sprint(ids), "[]"), " ", ", ")
+	if len(ids) == 1 {
+		return "node " + text
+	}
+	return "nodes " + text
+}
+
+type alteredTopic struct {
+	Topic       string           `json:"topic"`
+	Partitions  int              `json:"partitions"`
+	Set         []string         `json:"set"`
+	Unset       []string         `json:"unset"`
+	Replication int16            `json:"replication,omitempty"` // only with --replication, like Moves
+	Moves       []placement.Move `json:"moves,omitzero"`
+}
+
+func (s *session) printAlteredTopics(topics []admin.Topic, a alteration, moves []placement.Move) error {
+	var all []alteredTopic
+	for _, t := range topics {
+		one := alteredTopic{t.Name, max(a.partitions, len(t.Partitions)), []string{}, []string{}, a.replicas,
+			slices.DeleteFunc(slices.Clone(moves), func(m placement.Move) bool { return m.Topic != t.Name })}
+		for _, c := range a.configs {
+			if c.Value == nil {
+				one.Unset = append(one.Unset, c.Key)
+			} else {
+				one.Set = append(one.Set, c.Key)
+			}
+		}
+		all = append(all, one)
+	}
+	var result any = all
+	if len(all) == 1 {
+		result = all[0]
+	}
+	return s.print(result, func(w *strings.Builder) error {
+		for _, t := range all {
+			a.write(w, t)
+		}
+		if a.dryRun && len(moves) > 0 {
+			return movesTable(moves).write(w)
+		}
 		return nil
 	})
+}
+
+func (a alteration) write(w *strings.Builder, t alteredTopic) {
+	has, replicas := "has", plural(int(a.replicas), "replica")
+	if a.dryRun {
+		has = "would have"
+	}
+	if a.partitions > 0 {
+		fmt.Fprintf(w, "topic %s %s %s\n", t.Topic, has, plural(t.Partitions, "partition"))
+	}
+	if a.noWait && !a.dryRun && len(t.Moves) > 0 {
+		fmt.Fprintf(w, "topic %s is changing to %s; see \"gregor partition moves\"\n", t.Topic, replicas)
+	} else if a.replicas > 0 {
+		fmt.Fprintf(w, "topic %s %s %s\n", t.Topic, has, replicas)
+	}
+	writeChanges(w, admin.TopicResource(t.Topic), a.configs)
 }

@@ -1,5 +1,5 @@
 // Package placement plans which brokers should hold the replicas of existing partitions. It balances a cluster, fills
-// new brokers, empties a broker, and adds replicas to a topic. The controller and the "gregor cluster" command carry
+// new brokers, empties a broker, and changes the number of a topic's replicas. The controller and the commands carry
 // out its plans.
 //
 // A plan copies as few replicas as possible, because copying is expensive. Changing the preferred leader costs
@@ -54,6 +54,7 @@ type Plan struct {
 	load                 // the cluster-wide counts
 	topics     []load
 	recipients []int32 // the brokers that may receive more replicas and leaders; nil for all
+	leaving    []int32 // see Resize
 }
 
 // load counts the replicas and preferred leaders of each broker.
@@ -164,7 +165,8 @@ func (s *Plan) better(p *Partition, place int, a, b int32) bool {
 	if place == 0 {
 		leaders = cmp.Compare(s.leaders[a], s.leaders[b])
 	}
-	return cmp.Or(cmp.Compare(s.replicasInRack(p, place, a), s.replicasInRack(p, place, b)), cmp.Compare(s.replicas[a], s.replicas[b]), leaders) < 0
+	return cmp.Or(cmp.Compare(s.replicasInRack(p, place, a), s.replicasInRack(p, place, b)), s.compareLeaving(a, b),
+		cmp.Compare(s.replicas[a], s.replicas[b]), leaders) < 0
 }
 
 // HasBroker reports whether a broker can hold replicas, or already does.
@@ -200,7 +202,7 @@ func (s *Plan) AddReplicas(topic string, replicas, limit int) (changed int) {
 		if changed == limit {
 			break
 		}
-		if p.Topic != topic || p.Fixed || len(p.Replicas) >= min(replicas, len(s.brokers)) {
+		if p.Topic != topic || p.Fixed {
 			continue
 		}
 		before := len(p.Replicas)

@@ -1,0 +1,263 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/placement"
+)
+
+// ReplicationPlan says how topics get another number of replicas.
+type ReplicationPlan struct {
+	Replicas int
+	// Moves starts from where the replicas will be once the reassignments in progress have finished, and replaces those.
+	Moves []placement.Move
+	Down  []int32 // the brokers that receive no replicas because they are fenced
+
+	topics []string
+	behind map[TopicPartition][]int32 // the old replicas that were not in sync
+}
+
+// Shrinks reports whether a partition loses replicas.
+func (p *ReplicationPlan) Shrinks() bool {
+	return slices.ContainsFunc(p.Moves, func(m placement.Move) bool { return len(m.To) < len(m.From) })
+}
+
+// PlanReplication plans how each partition of the topics gets the given number of replicas; see placement.Plan.Resize.
+// configs are changes that the caller is going to make to the same topics. If the number is not possible, the error
+// wraps kerr.InvalidReplicationFactor.
+func (c *Client) PlanReplication(ctx context.Context, names []string, replicas int, configs []ConfigChange) (*ReplicationPlan, error) {
+	if _, err := c.Topics(ctx, names...); err != nil {
+		return nil, err
+	}
+	l, err := c.layout(ctx)
+	if err != nil {
+		return nil, err
+	}
+	result := &ReplicationPlan{Replicas: replicas, Down: l.down, topics: names, behind: map[TopicPartition][]int32{}}
+	for _, name := range names {
+		i := slices.IndexFunc(l.topics, func(t Topic) bool { return t.Name == name })
+		if i < 0 {
+			return nil, c.topicNotFound(ctx, name)
+		}
+		copies := map[int32]placement.Copies{}
+		for _, p := range l.topics[i].Partitions {
+			if err := l.checkResize(p, replicas); err != nil {
+				return nil, err
+			}
+			id := TopicPartition{name, p.Partition}
+			copies[p.Partition] = placement.Copies{Leader: p.Leader, InSync: without(p.ISR, l.down)}
+			result.behind[id] = without(without(p.Replicas, p.ISR), l.moving[id].Adding)
+		}
+		if err := c.CheckMinInSync(ctx, name, replicas, configs); err != nil {
+			return nil, err
+		}
+		l.plan.Resize(name, replicas, copies, l.leaving())
+	}
+	result.Moves = l.plan.Moves()
+	return result, nil
+}
+
+// checkResize returns an error if a partition cannot get the given number of replicas.
+func (l *layout) checkResize(p Partition, replicas int) error {
+	target := l.target(p)
+	switch {
+	case len(target) == replicas:
+	case len(target)+len(without(l.usable, target)) < replicas:
+		return l.tooFew(p.Topic, replicas)
+	case p.Leaderless():
+		return withCode(kerr.LeaderNotAvailable, "%s-%d has no leader, so its replicas cannot change: start the nodes that have it (%s)",
+			p.Topic, p.Partition, idsText(p.Replicas))
+	}
+	return nil
+}
+
+func (l *layout) tooFew(topic string, replicas int) error {
+	cause, remedy := fmt.Sprintf("the cluster has %d", len(l.usable)+len(l.down)+len(l.cordoned)), "add nodes"
+	if len(l.down) > 0 {
+		cause, remedy = cause+" (down: "+idsText(l.down)+")", "start more nodes"
+	}
+	if len(l.cordoned) > 0 {
+		cause += " (cordoned: " + idsText(l.cordoned) + ")"
+	}
+	return withCode(kerr.InvalidReplicationFactor, "%d replicas of %q need %[1]d nodes, but %[3]s: %s, or ask for fewer replicas",
+		replicas, topic, cause, remedy)
+}
+
+// CheckMinInSync returns an error if a topic's min.insync.replicas is above the given number of replicas, once the
+// configs are changed. A cluster would never finish such a reassignment, or would refuse writes after it. If the user
+// may not see the topic's configs, the check is left to the cluster.
+func (c *Client) CheckMinInSync(ctx context.Context, topic string, replicas int, changes []ConfigChange) error {
+	const key = "min.insync.replicas"
+	entries, err := c.Configs(ctx, TopicResource(topic))
+	if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return err
+	}
+	var value, inherited *string
+	if i := slices.IndexFunc(entries, func(e Config) bool { return e.Key == key }); i >= 0 {
+		value = entries[i].Value
+		for _, s := range slices.Backward(entries[i].Synonyms) {
+			if s.Source != kmsg.ConfigSourceDynamicTopicConfig.String() {
+				inherited = s.Value
+			}
+		}
+	}
+	if i := slices.IndexFunc(changes, func(c ConfigChange) bool { return c.Key == key }); i >= 0 {
+		if value = changes[i].Value; value == nil {
+			value = inherited
+		}
+	}
+	if value == nil {
+		return nil
+	}
+	if least, _ := strconv.Atoi(*value); replicas < least {
+		return withCode(kerr.InvalidReplicationFactor, "topic %q has %s=%d, so it needs at least %[3]d replicas: ask for more, or set %[2]s=%[4]d",
+			topic, key, least, replicas)
+	}
+	return nil
+}
+
+// ReplicationProgress says how far a ReplicationPlan has got.
+type ReplicationProgress struct {
+	Done, Partitions int
+	Waiting          []int32 // the brokers whose replicas are not in sync yet
+}
+
+// AwaitReplication waits until all partitions of a plan that has been started have their replicas, and the new ones are
+// in sync. It calls report after each look. The context needs no deadline.
+func (c *Client) AwaitReplication(ctx context.Context, plan *ReplicationPlan, report func(ReplicationProgress)) error {
+	for onCourse := time.Now(); ; {
+		var progress ReplicationProgress
+		var stray *Partition
+		err := c.withTimeout(ctx, func(ctx context.Context) (err error) {
+			progress, stray, err = c.replicationProgress(ctx, plan)
+			return err
+		})
+		switch {
+		case ctx.Err() != nil:
+			return ErrMovesContinue
+		case err != nil:
+			return fmt.Errorf("the moves have started, but their progress is unknown: %w", err)
+		case progress.Done == progress.Partitions:
+			c.awaitVoters(ctx)
+			return nil
+		case stray == nil:
+			onCourse = time.Now()
+		case time.Since(onCourse) > c.timeout: // until then, the broker may only be behind the controller
+			return fmt.Errorf("the move of %s-%d was cancelled or replaced, and its replicas are on nodes %s: try again",
+				stray.Topic, stray.Partition, idsText(stray.Replicas))
+		}
+		report(progress)
+		select {
+		case <-time.After(200 * time.Millisecond):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// awaitVoters gives nodes that have just joined a moment to become voters. Until they are, the cluster cannot elect one
+// of the new replicas if the first node fails.
+func (c *Client) awaitVoters(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, 5*time.Second))
+	defer cancel()
+	for {
+		if q := c.Quorum(ctx); q == nil || len(q.Joining) == 0 || pause(ctx) != nil {
+			return
+		}
+	}
+}
+
+// replicationProgress also returns a partition that has the wrong number of replicas and is not moving, if there is one.
+func (c *Client) replicationProgress(ctx context.Context, plan *ReplicationPlan) (progress ReplicationProgress, stray *Partition, _ error) {
+	moving := map[TopicPartition]Reassignment{}
+	if err := c.addReassignments(ctx, moving); err != nil {
+		return progress, nil, err
+	}
+	topics, err := c.currentTopics(ctx, plan.topics...)
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			id := TopicPartition{t.Name, p.Partition}
+			_, moves := moving[id]
+			late := without(without(p.Replicas, p.ISR), plan.behind[id])
+			progress.Partitions++
+			progress.Waiting = append(progress.Waiting, without(late, progress.Waiting)...)
+			if !moves && len(p.Replicas) != plan.Replicas {
+				stray = &p
+			} else if !moves && len(late) == 0 {
+				progress.Done++
+			}
+		}
+	}
+	slices.Sort(progress.Waiting)
+	return progress, stray, err
+}
+
+// currentTopics is like Topics, but does not use the client's cache. It sets only the names, leaders and replicas.
+func (c *Client) currentTopics(ctx context.Context, names ...string) (topics []Topic, _ error) {
+	request := kmsg.NewPtrMetadataRequest()
+	for _, name := range names {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	response, err := request.RequestWith(ctx, c.kafka)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range response.Topics {
+		if t.Topic == nil {
+			continue
+		}
+		one := Topic{Name: *t.Topic}
+		if err := codeError(t.ErrorCode, nil); err != nil && len(names) > 0 {
+			return nil, fmt.Errorf("topic %q: %w", one.Name, err)
+		}
+		for _, p := range t.Partitions {
+			one.Partitions = append(one.Partitions,
+				Partition{Topic: one.Name, Partition: p.Partition, Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR})
+		}
+		topics = append(topics, one)
+	}
+	return topics, nil
+}
+
+// ReplicaSizes returns the size in bytes of each replica of some partitions, by partition and broker. It leaves out
+// brokers that do not respond.
+func (c *Client) ReplicaSizes(ctx context.Context, partitions []TopicPartition) map[TopicPartition]map[int32]int64 {
+	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, probeTimeout))
+	defer cancel()
+	sizes := map[TopicPartition]map[int32]int64{}
+	for _, p := range partitions {
+		sizes[p] = map[int32]int64{}
+	}
+	described, _ := c.admin.DescribeAllLogDirs(ctx, partitionSet(partitions))
+	described.Each(func(dir kadm.DescribedLogDir) {
+		dir.Topics.Each(func(p kadm.DescribedLogDirPartition) {
+			if of := sizes[TopicPartition{p.Topic, p.Partition}]; of != nil && !p.IsFuture {
+				of[dir.Broker] = p.Size
+			}
+		})
+	})
+	return sizes
+}
+
+// without returns the ids of list that are not in others.
+func without(list, others []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(list), func(id int32) bool { return slices.Contains(others, id) })
+}
+
+func idsText(ids []int32) (text string) {
+	for i, id := range ids {
+		if i > 0 {
+			text += ", "
+		}
+		text += strconv.Itoa(int(id))
+	}
+	return text
+}
