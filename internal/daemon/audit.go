@@ -36,11 +36,12 @@ type auditLog struct {
 	stopped   chan struct{}
 
 	// The fields below are owned by the run goroutine.
-	file     vfs.File // nil if it is not open
-	size     int64
-	entries  int64
-	reported int64                        // the value of dropped as of the last report
-	refused  map[api.AuditEvent]*repeated // denials and recurring changes in the last auditInterval
+	file      vfs.File // nil if it is not open
+	size      int64
+	entries   int64
+	reported  int64                        // the value of dropped as of the last report
+	refused   map[api.AuditEvent]*repeated // denials in the last auditInterval
+	recurring map[api.AuditEvent]*repeated // recurring changes in the last recurringInterval
 }
 
 type queued struct {
@@ -59,12 +60,14 @@ const (
 	auditFiles = 5
 	// auditInterval is how often a recurring denial is written.
 	auditInterval = time.Minute
-	// maxRecurring is how many recurring changes get their own entry before the log only counts them. A person does not
-	// make that many in an auditInterval.
+	// recurringInterval is how often a recurring change is written. Such changes are routine and never end, so at the
+	// rate of denials they would push all other entries out of the files.
+	recurringInterval = time.Hour
+	// maxRecurring is how many recurring changes get their own entry before the log only counts them.
 	maxRecurring = 10
 	// maxAuditQueue limits the number of events waiting to be written.
 	maxAuditQueue = 1024
-	// maxAuditRefusals limits the number of distinct denials that are tracked for deduplication.
+	// maxAuditRefusals limits the number of distinct denials, and of recurring changes, that are tracked for deduplication.
 	maxAuditRefusals = 1000
 )
 
@@ -106,7 +109,8 @@ func (d *Daemon) dialAsNode(ctx context.Context, network, host string) (net.Conn
 
 func newAuditLog(fs vfs.FS, dir string, maxBytes int64, logger *slog.Logger) *auditLog {
 	return &auditLog{fs: fs, name: path.Join(dir, "audit.log"), maxBytes: maxBytes, logger: logger,
-		queue: make(chan queued, maxAuditQueue), stop: make(chan struct{}), stopped: make(chan struct{}), refused: map[api.AuditEvent]*repeated{}}
+		queue: make(chan queued, maxAuditQueue), stop: make(chan struct{}), stopped: make(chan struct{}),
+		refused: map[api.AuditEvent]*repeated{}, recurring: map[api.AuditEvent]*repeated{}}
 }
 
 // add enqueues an event. It never blocks.
@@ -130,18 +134,23 @@ func (l *auditLog) run() {
 	defer close(l.stopped)
 	ticker := time.NewTicker(auditInterval)
 	defer ticker.Stop()
+	slow := time.NewTicker(recurringInterval)
+	defer slow.Stop()
 	for {
 		select {
 		case e := <-l.queue:
 			l.handle(e)
 		case <-ticker.C:
-			l.writeRepeated()
+			l.writeRepeated(l.refused)
 			l.reportDropped()
+		case <-slow.C:
+			l.writeRepeated(l.recurring)
 		case <-l.stop:
 			for len(l.queue) > 0 {
 				l.handle(<-l.queue)
 			}
-			l.writeRepeated()
+			l.writeRepeated(l.refused)
+			l.writeRepeated(l.recurring)
 			l.reportDropped()
 			if l.file != nil {
 				_ = l.file.Sync()
@@ -157,13 +166,16 @@ func (l *auditLog) run() {
 // only counts the event, and writeRepeated writes the count later. The same holds for a change that keeps recurring.
 func (l *auditLog) handle(e queued) {
 	if most := 1; e.Type == api.AuditAuthorization || e.Type == api.AuditAuthentication || e.Recurs != "" {
-		key := e.AuditEvent
+		key, seen, room := e.AuditEvent, l.refused, maxAuditRefusals
 		if key.Change = nil; e.Recurs != "" {
-			most = maxRecurring
+			most, seen = maxRecurring, l.recurring
+			if seen[key] == nil && len(seen) >= room { // from now on, a client's further groups count as one
+				key.Recurs, room = "", 2*room
+			}
 		}
-		switch known := l.refused[key]; {
-		case known == nil && len(l.refused) < maxAuditRefusals:
-			l.refused[key] = &repeated{written: 1}
+		switch known := seen[key]; {
+		case known == nil && len(seen) < room:
+			seen[key] = &repeated{written: 1}
 		case known == nil:
 		case known.written < most:
 			known.written++
@@ -175,10 +187,10 @@ func (l *auditLog) handle(e queued) {
 	l.write(e, 1)
 }
 
-func (l *auditLog) writeRepeated() {
-	for e, r := range l.refused { // any order
+func (l *auditLog) writeRepeated(seen map[api.AuditEvent]*repeated) {
+	for e, r := range seen { // any order
 		if r.times == 0 {
-			delete(l.refused, e)
+			delete(seen, e)
 			continue
 		}
 		e.Change = r.change

@@ -102,3 +102,18 @@ func TestAuditLogSummarizesRecurringChanges(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+// Some programs commit under a new group id for each query.
+func TestCommitsToManyGroupsDoNotFloodTheAuditLog(t *testing.T) {
+	fs := vfs.NewMemory()
+	log := newAuditLog(fs, "", 1<<30, slog.New(slog.DiscardHandler))
+	for i := range 3 * maxAuditRefusals {
+		log.handle(queued{AuditEvent: api.AuditEvent{Type: api.AuditChange, Principal: "User:app", Recurs: fmt.Sprint("Group/", i)}})
+		log.handle(queued{AuditEvent: api.AuditEvent{Type: api.AuditAuthorization, Subject: fmt.Sprint("Topic/", i/maxAuditRefusals)}})
+	}
+	log.handle(queued{AuditEvent: api.AuditEvent{Type: api.AuditChange, Principal: "User:operator", Recurs: "Group/other"}})
+	text := auditText(t, fs, "audit.log")
+	if lines := strings.Count(text, "\n"); lines != maxAuditRefusals+maxRecurring+3+1 || !strings.Contains(text, "User:operator") {
+		t.Errorf("got %d lines", lines)
+	}
+}
