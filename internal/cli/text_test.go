@@ -50,6 +50,9 @@ func TestProduceReadsTextInEveryEncoding(t *testing.T) {
 	if got := produced("", "-F", unfinished, "-F", unfinished); got != "~=x;~=x;" {
 		t.Errorf("two files without a last line end give %q", got)
 	}
+	if got := produced("\x08\r\x10\r"); got != "~=\x08\r\x10\r;" {
+		t.Errorf("a Protobuf message became %q", got)
+	}
 	const bytes = "\xff\xfea\r\n\xe9"
 	for _, got := range []string{produced(bytes, "--whole"), produced("6 "+bytes, "-f", "%V %v"), produced(bytes+"\x00", "-f", `%v\x00`)} {
 		if got != "~="+bytes+";" {

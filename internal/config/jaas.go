@@ -77,7 +77,7 @@ func (p *jaasParser) at(symbol string) bool {
 		case strings.HasPrefix(p.rest, "/*"):
 			_, p.rest, _ = strings.Cut(p.rest[2:], "*/")
 		case strings.HasPrefix(p.rest, "//"):
-			_, p.rest, _ = strings.Cut(p.rest, "\n")
+			p.rest = strings.TrimLeftFunc(p.rest, func(r rune) bool { return r != '\n' && r != '\r' })
 		default:
 			return strings.HasPrefix(p.rest, symbol) && (symbol != "" || p.rest == "")
 		}
@@ -114,6 +114,9 @@ func (p *jaasParser) word(what string, value bool) string {
 		end = len(p.rest)
 	}
 	word, _, _ := strings.Cut(p.rest[:end], "/*")
+	if !value {
+		word, _, _ = strings.Cut(word, "//")
+	}
 	if p.rest = p.rest[len(word):]; word == "" {
 		p.fail(fmt.Errorf("%s is missing", what))
 	}

@@ -30,6 +30,7 @@ func TestJAAS(t *testing.T) {
 	want := []LoginModule{{"a.Module", map[string]string{"username": "app", "password": "p/*'\"\t;"}}}
 	for _, text := range []string{
 		`a.Module required username="app" password="p/*'\"\t;";`,
+		"a.Module// x\nrequired// y\rusername=app password=\"p/*'\\\"\\t;\";",
 		`a.Module REQUIRED username = 'app' password='p/*\'"\11;' /* password="old" */ ;`,
 		"// username=x\n\"a.Module\" required\n username=app/* y */ // password=x\n password=\"p/*'\\\"\\t;\"",
 	} {

@@ -18,7 +18,7 @@ const (
 
 var (
 	errUTF16  = errors.New("the text starts like UTF-16, but is not valid UTF-16; save it as UTF-8")
-	errOnlyCR = errors.New(`the lines end with CR alone; convert them with tr '\r' '\n'`)
+	errOnlyCR = errors.New(`the lines end with CR alone; convert them with tr '\r' '\n', or use --whole for one record`)
 	errUTF32  = errors.New("the text is in UTF-32; save it as UTF-8")
 )
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"slices"
 )
 
 // Mode is a set of options for NewReader.
@@ -14,7 +15,8 @@ const (
 	// Strict makes bytes that are not UTF-8 an error. Without it, they are passed on unchanged.
 	Strict Mode = 1 << iota
 	// Lines ends each line with "\n": it replaces "\r\n", and completes the last line. A "\r" alone may be
-	// part of a line, so text that has several of them and no "\n" is an error.
+	// part of a line, so text that has several of them and no "\n" is an error. Input without "\n" that has
+	// other control characters is not text, and keeps each "\r".
 	Lines
 )
 
@@ -40,6 +42,7 @@ type reader struct {
 	out     []byte           // decoded, but not yet returned
 	lines   int              // complete lines so far
 	returns int              // how many "\r" the first line has
+	binary  bool             // the first line has control characters that text does not have
 	inLine  bool             // the text so far does not end with a line end
 	heldCR  bool             // the text so far ends with a "\r" that is not in out yet
 	err     error
@@ -127,9 +130,14 @@ func (r *reader) endLines() {
 	}
 	if r.lines == 0 {
 		r.returns += bytes.Count(r.decoded, []byte("\r"))
+		r.binary = r.binary || slices.ContainsFunc(r.decoded, func(c byte) bool { return c < ' ' && c != '\t' && c != '\r' })
 		if r.heldCR {
 			r.returns-- // it has been counted before
 		}
+	}
+	if r.err == io.EOF && r.lines == 0 && r.binary {
+		r.decoded = append(r.decoded, '\n')
+		return
 	}
 	if r.err == io.EOF && r.lines == 0 && r.returns > 1 {
 		r.err = &Error{Line: 1, Err: errOnlyCR}
