@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -23,6 +24,8 @@ type imageBlock struct {
 	variables map[string]string // by name
 	unused    map[string]bool   // the variables that have had no effect so far
 	bitnami   bool
+	reading   reading
+	held      map[string]bool // the sources that the reading leaves out
 
 	settings config.Static
 	sources  map[string]string // where each key was set, for error messages
@@ -32,43 +35,66 @@ const (
 	imageSecrets   = "/etc/kafka/secrets"
 	bitnamiPrefix  = "KAFKA_CFG_"
 	listenerPrefix = "listener.name."
+	imageListeners = "0.0.0.0:9092" // the value of GREGOR_LISTENERS in Gregor's image
 )
 
 var (
-	imageFiles          = []string{"/mnt/shared/config/server.properties", "/bitnami/kafka/config/server.properties"}
+	imageFiles          = []string{"/mnt/shared/config/server.properties", "/bitnami/kafka/config/server.properties", "/opt/bitnami/kafka/config/server.properties"}
 	bitnamiCertificates = []string{"/opt/bitnami/kafka/config/certs", "/bitnami/kafka/config/certs"}
+	// zookeeperAuthorizers apply the same ACLs as StandardAuthorizer, but keep them in ZooKeeper.
+	zookeeperAuthorizers = []string{"kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"}
 )
 
-// readImageBlock returns the settings of the KAFKA_ variables, and of the files that the images read.
-func readImageBlock(environ []string, root string) (*imageBlock, error) {
-	b := &imageBlock{root: root, variables: map[string]string{}, unused: map[string]bool{}, settings: config.Static{}, sources: map[string]string{}}
+// readImageBlock returns the settings of the KAFKA_ variables, and of the files that the images read. ownListeners
+// are those from Gregor's own settings, or "".
+func readImageBlock(environ []string, root, ownListeners string, r reading) (*imageBlock, error) {
+	b := &imageBlock{root: root, variables: map[string]string{}, unused: map[string]bool{}, reading: r, held: map[string]bool{},
+		settings: config.Static{}, sources: map[string]string{}}
 	for _, variable := range environ {
 		if name, value, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "KAFKA_") {
 			b.variables[name], b.unused[name] = value, true
 			b.bitnami = b.bitnami || strings.HasPrefix(name, bitnamiPrefix)
+		} else if name == allowPlaintext {
+			b.variables[name] = value
 		}
 	}
-	if file := b.find(imageFiles, ""); file != "" {
+	if file := b.find(imageFiles, ""); file != "" && !b.holdsBack("", file) {
 		settings, err := textfile.Read(file, config.ParseProperties)
 		if err != nil {
 			return nil, err
 		}
 		for key, value := range settings { // any order
-			b.set(key, value, file)
+			if !b.holdsBack(key, file) {
+				b.set(key, value, file)
+			}
 		}
 	}
 	b.readKeys(false)
-	b.deriveListeners()
+	b.deriveListeners(ownListeners)
 	b.readKeys(true)
+	if r == plainKeys {
+		return b, nil
+	}
+	// Bitnami's image has this default. Without it, the controller's listener would be an open port for clients.
+	const controllers = "controller.listener.names"
+	if b.bitnami && b.settings[controllers] == "" && strings.Contains(b.settings["listeners"], "CONTROLLER://") {
+		b.settings[controllers] = "CONTROLLER"
+	}
+	const authorizer = "authorizer.class.name"
+	if slices.Contains(zookeeperAuthorizers, b.settings[authorizer]) {
+		b.settings[authorizer] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	}
 	if err := b.readStores(); err != nil {
 		return nil, err
 	}
 	return b, b.readBitnamiStores()
 }
 
-// ImageSettings returns the settings that --kafka-env reads, or nil if it would refuse them.
-func ImageSettings(environ []string) config.Static {
-	b, err := readImageBlock(environ, "")
+// ImageSettings returns the settings that --kafka-env reads for a node with this process's environment, or nil if it
+// would refuse them.
+func ImageSettings() config.Static {
+	o := Options{Environ: os.Environ(), DataDir: os.Getenv("GREGOR_DATA_DIR")}
+	b, err := o.imageBlock(config.Static{"listeners": os.Getenv("GREGOR_LISTENERS")})
 	if err != nil {
 		return nil
 	}
@@ -112,8 +138,12 @@ func (b *imageBlock) readKeys(ofListeners bool) {
 			if ofListener {
 				key = listenerPrefix + b.spellListener(rest)
 			}
+			value := b.take(name)
+			if prefix == bitnamiPrefix && b.holdsBack(key, name) {
+				continue
+			}
 			// Compose files leave a variable empty to keep the default.
-			if value := b.take(name); value != "" || prefix != bitnamiPrefix && config.StoredKey(key).Type == config.String {
+			if value != "" || prefix != bitnamiPrefix && config.StoredKey(key).Type == config.String {
 				b.set(key, value, name)
 			}
 		}
@@ -140,20 +170,33 @@ func (b *imageBlock) spellListener(key string) string {
 // addressHost matches the host in NAME://HOST:PORT.
 var addressHost = regexp.MustCompile(`://(\[[^\]]*\]|[^:,]*):`)
 
-// deriveListeners sets the listeners of a block that only says how clients reach the container.
-func (b *imageBlock) deriveListeners() {
-	const host = "KAFKA_ADVERTISED_HOST_NAME" // of older images
-	_, listens := b.settings["listeners"]
-	advertised, source := b.settings["advertised.listeners"], b.sources["advertised.listeners"]
+// deriveListeners sets the listeners of a block that only says how clients reach the container. It keeps those that the
+// operator has chosen in Gregor's own settings, which may be on fewer interfaces or better protected.
+func (b *imageBlock) deriveListeners(own string) {
+	const host, usual = "KAFKA_ADVERTISED_HOST_NAME", "PLAINTEXT://" + imageListeners // the variable of older images
+	if _, listens := b.settings["listeners"]; listens {
+		return
+	}
+	advertised, source, derived := b.settings["advertised.listeners"], b.sources["advertised.listeners"], usual
 	switch {
-	case advertised == "" && b.variables[host] != "" && !listens:
+	case advertised == "" && b.take(host) != "" && !b.holdsBack("advertised.listeners", host):
 		b.set("advertised.listeners", "PLAINTEXT://"+net.JoinHostPort(b.take(host), cmp.Or(b.take("KAFKA_ADVERTISED_PORT"), "9092")), host)
-		b.set("listeners", "PLAINTEXT://0.0.0.0:9092", host)
-	case advertised == "" || listens || !strings.Contains(advertised, "://"):
+		source = b.sources["advertised.listeners"]
+	case !strings.Contains(advertised, "://"):
+		return
 	case strings.HasPrefix(source, "KAFKA_") && !strings.HasPrefix(source, bitnamiPrefix):
-		b.settings["listeners"], b.sources["listeners"] = addressHost.ReplaceAllString(advertised, "://0.0.0.0:"), source
-	default: // Kafka's default
-		b.settings["listeners"], b.sources["listeners"] = "PLAINTEXT://0.0.0.0:9092", source
+		derived = addressHost.ReplaceAllString(advertised, "://0.0.0.0:")
+	}
+	switch {
+	case own != "" && own != imageListeners:
+		b.settings["listeners"] = own
+	case b.reading == plainKeys && !strings.Contains(derived, ","):
+		// Its operator may have published port 9092 under the advertised number.
+		if !strings.HasSuffix(derived, imageListeners) {
+			b.held["the port in KAFKA_ADVERTISED_LISTENERS"] = true
+		}
+	default:
+		b.settings["listeners"], b.sources["listeners"] = derived, source
 	}
 }
 

@@ -47,6 +47,7 @@ func (b *imageBlock) finish(static config.Static, from map[string]string, secure
 			notices = append(notices, problem.Error())
 		}
 	}
+	notices = append(notices, b.heldBackNotices()...)
 	for _, name := range slices.Sorted(maps.Keys(b.unused)) {
 		if name == zookeeperVariable || name == "KAFKA_CFG_ZOOKEEPER_CONNECT" {
 			notices = append(notices, "ignoring "+name+": Gregor needs no ZooKeeper; nodes form one cluster only with --join")
@@ -57,7 +58,10 @@ func (b *imageBlock) finish(static config.Static, from map[string]string, secure
 	return notices, nil
 }
 
-const zookeeperVariable = "KAFKA_ZOOKEEPER_CONNECT"
+const (
+	zookeeperVariable = "KAFKA_ZOOKEEPER_CONNECT"
+	allowPlaintext    = "ALLOW_PLAINTEXT_LISTENER" // of Bitnami's image
+)
 
 // protects reports whether a security protocol uses TLS or logins.
 func protects(protocol string) bool { return usesTLS(protocol) || usesSASL(protocol) }
@@ -80,7 +84,7 @@ func (b *imageBlock) checkAdvertised(l config.Layers, listens []listener, from m
 
 var (
 	// securityVariable matches the variables that have a purpose only if a listener uses TLS or logins.
-	securityVariable = regexp.MustCompile(`^KAFKA_(CFG_)?(SSL_KEYSTORE_(FILENAME|LOCATION|KEY)|SASL_ENABLED_MECHANISMS|CLIENT_(USERS|PASSWORDS)(_FILE)?|CERTIFICATE_PASSWORD|TLS_TYPE)$`)
+	securityVariable = regexp.MustCompile(`^KAFKA_(CFG_)?(SSL_KEYSTORE_(FILENAME|LOCATION|KEY)|SASL_ENABLED_MECHANISMS|CLIENT_(USERS|PASSWORDS)(_FILE)?|BROKER_(USER|PASSWORD)|CERTIFICATE_PASSWORD(_FILE)?|TLS_TYPE)$`)
 	// restrictingVariable matches the variables that restrict clients.
 	restrictingVariable = regexp.MustCompile(`CLIENT_AUTH|AUTHORIZER|SUPER_USER|ALLOW_EVERYONE`)
 )
@@ -91,7 +95,8 @@ func (b *imageBlock) checkProtection(listens []listener) error {
 	for _, name := range slices.Sorted(maps.Keys(b.variables)) {
 		switch value := b.variables[name]; {
 		case value == "":
-		case open && (securityVariable.MatchString(name) || restrictingVariable.MatchString(name) && value == "required"):
+		case open && (securityVariable.MatchString(name) || restrictingVariable.MatchString(name) && value == "required" ||
+			name == allowPlaintext && (strings.EqualFold(value, "no") || strings.EqualFold(value, "false"))):
 			return fmt.Errorf("%s asks for security, but no listener for clients uses TLS or SASL: change the listeners, or remove the variable", name)
 		case b.unused[name] && restrictingVariable.MatchString(name) && value != "none":
 			return fmt.Errorf("%s seems to restrict clients, but is not a setting of Gregor: correct or remove the variable", name)
@@ -129,7 +134,7 @@ func (b *imageBlock) checkUsers(listens []listener) error {
 			}
 		}
 	}
-	for _, name := range []string{"KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS", "KAFKA_CLIENT_PASSWORDS_FILE"} {
+	for _, name := range []string{"KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS", "KAFKA_CLIENT_PASSWORDS_FILE", "KAFKA_BROKER_USER"} {
 		if logins && b.variables[name] != "" {
 			return fmt.Errorf("%s: Gregor does not take users from variables: remove it, %s", name, createUsers)
 		}

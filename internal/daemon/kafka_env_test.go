@@ -28,7 +28,7 @@ func container(t *testing.T, block string, files map[string]string) Options {
 		writeFile(t, root+name, text)
 	}
 	return Options{NodeID: -1, KafkaEnv: true, Insecure: true, DataDir: root + "/data", root: root,
-		Environ: append(strings.Fields(block), "GREGOR_LISTENERS=0.0.0.0:9092")}
+		Environ: strings.Fields("GREGOR_LISTENERS=0.0.0.0:9092 " + block)}
 }
 
 // startContainer starts a node as Run does.
@@ -47,6 +47,8 @@ func TestImageBlocksGiveTheListenersOfTheirImage(t *testing.T) {
 		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092,HOST://[::1]:9092 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT": "PLAINTEXT 0.0.0.0:29092 kafka, HOST 0.0.0.0:9092 ::1",
 		"KAFKA_ADVERTISED_LISTENERS=IN://kafka:29092 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=IN:PLAINTEXT KAFKA_ZOOKEEPER_CONNECT=z:2181":                 "IN 0.0.0.0:29092 kafka",
 		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://:9092 KAFKA_LOG_RETENTION_MS= KAFKA_BROKER_ID=-1":                                                      "PLAINTEXT 0.0.0.0:9092 " + host,
+		"KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093":                                                                                     "PLAINTEXT :9092 ",
+		"GREGOR_LISTENERS=127.0.0.1:9000 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092":                                                        "PLAINTEXT 127.0.0.1:9000 localhost",
 		"KAFKA_ADVERTISED_HOST_NAME=kafka": "PLAINTEXT 0.0.0.0:9092 kafka",
 		// Bitnami's image does not derive the listeners, so its users publish port 9092 under the advertised number.
 		"KAFKA_CFG_ADVERTISED_LISTENERS=PLAINTEXT://localhost:29092": "PLAINTEXT 0.0.0.0:9092 localhost",
@@ -72,11 +74,15 @@ func TestImageBlocksAreRefusedWithTheCause(t *testing.T) {
 		"/scram.conf": `KafkaServer { org.apache.kafka.common.security.scram.ScramLoginModule required; }; Client { x.Digest required; };`,
 	}
 	for block, want := range map[string]string{
-		"KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092":                               "KAFKA_CFG_LISTENERS: all listeners require a login, but a new cluster has no users",
-		"KAFKA_CFG_ADVERTISED_LISTENERS=SASL_SSL://kafka:9092":                     "there is no listener SASL_SSL",
-		"KAFKA_LISTENERS=PLAINTEXT://:9092 KAFKA_ADVERTISED_LISTENERS=OUT://a:1":   "KAFKA_ADVERTISED_LISTENERS: there is no listener OUT",
-		"KAFKA_CLIENT_USERS=ann KAFKA_CFG_NODE_ID=0":                               "KAFKA_CLIENT_USERS asks for security",
-		"KAFKA_SSL_KEYSTORE_FILENAME=k.jks":                                        "KAFKA_SSL_KEYSTORE_FILENAME asks for security",
+		"KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092":                             "KAFKA_CFG_LISTENERS: all listeners require a login, but a new cluster has no users",
+		"KAFKA_CFG_ADVERTISED_LISTENERS=SASL_SSL://kafka:9092":                   "there is no listener SASL_SSL",
+		"KAFKA_LISTENERS=PLAINTEXT://:9092 KAFKA_ADVERTISED_LISTENERS=OUT://a:1": "KAFKA_ADVERTISED_LISTENERS: there is no listener OUT",
+		"KAFKA_CLIENT_USERS=ann KAFKA_CFG_NODE_ID=0":                             "KAFKA_CLIENT_USERS asks for security",
+		"KAFKA_SSL_KEYSTORE_FILENAME=k.jks":                                      "KAFKA_SSL_KEYSTORE_FILENAME asks for security",
+		"ALLOW_PLAINTEXT_LISTENER=no":                                            "ALLOW_PLAINTEXT_LISTENER asks for security",
+		"ALLOW_PLAINTEXT_LISTENER=yes":                                           "",
+		"KAFKA_BROKER_USER=ann":                                                  "KAFKA_BROKER_USER asks for security",
+		"KAFKA_CFG_LISTENERS=SASL_SSL://:9092,CONTROLLER://:9093 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT": "all listeners require a login",
 		"KAFKA_AUTHORIZER_CLASS=x":                                                 "KAFKA_AUTHORIZER_CLASS seems to restrict clients",
 		"KAFKA_OPTS=-Djava.security.auth.login.config=/plain.conf":                 "asks for logins",
 		mixed + "KAFKA_OPTS=-Djava.security.auth.login.config=/plain.conf":         "does not take users",
@@ -95,9 +101,11 @@ func TestImageBlocksAreRefusedWithTheCause(t *testing.T) {
 			t.Errorf("%s:\ngot %v, want %q", block, err, want)
 		}
 	}
-	mounted := container(t, "", map[string]string{imageFiles[0]: "listeners=SASL_SSL://:9092\n"})
-	if _, _, err := mounted.Resolve(); err == nil || !strings.Contains(err.Error(), "server.properties: all listeners require a login") {
-		t.Errorf("a mounted file gives %v", err)
+	for _, file := range imageFiles {
+		mounted := container(t, "", map[string]string{file: "listeners=SASL_SSL://:9092\n"})
+		if _, _, err := mounted.Resolve(); err == nil || !strings.Contains(err.Error(), "server.properties: all listeners require a login") {
+			t.Errorf("a mounted file gives %v", err)
+		}
 	}
 }
 
@@ -110,6 +118,47 @@ func TestNodeWithDataStillStartsWithItsBlock(t *testing.T) {
 	if _, notices, _ := o.Resolve(); !strings.Contains(fmt.Sprint(notices), "KAFKA_CLIENT_USERS asks for security") {
 		t.Errorf("notices: %q", notices)
 	}
+	if err := produce(t, startContainer(t, o)); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestUpgradeDoesNotChangeWhatABlockMeans(t *testing.T) {
+	o := container(t, "KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", nil)
+	if err := startContainer(t, o).Close(); err != nil {
+		t.Fatal(err)
+	}
+	resolve := func(block string) string {
+		o.Environ = container(t, block, nil).Environ
+		static, notices, err := o.Resolve()
+		return fmt.Sprintf("listeners=%s retention=%s %v %q", static["listeners"], static["log.retention.hours"], err, notices)
+	}
+	const short = "KAFKA_CFG_LOG_RETENTION_HOURS=1 "
+	if got := resolve(short); !strings.Contains(got, "retention=1 ") {
+		t.Errorf("a node of this release: %s", got)
+	}
+	if err := os.Remove(filepath.Join(o.DataDir, wholeBlockFile)); err != nil { // as an earlier release left it
+		t.Fatal(err)
+	}
+	for block, want := range map[string]string{
+		short:                                 `retention= <nil> ["ignoring KAFKA_CFG_LOG_RETENTION_HOURS, as this node always has: to apply it, rename it to KAFKA_LOG_RETENTION_HOURS"]`,
+		short + "KAFKA_LOG_RETENTION_HOURS=2": "retention=2 <nil>",
+		short + "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092":                  "listeners=SASL_PLAINTEXT://:9092 retention= <nil>",
+		"KAFKA_CFG_NUM_PARTITIONS=many KAFKA_CFG_LISTENERS=PLAINTEXT://:9094": "listeners=0.0.0.0:9092 retention= <nil>",
+		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:29092":              `listeners=0.0.0.0:9092 retention= <nil> ["ignoring the port`,
+		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092":               "listeners=0.0.0.0:9092 retention= <nil> []",
+		"KAFKA_ADVERTISED_LISTENERS=SSL://localhost:9093":                     "listeners=SSL://0.0.0.0:9093 ",
+		"KAFKA_CFG_ADVERTISED_LISTENERS=SSL://localhost:9093":                 "there is no listener SSL",
+	} {
+		if got := resolve(block); !strings.Contains(got, want) {
+			t.Errorf("%s:\ngot %s\nwant %s", block, got, want)
+		}
+	}
+}
+
+func TestBlockWithAnAuthorizerThatAllowsEveryoneWorks(t *testing.T) {
+	o := container(t, `KAFKA_LISTENERS=INTERNAL://127.0.0.1:0 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=INTERNAL:PLAINTEXT KAFKA_INTER_BROKER_LISTENER_NAME=INTERNAL
+		KAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true`, nil)
 	if err := produce(t, startContainer(t, o)); err != nil {
 		t.Error(err)
 	}

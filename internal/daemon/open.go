@@ -95,6 +95,11 @@ func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, l
 				"on the network, or listen on a loopback address such as 127.0.0.1:9092", strings.Join(open, ", "))
 		}
 	}
+	if c.KafkaEnv && !formatted {
+		if err := markWholeBlock(c.FS, c.Dir); err != nil {
+			return err
+		}
+	}
 	d.node, err = node.Open(o)
 	if err != nil {
 		return explainLock(err, c.Dir)

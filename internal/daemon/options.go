@@ -107,7 +107,7 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 	}
 	var block *imageBlock
 	if o.KafkaEnv {
-		if block, err = readImageBlock(o.Environ, o.root); err != nil {
+		if block, err = o.imageBlock(static); err != nil {
 			return nil, nil, err
 		}
 		maps.Copy(static, block.settings)
@@ -172,7 +172,7 @@ func (o Options) imageAsksForSecurity() bool {
 	if !o.KafkaEnv {
 		return false
 	}
-	block, err := readImageBlock(o.Environ, o.root)
+	block, err := readImageBlock(o.Environ, o.root, "", wholeBlock)
 	return err != nil || block.listens(protects)
 }
 

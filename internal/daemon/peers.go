@@ -47,7 +47,8 @@ func (d *Daemon) newPeerLink(l config.Layers, listens []listener, kafkaEnv bool)
 		}
 	}
 	// The block of a single Kafka broker has to name a listener for other brokers, although there are none.
-	if kafkaEnv && internal.protocol == protocolSSL && len(l.List("join")) == 0 && l.String("authorizer.class.name") == "" {
+	unrestricted := l.String("authorizer.class.name") == "" || l.Bool("allow.everyone.if.no.acl.found")
+	if kafkaEnv && !usesSASL(internal.protocol) && len(l.List("join")) == 0 && unrestricted {
 		return link, nil
 	}
 	if strings.EqualFold(internal.name, l.String("inter.broker.listener.name")) || l.String("security.inter.broker.protocol") != protocolPlaintext || len(l.List("join")) > 0 {
