@@ -201,11 +201,7 @@ func (s *session) printAlteredTopics(topics []admin.Topic, a alteration, moves [
 		}
 		all = append(all, one)
 	}
-	var result any = all
-	if len(all) == 1 {
-		result = all[0]
-	}
-	return s.print(result, func(w *strings.Builder) error {
+	text := func(w *strings.Builder) error {
 		for _, t := range all {
 			a.write(w, t)
 		}
@@ -213,7 +209,11 @@ func (s *session) printAlteredTopics(topics []admin.Topic, a alteration, moves [
 			return movesTable(moves).write(w)
 		}
 		return nil
-	})
+	}
+	if len(all) == 1 {
+		return s.print(all[0], text)
+	}
+	return s.print(all, text)
 }
 
 func (a alteration) write(w *strings.Builder, t alteredTopic) {
