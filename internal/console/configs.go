@@ -68,7 +68,8 @@ func (c *call) settings(of admin.Resource, lookUp func(string) *config.Key) (Lis
 	configs, err := brokers.Configs(c.ctx, of)
 	return whole(convert(configs, func(e *admin.Config) Setting {
 		s := Setting{Key: e.Key, Value: e.Value, Default: e.Default, Set: e.Source == "topic" || e.Source == "group",
-			Source: e.Source, Type: e.Type, Subject: subjectOfConfig(e.Key), Doc: e.Doc, ReadOnly: e.ReadOnly}
+			Source: e.Source, Type: e.Type, Subject: subjectOfConfig(e.Key), Doc: e.Doc, ReadOnly: e.ReadOnly,
+			Secret: e.Sensitive}
 		if e.Value != nil {
 			s.Text = monitor.ConfigText(e.Key, *e.Value)
 		}
@@ -87,7 +88,7 @@ func (c *call) changeConfig(change *ConfigChange) (Change, error) {
 	if err != nil {
 		return Change{}, err
 	}
-	result, err := c.changeSettings(admin.TopicResource(t.Name), change)
+	result, err := c.changeSettings(admin.TopicResource(t.Name), change, noSecrets)
 	command := []string{"topic", "alter", t.Name}
 	for _, key := range slices.Sorted(maps.Keys(change.Config)) {
 		if value := change.Config[key]; value == nil {
@@ -107,23 +108,32 @@ func (c *call) changeGroupConfig(change *ConfigChange) (Change, error) {
 	if err := c.need(auth.AlterConfigs, auth.Group, name); err != nil {
 		return Change{}, err
 	}
-	result, err := c.changeSettings(admin.GroupResource(name), change)
-	set, unset := []string{"config", "set", "--group", name}, []string{"config", "unset", "--group", name}
+	result, err := c.changeSettings(admin.GroupResource(name), change, noSecrets)
+	result.Command = configCommand(change, noSecrets, "--group", name)
+	return result, err
+}
+
+func noSecrets(string) bool { return false }
+
+// configCommand returns the commands that make a change. flags select the resource.
+func configCommand(change *ConfigChange, secret func(key string) bool, flags ...string) string {
+	set, unset := append([]string{"config", "set"}, flags...), append([]string{"config", "unset"}, flags...)
 	for _, key := range slices.Sorted(maps.Keys(change.Config)) {
 		if value := change.Config[key]; value == nil {
 			unset = append(unset, key)
+		} else if secret(key) {
+			set = append(set, key+"=VALUE")
 		} else {
 			set = append(set, key+"="+*value)
 		}
 	}
-	commands := slices.DeleteFunc([][]string{set, unset}, func(words []string) bool { return len(words) == 4 })
-	result.Command = strings.Join(convert(commands, func(words *[]string) string { return diagnose.Command(*words...) }), " && ")
-	return result, err
+	commands := slices.DeleteFunc([][]string{set, unset}, func(words []string) bool { return len(words) == 2+len(flags) })
+	return strings.Join(convert(commands, func(words *[]string) string { return diagnose.Command(*words...) }), " && ")
 }
 
 // changeSettings changes configs. In a dry run, the brokers only validate the changes. The caller must fill in the
-// Command field of the result.
-func (c *call) changeSettings(of admin.Resource, change *ConfigChange) (Change, error) {
+// Command field of the result, which does not repeat the values of secret keys.
+func (c *call) changeSettings(of admin.Resource, change *ConfigChange, secret func(key string) bool) (Change, error) {
 	if len(change.Config) == 0 {
 		return Change{}, invalid("config", "missing config: give at least one key")
 	}
@@ -131,7 +141,9 @@ func (c *call) changeSettings(of admin.Resource, change *ConfigChange) (Change, 
 	result := c.change("", "")
 	for _, key := range slices.Sorted(maps.Keys(change.Config)) {
 		value, effect := change.Config[key], " goes back to its default. "
-		if changes = append(changes, admin.ConfigChange{Key: key, Value: value}); value != nil {
+		if changes = append(changes, admin.ConfigChange{Key: key, Value: value}); value != nil && secret(key) {
+			effect = " gets a new value. "
+		} else if value != nil {
 			effect = " becomes " + monitor.ConfigText(key, *value) + ". "
 		}
 		result.Effect = diagnose.Clip(result.Effect+key+effect, maxMessage)

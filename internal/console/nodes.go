@@ -19,7 +19,7 @@ func (c *call) nodes() (Nodes, error) {
 	if err != nil {
 		return Nodes{}, err
 	}
-	all := Nodes{Items: nodesOf(v), Leaders: leadersOf(v), Summary: v.Resilience()}
+	all := Nodes{Items: nodesOf(v), Leaders: leadersOf(v), Summary: v.Resilience(), OneReplica: withOneReplica(v)}
 	down, behind := 0, 0
 	for _, n := range all.Items {
 		down, behind = down+count(n.State != string(admin.Serving)), behind+count(n.OutOfSync > 0)
@@ -44,6 +44,15 @@ func (c *call) nodes() (Nodes, error) {
 		}
 	}
 	return all, nil
+}
+
+// withOneReplica returns the value of Nodes.OneReplica. Internal topics come last.
+func withOneReplica(v *monitor.View) []string {
+	topics := keep(v.Topics, func(t *diagnose.Topic) bool {
+		return len(v.Nodes) > 1 && slices.ContainsFunc(t.Partitions, func(p diagnose.Partition) bool { return len(p.Replicas) == 1 })
+	})
+	sorting.Stable(topics, func(a, b diagnose.Topic) int { return count(a.Internal) - count(b.Internal) })
+	return convert(topics[:min(len(topics), 20)], func(t *diagnose.Topic) string { return t.Name })
 }
 
 func nodesOf(v *monitor.View) []Node {

@@ -135,6 +135,8 @@ type Nodes struct {
 	// Leaders shows which nodes lead the partitions of the 20 largest topics.
 	Leaders     []TopicLeaders `json:"leaders"`
 	JoinCommand string         `json:"join_command"` // how to add a node; empty for non-Gregor clusters
+	// OneReplica lists up to 20 topics that have a partition with one replica, although there are several nodes.
+	OneReplica []string `json:"one_replica"`
 }
 
 // Node is a broker.

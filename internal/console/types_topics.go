@@ -83,21 +83,22 @@ type TopicChange struct {
 	Partitions int `json:"partitions"` // the new total
 }
 
-// Setting is one config of a topic or a group.
+// Setting is one config of a topic, a group or a node.
 type Setting struct {
 	Key      string  `json:"key"`
 	Value    *string `json:"value"`
 	Text     string  `json:"text"` // the value in human-readable form, such as "7 days"
 	Default  *string `json:"default"`
-	Set      bool    `json:"set"`     // the value was set for this topic or group
+	Set      bool    `json:"set"`     // the value was set for this topic, group or node
 	Source   string  `json:"source"`  // topic, group, broker, broker-defaults, start or default
 	Type     string  `json:"type"`    // such as long, boolean or list
 	Subject  string  `json:"subject"` // such as Retention, Durability or Other
 	Doc      string  `json:"doc"`
-	ReadOnly bool    `json:"read_only"`
+	ReadOnly bool    `json:"read_only"` // it cannot change while the node runs
+	Secret   bool    `json:"secret"`    // the cluster does not reveal the value
 }
 
-// ConfigChange changes configs of a topic or a group.
+// ConfigChange changes configs of a topic, a group, a node or all nodes.
 type ConfigChange struct {
 	Config map[string]*string `json:"config"` // null restores the default
 }
@@ -336,4 +337,23 @@ type ReplayLine struct {
 	Topics  []string `json:"topics"`   // the topics that the copies are written to
 	Done    bool     `json:"done,omitempty"`
 	Error   *Error   `json:"error,omitempty"`
+}
+
+// Replication changes the number of a topic's replicas.
+type Replication struct {
+	Replicas int `json:"replicas"` // of each partition
+}
+
+// Assignment moves the replicas of a partition.
+type Assignment struct {
+	Nodes []int32 `json:"nodes"` // the first is the preferred leader
+}
+
+// Move is a partition whose replicas are being moved.
+type Move struct {
+	Partition int32   `json:"partition"`
+	Adding    []int32 `json:"adding"`   // the nodes that are getting a replica
+	Removing  []int32 `json:"removing"` // the nodes that lose theirs once the new ones are in sync
+	// Copied is the size of the smallest new replica as a share of the leader's, from 0 to 1.
+	Copied *float64 `json:"copied"`
 }

@@ -229,10 +229,23 @@ func (w *auditWalk) nodes() {
 	w.next("moved replicas of e")
 	w.until("GET /v1/topics/e/partitions", fmt.Sprintf(`"replicas":[%d,%d]`, 1-leader, leader))
 	w.change("POST /v1/leaders/elect?topic=e", "", "elected leaders for e")
-	w.change("DELETE /v1/topics/e", "", "deleted e")
+	w.change("PUT /v1/topics/e/replicas", `{"replicas":1}`, "moved replicas of e")
+	w.change("PUT /v1/topics/e/partitions/0/replicas", `{"nodes":[0]}`, "moved replicas of e")
+	w.until("GET /v1/topics/e/partitions", `"replicas":[0]`)
+	w.change("PATCH /v1/nodes/0/config", `{"config":{"log.retention.ms":"60000000"}}`, "changed the configs of node 0")
+	w.change("PATCH /v1/cluster/config", `{"config":{"log.retention.ms":"60000000"}}`, "changed the configs of the cluster")
 	if err := second.Close(); err != nil {
 		w.t.Fatal(err)
 	}
+	w.until("GET /v1/nodes/1", `"state":"fenced"`)
+	var stuck kadm.AlterPartitionAssignmentsReq
+	stuck.Assign("e", 0, []int32{1})
+	if _, err := kadm.NewClient(w.kafka()).AlterPartitionAssignments(w.t.Context(), stuck); err != nil {
+		w.t.Fatal(err)
+	}
+	w.next("moved replicas of e")
+	w.change("DELETE /v1/topics/e/moves", "", "moved replicas of e")
+	w.change("DELETE /v1/topics/e", "", "deleted e")
 	w.change("DELETE /v1/nodes/1", "", "removed node 1")
 }
 

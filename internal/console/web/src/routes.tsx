@@ -99,6 +99,7 @@ const routes: Route[] = [
     crumbs: (n) => [`node ${n}`],
     load: (_, n) => fetched(path`/v1/nodes/${n}`),
   },
+  { path: '/nodes/:id/config', page: (n) => <NodePage id={n} config />, crumbs: (n) => [`node ${n}`] },
   { path: '/transactions', page: () => <Transactions />, load: () => listed('/v1/transactions') },
   { path: '/access', page: () => <Access /> },
   { path: '/access/:user', page: (u) => <UserPage name={u} />, load: (_, u) => fetched(path`/v1/users/${u}`) },

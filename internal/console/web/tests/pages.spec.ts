@@ -39,6 +39,10 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
   ['connector form', '/connectors/web-clicks?do=edit', 'The kind of records to generate.'],
   ['nodes', '/nodes', '3 of 3 vote'],
   ['node', '/nodes/1', 'partitions that it leads'],
+  ['node configuration', '/nodes/1/config?q=log.ret', 'Can change while the node runs'],
+  ['replicas', '/topics/payments/partitions?do=replicas', 'gregor topic alter payments -r'],
+  ['move', '/topics/payments/partitions?move=0', 'gregor partition move payments:0'],
+  ['new user', '/access?do=user', 'New user'],
   ['transactions', '/transactions', 'read_committed'],
   ['access', '/access', 'May do everything'],
   ['user', '/access/ann', 'read=orders'],
@@ -47,6 +51,12 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
   ['audit', '/audit', 'What happened'],
 ]
 
+/** overflow returns by how many pixels the page, or the dialog on it, is too wide. */
+function overflow() {
+  const boxes = [document.documentElement, ...document.querySelectorAll('dialog, dialog .body')]
+  return Math.max(...boxes.map((box) => box.scrollWidth - box.clientWidth))
+}
+
 for (const [name, path, text] of pages) {
   test(name, async ({ page }, info) => {
     await page.goto(path)
@@ -54,10 +64,15 @@ for (const [name, path, text] of pages) {
     await expect(page.getByRole('status', { name: 'Loading' })).toHaveCount(0)
     await expectAccessible(page)
     await page.screenshot({ path: info.outputPath('page.png') })
-    await page.setViewportSize({ width: 720, height: 450 }) // 200% zoom
-    await expect
-      .poll(() => page.evaluate(() => document.documentElement.scrollWidth), 'the width of the page')
-      .toBe(720)
+    // 200% zoom, and a phone
+    for (const [width, height] of [
+      [720, 450],
+      [390, 844],
+    ]) {
+      await page.setViewportSize({ width, height })
+      await expect.poll(() => page.evaluate(overflow), `the overflow at ${width} px`).toBe(0)
+    }
+    await page.screenshot({ path: info.outputPath('phone.png') })
   })
 }
 

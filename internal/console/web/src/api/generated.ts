@@ -1,5 +1,9 @@
 // Generated from the Go types by "make console". Do not edit.
 
+export interface Assignment {
+  nodes: number[]
+}
+
 export interface AuditEntry {
   id: string
   time: string
@@ -260,6 +264,13 @@ export interface Member {
   partitions: number
 }
 
+export interface Move {
+  partition: number
+  adding: number[]
+  removing: number[]
+  copied: number | null
+}
+
 export interface MovedOffset {
   partition: number
   from: string | null
@@ -336,6 +347,7 @@ export interface Nodes {
   quorum: Quorum | null
   leaders: TopicLeaders[]
   join_command: string
+  one_replica: string[]
 }
 
 export interface OffsetMove {
@@ -485,6 +497,10 @@ export interface ReplayLine {
   error?: Error
 }
 
+export interface Replication {
+  replicas: number
+}
+
 export interface Request {
   method: string
   path: string
@@ -537,6 +553,7 @@ export interface Setting {
   subject: string
   doc: string
   read_only: boolean
+  secret: boolean
 }
 
 export interface Subject {

@@ -8,10 +8,11 @@ import { Chart, Spark, useSeries } from '../parts/chart'
 import { Command } from '../parts/command'
 import { ChangeDialog, Dialog, Opener, openDialog } from '../parts/dialog'
 import { Menu } from '../parts/menu'
-import { Figure, Head, Meter, Section } from '../parts/page'
-import { Await } from '../parts/state'
+import { Figure, Head, Meter, Section, Tabs } from '../parts/page'
+import { Await, Note } from '../parts/state'
 import { More, Table } from '../parts/table'
 import { Traffic } from './overview'
+import { Settings } from './topic-config'
 
 const toneOf = (n: Node) => (n.state !== 'serving' ? 'bad' : n.out_of_sync ? 'warn' : '')
 
@@ -63,6 +64,7 @@ export function NodesPage() {
               ]}
             />
           </Head>
+          <OneReplica topics={nodes.one_replica} />
           {nodes.items.length > 12 ? (
             <NodeRows nodes={nodes.items} />
           ) : (
@@ -99,6 +101,31 @@ export function NodesPage() {
         </>
       )}
     </Await>
+  )
+}
+
+function OneReplica({ topics }: { topics: string[] }) {
+  const admin = useSession().can('alter')
+  if (topics.length === 0) return null
+  const to = (topic: string) => path`/topics/${topic}/partitions` + (admin ? '?do=replicas' : '')
+  const action = admin && (
+    <Link className="button small" to={to(topics[0])}>
+      Add replicas…
+    </Link>
+  )
+  return (
+    <Note action={action}>
+      <b>One replica only:</b>{' '}
+      {topics.map((topic, i) => (
+        <Fragment key={topic}>
+          {i > 0 && ', '}
+          <Link className="strong accent" to={to(topic)}>
+            {topic}
+          </Link>
+        </Fragment>
+      ))}
+      . A partition with one replica is offline while its node is down.
+    </Note>
   )
 }
 
@@ -325,7 +352,7 @@ function describeFully(n: Node) {
   return `${describe(n)}.${n.controller ? ' It is the active controller.' : ''}${certificate}`
 }
 
-export function NodePage({ id }: { id: string }) {
+export function NodePage({ id, config }: { id: string; config?: boolean }) {
   const session = useSession()
   const dialog = useParam('do')
   return (
@@ -341,21 +368,15 @@ export function NodePage({ id }: { id: string }) {
               ]}
             />
           </Head>
-          <div className="figures">
-            <Figure value={f.exact(n.leaders)} label="partitions that it leads" />
-            <Figure value={f.exact(n.replicas)} label="replicas" />
-            <Figure value={f.exact(n.out_of_sync)} label="out of sync" tone={n.out_of_sync ? 'warn' : ''} />
-            <Figure value={f.bytes(n.size)} label="in its logs" />
-            {n.memory_used !== null && <Figure value={f.bytes(n.memory_used)} label="of memory" />}
-            {n.connections !== null && <Figure value={f.exact(n.connections)} label="connections" />}
-          </div>
-          <Traffic now={n} node={n.id} />
-          {session.has('stats') && (
-            <div className="wide">
-              <Cpu node={n} />
-              <Disk nodes={[n]} node={n.id} />
-            </div>
+          {session.may.includes('describe_configs') && (
+            <Tabs
+              tabs={[
+                { to: `/nodes/${n.id}`, label: 'Activity' },
+                { to: `/nodes/${n.id}/config`, label: 'Configuration' },
+              ]}
+            />
           )}
+          {config ? <Settings kind="node" name={id} may={session.may} /> : <Activity node={n} />}
           {dialog === 'drain' && (
             <Dialog title={`Drain ${n.name}`}>
               <p>
@@ -378,6 +399,29 @@ export function NodePage({ id }: { id: string }) {
         </>
       )}
     </Await>
+  )
+}
+
+function Activity({ node: n }: { node: Node }) {
+  const session = useSession()
+  return (
+    <>
+      <div className="figures">
+        <Figure value={f.exact(n.leaders)} label="partitions that it leads" />
+        <Figure value={f.exact(n.replicas)} label="replicas" />
+        <Figure value={f.exact(n.out_of_sync)} label="out of sync" tone={n.out_of_sync ? 'warn' : ''} />
+        <Figure value={f.bytes(n.size)} label="in its logs" />
+        {n.memory_used !== null && <Figure value={f.bytes(n.memory_used)} label="of memory" />}
+        {n.connections !== null && <Figure value={f.exact(n.connections)} label="connections" />}
+      </div>
+      <Traffic now={n} node={n.id} />
+      {session.has('stats') && (
+        <div className="wide">
+          <Cpu node={n} />
+          <Disk nodes={[n]} node={n.id} />
+        </div>
+      )}
+    </>
   )
 }
 

@@ -4,7 +4,7 @@ import type { List, Setting, TopicDetail } from '../api/types'
 import { parseDuration } from '../lib/format'
 import { path, useParam } from '../lib/router'
 import { ChangeDialog } from '../parts/dialog'
-import { Filter, Input, Labelled, matches, Select } from '../parts/form'
+import { Choice, Filter, Input, Labelled, matches, Select } from '../parts/form'
 import { Section } from '../parts/page'
 import { Await, NothingFound } from '../parts/state'
 
@@ -16,6 +16,8 @@ const allSubjects = [
   'Segments',
   'Delivery',
   'Dead letters',
+  'Can change while the node runs',
+  'Read when the node starts',
   'Other',
 ]
 
@@ -27,6 +29,8 @@ const sources: Record<string, string> = {
   start: "set in the node's startup settings",
 }
 
+type Kind = 'topic' | 'group' | 'node'
+
 interface Edit {
   setting: Setting
   reset: boolean
@@ -36,11 +40,14 @@ export function Configuration({ topic }: { topic: TopicDetail }) {
   return <Settings kind="topic" name={topic.name} may={topic.may} />
 }
 
-/** Settings lists the configs of a topic or a group, and lets the user change them. */
-export function Settings({ kind, name, may }: { kind: 'topic' | 'group'; name: string; may: string[] }) {
+/** Settings lists the configs of a topic, a group or a node, and lets the user change them. */
+export function Settings({ kind, name, may }: { kind: Kind; name: string; may: string[] }) {
   const to = path`/v1/${`${kind}s`}/${name}/config`
-  const subjects = [`Set for this ${kind}`, ...allSubjects]
-  const subjectOf = (s: Setting) => (s.set ? subjects[0] : subjects.includes(s.subject) ? s.subject : 'Other')
+  const subjects = [`Set for this ${kind}`, 'Set for all nodes', 'Set at the start', ...allSubjects]
+  const subjectOf = (s: Setting) => {
+    const level = kind === 'node' ? ['broker', 'broker-defaults', 'start'].indexOf(s.source) : s.set ? 0 : -1
+    return subjects[level] ?? (subjects.includes(s.subject) ? s.subject : 'Other')
+  }
   const filter = useParam('q')
   const [edit, setEdit] = useState<Edit>()
   const editable = useSession().can('alter_configs', may)
@@ -61,13 +68,18 @@ export function Settings({ kind, name, may }: { kind: 'topic' | 'group'; name: s
                       {shown
                         .filter((s) => subjectOf(s) === subject)
                         .map((s) => (
-                          <Row key={s.key} setting={s} edit={editable && !s.read_only && setEdit} />
+                          <Row
+                            key={s.key}
+                            kind={kind}
+                            setting={s}
+                            edit={editable && !s.read_only && !s.secret && setEdit}
+                          />
                         ))}
                     </tbody>
                   </table>
                 </Section>
               ))}
-            {edit && <EditSetting {...edit} to={to} close={() => setEdit(undefined)} />}
+            {edit && <EditSetting {...edit} node={kind === 'node' && name} to={to} close={() => setEdit(undefined)} />}
           </div>
         )
       }}
@@ -75,7 +87,7 @@ export function Settings({ kind, name, may }: { kind: 'topic' | 'group'; name: s
   )
 }
 
-function Row({ setting, edit }: { setting: Setting; edit: false | ((edit: Edit) => void) }) {
+function Row({ kind, setting, edit }: { kind: Kind; setting: Setting; edit: false | ((edit: Edit) => void) }) {
   const button = (label: string, reset: boolean) =>
     edit && (
       <button
@@ -93,12 +105,17 @@ function Row({ setting, edit }: { setting: Setting; edit: false | ((edit: Edit) 
         <code>{setting.key}</code>
         <p>{setting.doc}</p>
       </td>
-      <td className="prose" style={{ width: '24%' }}>
-        <span className={setting.set ? 'strong' : ''}>{setting.text || 'none'}</span>
-        <p>{sources[setting.source] ?? 'default'}</p>
+      <td className="prose current">
+        <span className={setting.set ? 'strong' : ''}>
+          {setting.secret && setting.source !== 'default' ? 'hidden' : setting.text || 'none'}
+        </span>
+        <p>
+          {sources[setting.source] ?? 'default'}
+          {kind === 'node' && setting.read_only && '; a change needs a restart'}
+        </p>
       </td>
-      <td className="prose num" style={{ width: 120 }}>
-        {setting.set && button('Reset', true)}
+      <td className="prose num edit">
+        {(setting.set || (kind === 'node' && setting.source === 'broker-defaults')) && button('Reset', true)}
         {button('Edit', false)}
       </td>
     </tr>
@@ -114,8 +131,15 @@ function plainValue(key: string, text: string) {
   return String((key.endsWith('.ms') ? parseDuration(text) : undefined) ?? text.trim())
 }
 
-function EditSetting({ setting, reset, to, close }: Edit & { to: string; close: () => void }) {
+function EditSetting({
+  setting,
+  reset,
+  node,
+  to,
+  close,
+}: Edit & { node: string | false; to: string; close: () => void }) {
   const { key } = setting
+  const [scope, setScope] = useState(node && setting.source === 'broker-defaults' ? 'all' : 'one')
   const [text, setText] = useState(setting.value ?? '')
   const example = key.endsWith('.ms')
     ? ' You can write 3 days or 90 min.'
@@ -128,7 +152,7 @@ function EditSetting({ setting, reset, to, close }: Edit & { to: string; close: 
       title={`${reset ? 'Reset' : 'Change'} ${key}`}
       label={reset ? 'Use the default' : 'Change the setting'}
       method="PATCH"
-      path={to}
+      path={scope === 'all' ? '/v1/cluster/config' : to}
       body={body}
       close={close}
       report={`${key} is changed.`}
@@ -148,6 +172,17 @@ function EditSetting({ setting, reset, to, close }: Edit & { to: string; close: 
             <Input first mono value={text} set={setText} onFocus={(e) => e.target.select()} />
           )}
         </Labelled>
+      )}
+      {node && !reset && (
+        <Choice
+          label="Applies to"
+          value={scope}
+          set={setScope}
+          options={[
+            ['one', `Node ${node}`],
+            ['all', 'All nodes'],
+          ]}
+        />
       )}
     </ChangeDialog>
   )

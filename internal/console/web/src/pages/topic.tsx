@@ -1,21 +1,22 @@
-import { Copy, History, Plus, Scissors, Send, Trash2 } from 'lucide-react'
+import { Copy, History, Layers2, Plus, Scissors, Send, Trash2 } from 'lucide-react'
 import { useState } from 'react'
 import { useList, useLive, useSession } from '../api/client'
 import type { Delayed, List, Partition, Reader, Rule, Setting, TopicDetail } from '../api/types'
 import * as f from '../lib/format'
 import { useKeys } from '../lib/keys'
-import { go, Link, path, useParam, withParams } from '../lib/router'
+import { go, Link, path, setParams, useParam, withParams } from '../lib/router'
 import { ChangeDialog, Opener, openDialog } from '../parts/dialog'
 import { Input, Labelled } from '../parts/form'
 import { Menu } from '../parts/menu'
 import { Head, Meter, Section, Tabs } from '../parts/page'
 import { Await, Empty } from '../parts/state'
-import { type Column, Table } from '../parts/table'
+import { type Column, RowButton, Table } from '../parts/table'
 import { Rules } from './access-rules'
 import { GroupState } from './groups'
 import { Messages } from './messages'
 import { Produce } from './produce'
 import { Configuration } from './topic-config'
+import { ChangeReplicas, MovePartition, Moves } from './topic-replicas'
 
 function describe(t: TopicDetail) {
   const retention =
@@ -86,6 +87,11 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
           label="More actions"
           items={[
             can('alter') && { label: 'Add partitions…', icon: Plus, run: openDialog('partitions') },
+            session.can('alter') && {
+              label: 'Change the number of replicas…',
+              icon: Layers2,
+              run: openDialog('replicas'),
+            },
             !session.read_only && {
               label: 'New topic like this one…',
               icon: Copy,
@@ -114,6 +120,7 @@ function Dialogs({ topic, tab }: { topic: TopicDetail; tab: string }) {
     <>
       {dialog === 'produce' && tab !== '' && <Produce topic={topic} />}
       {dialog === 'partitions' && <AddPartitions topic={topic} />}
+      {dialog === 'replicas' && <ChangeReplicas topic={topic} />}
       {dialog === 'trim' && <Trim topic={topic} />}
       {dialog === 'elect' && (
         <ChangeDialog
@@ -193,7 +200,7 @@ function Replicas({ partition: p }: { partition: Partition }) {
   )
 }
 
-const partitionColumns = (topic: TopicDetail, most: number): Column<Partition>[] => [
+const partitionColumns = (topic: TopicDetail, most: number, movable: boolean): (Column<Partition> | false)[] => [
   {
     title: 'Partition',
     className: 'num strong',
@@ -216,34 +223,46 @@ const partitionColumns = (topic: TopicDetail, most: number): Column<Partition>[]
       p.leader < 0 ? <span className="state bad">none</span> : <Link to={`/nodes/${p.leader}`}>node {p.leader}</Link>,
   },
   { title: 'Replicas', className: 'muted', cell: (p) => <Replicas partition={p} /> },
-  { title: 'First offset', className: 'num muted', cell: (p) => f.known(p.start, f.exact) },
-  { title: 'Next offset', className: 'num muted', cell: (p) => f.known(p.end, f.exact) },
+  { title: 'First offset', className: 'num muted roomy', cell: (p) => f.known(p.start, f.exact) },
+  { title: 'Next offset', className: 'num muted roomy', cell: (p) => f.known(p.end, f.exact) },
   { title: 'Records', className: 'num', sort: '-records', cell: (p) => f.records(p, f.exact) },
-  { title: 'Records/s', className: 'num', sort: '-records_in', cell: (p) => f.known(p.records_in, f.rate) },
-  { title: 'Size', className: 'num', sort: '-size', cell: (p) => f.bytes(p.size) },
+  { title: 'Records/s', className: 'num roomy', sort: '-records_in', cell: (p) => f.known(p.records_in, f.rate) },
+  { title: 'Size', className: 'num roomy', sort: '-size', cell: (p) => f.bytes(p.size) },
   {
     title: 'Share of the largest',
     untitled: true,
+    className: 'roomy',
     width: 220,
     cell: (p) => <Meter share={p.size / most} tone="quiet" />,
+  },
+  movable && {
+    title: 'Actions',
+    untitled: true,
+    className: 'num',
+    cell: (p) => (
+      <RowButton label="Move…" name={`partition ${p.partition}`} run={() => setParams({ move: String(p.partition) })} />
+    ),
   },
 ]
 
 function Partitions({ topic }: { topic: TopicDetail }) {
   const sort = useParam('sort') || 'partition'
   const [partitions, more] = useList<Partition>(path`/v1/topics/${topic.name}/partitions`, { sort })
-  const mayElect = useSession().can('alter')
+  const admin = useSession().can('alter')
   const items = partitions.data?.items ?? []
+  const move = useParam('move')
+  const chosen = items.find((p) => String(p.partition) === move)
   const most = f.largest(items.map((p) => p.size))
   const displaced = items.filter((p) => p.leader !== p.replicas[0] && p.in_sync.includes(p.replicas[0])).length
   return (
     <Await query={partitions}>
       {({ total }) => (
         <>
+          <Moves topic={topic} />
           {displaced > 0 && (
             <div className="bar muted">
               The preferred replica does not lead {f.plural(displaced, 'partition')}.
-              {mayElect && (
+              {admin && (
                 <Opener dialog="elect" className="small">
                   Restore the preferred leaders…
                 </Opener>
@@ -252,14 +271,17 @@ function Partitions({ topic }: { topic: TopicDetail }) {
           )}
           <Table
             label="Partitions"
-            className="rows"
+            className="rows fits"
             rows={items}
             id={(p) => p.partition}
             sort={sort}
             total={total}
             more={more}
-            columns={partitionColumns(topic, most)}
+            columns={partitionColumns(topic, most, admin)}
           />
+          {chosen && (
+            <MovePartition key={move} topic={topic} partition={chosen} close={() => setParams({ move: '' })} />
+          )}
         </>
       )}
     </Await>
@@ -280,7 +302,7 @@ function Readers({ topic }: { topic: TopicDetail }) {
         ) : (
           <Table
             label="Consumer groups"
-            className="rows"
+            className="rows fits"
             rows={items}
             id={(r) => r.group}
             total={total}
@@ -296,7 +318,7 @@ function Readers({ topic }: { topic: TopicDetail }) {
                 ),
               },
               { title: 'State', cell: (r) => <GroupState state={r.state} behind={r.behind} /> },
-              { title: 'Members', className: 'num', cell: (r) => f.exact(r.members) },
+              { title: 'Members', className: 'num roomy', cell: (r) => f.exact(r.members) },
               {
                 title: 'Behind',
                 className: 'num',

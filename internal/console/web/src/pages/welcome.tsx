@@ -1,9 +1,10 @@
 // The welcome page, which helps a new user get started with an empty cluster.
 
+import { useIsMutating } from '@tanstack/react-query'
 import { Cable, Play, Plus } from 'lucide-react'
 import type { ReactNode } from 'react'
-import { send, statusOf, useChange, useLive, useSession } from '../api/client'
-import type { Cluster } from '../api/types'
+import { get, queries, send, statusOf, useChange, useLive, useSession } from '../api/client'
+import type { Cluster, List, Topic } from '../api/types'
 import { plural, shell } from '../lib/format'
 import { Link } from '../lib/router'
 import { language, useStore } from '../lib/store'
@@ -35,7 +36,23 @@ async function addSamples() {
       'value.converter': 'io.confluent.connect.avro.AvroConverter',
     })
   }
+  await samplesArrived().catch(toastError) // the welcome page may be gone by now
+  await queries.refetchQueries({ type: 'active', predicate: (q) => q.queryKey[0] !== 'preview' })
 }
+
+/** samplesArrived waits until each sample topic has records. It fails if a connector fails, or after a minute. */
+async function samplesArrived() {
+  for (const deadline = Date.now() + 60_000; Date.now() < deadline; ) {
+    const { items } = await get<List<Topic>>('/v1/topics?q=sample-')
+    if (samples.every((s) => items.some((t) => t.name === s.name && t.records > 0))) return
+    if ((await get<Cluster>('/v1/cluster')).connectors_failed > 0) break
+    await new Promise((done) => setTimeout(done, 300))
+  }
+  throw new Error('the sample data has not arrived: see the Connectors page for the cause')
+}
+
+/** useSamplesStarting reports whether addSamples is running. It outlasts the welcome page, which the overview replaces. */
+const useSamplesStarting = () => useIsMutating({ predicate: (m) => m.options.mutationFn === addSamples }) > 0
 
 async function removeSamples() {
   const remove = (to: string) => send('DELETE', to).catch((e) => (statusOf(e) === 404 ? null : Promise.reject(e)))
@@ -57,6 +74,7 @@ export function SampleNote({ cluster }: { cluster: Cluster }) {
     every: 10_000,
   }).data
   const remove = useChange(removeSamples, () => toast('The sample data is gone.'))
+  if (useSamplesStarting()) return <Note tone="">Starting the sample data…</Note>
   if (!remove.isPending && !samples.every((s) => names?.includes(s.name))) return null
   const button = (
     <button
@@ -111,6 +129,7 @@ producer.send(record, Timeout::Never).await.map_err(|(e, _)| e)?; // returns whe
 export function Welcome({ cluster, children }: { cluster: Cluster; children: ReactNode }) {
   const session = useSession()
   const sample = useChange(addSamples)
+  const starting = useSamplesStarting()
   const connectors = session.has('connectors') && session.can('alter')
   const usual = session.user !== '' || /^(localhost|127\.0\.0\.1):9092$/.test(session.bootstrap)
   const noticed = cluster.connections ? (
@@ -129,11 +148,9 @@ export function Welcome({ cluster, children }: { cluster: Cluster; children: Rea
       </div>
       <div className="start">
         {connectors && (
-          <button type="button" className="first" disabled={sample.isPending} onClick={() => sample.mutate()}>
+          <button type="button" className="first" disabled={starting} onClick={() => sample.mutate()}>
             <Play />
-            <span className="strong">
-              {sample.isPending ? 'Starting the sample data…' : 'Look around with sample data'}
-            </span>
+            <span className="strong">{starting ? 'Starting the sample data…' : 'Look around with sample data'}</span>
             <span className="muted">
               A small shop: orders, payments and clicks, for ten minutes. One click removes it.
             </span>
@@ -165,7 +182,7 @@ export function Welcome({ cluster, children }: { cluster: Cluster; children: Rea
           <Programs address={session.bootstrap} />
         )}
         <Command
-          text={`echo world | ${shell('gregor', 'produce', 'hello', !usual && '-b', !usual && session.bootstrap)}`}
+          text={`echo world | ${shell('gregor', 'produce', 'hello', '--create', !usual && '-b', !usual && session.bootstrap)}`}
         />
       </Section>
       {children}
