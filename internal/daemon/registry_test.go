@@ -167,8 +167,12 @@ func TestRegistryPortMayBeTaken(t *testing.T) {
 		if got := schemas(t, http.DefaultClient, d, "", "GET /subjects", ""); got != "200 []" {
 			t.Error(got)
 		}
-	}
-	if status, page := get(t, http.DefaultClient, "http://"+RegistryAddress+"/schemas/types", "", ""); status != 200 || !strings.Contains(page, "AVRO") {
-		t.Errorf("status %d: %s", status, page)
+		// A node of another test process may have the port, and may answer in any way.
+		if !slices.ContainsFunc(d.alone, func(h *httpHost) bool { return h.listener.Addr().String() == RegistryAddress }) {
+			continue
+		}
+		if status, page := get(t, http.DefaultClient, "http://"+RegistryAddress+"/schemas/types", "", ""); status != 200 || !strings.Contains(page, "AVRO") {
+			t.Errorf("status %d: %s", status, page)
+		}
 	}
 }
