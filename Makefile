@@ -11,7 +11,7 @@ export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade operations released streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
+.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade operations guides released streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -87,6 +87,9 @@ upgrade: build ## upgrade a running cluster from each release to this commit, un
 
 operations: build ## run operators' bad days with real processes; needs root, to mount small file systems
 	$(GO) test -count=1 -timeout 20m -parallel 8 -tags integration ./test/operations $(if $(TESTS),-run '$(TESTS)')
+
+guides: build ## run the commands of the README and of docs/integration.md as they are printed; needs root, kcat, curl and jq
+	SYSTEMS=postgres,s3 test/integration -timeout 10m ./test/guides
 
 released: ## add new commands, flags, configs, JSON fields, routes, metrics and Go names to the lists in test/released
 	$(GO) test ./test/released -run 'AreKept|TestGoAPIKeeps' -update -update-goapi

@@ -37,7 +37,7 @@ var layers = [][]string{
 }
 
 // outside lists packages that no other package imports: tests of the built product, examples and scripts.
-var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate", "abuse", "differential", "tour", "upgrade", "operations", "released", "roundtrip", "examples", "scripts"}
+var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate", "abuse", "differential", "tour", "guides", "upgrade", "operations", "released", "roundtrip", "examples", "scripts"}
 
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure: they
 // use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
