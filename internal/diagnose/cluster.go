@@ -342,7 +342,7 @@ func (s *Snapshot) oneReplica() *Problem {
 		command = Command("topic", "alter", "-r", replicas, "--", topics[0])
 	}
 	p.remedy(Remedy{Text: Verb(n, "Add replicas.", "Add replicas to each of them."), Command: command,
-		Label: "See the partitions", Link: "/topics/" + topics[0] + "/partitions"})
+		Label: "Add replicas", Link: "/topics/" + topics[0] + "/partitions?do=replicas"})
 	return p
 }
 

@@ -37,7 +37,7 @@ export function Rules({ rules, principals, fixed }: { rules: Rule[]; principals?
               </span>
             ),
           },
-          { title: 'Right', className: 'mono faint', cell: (r) => r.right },
+          { title: 'Right', className: 'mono faint roomy', cell: (r) => r.right },
           revocable && {
             title: 'Actions',
             untitled: true,

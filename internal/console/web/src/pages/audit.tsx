@@ -33,6 +33,7 @@ export function Audit() {
           ) : (
             <Table
               label="Audit log"
+              className="fits"
               rows={items}
               id={(e) => e.id}
               total={total}
@@ -41,13 +42,13 @@ export function Audit() {
                 {
                   title: `Time, ${f.zone()}`,
                   className: 'faint',
-                  width: 100,
+                  width: '8%',
                   cell: (e) => f.when(e.time, f.clockSeconds),
                 },
-                { title: 'User', className: 'name', width: 160, cell: userOf },
+                { title: 'User', className: 'name', width: '13%', cell: userOf },
                 { title: 'What happened', className: 'prose', cell: (e) => <What entry={e} /> },
-                { title: 'From', className: 'muted', cell: (e) => e.address },
-                { title: 'Node', className: 'num faint', cell: (e) => e.node },
+                { title: 'From', className: 'muted roomy', cell: (e) => e.address },
+                { title: 'Node', className: 'num faint roomy', cell: (e) => e.node },
               ]}
             />
           )

@@ -69,7 +69,15 @@ export function QuotasPage() {
             cell: (row: Quotas) => <RowButton label="Edit…" name={nameOf(row)} run={() => setEditing(row)} />,
           }
           return (
-            <Table label="Quotas" rows={items} id={nameOf} total={total} more={more} columns={[...columns, edit]} />
+            <Table
+              className="fits"
+              label="Quotas"
+              rows={items}
+              id={nameOf}
+              total={total}
+              more={more}
+              columns={[...columns, edit]}
+            />
           )
         }}
       </Await>

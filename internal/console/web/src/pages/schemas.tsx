@@ -63,12 +63,12 @@ const columns: Column<{ subject: string; v?: Version; topic?: Topic }>[] = [
   { title: 'Format', className: 'muted', cell: ({ v }) => v && formatOf(v) },
   {
     title: 'Topic',
-    className: 'muted short',
+    className: 'muted short roomy',
     cell: ({ topic }) => topic && <Link to={path`/topics/${topic.name}`}>{topic.name}</Link>,
   },
   { title: 'Latest version', className: 'num', cell: ({ v }) => v && `v${v.version}` },
-  { title: 'Id', className: 'num muted', cell: ({ v }) => v?.id },
-  { title: 'Registered', className: 'num muted', cell: ({ v }) => v && f.known(v.ts, f.ago) },
+  { title: 'Id', className: 'num muted roomy', cell: ({ v }) => v?.id },
+  { title: 'Registered', className: 'num muted roomy', cell: ({ v }) => v && f.known(v.ts, f.ago) },
 ]
 
 export function Schemas() {

@@ -370,7 +370,7 @@ function DelayedRecords({ topic }: { topic: TopicDetail }) {
                 {
                   title: 'Time left',
                   untitled: true,
-                  className: 'muted',
+                  className: 'muted roomy',
                   cell: (d) => d.next_due && dueIn(d.next_due),
                 },
               ]}

@@ -37,13 +37,13 @@ export const topicColumns = {
       </>
     ),
   },
-  trend: { title: 'Last hour', cell: (t) => <Spark values={t.trend} /> },
+  trend: { title: 'Last hour', className: 'roomy', cell: (t) => <Spark values={t.trend} /> },
   rate: { title: 'Records/s', className: 'num', cell: (t) => f.known(t.records_in, f.rate) },
-  written: { title: 'Written', className: 'num', cell: (t) => f.known(t.bytes_in, f.byteRate) },
+  written: { title: 'Written', className: 'num roomy', cell: (t) => f.known(t.bytes_in, f.byteRate) },
   size: { title: 'Size', className: 'num', cell: (t) => f.bytes(t.size) },
   kept: {
     title: 'Kept for',
-    className: 'num muted',
+    className: 'num muted roomy',
     cell: (t) => (t.compacted ? 'last of each key' : f.known(t.retention_ms, f.kept)),
   },
 } satisfies Record<string, Column<Topic>>
@@ -53,13 +53,13 @@ const columns: Column<Topic>[] = [
   { ...topicColumns.name, sort: 'name' },
   topicColumns.trend,
   { ...topicColumns.rate, sort: '-records_in' },
-  { title: 'Records', className: 'num', sort: '-records', cell: (t) => f.records(t) },
+  { title: 'Records', className: 'num roomy', sort: '-records', cell: (t) => f.records(t) },
   { ...topicColumns.size, sort: '-size' },
-  { title: 'Partitions', className: 'num muted', sort: '-partitions', cell: (t) => f.exact(t.partitions) },
+  { title: 'Partitions', className: 'num muted roomy', sort: '-partitions', cell: (t) => f.exact(t.partitions) },
   { ...topicColumns.kept, sort: '-retention_ms' },
   {
     title: 'Slowest reader',
-    className: 'after muted short',
+    className: 'after muted short roomy',
     sort: '-lag_seconds',
     cell: ({ slowest: s }) =>
       s && (
@@ -70,7 +70,7 @@ const columns: Column<Topic>[] = [
   },
   {
     title: 'Schema',
-    className: 'muted short',
+    className: 'muted short roomy',
     cell: (t) => t.schema && <Link to={path`/schemas/${t.schema}`}>{t.schema}</Link>,
   },
 ]
