@@ -10,8 +10,8 @@ import (
 // an audit log.
 var situational = map[string]bool{"node.id": true, "default.replication.factor": true, "authorizer.class.name": true, "audit.log.max.bytes": true}
 
-// WithoutDefaults returns the keys that differ from their default. Code that asks whether a key is set then gets the
-// same answer for a default that is written out as for one that is left out.
+// WithoutDefaults drops the keys that have their default, where being set at all would make a difference. Ordinary
+// keys, of which only the value matters, stay, so that DescribeConfigs shows their source as Kafka does.
 func (s Static) WithoutDefaults() Static {
 	own := maps.Clone(s)
 	maps.DeleteFunc(own, func(name, value string) bool {
@@ -22,7 +22,8 @@ func (s Static) WithoutDefaults() Static {
 		case name == "node.id":
 			return strings.TrimSpace(value) == "-1" // Kafka's default
 		}
-		return !situational[name] && k.Canonical(value) == k.Canonical(k.Default)
+		ordinary := !k.Null && !k.Ignored && !k.Unsupported && !k.Unlisted && !OfListener(name) && name != "listeners" && name != "broker.id"
+		return !ordinary && !situational[name] && k.Canonical(value) == k.Canonical(k.Default)
 	})
 	return own
 }

@@ -3,7 +3,6 @@ package daemon
 import (
 	"fmt"
 	"log/slog"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -219,18 +218,35 @@ type everywhere struct{ net.Listener }
 func (everywhere) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4zero} }
 
 func TestWritingOutDefaultsEqualsLeavingThemOut(t *testing.T) {
-	// For the other keys, the default depends on the node.
-	want := config.Static{"default.replication.factor": "1", "authorizer.class.name": "", "audit.log.max.bytes": "0"}
 	text := ""
 	for _, k := range config.BrokerKeys() {
-		text += k.Name + " = " + k.Default + "\n"
+		if k.Name != "authorizer.class.name" && k.Name != "audit.log.max.bytes" { // a secure node has other defaults
+			text += k.Name + " = " + k.Default + "\n"
+		}
 	}
 	file := filepath.Join(t.TempDir(), "server.properties")
 	for name, data := range textfiletest.Variants(text + "node.id=-1\n") {
 		writeFile(t, file, string(data))
-		if static, notices, err := (Options{NodeID: -1, File: file}).Resolve(); err != nil || len(notices) > 0 || !maps.Equal(static, want) {
-			t.Errorf("%s: got %v, %q, %v", name, static, notices, err)
+		static, notices, err := (Options{NodeID: -1, File: file}).Resolve()
+		if err != nil || len(notices) > 0 || static["num.partitions"] != "1" {
+			t.Fatalf("%s: got %v, %q, %v", name, static, notices, err)
 		}
+		for _, k := range config.BrokerKeys() {
+			if got, want := layersOf(static).Get(k, false), layersOf(nil).Get(k, false); got != want {
+				t.Errorf("%s: %s is %q, want %q", name, k.Name, got, want)
+			}
+		}
+	}
+	static, _, err := (Options{NodeID: -1, File: file, Listen: []string{"127.0.0.1:0"}}).Resolve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := produce(t, start(t, Config{Static: static, Dir: t.TempDir()})); err != nil {
+		t.Errorf("an open node: %v", err)
+	}
+	locked := start(t, Config{Static: static, Dir: t.TempDir(), Secure: true})
+	if err := ping(t, locked.Addresses()[0].String(), asAdmin(t, locked)...); err != nil {
+		t.Errorf("a secure node: %v", err)
 	}
 	d := startContainer(t, container(t, "KAFKA_BROKER_ID=-1 KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", nil))
 	if err := produce(t, d); err != nil || d.Node().ID() != 0 {
