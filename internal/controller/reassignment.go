@@ -113,6 +113,12 @@ func (m *machine) planReassignment(name string, t *metadata.Topic, a kmsg.AlterP
 			"cannot cancel the reassignment of partition %d of topic %q: too few of its original replicas %v are in sync",
 			a.Partition, name, target)
 	}
+	// A new reassignment drops the replicas that the current one has added, and by now only those may have all records.
+	if complete := slices.Concat(p.ISR, p.ELR); len(complete) > 0 && len(intersect(complete, slices.Concat(target, originalReplicas(p)))) == 0 {
+		return nil, errorf(kafka.InvalidReplicaAssignment,
+			"cannot replace the reassignment of partition %d of topic %q: only the replicas %v have all records; keep one of them",
+			a.Partition, name, complete)
+	}
 	return m.startReassignment(t, p, target), nil
 }
 

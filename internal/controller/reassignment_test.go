@@ -73,6 +73,25 @@ func TestAlterPartitionReassignments(t *testing.T) {
 	c.expect(t, c.reassignments())
 }
 
+func TestNewReassignmentKeepsTheOnlyCompleteReplica(t *testing.T) {
+	c := newCluster(t, 4)
+	c.mustCreate(assigned("t", []int32{1}))
+	if got := c.reassign("t", 0, []int32{2, 3}); got != "NONE" {
+		t.Fatal(got)
+	}
+	c.expectAlter("broker 2 has caught up", c.proposal("t", 0, 1, 2), kafka.None)
+	c.heartbeats(30, 2, 3, 4) // broker 1 fails
+	before := c.partition("t", 0)
+	if got := c.reassign("t", 0, []int32{3, 4}); got != "INVALID_REPLICA_ASSIGNMENT" {
+		t.Errorf("got %s, and %s", got, c.partition("t", 0))
+	}
+	c.expectPartition("t", 0, before)
+	if got := c.reassign("t", 0, []int32{2, 4}); got != "NONE" {
+		t.Errorf("got %s", got)
+	}
+	c.expect(t, c.reassignments(), "t-0 [2 4 1]+[2 4]-[1]")
+}
+
 func TestPartitionsAddedDuringReassignmentGetTargetReplicationFactor(t *testing.T) {
 	c := newCluster(t, 3)
 	c.mustCreate(assigned("t", []int32{1, 2}))
