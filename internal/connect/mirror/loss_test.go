@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/mirror"
 	"github.com/gregorhq/gregor/internal/connect/workertest"
@@ -210,6 +211,27 @@ func TestOffsetsOfTheFirstRelease(t *testing.T) {
 	produce(t, m.source, "orders", 1, 21, 30)
 	m.call("PUT", "/resume", nil)
 	wantOnce(t, m.target, "orders", 1, 30)
+}
+
+// TestHiddenTopicMakesLagUnknown takes rights away, so that the source no longer lists topics that have records to copy.
+func TestHiddenTopicMakesLagUnknown(t *testing.T) {
+	t.Parallel()
+	m := migrate(t, gregortest.Start(t, gregortest.With("allow.everyone.if.no.acl.found", "true"),
+		gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")))
+	m.stop()
+	produce(t, m.source, "orders", 1, 20, 30)
+	createTopic(t, m.source, "payments", 1)
+	for _, topic := range []string{"orders", "payments"} {
+		deny := auth.ACL{Type: auth.Topic, Pattern: auth.Literal, Name: topic, Principal: "User:*", Host: "*", Operation: auth.AllOperations, Permission: auth.Deny}
+		if err := admin.New(client(t, m.source), time.Minute).CreateACLs(t.Context(), []auth.ACL{deny}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m.await("/offsets?expand=lag", `"records":null`, "does not let the connector describe topic orders")
+	m.call("PATCH", "/config", map[string]string{"topics": "payments"})
+	m.await("/offsets?expand=lag", `"records":null`, "does not let the connector describe topic payments")
+	m.call("PATCH", "/config", map[string]string{"topics": "later"}) // a topic that does not exist has nothing to copy
+	m.await("/offsets?expand=lag", `"records":0`)
 }
 
 func TestClashingSchemasFail(t *testing.T) {

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/admin"
@@ -218,5 +221,56 @@ func lag(ctx context.Context, config connect.Config, positions func(map[string]a
 	for i, amount := range source.LagsAt(ctx, cursors) {
 		lags[i].Records, lags[i].UpTo = amount.N, amount.UpTo
 	}
-	return lags, nil
+	hidden, err := t.hiddenTopics(ctx, topics)
+	for _, name := range hidden {
+		lags = append(lags, connect.Lag{Source: t.place(admin.TopicPartition{Topic: name}), Unknown: fmt.Sprintf(
+			"the source does not let the connector describe topic %s; allow Describe and Read there, or leave the topic out with topics.exclude", name)})
+	}
+	return lags, err
+}
+
+// hiddenTopics returns the topics that the connector should copy, but may not describe. The source leaves those out of
+// its list, like deleted ones. So hiddenTopics asks by name: for the names in the option topics, and for the topics that
+// a task has read before.
+func (t *task) hiddenTopics(ctx context.Context, listed []admin.Topic) (hidden []string, err error) {
+	target, err := t.host.Client()
+	if err != nil {
+		return nil, err
+	}
+	defer target.Close()
+	copies, err := admin.New(target, requestTimeout).Topics(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the target's topics: %w", admin.Explain(err, ""))
+	}
+	names := map[string]bool{}
+	for _, name := range t.config.List("topics") {
+		names[name] = kafka.CheckTopicName(name) == nil
+	}
+	for _, c := range copies {
+		for _, name := range []string{c.Name, strings.TrimPrefix(c.Name, t.sourceAlias+t.separator)} {
+			names[name] = names[name] || t.stored(admin.TopicPartition{Topic: name}) != nil
+		}
+	}
+	for _, topic := range listed {
+		delete(names, topic.Name)
+	}
+	request := kmsg.NewPtrMetadataRequest()
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		if names[name] && t.mirrors(name) {
+			request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+		}
+	}
+	if len(request.Topics) == 0 {
+		return nil, nil
+	}
+	response, err := request.RequestWith(ctx, t.source)
+	if err != nil {
+		return nil, fmt.Errorf("cannot reach the source at %s: %w", t.config[sourceServers], admin.Explain(err, ""))
+	}
+	for _, topic := range response.Topics {
+		if topic.Topic != nil && topic.ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			hidden = append(hidden, *topic.Topic)
+		}
+	}
+	return hidden, nil
 }
