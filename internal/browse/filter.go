@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	batch "github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/schema"
 )
 
 // FilterHelp describes filters, for help texts.
@@ -88,7 +89,7 @@ func ParseFilter(text string, schemas Schemas) (*Filter, error) {
 	}
 	f := &Filter{}
 	if schemas != nil {
-		f.decoder = Decoder{Format: Schema, Schemas: schemas}
+		f.decoder = Decoder{Format: Schema, Schemas: schemas, Form: schema.Bare}
 	}
 	trimmed := strings.TrimSpace(text)
 	var err error

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	batch "github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/schema"
 )
 
 // masked replaces what a Mask hides.
@@ -58,7 +59,7 @@ func NewMask(rules []MaskRule, topic string, schemas Schemas) *Mask {
 	if m.fields == nil {
 		return nil
 	} else if schemas != nil {
-		m.decoder = Decoder{Format: Schema, Schemas: schemas}
+		m.decoder = Decoder{Format: Schema, Schemas: schemas, Form: schema.Bare}
 	}
 	return m
 }
@@ -107,11 +108,28 @@ func (m *Mask) hide(ctx context.Context, data []byte, f fields) ([]byte, error) 
 	if f == nil || data == nil {
 		return data, nil
 	}
-	text, _, err := m.decoder.Decode(ctx, data)
+	text, hasSchema, err := m.decoder.Decode(ctx, data)
 	if text = skipSpace(text); err != nil || f.all() || !json.Valid(text) || text[0] != '{' && text[0] != '[' {
 		return []byte(masked), err
 	}
-	return appendMasked(nil, text, f, 0), nil
+	shown := appendMasked(nil, text, f, 0)
+	if !hasSchema {
+		return shown, nil
+	}
+	s, err := m.decoder.Schema(ctx, SchemaID(data))
+	if err != nil || s.Format() != schema.Protobuf {
+		return shown, err
+	}
+	// A Protobuf date or decimal is shown as one value, but it is a message, and a rule can name its fields. If one does,
+	// the standard form has more to hide.
+	_, encoded, _ := schema.CutID(data)
+	if text, err = s.Decode(encoded, schema.Standard); err != nil {
+		return []byte(masked), nil
+	}
+	if standard := appendMasked(nil, text, f, 0); bytes.Count(standard, []byte(masked)) > bytes.Count(shown, []byte(masked)) {
+		return standard, nil
+	}
+	return shown, nil
 }
 
 // appendMasked appends text, which must be valid JSON, to out, with the given fields masked. A path that reaches an

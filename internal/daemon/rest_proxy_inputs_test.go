@@ -93,6 +93,13 @@ func TestOnlyRESTProxyShowsStoredValues(t *testing.T) {
 	}
 }
 
+func TestStreamsDoNotNameTheBranchesOfUnions(t *testing.T) {
+	t.Parallel()
+	b := startConsole(t)
+	b.wantFromProxy(`POST /topics/n as avro {"records":[{"value":{"long":5}}],"value_schema":"[\"int\",\"long\"]"}`, `"offset":0`)
+	b.want("GET /rest/v1/topics/n/records?from=beginning&until=end&format=schema", "", `"value":5,`)
+}
+
 func TestCSVDownloadSuitsSpreadsheets(t *testing.T) {
 	t.Parallel()
 	b := startConsole(t)
@@ -124,4 +131,5 @@ func TestGatewayExplainsMissingDeadLetters(t *testing.T) {
 	b.want("POST /v1/topics", `{"name":"strict.dlq"}`, "200 ")
 	b.want("POST /v1/topics", `{"name":"strict","config":{"confluent.value.schema.validation":"true","schema.validation.on.error":"dead-letter"}}`, "200 ")
 	b.want("POST /rest/v1/topics/strict/records", "no schema", `400 {"error_code":40002,`, "errors.deadletterqueue.group.enable")
+	b.wantFromProxy(`POST /topics/strict as json {"records":[{"value":1}]}`, "errors.deadletterqueue.group.enable")
 }

@@ -19,6 +19,9 @@ const (
 	// Standard is the JSON encoding that Avro and Protobuf specify, which Confluent's REST proxy uses. It ignores logical
 	// types, and a union's value names its type, as in {"string": "a"}. As input, the name can be left out.
 	Standard
+	// Bare is Readable without the objects that name a union's type or hold raw bytes, so the path to a field does not
+	// depend on its value. It is only for output, because it does not always say which bytes are stored.
+	Bare
 )
 
 // rawKey is the name of the only member of the object that holds bytes in the Readable form.

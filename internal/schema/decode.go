@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"bytes"
 	"errors"
 	"math"
 	"slices"
@@ -86,7 +87,7 @@ func (r *avroDecoder) integer(t *avroType) error {
 	if err != nil || t.kind == "int" && n != int64(int32(n)) {
 		return ErrMismatch
 	}
-	if l := &t.logical; l.valid && r.form == Readable {
+	if l := &t.logical; l.valid && r.form != Standard {
 		if text, ok := l.Unit.format(n, l.local()); ok {
 			r.out = appendString(r.out, text)
 			return nil
@@ -107,19 +108,19 @@ func (r *avroDecoder) float(f float64, bits int) {
 
 // content appends a value of the type string, bytes or fixed.
 func (r *avroDecoder) content(t *avroType, b []byte) {
-	ok := true
+	if t.logical.valid && r.form != Standard {
+		var ok bool
+		if r.out, ok = t.appendContent(r.out, b); ok {
+			return
+		}
+	}
 	switch {
-	case t.logical.valid && r.form == Readable:
-		r.out, ok = t.appendContent(r.out, b)
-	case t.kind != "string":
-		r.out = appendLatin1(r.out, b)
-	case r.form == Standard || utf8.Valid(b):
+	case r.form == Readable && (t.logical.valid || t.kind == "string" && !utf8.Valid(b)):
+		r.out = append(appendLatin1(appendKey(append(r.out, '{'), rawKey), b), '}')
+	case t.kind == "string":
 		r.out = appendString(r.out, string(b))
 	default:
-		ok = false
-	}
-	if !ok {
-		r.out = append(appendLatin1(appendKey(append(r.out, '{'), rawKey), b), '}')
+		r.out = appendLatin1(r.out, b)
 	}
 }
 
@@ -140,9 +141,15 @@ func (r *avroDecoder) union(t *avroType, depth int) error {
 	if err := r.read(branch, depth+1); err != nil {
 		return err
 	}
-	if branch.kind != "null" && (r.form == Standard || !r.belongs(t, i, r.out[start:])) {
-		r.out = append(slices.Insert(r.out, start, appendKey([]byte{'{'}, branch.tag())...), '}')
+	if branch.kind == "null" || r.form == Bare || r.form == Readable && r.belongs(t, i, r.out[start:]) {
+		return nil
 	}
+	if r.form == Readable && (branch.kind == "float" || branch.kind == "double") && !bytes.ContainsAny(r.out[start:], `.e"`) {
+		if r.out = append(r.out, ".0"...); r.belongs(t, i, r.out[start:]) { // an int or a long does not accept 5.0
+			return nil
+		}
+	}
+	r.out = append(slices.Insert(r.out, start, appendKey([]byte{'{'}, branch.tag())...), '}')
 	return nil
 }
 

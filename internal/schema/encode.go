@@ -182,16 +182,15 @@ func (w *avroEncoder) writeBranch(t *avroType, i int, v *value, at *path, depth 
 }
 
 // writeUntagged writes a union's value that does not name its type, and returns the branch. It chooses the first branch
-// that accepts the value, but it chooses a branch that rounds a number only if no other accepts it.
+// that accepts the value, but it chooses a branch that alters the value only if no other accepts it.
 func (w *avroEncoder) writeUntagged(t *avroType, v *value, at *path, depth int) (int, error) {
 	if i := t.only(); i >= 0 && v.kind != null {
 		return i, w.writeBranch(t, i, v, at, depth)
 	}
 	start := len(w.out)
-	for _, mayRound := range []bool{false, true} {
+	for _, mayAlter := range []bool{false, true} {
 		for i, branch := range t.types {
-			rounds := v.kind == number && (branch.kind == "float" || branch.kind == "double") && !decimal.FitsFloat(v.text, branch.bits())
-			if rounds != mayRound || (branch.kind == "null") != (v.kind == null) {
+			if branch.alters(v) != mayAlter || (branch.kind == "null") != (v.kind == null) {
 				continue
 			}
 			if err := w.writeBranch(t, i, v, at, depth); err == nil || w.steps > maxSteps {
@@ -207,6 +206,18 @@ func (w *avroEncoder) writeUntagged(t *avroType, v *value, at *path, depth int) 
 		}
 	}
 	return -1, mismatch(at, strings.Join(names, " or "), v)
+}
+
+// alters reports whether t, if it accepts a value, rounds it or takes it for something else: a string such as "Inf" for
+// a number, or an object for raw bytes.
+func (t *avroType) alters(v *value) bool {
+	switch t.kind {
+	case "float", "double":
+		return v.kind != number || !decimal.FitsFloat(v.text, t.bits())
+	case "string", "bytes", "fixed":
+		return v.kind == object
+	}
+	return false
 }
 
 // tag returns the name of a type in Avro's JSON encoding.
