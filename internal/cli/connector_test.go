@@ -57,6 +57,7 @@ func TestConnectorCommands(t *testing.T) {
 		{"", "create " + write("b.properties", "name=write\nconnector.class=FileStreamSink\nfile="+dir+"/out\ntopics=t\n"), "created connector write", 0},
 		{`{"connector.class": "FileStreamSink", "name": "broken", "file": "` + dir + `", "topics": "t"}`, "create -", "created connector broken", 0},
 		{"", "create name=trades connector.class=DatagenConnector kafka.topic=trades quickstart=Stock_Trades iterations=1", "created connector trades", 0},
+		{"", "create name=own connector.class=DatagenConnector kafka.topic=own schema.string={}", "only the kinds of records in quickstart", 1},
 		{"", "delete trades", "trades: deleted", 0},
 		{`{"connector.class": "FileStreamSink", "file": "x"}`, "create -", `add the key "name"`, 1},
 		{`{"connector.class": "FileStreamSink", "name": "x", "file": "/etc/x", "topics": "t"}`, "create -", "connectors may only use files in", 1},

@@ -241,3 +241,16 @@ test("a node's config is changed for the node and for all nodes", async ({ page 
     await expect(page.getByRole('table', { name: section })).toBeHidden()
   }
 })
+
+test('the overview keeps internal partitions and the whole disk apart', async ({ page }) => {
+  await processes.node(port)
+  client('topic', 'create', 'orders')
+  await page.route('**/v1/cluster', async (route) => {
+    const cluster = await (await route.fetch()).json()
+    await route.fulfill({ json: { ...cluster, under_replicated: 175, internal_under_replicated: 158 } })
+  })
+  await page.goto(url)
+  await expect(page.getByText('17 under-replicated, and 158 internal')).toBeVisible()
+  await expect(page.getByText(/^\S+\s\S+ of records$/)).toBeVisible()
+  await expect(page.getByText(/^disk .*% full$/)).toBeVisible()
+})
