@@ -4,10 +4,13 @@ package connect
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,6 +18,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/test/bench/cputime"
 	"github.com/gregorhq/gregor/test/bench/prewarm"
+	"github.com/gregorhq/gregor/test/bench/steady"
+	"github.com/gregorhq/gregor/test/bench/targets"
 )
 
 // side is one of the workers being compared.
@@ -24,68 +29,116 @@ type side struct {
 	options map[string]string
 }
 
-// cost is a worker's throughput and its CPU time per row, in seconds.
-type cost struct{ rowsPerSecond, cpuPerRow float64 }
+// cost is a worker's throughput in rows per second, and its CPU time per row in microseconds.
+type cost struct {
+	steady.Window
+	cpuPerRow float64
+}
+
+// The phases of a connector. Each reads its own table.
+var phases = [2]string{"snapshot", "stream"}
+
+// capture is a database whose changes the sides capture in rounds.
+type capture struct {
+	*bench
+	db     *connecttest.Postgres
+	count  int // rows in each phase
+	rounds int // so far, including the warm-up
+}
 
 // cdc compares PostgresConnector in "gregor connect" with Debezium in Kafka Connect, and with itself in the child
 // process of a node.
 func (b *bench) cdc() {
-	db := connecttest.StartPostgres(b)
-	ours := side{connecttest.StartGregorConnect(b, *gregor, b.node.Address), "gregor", nil}
-	// By default, Debezium sends one 16 KB batch at a time, and sleeps for 500 ms whenever its queue is empty.
-	theirs := side{connecttest.StartKafkaConnect(b, b.node.Address), "debezium", map[string]string{
-		"poll.interval.ms": "20", "producer.override.batch.size": "1000000", "producer.override.linger.ms": "10"}}
-	sides := []side{ours, theirs, {b.node, "node", nil}}
-	b.capture(db, sides, "warm", scaled(50_000)) // warms up the JIT compiler
-	snapshot, stream := b.capture(db, sides, "orders", scaled(200_000))
-	b.compare("snapshot", snapshot[0], snapshot[1])
-	b.compare("stream", stream[0], stream[1])
-	for i, phase := range [][]cost{snapshot, stream} {
-		b.AtLeast("PostgreSQL CDC, "+[]string{"snapshot", "stream"}[i]+": rows/s on a node against gregor connect", 0.9, phase[2].rowsPerSecond/phase[0].rowsPerSecond, "×",
-			fmt.Sprintf("%.0f and %.0f rows/s", phase[2].rowsPerSecond, phase[0].rowsPerSecond))
+	c := &capture{bench: b, db: connecttest.StartPostgres(b), count: scaled(200_000)}
+	createTable(c.db, "snapshot", rows(c.count, 1024))
+	c.db.Run("CREATE TABLE stream (" + columns + ");\nCREATE PUBLICATION changes FOR TABLE snapshot, stream")
+	ours := &side{connecttest.StartGregorConnect(b, *gregor, b.node.Address), "gregor", nil}
+	onNode := &side{b.node, "node", nil}
+	// By default, Debezium sends one 16 KB batch at a time, and sleeps for 500 ms whenever its queue is empty. These
+	// options give its producer the settings of Gregor's.
+	theirs := &side{connecttest.StartKafkaConnect(b, b.node.Address), "debezium", map[string]string{
+		"poll.interval.ms": "20", "producer.override.batch.size": "1000000", "producer.override.linger.ms": "10",
+		"producer.override.enable.idempotence": "true", "producer.override.max.in.flight.requests.per.connection": "5"}}
+
+	warmUp, err := steady.Rule{Min: *minWarmUp, Max: *maxWarmUp, Span: 5 * time.Second}.Warm(func() (steady.Window, error) {
+		both := c.round([]*side{theirs})[theirs]
+		return steady.Window{Seconds: both[0].Seconds + both[1].Seconds, Compiling: both[0].Compiling + both[1].Compiling,
+			Rate: 2 / (1/both[0].Rate + 1/both[1].Rate)}, nil
+	})
+	b.check(err)
+	var results []map[*side][2]cost
+	for round := range rounds {
+		results = append(results, c.round(steady.Order([]*side{ours, theirs, onNode}, round)))
+	}
+	for i, phase := range phases {
+		rate, cpu := summarize(results, ours, i)
+		theirRate, theirCPU := summarize(results, theirs, i)
+		nodeRate, _ := summarize(results, onNode, i)
+		what := "PostgreSQL CDC, " + phase
+		b.AtLeast(what+": rows/s against Debezium", 2, rate.Median/theirRate.Median, "×", pair(rate, theirRate)+" rows/s")
+		b.AtMost(what+": CPU time against Debezium", 0.3, cpu.Median/theirCPU.Median, "×", pair(cpu, theirCPU)+" µs per row")
+		b.AtLeast(what+": rows/s on a node against gregor connect", 0.9, nodeRate.Median/rate.Median, "×", pair(nodeRate, rate)+" rows/s")
 	}
 	memory := []float64{b.peakMB(ours.PID()), b.peakMB(theirs.PID())}
-	b.AtMost("PostgreSQL CDC: peak memory against Debezium", 0.2, memory[0]/memory[1], "×", fmt.Sprintf("%.0f MB and %.0f MB", memory[0], memory[1]))
+	b.AtMost("PostgreSQL CDC: peak memory against Debezium", 0.2, memory[0]/memory[1], "×",
+		fmt.Sprintf("%.0f MB and %.0f MB; the JVM may grow its heap to 2 GiB", memory[0], memory[1]))
+	b.Note(fmt.Sprintf("PostgreSQL CDC: each phase has %d rows. Kafka Connect's warm-up took %s. %s", c.count, targets.WarmUp(warmUp), targets.Legend(rounds)))
 }
 
-func (b *bench) compare(phase string, ours, theirs cost) {
-	b.AtLeast("PostgreSQL CDC, "+phase+": rows/s against Debezium", 2, ours.rowsPerSecond/theirs.rowsPerSecond, "×",
-		fmt.Sprintf("%.0f and %.0f rows/s", ours.rowsPerSecond, theirs.rowsPerSecond))
-	b.AtMost("PostgreSQL CDC, "+phase+": CPU time against Debezium", 0.3, ours.cpuPerRow/theirs.cpuPerRow, "×",
-		fmt.Sprintf("%.1f and %.1f µs per row", ours.cpuPerRow*1e6, theirs.cpuPerRow*1e6))
+// summarize returns a side's throughput and CPU time in one phase of all rounds.
+func summarize(results []map[*side][2]cost, s *side, phase int) (rate, cpu steady.Summary) {
+	var rates, cpus []float64
+	for _, round := range results {
+		rates, cpus = append(rates, round[s][phase].Rate), append(cpus, round[s][phase].cpuPerRow)
+	}
+	return steady.Summarize(rates), steady.Summarize(cpus)
 }
 
-// capture has each side snapshot a table of count rows. It then stops the connectors and inserts another count rows,
-// 100 per transaction. Finally, each side streams those rows from the same log.
-func (b *bench) capture(db *connecttest.Postgres, sides []side, table string, count int) (snapshot, stream []cost) {
-	createTable(db, table, rows(count, 1024))
-	db.Run("CREATE PUBLICATION " + table + " FOR TABLE " + table)
+func pair(a, b steady.Summary) string { return targets.Rounds(a) + " and " + targets.Rounds(b) }
+
+// round has a new connector on each side take a snapshot. It then stops the connectors and inserts as many rows again,
+// 100 per transaction. Finally, each side streams those rows from the same log. It returns the cost of each phase.
+func (c *capture) round(sides []*side) map[*side][2]cost {
+	c.rounds++
+	name := func(s *side) string { return s.name + strconv.Itoa(c.rounds) }
+	costs := map[*side][2]cost{}
 	for _, s := range sides {
-		name := s.name + "_" + table
 		config := map[string]string{
-			"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": name, "slot.name": name,
-			"publication.name": table, "table.include.list": "public." + table,
-			"database.hostname": "127.0.0.1", "database.port": strconv.Itoa(db.Port), "database.user": "postgres", "database.password": "x", "database.dbname": "postgres",
+			"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": name(s), "slot.name": name(s),
+			"publication.name": "changes", "table.include.list": "public.snapshot,public.stream",
+			"database.hostname": "127.0.0.1", "database.port": strconv.Itoa(c.db.Port), "database.user": "postgres", "database.password": "x", "database.dbname": "postgres",
 			"key.converter": jsonConverter, "key.converter.schemas.enable": "false", "value.converter": jsonConverter, "value.converter.schemas.enable": "false",
 		}
-		for key, value := range s.options {
-			config[key] = value
-		}
-		snapshot = append(snapshot, b.measureSource(s, name+".public."+table, 1, count, func() { connecttest.Create(b, s.URL, table, config) }))
-		b.until("the connector did not start streaming", func() bool { return b.streaming(db) })
-		b.stop(db, s, table)
+		maps.Copy(config, s.options)
+		costs[s] = [2]cost{c.measureSource(s, name(s)+".public.snapshot", func() { connecttest.Create(c, s.URL, name(s), config) })}
+		c.until("the connector did not start streaming", func() bool { return c.streaming(c.db) })
+		c.stop(c.db, s, name(s))
 	}
-	db.Run(fmt.Sprintf(`DO $$ BEGIN FOR i IN 0..%d BY 100 LOOP
-		INSERT INTO %s SELECT id + %d, customer, price, ordered, status, note FROM %[2]s WHERE id BETWEEN i + 1 AND i + 100 ORDER BY id; COMMIT; END LOOP; END $$`,
-		count-1, table, count))
-	db.Run("VACUUM ANALYZE " + table + ";\nCHECKPOINT")
+	c.db.Run(fmt.Sprintf(`DO $$ BEGIN FOR i IN 0..%d BY 100 LOOP
+		INSERT INTO stream SELECT * FROM snapshot WHERE id BETWEEN i + 1 AND i + 100 ORDER BY id; COMMIT; END LOOP; END $$`, c.count-1))
+	c.db.Run("CHECKPOINT")
 	for _, s := range sides {
-		stream = append(stream, b.measureSource(s, s.name+"_"+table+".public."+table, count+1, 2*count, func() {
-			b.check(connecttest.Call("PUT", s.URL+"/connectors/"+table+"/resume", nil))
-		}))
-		b.stop(db, s, table)
+		costs[s] = [2]cost{costs[s][0], c.measureSource(s, name(s)+".public.stream", func() {
+			c.check(connecttest.Call("PUT", s.URL+"/connectors/"+name(s)+"/resume", nil))
+		})}
+		c.stop(c.db, s, name(s))
 	}
-	return snapshot, stream
+	for _, s := range sides {
+		c.remove(s, name(s))
+	}
+	c.db.Run("TRUNCATE stream")
+	return costs
+}
+
+// remove deletes a stopped connector with its replication slot and its topics.
+func (c *capture) remove(s *side, name string) {
+	c.check(connecttest.Call("DELETE", s.URL+"/connectors/"+name, nil))
+	c.until("the replication slot is still in use", func() bool {
+		_, err := c.db.Query("SELECT pg_drop_replication_slot('" + name + "')")
+		return err == nil
+	})
+	deleted, err := c.admin.DeleteTopics(c.Context(), name+".public.snapshot", name+".public.stream")
+	c.check(errors.Join(err, deleted.Error()))
 }
 
 // streaming reports whether a connector is reading the log.
@@ -95,36 +148,44 @@ func (b *bench) streaming(db *connecttest.Postgres) bool {
 	return len(found) > 0
 }
 
-func (b *bench) stop(db *connecttest.Postgres, s side, connector string) {
+func (b *bench) stop(db *connecttest.Postgres, s *side, connector string) {
 	b.check(connecttest.Call("PUT", s.URL+"/connectors/"+connector+"/stop", nil))
 	b.until("the connector did not stop", func() bool { return !b.streaming(db) })
 }
 
-// measureSource calls start, and waits until the connector has written the rows with ids first through last. It
-// measures from the first batch to the last, which excludes the connector's startup time.
-func (b *bench) measureSource(s side, topic string, first, last int, start func()) cost {
-	count := int64(last - first + 1)
-	prewarm.File(b.TempDir()+"/prewarm", float64(count)*2000)
-	from := b.endOffset(topic)
+// measureSource calls start, and waits until the connector has written all rows to a new topic. It measures from the
+// first batch to the last, which excludes the connector's startup time.
+func (c *capture) measureSource(s *side, topic string, start func()) cost {
+	count := int64(c.count)
+	// The topic exists beforehand, so that no client waits for its next metadata refresh.
+	_, err := c.admin.CreateTopic(c.Context(), 1, 1, nil, topic)
+	c.check(err)
+	syscall.Sync() // so that this turn does not pay for the dirty pages of earlier ones
+	prewarm.File(c.TempDir()+"/prewarm", float64(count)*2000)
 	start()
-	seen := from
-	b.until("the connector wrote nothing", func() bool { seen = b.endOffset(topic); return seen > from })
-	began, cpu := time.Now(), cputime.Seconds(s.PID())
-	// Transaction markers also take up offsets, so the last row may be at a higher offset than from+count-1.
-	b.until("rows are missing", func() bool { return b.endOffset(topic) >= from+count })
-	b.readIDs(topic, from+count-1, func(id int) bool { return id == last })
-	measured := float64(count - (seen - from))
-	c := cost{measured / time.Since(began).Seconds(), (cputime.Seconds(s.PID()) - cpu) / measured}
+	var seen int64
+	c.until("the connector wrote nothing", func() bool { seen = c.endOffset(topic); return seen > 0 })
+	began, cpu, compiled := time.Now(), cputime.Seconds(s.PID()), steady.CompilerSeconds(s.PID())
+	if seen >= count {
+		c.Fatalf("%s received all rows at once: use a larger -scale", topic)
+	}
+	// Transaction markers also take up offsets, so the last row may be at a higher offset than count-1.
+	c.until("rows are missing", func() bool { return c.endOffset(topic) >= count })
+	c.readIDs(topic, count-1, func(id int) bool { return id == c.count })
+	measured, seconds := float64(count-seen), time.Since(began).Seconds()
+	result := cost{steady.Window{Seconds: seconds, Rate: measured / seconds, Compiling: max(steady.CompilerSeconds(s.PID())-compiled, 0)},
+		(cputime.Seconds(s.PID()) - cpu) / measured * 1e6}
+	c.Logf("%s: %.0f rows/s, %.1f µs of CPU time per row; compiling for %.1f of %.1f s", topic, result.Rate, result.cpuPerRow, result.Compiling, seconds)
 
-	next := first
-	b.readIDs(topic, from, func(id int) bool {
+	next := 1
+	c.readIDs(topic, 0, func(id int) bool {
 		if id != next {
-			b.Fatalf("%s has row %d instead of %d", topic, id, next)
+			c.Fatalf("%s has row %d instead of %d", topic, id, next)
 		}
 		next++
-		return id == last
+		return id == c.count
 	})
-	return c
+	return result
 }
 
 // readIDs passes the id in each committed record's key to done, until done returns true.

@@ -10,7 +10,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,15 +18,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/test/bench/steady"
 	"github.com/gregorhq/gregor/test/bench/targets"
 )
 
 var (
 	gregor  = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
-	results = flag.String("results", "../results", "directory for the report")
+	results = flag.String("results", "../reports", "directory for the report")
 	only    = flag.String("loads", "registry,cdc,jdbc,s3", "comma-separated loads to run")
 	scale   = flag.Float64("scale", 1, "multiplier for the size of each load")
+
+	minWarmUp = flag.Duration("min-warmup", 20*time.Second, "shortest time that Kafka Connect copies rows before it is measured")
+	maxWarmUp = flag.Duration("max-warmup", 2*time.Minute, "time after which Kafka Connect is measured even if it is not steady")
 )
+
+// rounds is the number of times that each copy is measured. The report shows the median.
+const rounds = 3
 
 var loads = map[string]func(*bench){"cdc": (*bench).cdc, "jdbc": (*bench).jdbc, "s3": (*bench).s3, "registry": (*bench).registry}
 
@@ -130,4 +136,4 @@ func createTable(db *connecttest.Postgres, name string, text []byte) {
 	db.Run("VACUUM ANALYZE " + name + ";\nCHECKPOINT") // so that the first reader does no extra work
 }
 
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+func median(values []float64) float64 { return steady.Summarize(values).Median }

@@ -21,8 +21,6 @@ import (
 const (
 	jsonConverter = "org.apache.kafka.connect.json.JsonConverter"
 	avroConverter = "io.confluent.connect.avro.AvroConverter"
-	// rounds is the number of times a sink copies each topic. The report shows the median.
-	rounds = 3
 )
 
 // input is a table, and a topic with the same rows.

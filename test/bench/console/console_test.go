@@ -35,7 +35,7 @@ import (
 
 var (
 	gregor  = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
-	results = flag.String("results", "../results", "directory for the report")
+	results = flag.String("results", "../reports", "directory for the report")
 	only    = flag.String("loads", "search,needle,large", "comma-separated loads to run")
 	scale   = flag.Float64("scale", 1, "multiplier for the number of records")
 )

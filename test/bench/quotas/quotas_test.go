@@ -11,9 +11,7 @@ import (
 	"io"
 	"math"
 	"net"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,11 +24,12 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/test/bench/targets"
 )
 
 var (
 	gregor   = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
-	results  = flag.String("results", "../results", "directory for the report")
+	results  = flag.String("results", "../reports", "directory for the report")
 	duration = flag.Duration("duration", time.Minute, "how long the clients exceed their quotas")
 )
 
@@ -100,7 +99,7 @@ func TestQuotas(t *testing.T) {
 	report += fmt.Sprintf("\nA quiet producer has a p99 of %.2f ms alone, and %.2f ms beside the first producer and the consumer (%.2f×).\n",
 		p99(alone), p99(beside), p99(beside)/p99(alone))
 	fmt.Print(report)
-	if err := os.WriteFile(filepath.Join(*results, time.Now().UTC().Format("2006-01-02-1504")+"-quotas.md"), []byte(report), 0o644); err != nil {
+	if err := targets.Save(*results, "quotas", report); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -1,14 +1,19 @@
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
 import java.lang.management.ManagementFactory;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Locale;
 import java.util.Properties;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicLong;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.common.utils.Bytes;
+import org.apache.kafka.streams.CloseOptions;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.kstream.KStream;
@@ -21,95 +26,146 @@ import org.apache.kafka.streams.state.KeyValueStore;
 import org.apache.kafka.streams.state.Stores;
 import org.apache.kafka.streams.state.WindowStore;
 
-/** Kafka Streams versions of the workloads in app.go. Arguments: workload, broker, state directory, records, tasks. */
+/**
+ * Kafka Streams versions of the workloads in app.go. Arguments: workload, application id, state directory, broker,
+ * records per pass, threads.
+ */
 public final class Bench {
-  static long begunWall;
-  static long begunCpu;
+  record Cost(long cpu, long wall) {
+    static Cost now() {
+      var system = (com.sun.management.OperatingSystemMXBean) ManagementFactory.getOperatingSystemMXBean();
+      return new Cost(system.getProcessCpuTime(), System.nanoTime());
+    }
 
-  static long cpu() {
-    return ((com.sun.management.OperatingSystemMXBean) ManagementFactory.getOperatingSystemMXBean()).getProcessCpuTime();
+    Cost minus(Cost before) {
+      return new Cost(cpu - before.cpu, wall - before.wall);
+    }
   }
 
-  static void begin() {
-    begunCpu = cpu();
-    begunWall = System.nanoTime();
-  }
-
-  static void build(StreamsBuilder b, String load, Runnable seen) {
+  static void build(StreamsBuilder b, String load, String id, Runnable seen) {
+    String in = id + "-in";
+    String out = id + "-out";
     var longs = Produced.with(Serdes.String(), Serdes.Long());
     if (load.equals("restore")) {
-      b.<String, String>stream("in").groupByKey().reduce((x, v) -> v, Materialized.<String, String, KeyValueStore<Bytes, byte[]>>as("st").withCachingDisabled());
+      b.<String, String>stream(in).groupByKey().reduce((x, v) -> v, Materialized.<String, String, KeyValueStore<Bytes, byte[]>>as("st").withCachingDisabled());
       return;
     }
-    KStream<String, String> s = b.<String, String>stream("in").peek((k, v) -> seen.run());
+    KStream<String, String> s = b.<String, String>stream(in).peek((k, v) -> seen.run());
     Materialized<String, Long, KeyValueStore<Bytes, byte[]>> disk = Materialized.as("st");
     switch (load) {
-      case "stateless" -> s.mapValues(v -> v.toUpperCase(Locale.ROOT)).to("out");
-      case "count-memory" -> s.groupByKey().count(Materialized.<String, Long>as(Stores.inMemoryKeyValueStore("st")).withCachingDisabled()).toStream().to("out", longs);
-      case "count-disk", "exactly-once" -> s.groupByKey().count(disk.withCachingDisabled()).toStream().to("out", longs);
-      case "count-cached" -> s.groupByKey().count(disk.withCachingEnabled()).toStream().to("out", longs);
+      case "stateless" -> s.mapValues(v -> v.toUpperCase(Locale.ROOT)).to(out);
+      case "count-memory" -> s.groupByKey().count(Materialized.<String, Long>as(Stores.inMemoryKeyValueStore("st")).withCachingDisabled()).toStream().to(out, longs);
+      case "count-disk", "exactly-once" -> s.groupByKey().count(disk.withCachingDisabled()).toStream().to(out, longs);
+      case "count-cached" -> s.groupByKey().count(disk.withCachingEnabled()).toStream().to(out, longs);
       case "count-windows" -> s.groupByKey().windowedBy(TimeWindows.ofSizeWithNoGrace(Duration.ofSeconds(10)))
           .count(Materialized.<String, Long, WindowStore<Bytes, byte[]>>as("st").withCachingDisabled())
-          .toStream((w, v) -> w.key()).to("out", longs);
+          .toStream((w, v) -> w.key()).to(out, longs);
       case "join" -> {
         KTable<String, String> t = b.table("table", Materialized.<String, String, KeyValueStore<Bytes, byte[]>>as("st").withCachingDisabled());
-        s.join(t, (v, row) -> v.substring(0, 40) + row).to("out");
+        s.join(t, (v, row) -> v.substring(0, 40) + row).to(out);
       }
       default -> throw new IllegalArgumentException(load);
     }
   }
 
-  public static void main(String[] args) throws Exception {
-    String load = args[0];
-    long n = Long.parseLong(args[3]);
-    long tasks = Long.parseLong(args[4]);
-    Properties p = new Properties();
-    p.put("application.id", load.equals("restore") ? "restore" : "java-" + load);
-    p.put("bootstrap.servers", args[1]);
-    p.put("state.dir", args[2]);
-    p.put("commit.interval.ms", "1000");
-    p.put("auto.offset.reset", "earliest");
-    p.put("processing.guarantee", load.equals("exactly-once") ? "exactly_once_v2" : "at_least_once");
-    p.put("default.key.serde", "org.apache.kafka.common.serialization.Serdes$StringSerde");
-    p.put("default.value.serde", "org.apache.kafka.common.serialization.Serdes$StringSerde");
-    AtomicLong count = new AtomicLong();
-    AtomicLong restored = new AtomicLong();
-    CountDownLatch done = new CountDownLatch(1);
-    StreamsBuilder b = new StreamsBuilder();
-    build(b, load, () -> {
-      long c = count.incrementAndGet();
-      if (c == 1) {
-        begin();
+  /** Answers the commands that serve in app.go describes. */
+  static void serve(Runnable pause, Callable<Cost> run) throws Exception {
+    var commands = new BufferedReader(new InputStreamReader(System.in));
+    for (String command; (command = commands.readLine()) != null; ) {
+      if (command.equals("pause")) {
+        pause.run();
+        System.out.println("paused");
+        continue;
       }
-      if (c == n) {
-        done.countDown();
+      Cost c = run.call();
+      long rss = Files.readAllLines(Path.of("/proc/self/status")).stream().filter(l -> l.startsWith("VmHWM"))
+          .mapToLong(l -> Long.parseLong(l.replaceAll("\\D", ""))).findFirst().orElse(0);
+      System.out.println("took " + c.cpu + " " + c.wall + " " + rss);
+    }
+  }
+
+  static KafkaStreams create(String load, Properties p, Runnable seen) {
+    StreamsBuilder b = new StreamsBuilder();
+    build(b, load, p.getProperty("application.id"), seen);
+    KafkaStreams streams = new KafkaStreams(b.build(), p);
+    streams.setUncaughtExceptionHandler(e -> {
+      e.printStackTrace();
+      Runtime.getRuntime().halt(1);
+      return null;
+    });
+    return streams;
+  }
+
+  static void process(String load, Properties p, long n) throws Exception {
+    AtomicLong count = new AtomicLong();
+    var marks = new LinkedBlockingQueue<Cost>();
+    KafkaStreams streams = create(load, p, () -> {
+      long i = count.incrementAndGet() % n;
+      if (i == n / 10 || i == 0) {
+        marks.add(Cost.now());
       }
     });
-    KafkaStreams streams = new KafkaStreams(b.build(), p);
-    if (load.equals("restore")) {
-      begin();
-    }
+    streams.start();
+    serve(streams::pause, () -> {
+      streams.resume();
+      Cost first = marks.take();
+      return marks.take().minus(first);
+    });
+  }
+
+  static Cost restore(Properties p, long n) throws Exception {
+    AtomicLong rows = new AtomicLong();
+    CountDownLatch done = new CountDownLatch(1);
+    KafkaStreams streams = create("restore", p, null);
     streams.setGlobalStateRestoreListener(new StateRestoreListener() {
       @Override
       public void onRestoreStart(TopicPartition t, String store, long from, long to) {}
 
       @Override
-      public void onBatchRestored(TopicPartition t, String store, long end, long batch) {}
-
-      @Override
-      public void onRestoreEnd(TopicPartition t, String store, long total) {
-        if (load.equals("restore") && restored.incrementAndGet() == tasks) {
+      public void onBatchRestored(TopicPartition t, String store, long end, long batch) {
+        if (rows.addAndGet(batch) >= n) {
           done.countDown();
         }
       }
+
+      @Override
+      public void onRestoreEnd(TopicPartition t, String store, long total) {}
     });
+    Cost begun = Cost.now();
     streams.start();
     done.await();
-    streams.close();
-    long cpu = cpu() - begunCpu;
-    long wall = System.nanoTime() - begunWall;
-    long rss = Files.readAllLines(Path.of("/proc/self/status")).stream().filter(l -> l.startsWith("VmHWM"))
-        .mapToLong(l -> Long.parseLong(l.replaceAll("\\D", ""))).findFirst().orElse(0);
-    System.out.println("took " + cpu + " " + wall + " " + rss);
+    // By default, the instance stays in the group, and the next pass would wait for its session to end.
+    streams.close(CloseOptions.groupMembershipOperation(CloseOptions.GroupMembershipOperation.LEAVE_GROUP));
+    if (rows.get() != n) {
+      throw new IllegalStateException("restored " + rows + " rows instead of " + n);
+    }
+    return Cost.now().minus(begun);
+  }
+
+  public static void main(String[] args) {
+    String load = args[0];
+    long n = Long.parseLong(args[4]);
+    Properties p = new Properties();
+    p.put("application.id", args[1]);
+    p.put("state.dir", args[2]);
+    p.put("bootstrap.servers", args[3]);
+    p.put("num.stream.threads", args[5]);
+    p.put("producer.batch.size", "1000000"); // as in franz-go
+    p.put("commit.interval.ms", "1000");
+    p.put("auto.offset.reset", "earliest");
+    p.put("processing.guarantee", load.equals("exactly-once") ? "exactly_once_v2" : "at_least_once");
+    p.put("default.key.serde", "org.apache.kafka.common.serialization.Serdes$StringSerde");
+    p.put("default.value.serde", "org.apache.kafka.common.serialization.Serdes$StringSerde");
+    try {
+      if (load.equals("restore")) {
+        serve(() -> {}, () -> restore(p, n));
+      } else {
+        process(load, p, n);
+      }
+    } catch (Exception e) {
+      e.printStackTrace();
+      System.exit(1);
+    }
+    System.exit(0);
   }
 }

@@ -1,37 +1,40 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"fmt"
+	"log"
 	"os"
+	"path/filepath"
 	"runtime/pprof"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/diskstore"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-var (
-	input  = streams.NewTopic("in", serde.String, serde.String)
-	rows   = streams.NewTopic("table", serde.String, serde.String)
-	output = streams.NewTopic("out", serde.String, serde.String)
-	counts = streams.NewTopic("out", serde.String, serde.Int64)
+const (
+	exactlyOnce = "exactly-once" // the same as "count-disk", but with transactions
+	restoring   = "restore"
 )
-
-// exactlyOnce names the workload that is the same as "count-disk", but uses transactions.
-const exactlyOnce = "exactly-once"
 
 // build returns the topology of a workload. The topology calls the seen function for each input record, except in the
 // "restore" workload. Bench.java builds the same topologies.
-func build(load string, seen func()) (*streams.Topology, error) {
+func build(load, id string, seen func()) (*streams.Topology, error) {
+	input := streams.NewTopic(id+"-in", serde.String, serde.String)
+	rows := streams.NewTopic("table", serde.String, serde.String)
+	output := streams.NewTopic(id+"-out", serde.String, serde.String)
+	counts := streams.NewTopic(id+"-out", serde.String, serde.Int64)
 	b := streams.NewBuilder()
 	store := streams.NewKVStore("st", serde.String, serde.Int64)
-	if load == "restore" {
+	if load == restoring {
 		streams.StreamFrom(b, input).GroupByKey().Reduce(func(_, v string) string { return v }, streams.NewKVStore("st", serde.String, serde.String).WithBackend(diskstore.Pebble))
 		return b.Build()
 	}
@@ -66,42 +69,30 @@ func cpu() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// runApp runs a workload until n records have been processed and committed. Then it prints the CPU time and the wall
-// clock time since the first record, both in nanoseconds, and the process's peak memory in KiB. The restore
-// workload runs until all tasks have restored their state.
-func runApp(load, broker, dir string, n, tasks int64, profile string) error {
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	var count, restored atomic.Int64
-	var begun time.Time
-	var before time.Duration
-	var once sync.Once
-	begin := func() { begun, before = time.Now(), cpu() }
-	topology, err := build(load, func() {
-		once.Do(begin)
-		if count.Add(1) == n {
-			stop()
-		}
-	})
-	if err != nil {
-		return err
-	}
-	config := streams.Config{ApplicationID: "go-" + load, Brokers: []string{broker}, StateDir: dir, CommitInterval: time.Second, ExactlyOnce: load == exactlyOnce}
-	if load == "restore" {
-		config.ApplicationID = "restore"
-		begin()
-		config.OnRestoreEnd = func(streams.TaskID, int, time.Duration) {
-			if restored.Add(1) == tasks {
-				stop()
-			}
-		}
-	}
-	a, err := streams.NewApp(topology, config)
-	if err != nil {
-		return err
-	}
-	if profile != "" {
-		f, err := os.Create(profile)
+// app is the Go side of a workload. Bench.java is the Java side, and has the same settings and commands.
+type app struct {
+	load   string
+	config streams.Config
+}
+
+// cost is the CPU time of this process and the wall clock time, at one moment or between two.
+type cost struct{ cpu, wall time.Duration }
+
+var started = time.Now()
+
+func now() cost { return cost{cpu(), time.Since(started)} }
+
+func (c cost) minus(before cost) cost { return cost{c.cpu - before.cpu, c.wall - before.wall} }
+
+// runApp runs the Go side of a workload until its standard input ends.
+func runApp(load, id, dir string) error {
+	a := app{load, streams.Config{
+		ApplicationID: id, Brokers: []string{*broker}, StateDir: dir, CommitInterval: time.Second, ExactlyOnce: load == exactlyOnce,
+		Workers: threads(), GroupProtocol: streams.ClassicProtocol,
+		ClientOptions: []kgo.Opt{kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(100 * time.Millisecond)},
+	}}
+	if *profile != "" {
+		f, err := os.Create(filepath.Join(*profile, load+".prof"))
 		if err != nil {
 			return err
 		}
@@ -110,13 +101,86 @@ func runApp(load, broker, dir string, n, tasks int64, profile string) error {
 		}
 		defer pprof.StopCPUProfile()
 	}
-	if err := a.Run(ctx); err != nil {
+	if load == restoring {
+		return serve(func() {}, a.restore)
+	}
+	return a.process()
+}
+
+// serve answers commands, one per line. After "pause", the application leaves new input alone. After "run", it does one
+// pass, and the answer is the CPU time and the wall clock time in nanoseconds, and the process's peak memory in KiB.
+func serve(pause func(), run func() (cost, error)) error {
+	commands := bufio.NewScanner(os.Stdin)
+	for commands.Scan() {
+		if commands.Text() == "pause" {
+			pause()
+			fmt.Println("paused")
+			continue
+		}
+		c, err := run()
+		if err != nil {
+			return err
+		}
+		var u syscall.Rusage
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+			return err
+		}
+		fmt.Println("took", c.cpu.Nanoseconds(), c.wall.Nanoseconds(), u.Maxrss)
+	}
+	return commands.Err()
+}
+
+// process runs one application for all passes. Each pass is measured from the end of its first tenth, when the buffers
+// have filled, to its last record.
+func (a app) process() error {
+	var count atomic.Int64
+	marks := make(chan cost, 2)
+	n := *records
+	topology, err := build(a.load, a.config.ApplicationID, func() {
+		if i := count.Add(1) % n; i == n/10 || i == 0 {
+			marks <- now()
+		}
+	})
+	if err != nil {
 		return err
 	}
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
+	running, err := streams.NewApp(topology, a.config)
+	if err != nil {
 		return err
 	}
-	fmt.Println("took", (cpu() - before).Nanoseconds(), time.Since(begun).Nanoseconds(), u.Maxrss)
-	return nil
+	go func() { log.Fatalf("the application stopped: %v", running.Run(context.Background())) }()
+	return serve(running.Pause, func() (cost, error) {
+		running.Resume()
+		first := <-marks
+		return (<-marks).minus(first), nil
+	})
+}
+
+// restore starts an application, and stops it once all tasks have restored their state.
+func (a app) restore() (cost, error) {
+	topology, err := build(a.load, a.config.ApplicationID, nil)
+	if err != nil {
+		return cost{}, err
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	var tasks, rows atomic.Int64
+	a.config.OnRestoreEnd = func(_ streams.TaskID, n int, _ time.Duration) {
+		rows.Add(int64(n))
+		if tasks.Add(1) == partitions {
+			stop()
+		}
+	}
+	running, err := streams.NewApp(topology, a.config)
+	if err != nil {
+		return cost{}, err
+	}
+	begun := now()
+	if err := running.Run(ctx); err != nil {
+		return cost{}, err
+	}
+	if rows.Load() != *records {
+		return cost{}, fmt.Errorf("restored %d rows instead of %d", rows.Load(), *records)
+	}
+	return now().minus(begun), nil
 }

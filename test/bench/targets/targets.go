@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"strings"
 	"time"
+
+	"github.com/gregorhq/gregor/test/bench/steady"
 )
 
 // Report is a table of measurements. It prints each row as soon as it is added.
@@ -16,6 +18,7 @@ type Report struct {
 	version, load string
 	started       time.Time
 	table         strings.Builder
+	notes         []string
 }
 
 // New starts a report about the gregor binary at the given path.
@@ -38,6 +41,9 @@ func (r *Report) AtLeast(what string, target, value float64, unit, details strin
 func (r *Report) AtMost(what string, target, value float64, unit, details string) {
 	r.row(what, "≤ "+number(target)+unit, number(value)+unit, value <= target, details)
 }
+
+// Note adds a paragraph below the table.
+func (r *Report) Note(text string) { r.notes = append(r.notes, text) }
 
 func (r *Report) row(what, target, value string, met bool, details string) {
 	verdict := "yes"
@@ -65,7 +71,48 @@ func (r *Report) Write(dir, name, title string, scale float64) error {
 		"| what | target | measured | met | details |\n|--|--|--|--|--|\n%s",
 		title, r.started.Format("2006-01-02 15:04"), r.version, runtime.NumCPU(), scale, time.Since(r.started).Seconds(),
 		r.load, strings.ReplaceAll(strings.ToLower(title), " ", "-"), &r.table)
-	file := r.started.Format("2006-01-02-1504") + "-" + name + ".md"
-	fmt.Printf("\n%s\nThe report is in %s.\n", text, file)
-	return os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644)
+	for _, note := range r.notes {
+		text += "\n" + note + "\n"
+	}
+	fmt.Printf("\n%s\n", text)
+	return Save(dir, name, text)
+}
+
+// Save writes a report to DATE-TIME-name.md in dir, which it creates if necessary, and prints the file's path.
+func Save(dir, name, text string) error {
+	file, err := filepath.Abs(filepath.Join(dir, time.Now().UTC().Format("2006-01-02-1504")+"-"+name+".md"))
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		return err
+	}
+	fmt.Printf("The report is in %s.\n", file)
+	return nil
+}
+
+// Rounds formats the median of a figure, followed by its spread and a mark if it is noisy.
+func Rounds(s steady.Summary) string {
+	mark := ""
+	if s.Noisy() {
+		mark = ", **noisy**"
+	}
+	return fmt.Sprintf("%s (%.0f%%%s)", number(s.Median), 100*s.Spread(), mark)
+}
+
+// Legend explains the figures that Rounds formats.
+func Legend(rounds int) string {
+	return fmt.Sprintf("Figures are medians of %d rounds. In parentheses is the spread: the highest value minus the lowest, as a "+
+		"share of the median. Above %.0f%%, a figure is noisy.", rounds, 100*steady.NoisySpread)
+}
+
+// WarmUp formats the length of a warm-up, with a mark if it ended before the system was steady.
+func WarmUp(w steady.WarmUp) string {
+	if w.Capped {
+		return fmt.Sprintf("%.0f s, **not steady**", w.Seconds)
+	}
+	return fmt.Sprintf("%.0f s", w.Seconds)
 }

@@ -11,7 +11,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,11 +21,12 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/test/bench/targets"
 )
 
 var (
 	gregor  = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
-	results = flag.String("results", "../results", "directory for the report")
+	results = flag.String("results", "../reports", "directory for the report")
 	records = flag.Int("records", 1_000_000, "number of delayed records")
 	size    = flag.Int("size", 100, "bytes in each value; at least 16")
 	lead    = flag.Duration("lead", 15*time.Second, "time until the first record is due")
@@ -122,8 +122,7 @@ func TestLateness(t *testing.T) {
 		"| %v | %v | %v | %v | %s | %s |\n", strings.Fields(run(t, "version"))[1], *records, *size, *spread,
 		at(0.5), at(0.99), at(0.999), at(1), idle, memory(t, node, "VmHWM"))
 	fmt.Print(report)
-	name := filepath.Join(*results, time.Now().UTC().Format("2006-01-02-1504")+"-timed.md")
-	if err := os.WriteFile(name, []byte(report), 0o644); err != nil {
+	if err := targets.Save(*results, "timed", report); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// node is the Gregor node that holds the topics of one workload.
+type node struct {
+	load    string
+	dir     string // for the node's data and the applications' state
+	epoch   time.Time
+	keys    [][]byte
+	process *exec.Cmd
+	client  *kgo.Client
+	admin   *kadm.Client
+}
+
+var padding = []byte(strings.Repeat("abcdefgh", 10))
+
+// startNode starts a node, and writes the topics that both sides of a workload share.
+func startNode(load string) (n *node, err error) {
+	n = &node{load: load, epoch: time.Now().Add(-24 * time.Hour)}
+	for i := range keys {
+		n.keys = append(n.keys, fmt.Appendf(nil, "key-%06d", i))
+	}
+	n.client, err = kgo.NewClient(kgo.SeedBrokers(*broker), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MetadataMinAge(10*time.Millisecond), kgo.MaxBufferedRecords(50_000))
+	if err != nil {
+		return nil, err
+	}
+	n.admin = kadm.NewClient(n.client)
+	if err := n.start(); err != nil {
+		n.close()
+		return nil, err
+	}
+	return n, nil
+}
+
+func (n *node) start() (err error) {
+	if n.dir, err = os.MkdirTemp("", "bench-streams"); err != nil {
+		return err
+	}
+	// The delay is just long enough for all of Java's threads to join the first generation. A restore is charged for it.
+	n.process = exec.Command(*gregor, "start", "--data-dir", filepath.Join(n.dir, "node"), "--listen", *broker, "--http", "off",
+		"--log-level", "warn", "--set", "group.initial.rebalance.delay.ms=100")
+	n.process.Stderr = os.Stderr
+	if err := n.process.Start(); err != nil {
+		return err
+	}
+	if err := until(10*time.Second, func() error { return n.client.Ping(context.Background()) }); err != nil {
+		return err
+	}
+	if n.load == restoring {
+		return n.fillChangelog()
+	}
+	if err := n.create("table"); err != nil {
+		return err
+	}
+	return n.produce("table", 0, keys, func(i int64) *kgo.Record {
+		return &kgo.Record{Key: n.keys[i], Value: padding[:40], Timestamp: n.epoch.Add(-time.Second)} // before all input
+	})
+}
+
+func (n *node) close() {
+	n.client.Close()
+	if n.process != nil && n.process.Process != nil {
+		_ = n.process.Process.Kill()
+		_ = n.process.Wait()
+	}
+	_ = os.RemoveAll(n.dir)
+}
+
+// passRecords returns the number of records in one pass.
+func (n *node) passRecords() int64 {
+	if n.load == restoring {
+		return *restore / rowSize
+	}
+	return *records
+}
+
+func (n *node) create(topics ...string) error {
+	for _, topic := range topics {
+		if _, err := n.admin.CreateTopic(context.Background(), partitions, 1, nil, topic); err != nil {
+			return fmt.Errorf("create topic %s: %w", topic, err)
+		}
+	}
+	return nil
+}
+
+// fillInput writes the records with numbers from first up to end. Their timestamps advance by 1 ms every 100 records.
+func (n *node) fillInput(topic string, first, end int64) error {
+	return n.produce(topic, first, end, func(i int64) *kgo.Record {
+		return &kgo.Record{Key: n.keys[i*7919%keys], Value: padding, Timestamp: n.epoch.Add(time.Duration(i/100) * time.Millisecond)}
+	})
+}
+
+func (n *node) fillChangelog() error {
+	if err := n.create(restoring+"-in", restoring+"-st-changelog"); err != nil {
+		return err
+	}
+	random := rand.New(rand.NewPCG(1, 2)) // compressible data would make the stores much smaller than intended
+	return n.produce(restoring+"-st-changelog", 0, n.passRecords(), func(i int64) *kgo.Record {
+		key := fmt.Appendf(nil, "key-%08d", i)
+		text := make([]byte, rowSize-len(key))
+		for j := range text {
+			text[j] = byte('!' + random.IntN(90))
+		}
+		return &kgo.Record{Key: key, Value: text, Timestamp: n.epoch}
+	})
+}
+
+func (n *node) produce(topic string, first, end int64, record func(int64) *kgo.Record) error {
+	var sent kgo.FirstErrPromise
+	for i := first; i < end; i++ {
+		r := record(i)
+		r.Topic = topic
+		n.client.Produce(context.Background(), r, sent.Promise())
+	}
+	return sent.Err()
+}
+
+// waitForResults waits until an application has committed all of its input. It fails if the application has written too
+// few results, because the two sides would then have done different work.
+func (n *node) waitForResults(id string, input int64) error {
+	ctx := context.Background()
+	err := until(patience, func() error {
+		offsets, err := n.admin.FetchOffsets(ctx, id)
+		var committed int64
+		for _, o := range offsets[id+"-in"] {
+			committed += o.At
+		}
+		if err == nil && committed != input {
+			return fmt.Errorf("%s has committed %d of %d records", id, committed, input)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	ends, err := n.admin.ListEndOffsets(ctx, id+"-out")
+	if err != nil {
+		return err
+	}
+	var written int64 // includes transaction markers
+	ends.Each(func(o kadm.ListedOffset) { written += o.Offset })
+	want := input
+	if n.load == "count-cached" {
+		want = input / *records * keys // each pass changes each key
+	}
+	if written < want {
+		return fmt.Errorf("%s has written %d results instead of %d", id, written, want)
+	}
+	return nil
+}
+
+// until calls try until it succeeds. After the timeout, it returns the last error.
+func until(timeout time.Duration, try func() error) error {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(20 * time.Millisecond) {
+		if err := try(); err == nil || time.Now().After(deadline) {
+			return err
+		}
+	}
+}

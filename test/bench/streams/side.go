@@ -1,0 +1,123 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/gregorhq/gregor/test/bench/prewarm"
+	"github.com/gregorhq/gregor/test/bench/steady"
+)
+
+// patience limits each step of a pass.
+const patience = 5 * time.Minute
+
+// side is the process that runs a workload in Go or in Java. It lives for all passes, so that the JVM stays warm.
+type side struct {
+	node     *node
+	name     string
+	id       string // the application id, which is also the prefix of its topics
+	state    string
+	process  *exec.Cmd
+	commands io.WriteCloser
+	answers  *bufio.Reader
+	sent     int64 // input records in all passes so far
+}
+
+// pass is the result of processing one portion of input, or of one restore.
+type pass struct {
+	steady.Window
+	cpu    float64 // microseconds per record
+	peakMB float64 // since the process started
+}
+
+func startSide(n *node, name string) (s *side, err error) {
+	s = &side{node: n, name: name, id: name, state: filepath.Join(n.dir, name)}
+	if n.load == restoring {
+		s.id = restoring // both sides read the same changelog
+	} else if err := n.create(s.id+"-in", s.id+"-out"); err != nil {
+		return nil, err
+	}
+	count := fmt.Sprint(n.passRecords())
+	if name == "go" {
+		s.process = exec.Command(os.Args[0], "-broker", *broker, "-records", count, "-profile", *profile, "app", n.load, s.id, s.state)
+	} else {
+		s.process = exec.Command("java", "-Xmx1g", "-cp", *java, "Bench", n.load, s.id, s.state, *broker, count, fmt.Sprint(threads()))
+	}
+	s.process.Stderr = os.Stderr
+	if s.commands, err = s.process.StdinPipe(); err != nil {
+		return nil, err
+	}
+	answers, err := s.process.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	s.answers = bufio.NewReader(answers)
+	return s, s.process.Start()
+}
+
+func (s *side) close() {
+	defer time.AfterFunc(10*time.Second, s.kill).Stop()
+	_ = s.commands.Close()
+	_ = s.process.Wait()
+}
+
+func (s *side) kill() { _ = s.process.Process.Kill() }
+
+// ask sends a command, and parses the answer like fmt.Sscanf.
+func (s *side) ask(command, format string, values ...any) error {
+	defer time.AfterFunc(patience, s.kill).Stop()
+	_, err := fmt.Fprintln(s.commands, command)
+	if err == nil {
+		_, err = fmt.Fscanf(s.answers, format+"\n", values...)
+	}
+	if err != nil {
+		return fmt.Errorf("the %s side did not answer %q: %w", s.name, command, err)
+	}
+	return nil
+}
+
+// pass prepares the input, has the application process it, and waits until the application is idle again.
+func (s *side) pass() (p pass, err error) {
+	written, err := s.prepare()
+	if err != nil {
+		return p, err
+	}
+	syscall.Sync() // so that this turn does not pay for the dirty pages of earlier ones
+	prewarm.File(s.state+".prewarm", written)
+
+	pid := s.process.Process.Pid
+	began, compiled := time.Now(), steady.CompilerSeconds(pid)
+	var cpu, wall time.Duration
+	var kib float64
+	if err := s.ask("run", "took %d %d %f", &cpu, &wall, &kib); err != nil {
+		return p, err
+	}
+	p.Seconds, p.Compiling = time.Since(began).Seconds(), max(steady.CompilerSeconds(pid)-compiled, 0)
+	measured := s.node.passRecords()
+	if s.node.load != restoring {
+		measured -= measured / 10
+		err = s.node.waitForResults(s.id, s.sent)
+	}
+	p.Rate, p.cpu, p.peakMB = float64(measured)/wall.Seconds(), cpu.Seconds()*1e6/float64(measured), kib*1024/1e6
+	log.Printf("%s, %s: %.0f records/s, %.2f µs of CPU time per record; compiling for %.1f of %.1f s", s.node.load, s.name, p.Rate, p.cpu, p.Compiling, p.Seconds)
+	return p, err
+}
+
+// prepare gives the application work for one pass. It returns about how many bytes the pass will write.
+func (s *side) prepare() (float64, error) {
+	if s.node.load == restoring {
+		return 1.5 * float64(*restore), os.RemoveAll(s.state)
+	}
+	if err := s.ask("pause", "paused"); err != nil {
+		return 0, err
+	}
+	s.sent += *records
+	return 120 * float64(*records), s.node.fillInput(s.id+"-in", s.sent-*records, s.sent)
+}
