@@ -8,10 +8,13 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/gregorhq/gregor/test/bench/steady"
@@ -107,6 +110,11 @@ func measure(load string) (string, error) {
 		return "", err
 	}
 	defer theirs.close()
+	defer onInterrupt(func() {
+		ours.kill()
+		theirs.kill()
+		n.close()
+	})()
 
 	warmUp, err := steady.Rule{Min: *minWarmUp, Max: *maxWarmUp, Span: 6 * time.Second}.Warm(func() (steady.Window, error) {
 		p, err := theirs.pass()
@@ -132,6 +140,22 @@ func measure(load string) (string, error) {
 	return fmt.Sprintf("| %s | %s | %s | %.2f | %s | %s | %.2f | %.0f and %.0f | %s |\n", load,
 		targets.Rounds(a.rate), targets.Rounds(b.rate), a.rate.Median/b.rate.Median,
 		targets.Rounds(a.cpu), targets.Rounds(b.cpu), a.cpu.Median/b.cpu.Median, a.peakMB, b.peakMB, targets.WarmUp(warmUp)), nil
+}
+
+// onInterrupt makes a signal call cleanUp and end the program, until the returned function is called.
+func onInterrupt(cleanUp func()) (stop func()) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	go func() {
+		if s, ok := <-signals; ok {
+			cleanUp()
+			log.Fatal(s)
+		}
+	}()
+	return func() {
+		signal.Stop(signals)
+		close(signals)
+	}
 }
 
 // summary describes all measured passes of one side.
