@@ -11,7 +11,7 @@ export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade operations guides released streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
+.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade operations guides released streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-chart bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -118,8 +118,11 @@ integration: build ## test connectors against the real systems, such as PostgreS
 record-connect: ## record the expected results of the converters and transformations with Java's Kafka Connect
 	test/recorder/connect/run
 
-bench: build ## compare with Apache Kafka on this machine; WORKLOADS=name,… selects workloads, CLUSTER=3 compares clusters of 3 nodes
+bench: build ## compare with Apache Kafka on this machine; WORKLOADS=headline selects the main workloads, CLUSTER=3 compares clusters of 3 nodes
 	test/bench/run
+
+bench-chart: ## draw docs/images/performance.svg; REPORTS="a.json b.json" names reports of make bench
+	$(GO) run ./test/bench/compare -chart docs/images/performance.svg $(REPORTS)
 
 bench-streams: build ## benchmark streams against Java Kafka Streams; BENCH_FLAGS="-loads join,restore" selects loads
 	test/bench/streams/run $(BENCH_FLAGS)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -19,81 +21,37 @@ import (
 	"github.com/gregorhq/gregor/test/bench/cputime"
 )
 
-// cluster is a running cluster of one system. Each node is a process on this machine.
+// cluster is a running system with one or more nodes. Each node is a process on this machine.
 type cluster struct {
-	name      string
-	dir       string
-	processes *processes
-	nodes     []*node
-	startup   float64     // seconds from the start of the first process to the first acknowledged record
-	client    *kgo.Client // with a manual partitioner
-	admin     *kadm.Client
+	config
+	dir     string
+	nodes   []*node
+	startup float64 // seconds from the start of the first process to the first acknowledged record
+	warmed  float64 // seconds of warm-up since then
+	tls     bool    // librdkafka connects with TLS
+	system  system
+	client  *kgo.Client
+	admin   *kadm.Client
+
+	topics        []string // in the order of their creation
+	kept          int      // deleteTopics spares this many
+	names         int      // counts the calls of newName
+	input, output string   // the topics that the current workload reads and writes
+	written       float64  // roughly how many bytes output takes on the disk
 }
 
 // node is a node of a cluster. Running its command again restarts it with the same data directory.
 type node struct {
-	id      int
-	port    int
-	dir     string
-	command func() *exec.Cmd
-	process *process // nil while it is down
+	id         int
+	port       int
+	dir        string
+	partitions string // the directory that contains the partitions' directories
+	command    func() *exec.Cmd
+	process    *process // nil while it is down
 }
 
-// clusterKind is a system that the benchmark can run as a cluster.
-type clusterKind struct {
-	name string
-	port int // port of the first node; the other nodes use consecutive ports
-	make func(c config, dir string, port, nodes int) ([]*node, error)
-}
-
-func clusterKinds() []clusterKind {
-	return []clusterKind{
-		{"gregor", 25092, gregorCluster()},
-		{"kafka", 26092, kafkaCluster},
-		{"gregor, ack.durability=memory", 27092, gregorCluster("--set", "log.ack.durability=memory")},
-	}
-}
-
-func gregorCluster(extra ...string) func(config, string, int, int) ([]*node, error) {
-	return func(c config, dir string, port, nodes int) (all []*node, err error) {
-		for id := range nodes {
-			n := &node{id: id, port: port + id, dir: filepath.Join(dir, "node-"+strconv.Itoa(id))}
-			args := append([]string{"start", "--data-dir", n.dir, "--node-id", strconv.Itoa(id), "--listen", n.addr(), "--http", "off", "--log-level", "warn",
-				"--set", "min.insync.replicas=2"}, extra...)
-			if id > 0 {
-				args = append(args, "--join", all[0].addr())
-			}
-			n.command = func() *exec.Cmd { return exec.Command(c.gregor, args...) }
-			all = append(all, n)
-		}
-		return all, nil
-	}
-}
-
-// kafkaCluster creates KRaft nodes that act as both broker and controller, with the default configuration and 1 GB
-// heaps.
-func kafkaCluster(c config, dir string, port, nodes int) (all []*node, err error) {
-	var voters []string
-	for id := range nodes {
-		voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", id, port+100+id))
-	}
-	for id := range nodes {
-		n := &node{id: id, port: port + id, dir: filepath.Join(dir, "node-"+strconv.Itoa(id))}
-		properties, err := kafkaFormat(c, n.dir, []string{
-			"process.roles=broker,controller", "node.id=" + strconv.Itoa(id),
-			"controller.quorum.voters=" + strings.Join(voters, ","),
-			fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://127.0.0.1:%d", n.addr(), port+100+id),
-			"advertised.listeners=PLAINTEXT://" + n.addr(),
-			"controller.listener.names=CONTROLLER", "log.dirs=" + filepath.Join(n.dir, "data"), "min.insync.replicas=2",
-		})
-		if err != nil {
-			return nil, err
-		}
-		n.command = func() *exec.Cmd { return kafkaServer(c, properties) }
-		all = append(all, n)
-	}
-	return all, nil
-}
+// firstTopic has one partition, and exists as long as its cluster.
+const firstTopic = "first"
 
 func (n *node) addr() string { return "127.0.0.1:" + strconv.Itoa(n.port) }
 
@@ -121,9 +79,10 @@ func (n *node) stop(signal syscall.Signal) {
 	n.process = nil
 }
 
-// startCluster starts a cluster with empty data directories.
-func startCluster(cfg config, kind clusterKind) (c *cluster, err error) {
-	c = &cluster{name: kind.name, processes: cfg.processes}
+// startCluster starts a system with empty data directories and additional settings, and waits until it has acknowledged
+// a record.
+func startCluster(cfg config, s system, settings ...string) (_ *cluster, err error) {
+	c := &cluster{config: cfg, system: s}
 	defer func() {
 		if err != nil {
 			c.printLogs()
@@ -131,35 +90,47 @@ func startCluster(cfg config, kind clusterKind) (c *cluster, err error) {
 		}
 	}()
 	if c.dir, err = os.MkdirTemp(cfg.scratch, "cluster-"); err != nil {
-		return c, err
+		return nil, err
 	}
-	for id := range cfg.cluster {
-		if err := checkPortFree(kind.port + id); err != nil {
-			return c, err
+	for id := range cfg.nodes() {
+		if err := checkPortFree(s.port + id); err != nil {
+			return nil, err
 		}
 	}
-	if c.nodes, err = kind.make(cfg, c.dir, kind.port, cfg.cluster); err != nil {
-		return c, err
+	if c.nodes, err = s.makeNodes(cfg, c.dir, settings); err != nil {
+		return nil, err
 	}
 	// The short intervals keep the client's backoff out of the measurements.
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.addrs()...), kgo.MetadataMinAge(10*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.addrs()...), kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return pollEvery }))
 	if err != nil {
-		return c, err
+		return nil, err
 	}
 	c.admin = kadm.NewClient(c.client)
 	began := time.Now()
-	if err = c.startAll(); err != nil {
-		return c, err
+	if err := c.startAll(); err != nil {
+		return nil, err
 	}
-	if err = c.createTopic("first", 1); err != nil {
-		return c, err
-	}
-	if err = c.waitForProduce("first"); err != nil {
-		return c, err
+	if err := c.createTopic(firstTopic, topicSpec{partitions: 1}); err != nil {
+		return nil, err
 	}
 	c.startup = time.Since(began).Seconds()
+	// deleteTopics relies on finding the partitions there.
+	_, err = os.Stat(filepath.Join(c.nodes[0].partitions, firstTopic+"-0"))
+	if err != nil {
+		return nil, err
+	}
 	return c, nil
+}
+
+// checkPortFree returns an error if another program is listening on the port. Without this check, the benchmark could
+// measure that program.
+func checkPortFree(port int) error {
+	l, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
+	if err != nil {
+		return fmt.Errorf("port %d is in use: stop the program that is listening on it", port)
+	}
+	return l.Close()
 }
 
 // startAll starts all nodes and waits until they have joined the cluster.
@@ -169,18 +140,19 @@ func (c *cluster) startAll() error {
 			return err
 		}
 	}
-	return c.retry("wait for all nodes", 5*time.Minute, func(ctx context.Context) error {
-		for _, n := range c.nodes {
-			if n.process.ended() {
-				return fmt.Errorf("node %d exited: %v", n.id, n.process.err)
-			}
-		}
-		brokers, err := c.admin.ListBrokers(ctx)
-		if err == nil && len(brokers) < len(c.nodes) {
-			err = fmt.Errorf("%d of %d nodes have joined", len(brokers), len(c.nodes))
+	return c.retry("wait for all nodes", 5*time.Minute, func(context.Context) error {
+		resp := kmsg.NewPtrMetadataResponse()
+		err := call(c.addr(), &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}}, resp)
+		if err == nil && len(resp.Brokers) < len(c.nodes) {
+			err = fmt.Errorf("%d of %d nodes have joined", len(resp.Brokers), len(c.nodes))
 		}
 		return err
 	})
+}
+
+// addr returns the address of the first node that is running.
+func (c *cluster) addr() string {
+	return c.nodes[max(0, slices.IndexFunc(c.nodes, func(n *node) bool { return n.process != nil }))].addr()
 }
 
 func (c *cluster) addrs() (addrs []string) {
@@ -192,9 +164,10 @@ func (c *cluster) addrs() (addrs []string) {
 
 func (c *cluster) bootstrap() string { return strings.Join(c.addrs(), ",") }
 
-// retry calls try until it succeeds or the timeout has passed.
+// retry calls try until it succeeds, a node exits or the timeout has passed. The pauses grow with the time that has
+// passed, so that they add at most a few percent to a measurement.
 func (c *cluster) retry(what string, timeout time.Duration, try func(context.Context) error) error {
-	deadline := time.Now().Add(timeout)
+	began := time.Now()
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		err := try(ctx)
@@ -202,27 +175,20 @@ func (c *cluster) retry(what string, timeout time.Duration, try func(context.Con
 		if err == nil {
 			return nil
 		}
-		if time.Now().After(deadline) {
+		for _, n := range c.nodes {
+			if n.process != nil && n.process.ended() {
+				return fmt.Errorf("%s: node %d exited: %v", what, n.id, n.process.err)
+			}
+		}
+		if time.Since(began) > timeout {
 			return fmt.Errorf("%s: timed out after %v: %w", what, timeout, err)
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(min(time.Millisecond+time.Since(began)/30, 5*pollEvery))
 	}
 }
 
-// pollEvery is the interval between retries.
+// pollEvery is the interval between the client's retries.
 const pollEvery = 20 * time.Millisecond
-
-// createTopic creates a topic with a replica on each node and min.insync.replicas=2.
-func (c *cluster) createTopic(name string, partitions int32) error {
-	two := "2"
-	return c.retry("create topic "+name, time.Minute, func(ctx context.Context) error {
-		response, err := c.admin.CreateTopic(ctx, partitions, int16(len(c.nodes)), map[string]*string{"min.insync.replicas": &two}, name)
-		if err == nil || response.Err != nil && strings.Contains(response.Err.Error(), "ALREADY_EXISTS") {
-			return nil
-		}
-		return err
-	})
-}
 
 var errNotReady = errors.New("not ready")
 
@@ -252,26 +218,6 @@ func (c *cluster) waitForPartitions(what string, timeout time.Duration, topics [
 			}
 		}
 		return nil
-	})
-}
-
-// waitForProduce waits until each partition of the topics has acknowledged a record.
-func (c *cluster) waitForProduce(topics ...string) error {
-	var all kadm.TopicDetails
-	if err := c.retry("describe the topics", time.Minute, func(ctx context.Context) (err error) {
-		all, err = c.admin.ListTopics(ctx, topics...)
-		return err
-	}); err != nil {
-		return err
-	}
-	return c.retry("produce to each partition", 5*time.Minute, func(ctx context.Context) error {
-		var records []*kgo.Record
-		for _, t := range all {
-			for n := range t.Partitions {
-				records = append(records, &kgo.Record{Topic: t.Topic, Partition: n, Value: []byte("one")})
-			}
-		}
-		return c.client.ProduceSync(ctx, records...).FirstErr()
 	})
 }
 
@@ -317,15 +263,24 @@ func (c *cluster) memory(of func(pid int) float64) (mb float64) {
 	return mb
 }
 
-// load runs a load generator and measures the CPU time of all nodes. bytes is the amount of data that the generator
-// transfers.
-func (c *cluster) load(bytes float64, name string, args ...string) (figures, string, error) {
-	before := c.cpu()
-	out, err := c.processes.output(name, args...)
-	if err != nil {
-		return nil, "", err
+// resetPeak resets the nodes' peak memory to their current usage.
+func (c *cluster) resetPeak() {
+	for _, n := range c.nodes {
+		_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.process.pid()), []byte("5"), 0)
 	}
-	return figures{"cpu_s_per_gb": (c.cpu() - before) / (bytes / 1e9)}, out, nil
+}
+
+// generate runs a load generator and returns its figures.
+func (c *cluster) generate(tool string, args ...any) (figures, error) {
+	words := make([]string, len(args))
+	for i, arg := range args {
+		words[i] = fmt.Sprint(arg)
+	}
+	out, err := c.processes.output(c.tool(tool), words...)
+	if err != nil {
+		return nil, err
+	}
+	return parseFigures(out)
 }
 
 // printLogs prints the end of each node's log.

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -14,27 +12,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// skipMemory reports whether a system is Gregor with ack.durability=memory, the only entry in clusterKinds with a comma
-// in its name. Workloads with failures or thousands of partitions skip that system.
-func skipMemory(system string) bool { return strings.Contains(system, ",") }
-
 // metadataWait is the pause before each failover. franz-go requests metadata at most once every 5 s by default. Without
 // the pause, the producer would have to wait for the rest of that interval before it could look up the new leader. Such
 // a wait is rare in production.
 const metadataWait = 2 * 5 * time.Second
 
 // failover measures how long producers pause after a partition leader is killed with SIGKILL.
-func (b builder) failover() clusterWorkload {
+func (b builder) failover() workload {
 	rounds := b.scaled(6)
-	return clusterWorkload{name: "cluster-kill-leader", columns: []string{"median_ms", "max_ms", "rounds", "errors", "acknowledged", "lost", "duplicates"},
+	return workload{name: "cluster-kill-leader", columns: []string{"median_ms", "max_ms", "rounds", "errors", "acknowledged", "lost", "duplicates"},
 		what: fmt.Sprintf("Sends SIGKILL to a node that leads two of %d partitions, %d times, rotating through "+
 			"the nodes. A franz-go producer with default settings sends a record to each partition every %v. The "+
 			"result is the longest time without an acknowledgement in any partition. errors counts the records for "+
 			"which the producer got an error. lost counts the acknowledged records that are missing at the end.",
 			suitePartitions, rounds, probeEvery),
-		skip: skipMemory,
-		run: func(c *cluster) (figures, error) {
-			p, err := c.startProbe(func() error { return c.createTopic(probed, suitePartitions) })
+		run: func(c *cluster, _ time.Duration) (figures, error) {
+			p, err := c.startProbe(func() error { return c.createTopic(probed, suite) })
 			if err != nil {
 				return nil, err
 			}
@@ -66,14 +59,13 @@ func (b builder) failover() clusterWorkload {
 const restartInterval = 10 * time.Second
 
 // rolling measures latencies during a rolling restart.
-func (b builder) rolling() clusterWorkload {
-	return clusterWorkload{name: "cluster-rolling-restart", columns: []string{"p50_ms", "p99_ms", "p999_ms", "longest_ms", "took_s", "errors", "acknowledged", "lost", "duplicates"},
+func (b builder) rolling() workload {
+	return workload{name: "cluster-rolling-restart", columns: []string{"p50_ms", "p99_ms", "p999_ms", "longest_ms", "took_s", "errors", "acknowledged", "lost", "duplicates"},
 		what: fmt.Sprintf("Gracefully restarts each node, %v after the previous node is back in sync, using the "+
 			"same producer as cluster-kill-leader. Reports the acknowledgement latency, the longest time without "+
 			"an acknowledgement in any of %d partitions, and the total time.", restartInterval, suitePartitions),
-		skip: skipMemory,
-		run: func(c *cluster) (figures, error) {
-			p, err := c.startProbe(func() error { return c.createTopic(probed, suitePartitions) })
+		run: func(c *cluster, _ time.Duration) (figures, error) {
+			p, err := c.startProbe(func() error { return c.createTopic(probed, suite) })
 			if err != nil {
 				return nil, err
 			}
@@ -94,17 +86,16 @@ func (b builder) rolling() clusterWorkload {
 }
 
 // frozen stops a follower with SIGSTOP and resumes it later.
-func (b builder) frozen() clusterWorkload {
+func (b builder) frozen() workload {
 	rest := time.Duration(b.scaled(20)) * time.Second
 	n := b.scaled(100_000)
-	return clusterWorkload{name: "cluster-frozen-follower", columns: []string{"longest_ms", "p50_ms", "p99_ms", "before_mb", "peak_mb", "back_s", "errors", "acknowledged", "lost", "duplicates"},
+	return workload{name: "cluster-frozen-follower", columns: []string{"longest_ms", "p50_ms", "p99_ms", "before_mb", "peak_mb", "back_s", "errors", "acknowledged", "lost", "duplicates"},
 		what: fmt.Sprintf("Sends SIGSTOP to a node that leads no partitions and is not the active controller, "+
 			"using the same producer as cluster-kill-leader. Reports the longest time without an acknowledgement "+
 			"in any of %d partitions. The node stays stopped for another %v, while a load generator produces %d "+
 			"records of 1 KiB. before_mb and peak_mb are the memory usage of the other two nodes; back_s is the "+
 			"time from SIGCONT until all replicas are in sync.", suitePartitions, rest, n),
-		skip: skipMemory,
-		run: func(c *cluster) (figures, error) {
+		run: func(c *cluster, _ time.Duration) (figures, error) {
 			active, err := c.controller()
 			if err != nil {
 				return nil, err
@@ -126,7 +117,7 @@ func (b builder) frozen() clusterWorkload {
 			}
 			until := time.Now().Add(rest)
 			result["longest_ms"] = milliseconds(p.pause())
-			if _, _, err := c.load(1, b.tool("rdload"), "produce", c.bootstrap(), probed, strconv.Itoa(n), "1024", "linger.ms=5"); err != nil {
+			if _, err := c.rdkafka("produce", probed, n, 1024); err != nil {
 				return nil, err
 			}
 			time.Sleep(time.Until(until))

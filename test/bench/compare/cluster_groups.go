@@ -26,9 +26,9 @@ type killSeries struct {
 }
 
 // groupKills measures how long a consumer group pauses while nodes are killed repeatedly.
-func (b builder) groupKills() clusterWorkload {
+func (b builder) groupKills() workload {
 	all := []killSeries{{"calm_max_ms", b.scaled(3), 10 * time.Second, false}, {"quick_max_ms", b.scaled(6), time.Second, false}, {"replace_max_ms", b.scaled(6), time.Second, true}}
-	return clusterWorkload{name: "cluster-group-kills", columns: []string{"median_ms", "max_ms", all[0].column, all[1].column, all[2].column, "waited_ms", "kills", "errors", "acknowledged", "lost", "not_consumed", "consumed_twice"},
+	return workload{name: "cluster-group-kills", columns: []string{"median_ms", "max_ms", all[0].column, all[1].column, all[2].column, "waited_ms", "kills", "errors", "acknowledged", "lost", "not_consumed", "consumed_twice"},
 		what: fmt.Sprintf("Kills (SIGKILL) and restarts each node in turn, using the same producer as "+
 			"cluster-kill-leader and a group of %d franz-go members that commit every %v. For each of the %d "+
 			"partitions, a pause is the time between two records that the group consumed from it. The result of "+
@@ -39,9 +39,8 @@ func (b builder) groupKills() clusterWorkload {
 			"the longest time between a record being acknowledged and being consumed. not_consumed counts the "+
 			"acknowledged records that the group did not consume.",
 			groupMembers, commitInterval, suitePartitions, all[0].kills, all[0].interval, all[1].kills, all[1].interval, all[2].kills),
-		skip: skipMemory,
-		run: func(c *cluster) (figures, error) {
-			p, err := c.startProbe(func() error { return c.createTopic(probed, suitePartitions) })
+		run: func(c *cluster, _ time.Duration) (figures, error) {
+			p, err := c.startProbe(func() error { return c.createTopic(probed, suite) })
 			if err != nil {
 				return nil, err
 			}

@@ -7,31 +7,24 @@ import (
 )
 
 // clusterPartitions measures a cluster with thousands of partitions.
-func (b builder) clusterPartitions() clusterWorkload {
+func (b builder) clusterPartitions() workload {
 	topics := b.scaled(50)
-	return clusterWorkload{name: "cluster-partitions", columns: []string{"create_s", "idle_mb", "idle_cpu_percent", "start_s", "failover_s", "failover_controller_s"},
+	return workload{name: "cluster-partitions", columns: []string{"create_s", "idle_mb", "idle_cpu_percent", "start_s", "failover_s", "failover_controller_s"},
 		what: fmt.Sprintf("%d partitions with 3 replicas each, in topics of 100. idle_mb and idle_cpu_percent are "+
 			"totals across all nodes while idle. start_s is the time from starting all processes until each "+
 			"partition has acknowledged a record. failover_s is the time from killing a node with SIGKILL until "+
 			"each partition has acknowledged a record. failover_controller_s is the same for the active "+
 			"controller.", topics*100),
-		skip: skipMemory,
-		run: func(c *cluster) (figures, error) {
-			var names []string
+		run: func(c *cluster, _ time.Duration) (figures, error) {
 			began := time.Now()
-			for i := range topics {
-				names = append(names, fmt.Sprintf("many-%d", i))
-				if err := c.createTopic(names[i], 100); err != nil {
-					return nil, err
-				}
+			names, err := c.createMany(topics)
+			if err != nil {
+				return nil, err
 			}
 			if err := c.waitForLeaders(5*time.Minute, true, names...); err != nil {
 				return nil, err
 			}
 			result := figures{"create_s": time.Since(began).Seconds()}
-			if err := c.waitForProduce(names...); err != nil {
-				return nil, err
-			}
 			time.Sleep(5 * time.Second)
 			before := c.cpu()
 			time.Sleep(10 * time.Second)

@@ -18,7 +18,19 @@ type measured map[string]map[string][]figures
 
 // median returns the median of a column.
 func (m measured) median(workload, system, column string) (float64, bool) {
-	return median(m[workload][system], column)
+	s := summarize(m[workload][system], column)
+	return s.Median, s.Rounds > 0
+}
+
+func (r *report) measured() measured {
+	m := measured{}
+	for _, row := range r.Rows {
+		m[row.Workload] = map[string][]figures{}
+		for _, result := range row.Results {
+			m[row.Workload][result.System] = result.Turns
+		}
+	}
+	return m
 }
 
 // each calls check for each workload that was measured. It joins the results, and reports whether all of them meet the
@@ -143,8 +155,7 @@ func goalsTable(m measured) string {
 	var out strings.Builder
 	out.WriteString("\n## Goals\n\nThe topics have 3 replicas and min.insync.replicas=2, and producers use " +
 		"acks=all. Gregor acknowledges records once all in-sync replicas have them on disk,\nKafka once those " +
-		"replicas have them in memory. `" +
-		otherCores + "` is the number of cores that other programs used during a measurement.\n\n")
+		"replicas have them in memory.\n\n")
 	out.WriteString("| | goal | gregor | met | kafka |\n|--|--|--|--|--|\n")
 	for _, g := range goals() {
 		own, ok := g.check(m, "gregor")

@@ -8,29 +8,28 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/gregorhq/gregor/test/bench/cputime"
 )
 
 // groupLeave measures how fast a large group using the consumer protocol (KIP-848) reassigns the partitions of a member
 // that leaves.
 func (b builder) groupLeave() workload {
 	const members, partitions = 200, 2000
-	return workload{name: "consumer-group-leave", columns: []string{"join_s", "leave_s", "heartbeats", "moved", "cpu_percent"},
+	return workload{name: "consumer-group-leave", columns: []string{"join_s", "leave_s", "heartbeats", "moved", "cpu_percent"}, rehearse: true,
 		what: fmt.Sprintf("A group of %d members that use the consumer protocol, and a topic with %d partitions. "+
 			"join_s is the time until all members have their partitions. Then one member leaves. leave_s is the "+
 			"time until the remaining members have taken over its partitions, and heartbeats is the same time in "+
 			"heartbeat intervals. moved is the number of partitions that the remaining members had to give up. "+
 			"They keep all their other partitions. cpu_percent is the broker's CPU usage while the group is "+
 			"stable.", members, partitions),
-		run: func(r *broker) (figures, error) {
-			if err := createTopic(r.addr(), "many", partitions); err != nil {
+		run: func(r *cluster, _ time.Duration) (figures, error) {
+			name := r.newName("group")
+			if err := r.createTopic(name, topicSpec{partitions: partitions}); err != nil {
 				return nil, err
 			}
-			if err := findCoordinator(r.addr()); err != nil {
+			if err := findCoordinator(r.addr(), name); err != nil {
 				return nil, err
 			}
-			g := &heartbeatGroup{addr: r.addr(), owners: map[int32]string{}, done: make(chan struct{})}
+			g := &heartbeatGroup{addr: r.addr(), name: name, owners: map[int32]string{}, done: make(chan struct{})}
 			defer g.stop()
 			leave, began := make(chan struct{}), time.Now()
 			g.join("member-000", leave)
@@ -42,9 +41,9 @@ func (b builder) groupLeave() workload {
 			}
 			f := figures{"join_s": time.Since(began).Seconds()}
 			time.Sleep(2 * g.interval()) // until the last members have reached the newest epoch
-			before := cputime.Seconds(r.pid())
+			before := r.cpu()
 			time.Sleep(g.interval())
-			f["cpu_percent"] = (cputime.Seconds(r.pid()) - before) / g.interval().Seconds() * 100
+			f["cpu_percent"] = (r.cpu() - before) / g.interval().Seconds() * 100
 			g.mu.Lock()
 			g.moved = 0
 			g.mu.Unlock()
@@ -63,16 +62,16 @@ func (b builder) groupLeave() workload {
 }
 
 // findCoordinator waits until the group has a coordinator.
-func findCoordinator(addr string) error {
+func findCoordinator(addr, group string) error {
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		find := kmsg.NewPtrFindCoordinatorRequest()
-		find.Version, find.CoordinatorKeys = 4, []string{heartbeatGroupID}
+		find.Version, find.CoordinatorKeys = 4, []string{group}
 		coordinator := kmsg.NewPtrFindCoordinatorResponse()
 		if err := call(addr, find, coordinator); err != nil {
 			return err
 		}
 		describe := kmsg.NewPtrConsumerGroupDescribeRequest()
-		describe.Groups = []string{heartbeatGroupID}
+		describe.Groups = []string{group}
 		described := kmsg.NewPtrConsumerGroupDescribeResponse()
 		if err := call(addr, describe, described); err != nil {
 			return err
@@ -85,11 +84,10 @@ func findCoordinator(addr string) error {
 	}
 }
 
-const heartbeatGroupID = "many"
-
 // heartbeatGroup is a group whose members send heartbeats and acknowledge their assignments, but do not read records.
 type heartbeatGroup struct {
 	addr string
+	name string // of the group and of its topic
 	done chan struct{}
 	all  sync.WaitGroup
 
@@ -149,8 +147,8 @@ func (g *heartbeatGroup) runMember(id string, leave chan struct{}) error {
 	}
 	defer conn.Close()
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	req.Version, req.Group, req.MemberID, req.RebalanceTimeoutMillis = 1, heartbeatGroupID, id, 60_000
-	req.SubscribedTopicNames, req.Topics = []string{"many"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	req.Version, req.Group, req.MemberID, req.RebalanceTimeoutMillis = 1, g.name, id, 60_000
+	req.SubscribedTopicNames, req.Topics = []string{g.name}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	for {
 		resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 		if err := exchange(conn, req, resp); err != nil {

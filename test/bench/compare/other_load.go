@@ -12,13 +12,11 @@ import (
 const otherCores = "other_cores"
 
 // measureOtherLoad starts a measurement. The returned function returns how many cores other programs have used since
-// then. Call it only after all child processes have exited: until then, their CPU time would be attributed to other
-// programs. Kernel threads and time stolen by a virtual machine's host count as other programs.
-func measureOtherLoad() func() float64 {
-	began, busy, own := time.Now(), busySeconds(), ownSeconds()
-	return func() float64 {
-		return max(0, (busySeconds()-busy)-(ownSeconds()-own)) / time.Since(began).Seconds()
-	}
+// then. Kernel threads and time stolen by a virtual machine's host count as other programs.
+func measureOtherLoad(children *processes) func() float64 {
+	others := func() float64 { return busySeconds() - ownSeconds() - children.cpu() }
+	began, before := time.Now(), others()
+	return func() float64 { return max(0, others()-before) / time.Since(began).Seconds() }
 }
 
 // busySeconds returns the total busy time of all cores since boot.

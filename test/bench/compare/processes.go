@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/gregorhq/gregor/test/bench/cputime"
 )
 
 // processes tracks all running child processes: nodes and load generators. stopAll stops them.
@@ -75,6 +77,16 @@ func (all *processes) output(name string, args ...string) (string, error) {
 		return "", fmt.Errorf("%s %s: %w: %s", filepath.Base(name), strings.Join(args, " "), p.err, lastLine(out.String()))
 	}
 	return out.String(), nil
+}
+
+// cpu returns the CPU time of the running processes, in seconds.
+func (all *processes) cpu() (seconds float64) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for p := range all.running {
+		seconds += cputime.Seconds(p.pid())
+	}
+	return seconds
 }
 
 // stopAll kills all processes and waits for them to exit. No new processes can be started afterward.

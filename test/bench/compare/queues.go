@@ -11,8 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/gregorhq/gregor/test/bench/cputime"
 )
 
 // shareGroup measures the throughput of a share group whose workers read one partition. If flush is set, a worker waits
@@ -23,28 +21,22 @@ func (b builder) shareGroup(name string, records float64, flush bool) workload {
 	if flush {
 		how = "and waits for the broker's confirmation"
 	}
-	var groups atomic.Int32
-	run := func(r *broker) (figures, error) {
-		return work(r, fmt.Sprint("workers-", groups.Add(1)), workers, n, flush)
-	}
-	return workload{name: name, columns: []string{"records_per_s", "cpu_us_per_record"}, run: run,
+	return workload{name: name, columns: []string{"records_per_s", "cpu_us_per_record"},
 		what: fmt.Sprintf("franz-go, %d members of a share group read %d records of %d bytes from one partition. Each "+
-			"accepts its records one by one, %s; after a warm-up.", workers, n, size, how),
-		prepare: func(r *broker) error {
-			if err := fillQueue(r, n, size); err != nil {
-				return err
-			}
-			_, err := run(r)
-			return err
+			"accepts its records one by one, %s.", workers, n, size, how),
+		prepare: func(r *cluster) error { return fillQueue(r, n, size) },
+		run: func(r *cluster, _ time.Duration) (figures, error) {
+			return work(r, r.newName("workers"), workers, n, flush)
 		}}
 }
 
 // fillQueue writes records in batches of 16 KiB, which is the default of Java's producer.
-func fillQueue(r *broker, n, size int) error {
-	if err := createTopic(r.addr(), "queue", 1); err != nil {
+func fillQueue(r *cluster, n, size int) error {
+	r.input = r.newName("queue")
+	if err := r.createTopic(r.input, topicSpec{partitions: 1}); err != nil {
 		return err
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(r.addr()), kgo.DefaultProduceTopic("queue"),
+	client, err := kgo.NewClient(kgo.SeedBrokers(r.addr()), kgo.DefaultProduceTopic(r.input),
 		kgo.ProducerBatchMaxBytes(16<<10), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
 		return err
@@ -59,7 +51,7 @@ func fillQueue(r *broker, n, size int) error {
 
 // work has a new share group consume and accept n records. The measurement starts only when every worker has received a
 // record, because with Apache Kafka a member does not get its partitions until a later heartbeat.
-func work(r *broker, group string, workers, n int, flush bool) (figures, error) {
+func work(r *cluster, group string, workers, n int, flush bool) (figures, error) {
 	if err := startAtEarliest(r, group); err != nil {
 		return nil, err
 	}
@@ -73,7 +65,7 @@ func work(r *broker, group string, workers, n int, flush bool) (figures, error) 
 	ready, errs := make(chan struct{}), make([]error, workers)
 	for i := range workers {
 		all.Go(func() {
-			client, err := kgo.NewClient(kgo.SeedBrokers(r.addr()), kgo.ShareGroup(group), kgo.ConsumeTopics("queue"),
+			client, err := kgo.NewClient(kgo.SeedBrokers(r.addr()), kgo.ShareGroup(group), kgo.ConsumeTopics(r.input),
 				kgo.ShareMaxRecords(60), kgo.FetchMaxWait(100*time.Millisecond))
 			if errs[i] = err; err != nil {
 				stop()
@@ -84,7 +76,7 @@ func work(r *broker, group string, workers, n int, flush bool) (figures, error) 
 				for _, record := range client.PollFetches(ctx).Records() {
 					if first {
 						if first = false; arrived.Add(1) == int64(workers) {
-							began, cpu = time.Now(), cputime.Seconds(r.pid())
+							began, cpu = time.Now(), r.cpu()
 							close(ready)
 						}
 						select {
@@ -98,7 +90,7 @@ func work(r *broker, group string, workers, n int, flush bool) (figures, error) 
 					}
 					if done.Add(1) == int64(n) {
 						f = figures{"records_per_s": float64(n) / time.Since(began).Seconds(),
-							"cpu_us_per_record": (cputime.Seconds(r.pid()) - cpu) / float64(n) * 1e6}
+							"cpu_us_per_record": (r.cpu() - cpu) / float64(n) * 1e6}
 						stop()
 					}
 				}
@@ -112,7 +104,7 @@ func work(r *broker, group string, workers, n int, flush bool) (figures, error) 
 	return f, nil
 }
 
-func startAtEarliest(r *broker, group string) error {
+func startAtEarliest(r *cluster, group string) error {
 	response := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	err := call(r.addr(), &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group,

@@ -18,28 +18,25 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/test/bench/prewarm"
 )
 
 // withTLS returns a workload whose load generators connect with TLS.
 func (b builder) withTLS(w workload) workload {
 	w.name, w.what, w.tls = "tls-"+w.name, strings.TrimSuffix(w.what, ".")+"; with TLS.", true
+	w.title += ", with TLS"
 	return w
 }
 
-// clientAddr returns the address for load generators.
-func (r *broker) clientAddr() string {
-	if r.tls {
-		return "127.0.0.1:" + strconv.Itoa(r.port+2)
+// rdkafka runs the load generator that uses librdkafka, with TLS if the workload asks for it.
+func (c *cluster) rdkafka(mode string, args ...any) (figures, error) {
+	brokers := c.bootstrap()
+	if c.tls {
+		brokers = "127.0.0.1:" + strconv.Itoa(c.system.port+2)
+		args = append(args, "security.protocol=ssl", "enable.ssl.certificate.verification=false")
 	}
-	return r.addr()
-}
-
-// rdkafkaOptions returns the options that librdkafka needs to connect to clientAddr.
-func (r *broker) rdkafkaOptions() []string {
-	if r.tls {
-		return []string{"security.protocol=ssl", "enable.ssl.certificate.verification=false"}
-	}
-	return nil
+	return c.generate("rdload", append([]any{mode, brokers}, args...)...)
 }
 
 // tlsSettings returns the settings for a second listener, with TLS. Port+1 is reserved for Apache Kafka's controller.
@@ -73,22 +70,22 @@ func createCertificate(c config) error {
 	return os.WriteFile(c.certificate(), text, 0o600)
 }
 
-// aclRounds is how many times the ACL workloads alternate between the two nodes.
-const aclRounds = 41
+// aclRounds is how many times the ACL workloads alternate between the two nodes in a turn.
+const aclRounds = 15
 
 // acls compares a node that checks ACLs for each request with a node that has no authorizer. Both nodes run at the same
 // time, and the load alternates between them, so that changes in machine speed affect both equally.
 func (b builder) acls(mode string) workload {
-	args := []string{"-mode", mode, "-topic", "raw", "-batch", "1024", "-conns", "2", "-inflight", "20", "-fetch", "16384", "-seconds", strconv.FormatFloat(b.scale/4, 'f', 2, 64)}
-	return workload{name: "acls-" + mode, columns: []string{"of_open", "cpu_of_open", "mb_per_s", "broker_cpu_us_per_request"},
+	args := []any{"-mode", mode, "-batch", 1024, "-conns", 2, "-inflight", 20, "-fetch", 16384}
+	return workload{name: "acls-" + mode, columns: []string{"of_open", "cpu_of_open", "mb_per_s", "cpu_us_per_request"}, fresh: true,
 		what: fmt.Sprintf("Raw client, `wire %s`, as a user with permissions in a cluster with %d ACLs. of_open and cpu_of_open are the throughput and the CPU time per request relative to a node without an authorizer: medians of %d pairs of runs.",
-			strings.Join(args, " "), otherACLs+1, aclRounds),
+			strings.TrimSpace(fmt.Sprintln(args...)), otherACLs+1, aclRounds),
 		skip: func(system string) bool { return system != "gregor" },
-		run: func(open *broker) (figures, error) {
+		run: func(open *cluster, d time.Duration) (figures, error) {
 			s := open.system
 			s.port += 10
 			// The cluster resource has no ACL, so allow.everyone.if.no.acl.found lets all clients create ACLs.
-			checked, err := start(b.config, s, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
+			checked, err := startCluster(b.config, s, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")
 			if err != nil {
 				return nil, err
 			}
@@ -96,26 +93,22 @@ func (b builder) acls(mode string) workload {
 			if err := createACLs(checked.addr(), "raw"); err != nil {
 				return nil, err
 			}
-			open.prewarm(3e9 * b.scale)
+			prewarm.File(open.dir+".prewarm", min(2e9*b.scale, maxPrewarm))
 			var throughput, cpu []float64
 			var last figures
 			for round := range aclRounds + 1 {
-				pair := map[*broker]figures{}
-				order := []*broker{open, checked}
+				pair := map[*cluster]figures{}
+				order := []*cluster{open, checked}
 				if round%2 == 1 {
 					slices.Reverse(order)
 				}
 				for _, r := range order {
-					common := []string{"-addr", r.addr(), "-pid", strconv.Itoa(r.pid())}
 					if mode == "fetch" && round == 0 {
-						if _, _, err := r.load(1, b.tool("wire"), append(common, "-topic", "raw", "-batch", "65536", "-seconds", "1")...); err != nil {
+						if _, err := r.wire("raw", d/2, "-batch", 65536); err != nil {
 							return nil, err
 						}
 					}
-					f, out, err := r.load(1, b.tool("wire"), append(common, args...)...)
-					if err == nil {
-						err = f.jsonFigures(out)
-					}
+					f, err := r.wire("raw", d/8, args...)
 					if err != nil {
 						return nil, err
 					}
@@ -123,7 +116,7 @@ func (b builder) acls(mode string) workload {
 				}
 				if last = pair[checked]; round > 0 { // the first pair is a warm-up
 					throughput = append(throughput, last["mb_per_s"]/pair[open]["mb_per_s"])
-					cpu = append(cpu, last["broker_cpu_us_per_request"]/pair[open]["broker_cpu_us_per_request"])
+					cpu = append(cpu, last["cpu_us_per_request"]/pair[open]["cpu_us_per_request"])
 				}
 			}
 			slices.Sort(throughput)

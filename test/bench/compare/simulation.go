@@ -4,17 +4,19 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"time"
 )
 
 var simulationLine = regexp.MustCompile(`([0-9]+) seeds, [0-9]+ of them twice: ([0-9]+) failed; .*; ([0-9]+) events/s, ([0-9]+) times faster than real time`)
 
 // simulationSpeed measures how fast test/simulate runs. Kafka has nothing comparable.
-func (b builder) simulationSpeed() clusterWorkload {
+func (b builder) simulationSpeed() workload {
 	n := b.scaled(60)
-	return clusterWorkload{name: "cluster-simulation", columns: []string{"events_per_s", "times_real_time", "seeds", "failed"},
-		what: fmt.Sprintf("test/simulate runs %d seeds: simulated clusters of 1 to 8 nodes with faults, in one goroutine.", n),
-		skip: func(system string) bool { return system != "gregor" },
-		alone: func() (figures, error) {
+	return workload{name: "cluster-simulation", columns: []string{"events_per_s", "times_real_time", "seeds", "failed"},
+		what:  fmt.Sprintf("test/simulate runs %d seeds: simulated clusters of 1 to 8 nodes with faults, in one goroutine.", n),
+		skip:  func(system string) bool { return system != "gregor" },
+		fresh: true,
+		run: func(*cluster, time.Duration) (figures, error) {
 			out, err := b.processes.output(b.tool("simulate"), "-n", strconv.Itoa(n))
 			if err != nil {
 				return nil, err

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"strings"
@@ -24,8 +25,15 @@ func main() {
 	count := flag.Int64("count", 1_000_000, "produce or consume `n` records")
 	size := flag.Int("size", 100, "size of each record in bytes")
 	keys := flag.Int64("keys", 0, "use `n` distinct record keys; 0 for no keys")
+	limit := flag.Float64("seconds", 0, "produce for `n` seconds instead of -count records")
 	flag.Parse()
-	seconds, err := run(*mode, *addr, *topic, *count, *size, *keys)
+	var seconds float64
+	var err error
+	if *mode == "consume" {
+		seconds, err = consume(*addr, *topic, *count)
+	} else {
+		*count, seconds, err = produce(*addr, *topic, *count, *limit, *size, *keys)
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "franz:", err)
 		os.Exit(1)
@@ -34,13 +42,10 @@ func main() {
 		"records_per_s": float64(*count) / seconds, "mb_per_s": float64(*count) * float64(*size) / 1e6 / seconds})
 }
 
-func run(mode, addr, topic string, count int64, size int, keys int64) (float64, error) {
-	if mode == "consume" {
-		return consume(addr, topic, count)
-	}
+func produce(addr, topic string, count int64, limit float64, size int, keys int64) (sent int64, seconds float64, err error) {
 	c, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(100_000))
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	defer c.Close()
 	pool := make([]byte, 4<<20+size)
@@ -49,11 +54,16 @@ func run(mode, addr, topic string, count int64, size int, keys int64) (float64, 
 	}
 	var failed atomic.Pointer[error]
 	began := time.Now()
-	for i := range count {
-		at := int(i*131) % (4 << 20)
+	var over atomic.Bool
+	if limit > 0 {
+		count = math.MaxInt64
+		time.AfterFunc(time.Duration(limit*float64(time.Second)), func() { over.Store(true) })
+	}
+	for ; sent < count && !over.Load(); sent++ {
+		at := int(sent*131) % (4 << 20)
 		record := &kgo.Record{Value: pool[at : at+size]}
 		if keys > 0 {
-			record.Key = binary.BigEndian.AppendUint64(nil, uint64(i*7919%keys))
+			record.Key = binary.BigEndian.AppendUint64(nil, uint64(sent*7919%keys))
 		}
 		c.Produce(context.Background(), record, func(_ *kgo.Record, err error) {
 			if err != nil {
@@ -65,7 +75,7 @@ func run(mode, addr, topic string, count int64, size int, keys int64) (float64, 
 	if e := failed.Load(); e != nil {
 		err = *e
 	}
-	return time.Since(began).Seconds(), err
+	return sent, time.Since(began).Seconds(), err
 }
 
 func consume(addr, topic string, count int64) (float64, error) {

@@ -39,6 +39,12 @@ func WriteProperties(jars, dir string, lines []string) (properties string, forma
 
 // Server returns the command that runs a node. heap is a JVM heap size such as "1g".
 func Server(jars, properties, heap string) *exec.Cmd {
-	return exec.Command("java", "-Xmx"+heap, "-Xms"+heap, "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
-		"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-cp", filepath.Join(jars, "*"), "kafka.Kafka", properties)
+	return Java("-Xmx"+heap, "-Xms"+heap, "-cp", filepath.Join(jars, "*"), "kafka.Kafka", properties)
+}
+
+// Java returns the command that runs a JVM with the performance options of Kafka's start scripts.
+func Java(args ...string) *exec.Cmd {
+	return exec.Command("java", append([]string{"-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
+		"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15",
+		"-Djava.awt.headless=true"}, args...)...)
 }

@@ -6,6 +6,8 @@
 //   load consume BROKERS TOPIC COUNT [property=value ...]
 //   load latency BROKERS TOPIC COUNT SIZE RATE [property=value ...]
 //
+// For "produce", COUNT can also be a duration such as 2.5s.
+//
 // A property whose name starts with "p:" applies only to the producer, and one that starts with "c:" only to the
 // consumer. The payloads are random, so that compression has a realistic effect.
 #include <librdkafka/rdkafka.h>
@@ -14,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -29,8 +32,9 @@ static void die(const char *what, const char *why) {
 }
 
 static int64_t *latencies;
-static atomic_long delivered, failed, received;
-static long count;
+static atomic_long delivered, failed, greeted;
+static long count;    // the capacity of latencies
+static long every = 1; // keep the latency of every nth acknowledgement
 static int deliveries; // measure the latency of acknowledgements
 
 static int ascending(const void *a, const void *b) {
@@ -53,8 +57,8 @@ static void on_delivery(rd_kafka_t *rk, const rd_kafka_message_t *m, void *opaqu
 		return;
 	}
 	long n = atomic_fetch_add(&delivered, 1);
-	if (deliveries && n < count)
-		latencies[n] = now_ns() - (int64_t)(intptr_t)m->_private;
+	if (deliveries && n % every == 0 && n / every < count)
+		latencies[n / every] = now_ns() - (int64_t)(intptr_t)m->_private;
 }
 
 static rd_kafka_t *client(rd_kafka_type_t type, const char *brokers, int argc, char **argv) {
@@ -62,7 +66,6 @@ static rd_kafka_t *client(rd_kafka_type_t type, const char *brokers, int argc, c
 	rd_kafka_conf_t *conf = rd_kafka_conf_new();
 	rd_kafka_conf_set(conf, "bootstrap.servers", brokers, err, sizeof err);
 	if (type == RD_KAFKA_PRODUCER) {
-		rd_kafka_conf_set(conf, "queue.buffering.max.messages", "500000", err, sizeof err);
 		rd_kafka_conf_set_dr_msg_cb(conf, on_delivery);
 	} else {
 		rd_kafka_conf_set(conf, "group.id", "load", err, sizeof err);
@@ -94,21 +97,30 @@ static void fill(char *p, long n, uint64_t *seed) {
 	}
 }
 
-// warm_up sends one record before the measurement, because a new producer needs up to a second to connect to all
-// brokers. The record's value starts with a timestamp, because in "latency" mode the consumer reads this record too.
-static void warm_up(rd_kafka_t *rk, const char *topic, long size) {
-	char *message = calloc(1, size > 8 ? size : 8);
-	int64_t at = now_ns();
-	memcpy(message, &at, sizeof at);
-	rd_kafka_producev(rk, RD_KAFKA_V_TOPIC(topic), RD_KAFKA_V_VALUE(message, size),
-		RD_KAFKA_V_MSGFLAGS(RD_KAFKA_MSG_F_COPY), RD_KAFKA_V_END);
-	if (rd_kafka_flush(rk, 60000))
-		die("flush", "the first record timed out");
-	free(message);
-	atomic_store(&delivered, 0);
+static int partitions(rd_kafka_t *rk, const char *topic) {
+	const struct rd_kafka_metadata *md;
+	if (rd_kafka_metadata(rk, 0, rd_kafka_topic_new(rk, topic, NULL), &md, 10000))
+		die("metadata", topic);
+	int n = md->topics[0].partition_cnt;
+	rd_kafka_metadata_destroy(md);
+	if (n == 0)
+		die("unknown topic", topic);
+	return n;
 }
 
-static void produce(rd_kafka_t *rk, const char *topic, long n, long size, double rate, int stamp) {
+// greet sends an empty record to each partition before the measurement, because a new client needs up to a second to
+// connect to all brokers. It returns the number of partitions.
+static int greet(rd_kafka_t *rk, const char *topic) {
+	int n = partitions(rk, topic);
+	for (int i = 0; i < n; i++)
+		rd_kafka_producev(rk, RD_KAFKA_V_TOPIC(topic), RD_KAFKA_V_PARTITION(i), RD_KAFKA_V_VALUE("", 0), RD_KAFKA_V_END);
+	if (rd_kafka_flush(rk, 60000) || atomic_exchange(&delivered, 0) != n)
+		die("produce", "a partition did not accept its first record");
+	return n;
+}
+
+// produce sends n records, or fewer if the clock reaches until.
+static void produce(rd_kafka_t *rk, const char *topic, long n, int64_t until, long size, double rate) {
 	uint64_t seed = 42;
 	long pool = 4 << 20;
 	char *bytes = malloc(pool + size), *message = malloc(size);
@@ -116,19 +128,15 @@ static void produce(rd_kafka_t *rk, const char *topic, long n, long size, double
 	int64_t begin = now_ns();
 	for (long i = 0; i < n; i++) {
 		int64_t due = rate > 0 ? begin + (int64_t)(i * 1e9 / rate) : 0;
-		while (rate > 0) {
-			int64_t ahead = due - now_ns();
-			if (ahead <= 0)
-				break;
-			rd_kafka_poll(rk, 0);
-			if (ahead > 200000) {
-				struct timespec t = {0, 100000};
-				nanosleep(&t, NULL);
-			}
+		if (rate > 0) { // sleep, because spinning would take a core from the broker
+			struct timespec t = {due / 1000000000, due % 1000000000};
+			clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &t, NULL);
 		}
 		int64_t at = rate > 0 ? due : now_ns();
+		if (at >= until)
+			break;
 		memcpy(message, bytes + (i * 131) % pool, size);
-		if (stamp)
+		if (rate > 0)
 			memcpy(message, &at, sizeof at);
 		for (;;) {
 			rd_kafka_resp_err_t e = rd_kafka_producev(rk, RD_KAFKA_V_TOPIC(topic), RD_KAFKA_V_VALUE(message, size),
@@ -149,71 +157,70 @@ static void produce(rd_kafka_t *rk, const char *topic, long n, long size, double
 static void report(const char *mode, long n, double bytes, double seconds, long latency) {
 	if (latency)
 		qsort(latencies, latency, sizeof *latencies, ascending);
-	printf("{\"mode\":\"%s\",\"records\":%ld,\"seconds\":%.3f,\"records_per_s\":%.0f,\"mb_per_s\":%.2f,\"p50_ms\":%.3f,\"p99_ms\":%.3f,\"p999_ms\":%.3f,\"failed\":%ld}\n",
+	printf("{\"mode\":\"%s\",\"records\":%ld,\"seconds\":%.6f,\"records_per_s\":%.0f,\"mb_per_s\":%.4f,\"p50_ms\":%.3f,\"p99_ms\":%.3f,\"p999_ms\":%.3f,\"failed\":%ld}\n",
 		mode, n, seconds, n / seconds, bytes / 1e6 / seconds, percentile(latency, .5), percentile(latency, .99), percentile(latency, .999), atomic_load(&failed));
 }
 
-static double consume(rd_kafka_t *rk, const char *topic, long n, int stamped, double *bytes, atomic_int *ready) {
-	const struct rd_kafka_metadata *md;
-	rd_kafka_topic_t *rkt = rd_kafka_topic_new(rk, topic, NULL);
-	if (rd_kafka_metadata(rk, 0, rkt, &md, 10000))
-		die("metadata", topic);
-	if (md->topics[0].partition_cnt == 0)
-		die("unknown topic", topic);
+// assign makes the consumer read each partition from its start, or from its current end.
+static void assign(rd_kafka_t *rk, const char *topic, int from_end) {
 	rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(8);
-	for (int i = 0; i < md->topics[0].partition_cnt; i++)
-		rd_kafka_topic_partition_list_add(list, topic, i)->offset = stamped ? RD_KAFKA_OFFSET_END : RD_KAFKA_OFFSET_BEGINNING;
-	rd_kafka_metadata_destroy(md);
+	for (int i = 0, n = partitions(rk, topic); i < n; i++) {
+		int64_t low, high = 0;
+		if (from_end && rd_kafka_query_watermark_offsets(rk, topic, i, &low, &high, 10000))
+			die("look up the end offset", topic);
+		rd_kafka_topic_partition_list_add(list, topic, i)->offset = high;
+	}
 	if (rd_kafka_assign(rk, list))
 		die("assign", topic);
-	rd_kafka_queue_t *queue = rd_kafka_queue_get_consumer(rk);
-	static rd_kafka_message_t *batch[2000];
-	int64_t begin = 0, quiet = now_ns();
-	if (ready) {
-		// librdkafka looks up the end offsets in the background. Give it 1.5 s to do so. Otherwise, the consumer would
-		// miss the records that are produced in the meantime.
-		rd_kafka_consume_batch_queue(queue, 1500, batch, 1);
-		atomic_store(ready, 1);
-	}
-	long got = 0;
-	while (got < n) {
-		// The batch function waits until a batch is full, so read single messages to measure latencies.
-		ssize_t k = stamped ? (batch[0] = rd_kafka_consume_queue(queue, 100)) != NULL
-		                    : rd_kafka_consume_batch_queue(queue, 100, batch, 2000);
-		int64_t at = now_ns();
-		if (k > 0)
-			quiet = at;
-		else if (at - quiet > 30000000000LL)
-			die("consume", "no records for 30 s");
-		for (ssize_t i = 0; i < k; i++) {
-			if (!batch[i]->err && got < n) {
-				if (!begin)
-					begin = at;
-				*bytes += batch[i]->len;
-				if (stamped && batch[i]->len >= 8) {
-					int64_t sent;
-					memcpy(&sent, batch[i]->payload, 8);
-					latencies[got] = at - sent;
-				}
-				got++;
-			}
-			rd_kafka_message_destroy(batch[i]);
-		}
-		atomic_store(&received, got);
-	}
-	return (now_ns() - begin) / 1e9;
 }
 
-struct reader {
-	rd_kafka_t *rk;
-	const char *topic;
-	double bytes, seconds;
-	atomic_int ready;
-};
+static rd_kafka_message_t *receive(rd_kafka_t *rk) {
+	for (;;) {
+		rd_kafka_message_t *m = rd_kafka_consumer_poll(rk, 30000);
+		if (!m)
+			die("consume", "no records for 30 s");
+		if (!m->err)
+			return m;
+		rd_kafka_message_destroy(m);
+	}
+}
 
-static void *read_all(void *p) {
-	struct reader *r = p;
-	r->seconds = consume(r->rk, r->topic, count, 1, &r->bytes, &r->ready);
+// consume reads count records. The clock starts at the first one.
+static void consume(rd_kafka_t *rk) {
+	rd_kafka_message_destroy(receive(rk));
+	rd_kafka_queue_t *queue = rd_kafka_queue_get_consumer(rk);
+	static rd_kafka_message_t *batch[2000];
+	int64_t begin = now_ns(), last = begin;
+	double bytes = 0;
+	for (long left = count - 1; left > 0;) {
+		// The function waits until the batch is full, so do not ask for more than is left.
+		ssize_t k = rd_kafka_consume_batch_queue(queue, 100, batch, left < 2000 ? left : 2000);
+		if (k > 0)
+			last = now_ns();
+		else if (now_ns() - last > 30000000000LL)
+			die("consume", "no records for 30 s");
+		for (ssize_t i = 0; i < k; i++) {
+			if (!batch[i]->err)
+				bytes += batch[i]->len, left--;
+			rd_kafka_message_destroy(batch[i]);
+		}
+	}
+	report("consume", count - 1, bytes, (now_ns() - begin) / 1e9, 0);
+}
+
+// read_stamps reads count records that start with the time at which they were due.
+static void *read_stamps(void *rk) {
+	for (long got = 0; got < count;) {
+		rd_kafka_message_t *m = receive(rk);
+		int64_t due;
+		if (m->len < sizeof due) {
+			atomic_fetch_add(&greeted, 1);
+		} else {
+			memcpy(&due, m->payload, sizeof due);
+			latencies[got++] = now_ns() - due;
+		}
+		rd_kafka_message_destroy(m);
+	}
 	return NULL;
 }
 
@@ -221,36 +228,40 @@ int main(int argc, char **argv) {
 	if (argc < 5)
 		die("usage", "load produce|consume|latency BROKERS TOPIC COUNT ...");
 	const char *mode = argv[1], *brokers = argv[2], *topic = argv[3];
-	count = atol(argv[4]);
+	int timed = strchr(argv[4], 's') != NULL;
+	count = timed ? 1 << 22 : atol(argv[4]);
 	latencies = calloc(count + 1, sizeof *latencies);
-	if (!strcmp(mode, "produce")) {
+	if (!strcmp(mode, "produce") && argc >= 6) {
 		long size = atol(argv[5]);
 		rd_kafka_t *rk = client(RD_KAFKA_PRODUCER, brokers, argc - 6, argv + 6);
-		warm_up(rk, topic, size);
-		deliveries = 1;
+		greet(rk, topic);
+		deliveries = 1, every = timed ? 16 : 1;
 		int64_t begin = now_ns();
-		produce(rk, topic, count, size, 0, 0);
-		report(mode, atomic_load(&delivered), (double)count * size, (now_ns() - begin) / 1e9, atomic_load(&delivered));
+		produce(rk, topic, timed ? INT64_MAX : count, timed ? begin + (int64_t)(atof(argv[4]) * 1e9) : INT64_MAX, size, 0);
+		long n = atomic_load(&delivered);
+		report(mode, n, (double)n * size, (now_ns() - begin) / 1e9, n / every < count ? n / every : count);
 		return atomic_load(&failed) != 0;
 	}
 	if (!strcmp(mode, "consume")) {
-		double bytes = 0;
 		rd_kafka_t *rk = client(RD_KAFKA_CONSUMER, brokers, argc - 5, argv + 5);
-		double seconds = consume(rk, topic, count, 0, &bytes, NULL);
-		report(mode, count, bytes, seconds, 0);
+		assign(rk, topic, 0);
+		consume(rk);
 		return 0;
 	}
-	if (argc < 7)
-		die("usage", "load latency BROKERS TOPIC COUNT SIZE RATE");
-	struct reader r = {.rk = client(RD_KAFKA_CONSUMER, brokers, argc - 7, argv + 7), .topic = topic};
+	if (strcmp(mode, "latency") || argc < 7 || atol(argv[5]) < 8 || atof(argv[6]) <= 0)
+		die("usage", "load produce BROKERS TOPIC COUNT SIZE, or load latency BROKERS TOPIC COUNT SIZE RATE with SIZE >= 8");
+	long size = atol(argv[5]);
+	rd_kafka_t *consumer = client(RD_KAFKA_CONSUMER, brokers, argc - 7, argv + 7);
 	rd_kafka_t *rk = client(RD_KAFKA_PRODUCER, brokers, argc - 7, argv + 7);
+	assign(consumer, topic, 1);
 	pthread_t thread;
-	pthread_create(&thread, NULL, read_all, &r);
-	while (!atomic_load(&r.ready))
+	pthread_create(&thread, NULL, read_stamps, consumer);
+	for (int n = greet(rk, topic); atomic_load(&greeted) < n;)
 		usleep(1000);
-	warm_up(rk, topic, atol(argv[5]));
-	produce(rk, topic, count - 1, atol(argv[5]), atof(argv[6]), 1); // the consumer has counted the warm-up record
+	prctl(PR_SET_TIMERSLACK, 1); // by default, Linux may wake this thread 50 microseconds late
+	int64_t begin = now_ns();
+	produce(rk, topic, count, INT64_MAX, size, atof(argv[6]));
 	pthread_join(thread, NULL);
-	report(mode, count, r.bytes, r.seconds, count);
+	report(mode, count, (double)count * size, (now_ns() - begin) / 1e9, count);
 	return atomic_load(&failed) != 0;
 }

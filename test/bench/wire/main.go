@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/record"
@@ -94,6 +95,11 @@ func run(o options) (result, error) {
 	errs := make([]error, o.conns)
 	var wg sync.WaitGroup
 	payload := makeBatch(o)
+	if o.mode != "fetch" {
+		if err := waitForLeaders(o, payload); err != nil {
+			return result{}, err
+		}
+	}
 	for i := range o.conns {
 		wg.Go(func() {
 			w := &worker{o: o, n: i, batch: payload, count: &count, bytes: &bytes, measuring: &measuring, over: &over}
@@ -117,6 +123,9 @@ func run(o options) (result, error) {
 		if err != nil {
 			return result{}, err
 		}
+	}
+	if count1 == count0 {
+		return result{}, fmt.Errorf("the broker answered no request with records in %.1f s", elapsed)
 	}
 	all := slices.Concat(latencies...)
 	slices.Sort(all)
@@ -183,8 +192,56 @@ func createTopic(o options) error {
 	if code := resp.Topics[0].ErrorCode; code != 0 && code != 36 { // 36: the topic exists
 		return fmt.Errorf("create topic: error %d", code)
 	}
-	time.Sleep(200 * time.Millisecond) // Kafka responds before the topic is ready
 	return nil
+}
+
+// waitForLeaders sends a batch to each partition that the load uses, until the partition accepts it. Kafka answers
+// CreateTopics before the partitions have leaders.
+func waitForLeaders(o options, batch []byte) error {
+	c, err := dial(o)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	deadline := time.Now().Add(time.Minute)
+	_ = c.SetDeadline(deadline.Add(time.Minute))
+	r := bufio.NewReader(c)
+	for partition := 0; partition < min(o.conns, o.partitions); {
+		if _, err := c.Write(produceRequest(o, partition, batch)); err != nil {
+			return err
+		}
+		frame, err := readFrame(r, nil)
+		if err != nil {
+			return err
+		}
+		switch code := produceError(o, frame); {
+		case code == 0:
+			partition++
+		case kerr.IsRetriable(kerr.ErrorForCode(code)) && time.Now().Before(deadline):
+			time.Sleep(10 * time.Millisecond)
+		default:
+			return fmt.Errorf("produce to partition %d of topic %s: error %d: %w", partition, o.topic, code, kerr.ErrorForCode(code))
+		}
+	}
+	return nil
+}
+
+func produceRequest(o options, partition int, batch []byte) []byte {
+	req := kmsg.NewPtrProduceRequest()
+	req.Version, req.Acks, req.TimeoutMillis = 7, int16(o.acks), 30000
+	topic := kmsg.NewProduceRequestTopic()
+	topic.Topic = o.topic
+	part := kmsg.NewProduceRequestTopicPartition()
+	part.Partition, part.Records = int32(partition), batch
+	topic.Partitions = append(topic.Partitions, part)
+	req.Topics = append(req.Topics, topic)
+	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("wire")).AppendRequest(nil, req, 1)
+}
+
+// produceError returns the error code of a produce response. It follows the correlation id, the topic count, the topic
+// name, the partition count and the partition index.
+func produceError(o options, frame []byte) int16 {
+	return int16(binary.BigEndian.Uint16(frame[4+4+2+len(o.topic)+4+4:]))
 }
 
 func readFrame(r *bufio.Reader, into []byte) ([]byte, error) {
@@ -217,15 +274,7 @@ func (w *worker) produce() error {
 		return err
 	}
 	defer c.Close()
-	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = 7, int16(w.o.acks), 30000
-	topic := kmsg.NewProduceRequestTopic()
-	topic.Topic = w.o.topic
-	part := kmsg.NewProduceRequestTopicPartition()
-	part.Partition, part.Records = int32(w.n%w.o.partitions), w.batch
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
-	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("wire")).AppendRequest(nil, req, 1)
+	frame := produceRequest(w.o, w.n%w.o.partitions, w.batch)
 	var began [4096]atomic.Int64
 	window := make(chan struct{}, w.o.inFlight)
 	failed := make(chan error, 1)
@@ -265,10 +314,7 @@ func (w *worker) readResponses(c net.Conn, began *[4096]atomic.Int64, window cha
 			}
 			return err
 		}
-		// The error code follows the correlation id, the topic count, the topic name, the partition count and the
-		// partition index.
-		at := 4 + 4 + 2 + len(w.o.topic) + 4 + 4
-		if code := int16(binary.BigEndian.Uint16(frame[at:])); code != 0 {
+		if code := produceError(w.o, frame); code != 0 {
 			return fmt.Errorf("produce: error %d", code)
 		}
 		w.count.Add(1)
@@ -318,7 +364,10 @@ func (w *worker) fetch() error {
 			offset = 0
 			continue
 		}
-		offset = next
+		// The high watermark precedes the last stable offset and two lengths. A fetch from there would wait.
+		if offset = next; offset >= int64(binary.BigEndian.Uint64(head[len(head)-4-4-8-8:])) {
+			offset = 0
+		}
 		w.count.Add(1)
 		w.bytes.Add(int64(records))
 		if w.measuring.Load() {

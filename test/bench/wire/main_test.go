@@ -12,13 +12,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The broker answers the first request with an error and never answers the rest.
-func TestProduceReportsBrokerError(t *testing.T) {
+// answerWith starts a broker that answers produce requests with the given error codes, and never answers the rest. The
+// channel receives a value before each answer.
+func answerWith(t *testing.T, codes ...int16) (addr string, answered chan struct{}) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
+	t.Cleanup(func() { _ = l.Close() })
+	answered = make(chan struct{}, len(codes))
 	go func() {
 		c, err := l.Accept()
 		if err != nil {
@@ -26,19 +28,40 @@ func TestProduceReportsBrokerError(t *testing.T) {
 		}
 		defer c.Close()
 		r := bufio.NewReader(c)
-		if _, err := readFrame(r, nil); err != nil {
-			return
+		for _, code := range codes {
+			if _, err := readFrame(r, nil); err != nil {
+				return
+			}
+			resp := kmsg.NewPtrProduceResponse()
+			resp.Version = 7
+			resp.Topics = []kmsg.ProduceResponseTopic{{Topic: "t", Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: code}}}}
+			body := resp.AppendTo([]byte{0, 0, 0, 1}) // the correlation id
+			answered <- struct{}{}
+			_, _ = c.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...))
 		}
-		resp := kmsg.NewPtrProduceResponse()
-		resp.Version = 7
-		resp.Topics = []kmsg.ProduceResponseTopic{{Topic: "t", Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: 3}}}}
-		body := resp.AppendTo([]byte{0, 0, 0, 1}) // the correlation id
-		_, _ = c.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...))
 		for err == nil {
 			_, err = readFrame(r, nil)
 		}
 	}()
-	w := &worker{o: options{addr: l.Addr().String(), topic: "t", partitions: 1, inFlight: 5, acks: -1}, batch: make([]byte, 100),
+	return l.Addr().String(), answered
+}
+
+func TestLoadWaitsUntilEachPartitionHasLeader(t *testing.T) {
+	const unknownTopic, notLeader, tooLarge = 3, 6, 10
+	addr, answered := answerWith(t, unknownTopic, notLeader, 0, notLeader, 0)
+	o := options{addr: addr, topic: "t", partitions: 2, conns: 4, acks: -1}
+	if err := waitForLeaders(o, make([]byte, 100)); err != nil || len(answered) != 5 {
+		t.Errorf("got %v after %d answers, want no error after 5", err, len(answered))
+	}
+	o.addr, _ = answerWith(t, tooLarge)
+	if err := waitForLeaders(o, make([]byte, 100)); err == nil || !strings.Contains(err.Error(), "MESSAGE_TOO_LARGE") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestProduceReportsBrokerError(t *testing.T) {
+	addr, _ := answerWith(t, 3)
+	w := &worker{o: options{addr: addr, topic: "t", partitions: 1, inFlight: 5, acks: -1}, batch: make([]byte, 100),
 		count: new(atomic.Int64), bytes: new(atomic.Int64), measuring: new(atomic.Bool), over: new(atomic.Bool)}
 	result := make(chan error, 1)
 	go func() { result <- w.produce() }()

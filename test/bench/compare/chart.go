@@ -1,0 +1,143 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"html"
+	"math"
+	"os"
+	"strings"
+
+	"github.com/gregorhq/gregor/test/bench/steady"
+)
+
+// The chart has a line per main figure and two panels: the figure itself, and the work per second of CPU time. Bars
+// start at the base system's value. The scale is logarithmic, so that a loss looks as large as the same gain.
+const (
+	chartWidth, lineHeight = 940, 24
+	figurePanel, cpuPanel  = 350, 650 // left edges
+	panelWidth             = 210
+	lowest, highest        = 0.25, 8.0 // bars end here; their labels give the true value
+)
+
+// The chart has its own background, because a page's theme can differ from that of the reader's system.
+const chartStyle = `<style>
+svg{font:13px system-ui,sans-serif;--back:#fff;--text:#1f2328;--grid:#d1d9e0;--ahead:#54aeff;--behind:#fb8f44}
+@media(prefers-color-scheme:dark){svg{--back:#0d1117;--text:#e6edf3;--grid:#3d444d;--ahead:#1f6feb;--behind:#bc4c00}}
+text{fill:var(--text,#1f2328)}.head{font-weight:600}.small{font-size:11px}.back{fill:var(--back,#fff)}
+.grid{stroke:var(--grid,#d1d9e0)}.mark{stroke:var(--text,#1f2328);fill:none}
+.ahead{fill:var(--ahead,#54aeff)}.behind{fill:var(--behind,#fb8f44)}
+</style>`
+
+type chart struct {
+	strings.Builder
+	y int // the middle of the current line
+}
+
+// writeChart draws JSON reports into an SVG file.
+func writeChart(path string, files []string) error {
+	if len(files) == 0 {
+		return errors.New(`no reports to draw: name their JSON files, as in make bench-chart REPORTS="a.json b.json"`)
+	}
+	c := &chart{}
+	for _, file := range files {
+		r, err := readReport(file)
+		if err != nil {
+			return err
+		}
+		if c.report(r) == 0 {
+			return fmt.Errorf("%s compares Gregor with no other system: run make bench without SYSTEMS", file)
+		}
+	}
+	c.y += lineHeight
+	c.text(12, "small", "Right of 1×, Gregor is ahead. Bars are ratios of medians, and lines span the rounds. ○ is Gregor with "+
+		"ack.durability=memory. * is noisy or not steady.")
+	return os.WriteFile(path, fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" role="img">`+
+		"\n<title>How many times better Gregor does in each workload</title>\n%s\n"+`<rect class="back" width="100%%" height="100%%" rx="6"/>`+"\n%s</svg>\n",
+		chartWidth, c.y+lineHeight, chartStyle, c.String()), 0o644)
+}
+
+var figureNames = map[string]string{"start_s": "start time", "idle_mb": "idle memory"}
+
+// report draws a report, and returns the number of its lines.
+func (c *chart) report(r *report) (lines int) {
+	nodes, base := "One node", strings.Replace(r.Base, "kafka", "warm Kafka", 1)
+	if r.Nodes > 1 {
+		nodes = fmt.Sprintf("%d nodes", r.Nodes)
+	}
+	c.y += lineHeight
+	c.text(12, "head", nodes)
+	c.text(figurePanel, "head", "Times better than "+base)
+	c.text(cpuPanel, "head", "Work per CPU second, likewise")
+	c.y += lineHeight
+	for tick := lowest; tick <= highest; tick *= 2 {
+		c.text(position(figurePanel, tick)-8, "small", fmt.Sprintf("%g×", tick))
+		c.text(position(cpuPanel, tick)-8, "small", fmt.Sprintf("%g×", tick))
+	}
+	for _, row := range r.Rows {
+		for _, column := range row.Main {
+			own, other := row.of("gregor"), row.of(r.Base)
+			if ratio(own.Turns, other.Turns, column).Rounds == 0 {
+				continue
+			}
+			title := cmp.Or(row.Title, row.Workload)
+			if len(row.Main) > 1 {
+				title += ": " + cmp.Or(figureNames[column], column)
+			}
+			lines, c.y = lines+1, c.y+lineHeight
+			c.text(12, "label", title)
+			c.bar(figurePanel, column, own, other, row.of(gregorMemory))
+			c.bar(cpuPanel, row.cpuColumn(), own, other, row.of(gregorMemory))
+		}
+	}
+	c.y += lineHeight / 2
+	return lines
+}
+
+func position(panel, ratio float64) float64 {
+	return panel + panelWidth*math.Log(min(max(ratio, lowest), highest)/lowest)/math.Log(highest/lowest)
+}
+
+// better returns how many times better a is than b.
+func better(a, b *result, column string) steady.Summary {
+	if !isRate(column) {
+		a, b = b, a
+	}
+	return ratio(a.Turns, b.Turns, column)
+}
+
+func (c *chart) bar(panel float64, column string, own, base, memory *result) {
+	s := better(own, base, column)
+	if s.Rounds == 0 {
+		return
+	}
+	for tick := lowest; tick <= highest; tick *= 2 {
+		class := "grid"
+		if tick == 1 {
+			class = "mark"
+		}
+		fmt.Fprintf(c, `<path class="%s" d="M%.0f %dv%d"/>`, class, position(panel, tick), c.y-lineHeight/2, lineHeight)
+	}
+	class, from, to := "ahead", position(panel, 1), position(panel, s.Median)
+	if s.Median < 1 {
+		class, from, to = "behind", to, from
+	}
+	fmt.Fprintf(c, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="14"/>`, class, from, c.y-7, to-from)
+	fmt.Fprintf(c, `<path class="mark" d="M%.1f %dv6m0-3H%.1fm0-3v6"/>`, position(panel, s.Min), c.y-3, position(panel, s.Max))
+	if m := better(memory, base, column); m.Rounds > 0 {
+		fmt.Fprintf(c, `<circle class="mark" cx="%.1f" cy="%d" r="4"/>`, position(panel, m.Median), c.y)
+	}
+	label := fmt.Sprintf("%.2f×", s.Median)
+	if s.Median >= 10 {
+		label = fmt.Sprintf("%.0f×", s.Median)
+	}
+	if len(marks(column, own, base)) > 0 {
+		label += " *"
+	}
+	c.text(panel+panelWidth+12, "label", label)
+}
+
+func (c *chart) text(x float64, class, text string) {
+	fmt.Fprintf(c, `<text class="%s" x="%.0f" y="%d">%s</text>`+"\n", class, x, c.y+4, html.EscapeString(text))
+}

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// headline stands for the workloads of docs/performance.md in a list of workloads.
+const headline = "headline"
+
+// headlineWorkload is a member of the headline selection, which has to fit into a quarter of an hour.
+type headlineWorkload struct {
+	memory bool // also measure Gregor with Kafka's guarantee
+	check  bool // include it in the check of the warm-up
+}
+
+var headlineWorkloads = map[string]headlineWorkload{
+	"raw-produce-1k-16-partitions":  {check: true},
+	"raw-produce-1k-128-partitions": {check: true},
+	"raw-produce-16k-16-partitions": {check: true, memory: true},
+	"raw-produce-64k-2-partitions":  {check: true, memory: true},
+	"raw-produce-1k-one-at-a-time":  {check: true, memory: true},
+	"java-produce-1024":             {check: true, memory: true},
+	"java-consume-1024":             {},
+	"librdkafka-produce-1024":       {},
+	"librdkafka-consume-1024":       {},
+	"end-to-end-5k":                 {memory: true},
+	"retention":                     {},
+	"partitions":                    {},
+	"idle":                          {},
+
+	"cluster-java-produce-1024":       {check: true, memory: true},
+	"cluster-java-consume-1024":       {},
+	"cluster-librdkafka-produce-1024": {},
+	"cluster-librdkafka-consume-1024": {},
+	"cluster-end-to-end-5k":           {memory: true},
+}
+
+// selectWorkloads returns the workloads that the options select, with their systems.
+func selectWorkloads(c config) (selected []workload) {
+	for _, w := range workloads(c) {
+		h, listed := headlineWorkloads[w.name]
+		named := len(c.workloads) == 0 || slices.Contains(c.workloads, w.name)
+		if !named && (!listed || !slices.Contains(c.workloads, headline)) {
+			continue
+		}
+		w.check = c.checkWarmUp && !w.fresh && (named || h.check)
+		for _, s := range systems(c) {
+			wanted := slices.Contains(c.systems, s.name)
+			if len(c.systems) == 0 {
+				wanted = named || !isVariant(s.name) || h.memory && s.name == gregorMemory
+			}
+			if wanted && (w.skip == nil || !w.skip(s.name)) {
+				w.systems = append(w.systems, s)
+			}
+		}
+		selected = append(selected, w)
+	}
+	return selected
+}
+
+// checkOptions returns an error if a selected workload or system does not exist, or if a number is out of range.
+func checkOptions(c config) error {
+	switch {
+	case c.rounds < 1:
+		return fmt.Errorf("invalid ROUNDS %d: use 1 or more", c.rounds)
+	case !(c.scale > 0 && c.scale <= 1000):
+		return fmt.Errorf("invalid SCALE %g: use a factor above 0, up to 1000", c.scale)
+	case !(c.warmUp > 0 && c.warmUp <= 1000):
+		return fmt.Errorf("invalid WARMUP %g: use a factor above 0, up to 1000", c.warmUp)
+	case c.cluster < 0 || c.cluster == 1 || c.cluster > 9:
+		return fmt.Errorf("invalid CLUSTER %d: use 2 to 9 nodes, or omit it to compare single nodes", c.cluster)
+	}
+	known, knownSystems := []string{headline}, []string(nil)
+	for _, w := range workloads(c) {
+		known = append(known, w.name)
+	}
+	for _, s := range systems(c) {
+		knownSystems = append(knownSystems, s.name)
+	}
+	for _, name := range c.workloads {
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("unknown workload %q: use one of %s", name, strings.Join(known, ", "))
+		}
+	}
+	for _, name := range c.systems {
+		if !slices.Contains(knownSystems, name) {
+			return fmt.Errorf("unknown system %q: use one of %s", name, strings.Join(knownSystems, "; "))
+		}
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func options(change func(*config)) config {
+	c := config{gregor: "gregor", rounds: 3, scale: 1, warmUp: 1}
+	change(&c)
+	return c
+}
+
+func TestInvalidOptionsAreRejected(t *testing.T) {
+	for i, c := range []struct {
+		change func(*config)
+		want   string
+	}{
+		{func(c *config) { c.systems = []string{"gregor", "kafka, flush.messages=1"} }, ""},
+		{func(c *config) { c.systems = []string{"gregor", "kafak"} }, `unknown system "kafak"`},
+		{func(c *config) { c.systems = []string{"earlier gregor"} }, "unknown system"},
+		{func(c *config) { c.systems, c.earlier, c.cluster = []string{"earlier gregor"}, "old", 3 }, ""},
+		{func(c *config) { c.systems, c.cluster = []string{"kafka, flush.messages=1"}, 3 }, "unknown system"},
+		{func(c *config) { c.workloads = []string{"headline", "cleaner"} }, ""},
+		{func(c *config) { c.workloads, c.cluster = []string{"cleaner"}, 3 }, `unknown workload "cleaner"`},
+		{func(c *config) { c.rounds = 0 }, "ROUNDS"},
+		{func(c *config) { c.scale = math.NaN() }, "SCALE"},
+		{func(c *config) { c.warmUp = 0 }, "WARMUP"},
+		{func(c *config) { c.cluster = -3 }, "CLUSTER"},
+	} {
+		err := checkOptions(options(c.change))
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("case %d: got %v, want %q", i, err, c.want)
+		}
+	}
+}
+
+func TestHeadlineComparesEachWorkloadWithKafka(t *testing.T) {
+	found := 0
+	for _, nodes := range []int{0, 3} {
+		for _, w := range selectWorkloads(options(func(c *config) { c.workloads, c.cluster = []string{headline}, nodes })) {
+			want := []string{"gregor", "kafka"}
+			if headlineWorkloads[w.name].memory {
+				want = append(want, gregorMemory)
+			}
+			if !slices.EqualFunc(w.systems, want, func(s system, name string) bool { return s.name == name }) || w.title == "" {
+				t.Errorf("%s has the title %q and the systems %v", w.name, w.title, w.systems)
+			}
+			found++
+		}
+	}
+	if found != len(headlineWorkloads) {
+		t.Errorf("%d of the %d headline workloads exist", found, len(headlineWorkloads))
+	}
+}
+
+func TestNoWorkloadEndsJVMThatLaterOnesNeed(t *testing.T) {
+	for _, nodes := range []int{0, 3} {
+		all := workloads(options(func(c *config) { c.cluster = nodes }))
+		for i, w := range all[1:] {
+			if all[i].fresh && !w.fresh {
+				t.Errorf("%s follows %s, which ends the running clusters", w.name, all[i].name)
+			}
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gregorhq/gregor/test/bench/kafka"
+)
+
+// system is a broker implementation (Gregor or Kafka) with particular settings, which the benchmark can start.
+type system struct {
+	name     string
+	port     int      // of the first node; the other nodes use consecutive ports
+	binary   string   // Gregor's; "" for Kafka
+	settings []string // key=value
+}
+
+const gregorMemory = "gregor, ack.durability=memory"
+
+// isVariant reports whether the named system has other settings than the defaults.
+func isVariant(system string) bool { return strings.Contains(system, ",") }
+
+func (s system) jvm() bool { return s.binary == "" }
+
+// base returns the name of the system that the other systems are compared with.
+func (c config) base() string {
+	if c.earlier != "" {
+		return "earlier gregor"
+	}
+	return "kafka"
+}
+
+func systems(c config) []system {
+	gregor := system{name: "gregor", port: 21092, binary: c.gregor}
+	if c.earlier != "" {
+		return []system{gregor, {name: c.base(), port: 22092, binary: c.earlier}}
+	}
+	all := []system{gregor, {name: "kafka", port: 22092}}
+	if c.cluster == 0 {
+		all = append(all, system{name: "kafka, flush.messages=1", port: 23092, settings: []string{"log.flush.interval.messages=1"}})
+	}
+	return append(all, system{name: gregorMemory, port: 24092, binary: c.gregor, settings: []string{"log.ack.durability=memory"}})
+}
+
+// promptDeletion returns the settings with which a system frees disk space at once. By default, it would keep minutes
+// of load on the disk.
+func (s system) promptDeletion() []string {
+	settings := []string{"log.segment.delete.delay.ms=100", "log.retention.check.interval.ms=1000"}
+	if s.jvm() {
+		settings = append(settings, "log.initial.task.delay.ms=100")
+	}
+	return settings
+}
+
+// makeNodes prepares the system's nodes in dir, with additional settings.
+func (s system) makeNodes(c config, dir string, settings []string) (all []*node, err error) {
+	settings = slices.Concat(s.settings, settings)
+	if c.nodes() > 1 {
+		settings = append(settings, "min.insync.replicas=2")
+	}
+	for id := range c.nodes() {
+		n := &node{id: id, port: s.port + id, dir: filepath.Join(dir, "node-"+strconv.Itoa(id))}
+		if all = append(all, n); !s.jvm() {
+			s.configureGregor(n, all[0], settings)
+		} else if err := s.configureKafka(c, n, settings); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+func (s system) configureGregor(n, first *node, settings []string) {
+	args := []string{"start", "--data-dir", n.dir, "--node-id", strconv.Itoa(n.id), "--listen", n.addr(), "--http", "off", "--log-level", "warn"}
+	for _, setting := range settings {
+		args = append(args, "--set", setting)
+	}
+	if n != first {
+		args = append(args, "--join", first.addr())
+	}
+	n.partitions = filepath.Join(n.dir, "logs")
+	n.command = func() *exec.Cmd { return exec.Command(s.binary, args...) }
+}
+
+// configureKafka formats a KRaft node that is both broker and controller. Its heap is that of Kafka's start script.
+func (s system) configureKafka(c config, n *node, settings []string) error {
+	n.partitions = filepath.Join(n.dir, "data")
+	lines := kafka.SingleNode(n.dir, n.port)
+	if c.nodes() > 1 {
+		var voters []string
+		for id := range c.nodes() {
+			voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", id, s.port+100+id))
+		}
+		lines = []string{
+			"process.roles=broker,controller", "node.id=" + strconv.Itoa(n.id),
+			"controller.quorum.voters=" + strings.Join(voters, ","),
+			fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://127.0.0.1:%d", n.addr(), n.port+100),
+			"advertised.listeners=PLAINTEXT://" + n.addr(),
+			"controller.listener.names=CONTROLLER", "log.dirs=" + n.partitions,
+		}
+	}
+	properties, format, err := kafka.WriteProperties(c.tool("jars"), n.dir, append(lines, settings...))
+	if err != nil {
+		return err
+	}
+	n.command = func() *exec.Cmd { return kafka.Server(c.tool("jars"), properties, "1g") }
+	_, err = c.processes.output(format.Args[0], format.Args[1:]...)
+	return err
+}

@@ -1,0 +1,173 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/test/bench/prewarm"
+	"github.com/gregorhq/gregor/test/bench/steady"
+)
+
+// bench gives the systems their turns. It keeps their clusters running from one workload to the next, because a new JVM
+// needs most of a minute to warm up.
+type bench struct {
+	config
+	running map[string]*cluster // by system
+	tls     bool                // a selected workload needs a listener with TLS
+	writes  float64             // the most bytes per second that a system has written in the current workload
+}
+
+// entrant is a system that takes part in a workload.
+type entrant struct {
+	system
+	*result
+	cluster *cluster
+}
+
+func newBench(c config, selected []workload) *bench {
+	return &bench{config: c, running: map[string]*cluster{}, tls: slices.ContainsFunc(selected, func(w workload) bool { return w.tls })}
+}
+
+// measure runs a workload on each of its systems. If one system fails, the others continue.
+func (b *bench) measure(w workload) (row, error) {
+	r := row{Workload: w.name, Title: w.title, What: w.what, Columns: append(slices.Clone(w.columns), otherCores), Main: w.columns[:max(w.leading, 1)]}
+	var entrants []*entrant
+	for _, s := range w.systems {
+		r.Results = append(r.Results, &result{System: s.name})
+		entrants = append(entrants, &entrant{system: s, result: r.Results[len(r.Results)-1]})
+	}
+	var failures []error
+	each := func(entrants []*entrant, step func(workload, *entrant) error) {
+		for _, e := range entrants {
+			if e.Failure != "" {
+				continue
+			}
+			if err := step(w, e); err != nil {
+				progress("  %-30s failed: %v", e.name, err)
+				e.Failure, failures = err.Error(), append(failures, fmt.Errorf("%s: %s: %w", w.name, e.name, err))
+				if e.cluster != nil {
+					e.cluster.printLogs()
+				}
+				b.discard(e.name)
+			}
+		}
+	}
+	b.writes = 0
+	if w.fresh {
+		for name := range b.running {
+			b.discard(name)
+		}
+		for round := range b.rounds {
+			each(steady.Order(entrants, round), b.freshTurn)
+		}
+		return r, errors.Join(failures...)
+	}
+	each(entrants, b.enter)
+	for round := range b.rounds {
+		each(steady.Order(entrants, round), func(w workload, e *entrant) error { return b.turn(w, e, &e.Turns) })
+	}
+	if w.check {
+		each(entrants, b.measureAgain)
+	}
+	each(entrants, func(_ workload, e *entrant) error {
+		e.cluster.kept = 1 // the topic "first"
+		return e.cluster.deleteTopics()
+	})
+	return r, errors.Join(failures...)
+}
+
+// enter starts the system unless it is running, prepares the workload and warms the system up.
+func (b *bench) enter(w workload, e *entrant) (err error) {
+	if e.cluster = b.running[e.name]; e.cluster == nil {
+		var settings []string
+		if !w.cold() {
+			settings = e.promptDeletion()
+		}
+		if b.tls && !w.fresh {
+			settings = append(settings, tlsSettings(b.config, e.port)...)
+		}
+		b.settle()
+		if e.cluster, err = startCluster(b.config, e.system, settings...); err != nil {
+			return err
+		}
+		b.running[e.name] = e.cluster
+	}
+	e.cluster.tls = w.tls
+	if w.prepare != nil {
+		if err := w.prepare(e.cluster); err != nil {
+			return err
+		}
+	}
+	e.cluster.keepTopics()
+	if w.cold() {
+		return nil
+	}
+	return b.warm(w, e)
+}
+
+func (b *bench) discard(system string) {
+	if c := b.running[system]; c != nil {
+		c.discard()
+		delete(b.running, system)
+	}
+}
+
+func (b *bench) freshTurn(w workload, e *entrant) error {
+	if err := b.enter(w, e); err != nil {
+		return err
+	}
+	err := b.turn(w, e, &e.Turns)
+	if err == nil {
+		b.discard(e.name)
+	}
+	return err
+}
+
+// maxPrewarm limits the page cache that a turn gets in advance. Beyond it, the kernel would throttle the writing.
+const maxPrewarm = 3e9
+
+// turn measures a system once, on an idle disk and with a new topic, and appends the figures to turns.
+func (b *bench) turn(w workload, e *entrant, turns *[]figures) error {
+	c := e.cluster
+	if err := c.createOutput(w); err != nil {
+		return err
+	}
+	b.settle()
+	prewarm.File(c.dir+".prewarm", min(b.writes*b.turnLength().Seconds()*1.3, maxPrewarm))
+	c.resetPeak()
+	taken := measureOtherLoad(b.processes)
+	f, err := w.run(c, b.turnLength())
+	if err != nil {
+		return err
+	}
+	f[otherCores] = taken()
+	if _, has := f["peak_mb"]; !has {
+		f["peak_mb"] = c.memory(peakMB)
+	}
+	maps.DeleteFunc(f, func(_ string, v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) })
+	*turns = append(*turns, f)
+	progress("  %-30s %s", e.name, f.brief(w.columns))
+	if w.fresh {
+		return nil
+	}
+	return c.deleteTopics()
+}
+
+// turnLength returns how long a load runs in a turn. Turns are short, because a virtual machine's speed drifts, and
+// because Kafka writes a gigabyte per second.
+func (c config) turnLength() time.Duration {
+	return max(time.Duration(c.scale*float64(2*time.Second)), 100*time.Millisecond)
+}
+
+// createOutput creates the topic that the workload writes to, unless it exists.
+func (c *cluster) createOutput(w workload) error {
+	if w.output.partitions == 0 || c.output != "" {
+		return nil
+	}
+	c.output = c.newName("output")
+	return c.createTopic(c.output, w.output)
+}

@@ -1,0 +1,153 @@
+package main
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/test/bench/steady"
+)
+
+// The limits of a warm-up, in seconds.
+const (
+	firstMin, firstMax = 45, 90 // a new broker JVM
+	laterMin, laterMax = 6, 30  // a JVM that has run other workloads
+	span               = 3
+	native             = 2 // no JVM takes part
+)
+
+// maxOutput is how many bytes a warm-up writes before it replaces its topic.
+const maxOutput = 2e9
+
+// warmUpRule returns the rule for a load in which a JVM takes part. brokerNeeds is how many seconds of load a new broker
+// JVM is still short of firstMin.
+func (c config) warmUpRule(brokerNeeds float64, newClient bool) steady.Rule {
+	least, most := max(laterMin, brokerNeeds), float64(laterMax)
+	if brokerNeeds > 0 || newClient {
+		most = firstMax
+	}
+	if c.nodes() > 1 {
+		most *= 2 // the nodes' compilers share the cores
+	}
+	shorten := func(seconds float64) time.Duration {
+		return time.Duration(seconds * min(c.warmUp, 1) * float64(time.Second))
+	}
+	return steady.Rule{Min: shorten(least), Max: shorten(most), Span: shorten(span)}
+}
+
+// warm runs the workload on a system until the brokers and the client are steady.
+func (b *bench) warm(w workload, e *entrant) (err error) {
+	c := e.cluster
+	var up steady.WarmUp
+	if e.jvm() || w.java {
+		var needs float64
+		if e.jvm() {
+			needs = firstMin - c.warmed/min(b.warmUp, 1)
+		}
+		rule := b.warmUpRule(needs, w.java && b.java.warmed == 0)
+		up, err = rule.Warm(func() (steady.Window, error) { return b.window(w, e) })
+	} else {
+		up.Seconds, err = b.runFor(w, e, native*min(b.warmUp, 1))
+	}
+	if err != nil {
+		return err
+	}
+	more, err := b.runFor(w, e, up.Seconds*(b.warmUp-1))
+	if err != nil {
+		return err
+	}
+	if w.rehearse && e.jvm() {
+		began := time.Now()
+		if _, err := w.run(c, b.turnLength()); err != nil {
+			return err
+		}
+		more += time.Since(began).Seconds()
+	}
+	e.WarmUp = steady.WarmUp{Seconds: up.Seconds + more, Capped: up.Capped || e.WarmUp.Capped}
+	if e.jvm() {
+		e.BrokerWarmUp = c.warmed
+	}
+	if w.java {
+		e.ClientWarmUp = b.java.warmed
+	}
+	progress("  %-30s warm-up: %s", e.name, e.warmUpText())
+	return c.deleteTopics()
+}
+
+// runFor continues a warm-up for at least the given number of seconds, and returns how many it took.
+func (b *bench) runFor(w workload, e *entrant, seconds float64) (took float64, err error) {
+	for took < seconds {
+		window, err := b.window(w, e)
+		if err != nil {
+			return took, err
+		}
+		took += window.Seconds
+	}
+	return took, nil
+}
+
+// window runs a workload's warm-up for about a second.
+func (b *bench) window(w workload, e *entrant) (window steady.Window, err error) {
+	c, load, pace := e.cluster, w.run, w.columns[0]
+	if w.warm != nil {
+		load = w.warm
+	}
+	if w.pace != "" {
+		pace = w.pace
+	}
+	if err := c.createOutput(w); err != nil {
+		return window, err
+	}
+	compiled := map[int]float64{}
+	for _, n := range c.nodes {
+		compiled[n.process.pid()] = steady.CompilerSeconds(n.process.pid())
+	}
+	if w.java {
+		if err := b.java.start(); err != nil {
+			return window, err
+		}
+		compiled[b.java.process.pid()] = steady.CompilerSeconds(b.java.process.pid())
+	}
+	began := time.Now()
+	f, err := load(c, min(b.turnLength(), time.Second))
+	if err != nil {
+		return window, err
+	}
+	window = steady.Window{Seconds: time.Since(began).Seconds(), Rate: advantage(pace, f[pace])}
+	for pid, before := range compiled {
+		window.Compiling = max(window.Compiling, steady.CompilerSeconds(pid)-before)
+	}
+	if int((c.warmed+window.Seconds)/5) > int(c.warmed/5) {
+		progress("  %-30s warming up: %s, compiling %.0f%% of the time", e.name, f.brief([]string{pace}), 100*window.Compiling/window.Seconds)
+	}
+	if c.warmed += window.Seconds; w.java {
+		b.java.warmed += window.Seconds
+	}
+	if c.output != "" {
+		writes := f["mb_per_s"] * 1e6 * float64(len(c.nodes))
+		b.writes, c.written = max(b.writes, writes), c.written+writes*window.Seconds
+	}
+	if c.written > maxOutput {
+		err = c.deleteTopics()
+	}
+	return window, err
+}
+
+// measureAgain warms Kafka up for as long again, and repeats its turns. If they are faster by more than the spread, the
+// first warm-up was too short.
+func (b *bench) measureAgain(w workload, e *entrant) error {
+	if !e.jvm() {
+		return nil
+	}
+	progress("  %-30s doubling the warm-up", e.name)
+	if _, err := b.runFor(w, e, e.WarmUp.Seconds); err != nil {
+		return err
+	}
+	if err := e.cluster.deleteTopics(); err != nil {
+		return err
+	}
+	for range b.rounds {
+		if err := b.turn(w, e, &e.Again); err != nil {
+			return err
+		}
+	}
+	return nil
+}
