@@ -38,6 +38,7 @@ type cluster struct {
 	names         int      // counts the calls of newName
 	input, output string   // the topics that the current workload reads and writes
 	written       float64  // roughly how many bytes output takes on the disk
+	outputAge     float64  // for how many seconds a warm-up has written to it
 }
 
 // node is a node of a cluster. Running its command again restarts it with the same data directory.

@@ -15,8 +15,8 @@ func (r *report) markdown() string {
 	fmt.Fprintf(&out, "Figures are medians. `×` is the ratio to %s. The spread is the distance between the lowest and the highest "+
 		"round, as a share of the median.\n**noisy** marks a spread above %.0f%%, and **not steady** a warm-up that reached its limit. "+
 		"`cpu_s_per_gb` is the CPU time of all nodes per 1e9 bytes\nof record values, or of record batches for the raw client. "+
-		"`%s` is what other programs and the kernel's threads used.\n[The README](../README.md#method) describes the method.\n",
-		r.Base, 100*steady.NoisySpread, otherCores)
+		"`%s` is the share of a turn in which a JVM's compilers had work.\n`%s` is what other programs and the kernel's threads used.\n[The README](../README.md#method) describes the method.\n",
+		r.Base, 100*steady.NoisySpread, jitPercent, otherCores)
 	r.summary(&out)
 	r.warmUpCheck(&out)
 	if r.Nodes > 1 && r.Base == "kafka" {
@@ -134,7 +134,7 @@ func (r *report) details(out *strings.Builder, row row) {
 			if s := summarize(result.Turns, column); s.Rounds > 0 {
 				cell = number(s.Median)
 			}
-			if x := ratio(result.Turns, row.of(r.Base).Turns, column); x.Rounds > 0 && result.System != r.Base && column != "rounds" && column != otherCores {
+			if x := ratio(result.Turns, row.of(r.Base).Turns, column); x.Rounds > 0 && result.System != r.Base && !slices.Contains([]string{"rounds", jitPercent, otherCores}, column) {
 				cell += fmt.Sprintf(" (%.2f×)", x.Median)
 			}
 			cells = append(cells, cell)

@@ -154,7 +154,7 @@ func (c *cluster) keepTopics() { c.kept = len(c.topics) }
 // deleteTopics deletes the topics that were created since keepTopics, and waits until their files are gone.
 func (c *cluster) deleteTopics() error {
 	doomed := c.topics[c.kept:]
-	c.topics, c.output, c.written = c.topics[:c.kept:c.kept], "", 0
+	c.topics, c.output, c.written, c.outputAge = c.topics[:c.kept:c.kept], "", 0, 0
 	if len(doomed) == 0 {
 		return nil
 	}

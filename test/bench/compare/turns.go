@@ -34,7 +34,7 @@ func newBench(c config, selected []workload) *bench {
 
 // measure runs a workload on each of its systems. If one system fails, the others continue.
 func (b *bench) measure(w workload) (row, error) {
-	r := row{Workload: w.name, Title: w.title, What: w.what, Columns: append(slices.Clone(w.columns), otherCores), Main: w.columns[:max(w.leading, 1)]}
+	r := row{Workload: w.name, Title: w.title, What: w.what, Columns: append(slices.Clone(w.columns), jitPercent, otherCores), Main: w.columns[:max(w.leading, 1)]}
 	var entrants []*entrant
 	for _, s := range w.systems {
 		r.Results = append(r.Results, &result{System: s.name})
@@ -139,18 +139,21 @@ func (b *bench) turn(w workload, e *entrant, turns *[]figures) error {
 	b.settle()
 	prewarm.File(c.dir+".prewarm", min(b.writes*b.turnLength().Seconds()*1.3, maxPrewarm))
 	c.resetPeak()
-	taken := measureOtherLoad(b.processes)
+	taken, compiling, began := measureOtherLoad(b.processes), b.measureCompiling(w, c), time.Now()
 	f, err := w.run(c, b.turnLength())
 	if err != nil {
 		return err
 	}
 	f[otherCores] = taken()
+	if e.jvm() || w.java {
+		f[jitPercent] = 100 * compiling() / time.Since(began).Seconds()
+	}
 	if _, has := f["peak_mb"]; !has {
 		f["peak_mb"] = c.memory(peakMB)
 	}
 	maps.DeleteFunc(f, func(_ string, v float64) bool { return math.IsNaN(v) || math.IsInf(v, 0) })
 	*turns = append(*turns, f)
-	progress("  %-30s %s", e.name, f.brief(w.columns))
+	progress("  %-30s %s", e.name, f.brief(append(slices.Clone(w.columns), jitPercent, otherCores)))
 	if w.fresh {
 		return nil
 	}

@@ -14,8 +14,30 @@ const (
 	native             = 2 // no JVM takes part
 )
 
-// maxOutput is how many bytes a warm-up writes before it replaces its topic.
-const maxOutput = 2e9
+// A warm-up replaces its topic when it has this many bytes or is this many seconds old. Each turn has a new topic, and
+// code that a JVM compiled without ever seeing one would be thrown away and compiled again during the measurement.
+const maxOutput, maxOutputAge = 2e9, span - 1
+
+// jitPercent names the result column with the share of a turn in which the busiest JVM's compilers had work.
+const jitPercent = "jit_percent"
+
+// measureCompiling starts a measurement. The returned function returns for how many seconds the compilers of the
+// workload's busiest JVM have had work since then.
+func (b *bench) measureCompiling(w workload, c *cluster) func() float64 {
+	before := map[int]float64{}
+	for _, n := range c.nodes {
+		before[n.process.pid()] = steady.CompilerSeconds(n.process.pid())
+	}
+	if p := b.java.process; w.java && p != nil {
+		before[p.pid()] = steady.CompilerSeconds(p.pid())
+	}
+	return func() (seconds float64) {
+		for pid, then := range before {
+			seconds = max(seconds, steady.CompilerSeconds(pid)-then)
+		}
+		return seconds
+	}
+}
 
 // warmUpRule returns the rule for a load in which a JVM takes part. brokerNeeds is how many seconds of load a new broker
 // JVM is still short of firstMin.
@@ -96,25 +118,17 @@ func (b *bench) window(w workload, e *entrant) (window steady.Window, err error)
 	if err := c.createOutput(w); err != nil {
 		return window, err
 	}
-	compiled := map[int]float64{}
-	for _, n := range c.nodes {
-		compiled[n.process.pid()] = steady.CompilerSeconds(n.process.pid())
-	}
 	if w.java {
 		if err := b.java.start(); err != nil {
 			return window, err
 		}
-		compiled[b.java.process.pid()] = steady.CompilerSeconds(b.java.process.pid())
 	}
-	began := time.Now()
+	compiling, began := b.measureCompiling(w, c), time.Now()
 	f, err := load(c, min(b.turnLength(), time.Second))
 	if err != nil {
 		return window, err
 	}
-	window = steady.Window{Seconds: time.Since(began).Seconds(), Rate: advantage(pace, f[pace])}
-	for pid, before := range compiled {
-		window.Compiling = max(window.Compiling, steady.CompilerSeconds(pid)-before)
-	}
+	window = steady.Window{Seconds: time.Since(began).Seconds(), Rate: advantage(pace, f[pace]), Compiling: compiling()}
 	if int((c.warmed+window.Seconds)/5) > int(c.warmed/5) {
 		progress("  %-30s warming up: %s, compiling %.0f%% of the time", e.name, f.brief([]string{pace}), 100*window.Compiling/window.Seconds)
 	}
@@ -124,8 +138,9 @@ func (b *bench) window(w workload, e *entrant) (window steady.Window, err error)
 	if c.output != "" {
 		writes := f["mb_per_s"] * 1e6 * float64(len(c.nodes))
 		b.writes, c.written = max(b.writes, writes), c.written+writes*window.Seconds
+		c.outputAge += window.Seconds
 	}
-	if c.written > maxOutput {
+	if c.written > maxOutput || c.outputAge > maxOutputAge {
 		err = c.deleteTopics()
 	}
 	return window, err
