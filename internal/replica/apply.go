@@ -25,32 +25,43 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 		m.scrubber.start()
 	}
 	left := new(atomic.Int64)
-	left.Store(int64(len(updates)) + 1)
+	left.Store(1)
 	finish := func() {
 		if left.Add(-1) == 0 {
 			m.checkOpenFiles()
 			done()
 		}
 	}
-	for i, update := range updates {
-		p := m.ensure(update.Topic, update.New.Number, configs)
-		if p.log.Load() != nil || p.openFailed() {
+	var fresh []*Partition
+	var states []*metadata.Partition
+	for i, p := range m.ensure(updates, configs) {
+		update := updates[i]
+		switch {
+		case p.log.Load() != nil || p.openFailed():
 			p.apply(update.New)
-			finish()
-			continue
-		}
-		opener := m.openers[i%len(m.openers)]
 		// A nil Old means that the partition is new, but only once this process is registered. Before that, Old is also
 		// nil for partitions that the previous process already had.
-		if update.Old == nil && m.registered.Load() {
-			opener = m.creator
+		case update.Old == nil && m.registered.Load():
+			fresh, states = append(fresh, p), append(states, update.New)
+		default:
+			left.Add(1)
+			m.openers[i%len(m.openers)].Do(func() {
+				// Old metadata may name an earlier topic with the same name. Creating its log would hide that a log is missing.
+				if m.registered.Load() || m.directories.Holds(p.TopicPartition) {
+					m.open(p)
+				}
+				p.apply(update.New)
+				finish()
+			})
 		}
-		opener.Do(func() {
-			// Old metadata may name an earlier topic with the same name. Creating its log would hide that a log is missing.
-			if m.registered.Load() || m.directories.Holds(p.TopicPartition) {
-				m.open(p)
+	}
+	if len(fresh) > 0 {
+		left.Add(1)
+		m.creator.Do(func() {
+			m.open(fresh...)
+			for i, p := range fresh {
+				p.apply(states[i])
 			}
-			p.apply(update.New)
 			finish()
 		})
 	}
@@ -156,23 +167,38 @@ func (m *Manager) topicFor(t *metadata.Topic) *Topic {
 	return topic
 }
 
-func (m *Manager) ensure(t *metadata.Topic, number int32, configs Configs) *Partition {
-	topic := m.topicFor(t)
-	if p := topic.Partition(number); p != nil {
-		return p
+// ensure finds or creates the partition for each update. Readers use a topic's list of partitions without a lock, so
+// ensure replaces the list: once for each topic, and not for each partition.
+func (m *Manager) ensure(updates []metadata.PartitionUpdate, configs Configs) []*Partition {
+	partitions := make([]*Partition, len(updates))
+	added := map[*Topic][]*Partition{}
+	for i, u := range updates {
+		topic := m.topicFor(u.Topic)
+		if partitions[i] = topic.Partition(u.New.Number); partitions[i] == nil {
+			partitions[i] = m.newPartition(topic, u.New.Number, configs)
+			added[topic] = append(added[topic], partitions[i])
+		}
 	}
-	p := &Partition{TopicPartition: kafka.TopicPartition{Topic: t.Name, Partition: number}, TopicID: t.ID, manager: m, leader: kafka.NoNode, leaderEpoch: -1, fetchedFrom: kafka.NoNode,
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for topic, some := range added { // any order
+		list := slices.Clone(*topic.partitions.Load())
+		for _, p := range some {
+			list[p.TopicPartition.Partition] = p
+		}
+		topic.partitions.Store(&list)
+	}
+	return partitions
+}
+
+func (m *Manager) newPartition(topic *Topic, number int32, configs Configs) *Partition {
+	p := &Partition{TopicPartition: kafka.TopicPartition{Topic: topic.Name, Partition: number}, TopicID: topic.ID, manager: m, leader: kafka.NoNode, leaderEpoch: -1, fetchedFrom: kafka.NoNode,
 		traffic: &topic.Traffic, refused: refusedBatches[int64]{rt: m.rt, limit: maxRefusedBatches}}
 	if topic.settings == nil {
-		settings := configs.TopicSettings(t.Name)
+		settings := configs.TopicSettings(topic.Name)
 		topic.settings = &settings
 	}
 	p.settings.Store(topic.settings)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	list := slices.Clone(*topic.partitions.Load())
-	list[number] = p
-	topic.partitions.Store(&list)
 	return p
 }
 

@@ -11,15 +11,25 @@ import (
 // reopenDelay is the delay between attempts to open a log.
 const reopenDelay = time.Second
 
-// open opens the log of a partition. If that fails, the partition is offline. Unless the log is gone or its
+// open opens the logs of partitions. If that fails for a partition, it is offline. Unless the log is gone or its
 // directory has failed, open is retried: the disk may just be full.
-func (m *Manager) open(p *Partition) {
-	var log *storage.Log
-	var report storage.RecoveryReport
-	err := m.claimStray(p)
-	if err == nil {
-		log, report, err = m.directories.OpenLog(p.TopicPartition, p.TopicID, p.Settings().Storage)
+func (m *Manager) open(partitions ...*Partition) {
+	all := make([]storage.Opening, len(partitions))
+	var wanted []*storage.Opening
+	for i, p := range partitions {
+		all[i] = storage.Opening{Partition: p.TopicPartition, ID: p.TopicID, Options: p.Settings().Storage, Err: m.claimStray(p)}
+		if all[i].Err == nil {
+			wanted = append(wanted, &all[i])
+		}
 	}
+	m.directories.OpenLogs(wanted)
+	for i, p := range partitions {
+		m.opened(p, all[i].Log, all[i].Report, all[i].Err)
+	}
+}
+
+// opened gives a partition its log, or takes it offline.
+func (m *Manager) opened(p *Partition, log *storage.Log, report storage.RecoveryReport, err error) {
 	if err != nil {
 		p.mu.Lock()
 		known := p.failed == err.Error()

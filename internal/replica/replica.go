@@ -131,8 +131,8 @@ type Manager struct {
 	delayed     loop.Loop
 	sessions    *fetchSessions
 	openers     []loop.Loop
-	// creator creates the logs of new partitions, one at a time. Each log needs several syncs, so creating many at once
-	// would stall all other disk writes.
+	// creator creates the logs of new partitions, one group at a time. Each log needs several syncs, so creating all at
+	// once would stall all other disk writes.
 	creator   loop.Loop
 	deadlines deadlines
 	timed     *delay.Service

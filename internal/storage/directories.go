@@ -37,7 +37,7 @@ type Directories struct {
 
 	cordoned atomic.Pointer[[]string] // see Cordon
 
-	creating sync.Mutex // held while a directory is chosen for a new log, until logCount includes that log
+	creating sync.Mutex // held while directories are chosen for new logs, until logCount includes those logs
 }
 
 // Unopened is a log directory that could not be opened.
@@ -150,18 +150,42 @@ func (s *Directories) byID(id kafka.TopicID) *Directory {
 // OpenLog opens a log in the directory that holds it, or creates it in the directory with the fewest logs. If the log
 // was created earlier but cannot be reached now, the error is ErrDirectoryOffline or ErrLogLost.
 func (s *Directories) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, o Options) (*Log, RecoveryReport, error) {
-	d, err := s.locate(tp, id)
-	switch {
-	case err != nil:
-		return nil, RecoveryReport{}, err
-	case d == nil:
-		return s.createLog(tp, id, o)
+	one := &Opening{Partition: tp, ID: id, Options: o}
+	s.openGroup([]*Opening{one})
+	return one.Log, one.Report, one.Err
+}
+
+// OpenLogs is like OpenLog for each of many different partitions, but creates new logs much faster; see create.go.
+func (s *Directories) OpenLogs(all []*Opening) {
+	for group := range slices.Chunk(all, s.First().groupSize()) {
+		s.openGroup(group)
 	}
-	l, report, err := d.OpenLog(tp, id, o)
-	if err != nil && d.Failed() != nil {
-		err = fmt.Errorf("%w: %w", ErrDirectoryOffline, err)
+}
+
+func (s *Directories) openGroup(group []*Opening) {
+	var unplaced []*Opening
+	located := map[*Directory][]*Opening{}
+	for _, o := range group {
+		switch d, err := s.locate(o.Partition, o.ID); {
+		case err != nil:
+			o.Err = err
+		case d == nil:
+			unplaced = append(unplaced, o)
+		default:
+			located[d] = append(located[d], o)
+		}
 	}
-	return l, report, err
+	for _, d := range s.all {
+		d.openGroup(located[d])
+		for _, o := range located[d] {
+			if o.Err != nil && d.Failed() != nil {
+				o.Err = fmt.Errorf("%w: %w", ErrDirectoryOffline, o.Err)
+			}
+		}
+	}
+	if len(unplaced) > 0 {
+		s.createLogs(unplaced)
+	}
 }
 
 // Holds reports whether a directory has a log for a partition. It returns true if it cannot tell.
@@ -242,32 +266,53 @@ func (d *Directory) has(tp kafka.TopicPartition) (bool, error) {
 	return err == nil || last.recoveryPoint > 0 || last.highWatermark > 0, nil
 }
 
-// createLog creates a log in the directory with the fewest logs, preferring those that are not full. It uses a
-// cordoned directory only if no other is online: the controller has assigned the replica, so the log has to exist.
-func (s *Directories) createLog(tp kafka.TopicPartition, id kafka.TopicID, o Options) (*Log, RecoveryReport, error) {
+// createLogs creates logs that have no directory yet, and records their placements.
+func (s *Directories) createLogs(group []*Opening) {
 	s.creating.Lock()
 	defer s.creating.Unlock()
-	best, candidates := s.First(), s.Online()
-	if open := slices.DeleteFunc(slices.Clone(candidates), s.Cordoned); len(open) > 0 && len(open) < len(candidates) {
-		best, candidates = open[0], open
-	}
-	for _, d := range candidates {
-		full, bestFull := d.LowOnSpace(), best.LowOnSpace()
-		if bestFull && !full || full == bestFull && d.logCount() < best.logCount() {
-			best = d
+	chosen := s.distribute(group)
+	for _, d := range s.all {
+		d.openGroup(chosen[d])
+		created := slices.DeleteFunc(chosen[d], func(o *Opening) bool { return o.Err != nil })
+		if d == s.First() || len(created) == 0 {
+			continue
+		}
+		names := make([]logName, len(created))
+		for i, o := range created {
+			names[i] = o.Log.name()
+		}
+		if err := s.placements.setAll(names, d); err != nil {
+			for _, o := range created {
+				if s.First().Failed() == nil { // otherwise, the placement may be on disk, so keep the log
+					_ = d.DeleteLog(o.Log) // if this fails, the node adopts the log after a restart
+				}
+				o.Log, o.Err = nil, err
+			}
 		}
 	}
-	l, report, err := best.OpenLog(tp, id, o)
-	if err != nil {
-		return nil, report, err
+}
+
+// distribute assigns each new log to the directory with the fewest logs, preferring those that are not full. It uses a
+// cordoned directory only if no other is online: the controller has assigned the replica, so the log has to exist.
+func (s *Directories) distribute(group []*Opening) map[*Directory][]*Opening {
+	candidates := s.Online()
+	if open := slices.DeleteFunc(slices.Clone(candidates), s.Cordoned); len(open) > 0 {
+		candidates = open
 	}
-	if err := s.placements.set(l.name(), best); err != nil {
-		if s.First().Failed() == nil { // otherwise, the placement may be on disk, so keep the log
-			_ = best.DeleteLog(l) // if this fails, the node adopts the log after a restart
-		}
-		return nil, report, err
+	if roomy := slices.DeleteFunc(slices.Clone(candidates), (*Directory).LowOnSpace); len(roomy) > 0 {
+		candidates = roomy
 	}
-	return l, report, nil
+	if len(candidates) == 0 { // opening the logs reports the failure
+		candidates = s.all[:1]
+	}
+	chosen := map[*Directory][]*Opening{}
+	for _, o := range group {
+		best := slices.MinFunc(candidates, func(a, b *Directory) int {
+			return a.logCount() + len(chosen[a]) - b.logCount() - len(chosen[b])
+		})
+		chosen[best] = append(chosen[best], o)
+	}
+	return chosen
 }
 
 // logCount returns roughly how many logs the directory has, including those that are not open yet.

@@ -86,6 +86,9 @@ type Directory struct {
 	futures []Future // does not change after open
 
 	stopping atomic.Bool // once set, no more logs are opened
+	// leftovers is set once a log could neither be created nor removed again. The name of its directory may not be
+	// durable, so opening an existing log then syncs the log directory.
+	leftovers atomic.Bool
 
 	mu     sync.Mutex // guards the fields below
 	logs   map[kafka.TopicPartition]*Log

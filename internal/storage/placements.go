@@ -16,7 +16,10 @@ import (
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
-const placementDirectory = "placement"
+const (
+	placementDirectory = "placement"
+	preparedSuffix     = ".new"
+)
 
 // logName identifies a log by topic id, so it is unique even if a topic is deleted and recreated with the same name.
 type logName struct {
@@ -107,38 +110,51 @@ func (p *placements) usePath(dir string) bool {
 
 // set durably records that d holds a log. After an error, the placement is unchanged, unless the first directory has
 // failed. In that case, the next process may find either placement.
-func (p *placements) set(name logName, d *Directory) (err error) {
+func (p *placements) set(name logName, d *Directory) error { return p.setAll([]logName{name}, d) }
+
+// setAll is like set for several logs.
+func (p *placements) setAll(names []logName, d *Directory) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	fs, file, at := p.first.fs, p.file(name), placement{d.Meta().DirectoryID, d.path}
-	if _, placed := p.placed[name]; d == p.first && !placed {
+	fs, at := p.first.fs, placement{d.Meta().DirectoryID, d.path}
+	if d == p.first {
+		names = slices.DeleteFunc(slices.Clone(names), func(name logName) bool { _, placed := p.placed[name]; return !placed })
+	}
+	if len(names) == 0 {
 		return nil
 	}
 	if p.first.Failed() != nil {
 		return kafka.KafkaStorageError
 	}
-	if d == p.first {
-		err = fs.Remove(file)
-	} else if err = p.prepare(file+".new", at); err != nil {
-		return p.first.health.diskError(err)
-	} else {
-		err = fs.Rename(file+".new", file)
+	if d != p.first {
+		if err := p.prepare(names, at); err != nil {
+			return p.first.health.diskError(err)
+		}
+	}
+	for i := 0; i < len(names) && err == nil; i++ {
+		if file := p.file(names[i]); d == p.first {
+			err = fs.Remove(file)
+		} else {
+			err = fs.Rename(file+preparedSuffix, file)
+		}
 	}
 	if err == nil {
 		err = fs.SyncDir(p.directory())
 	}
 	if err != nil {
-		p.first.health.fail(fmt.Errorf("change %s: %w", file, err))
+		p.first.health.fail(fmt.Errorf("change the placements in %s: %w", p.directory(), err))
 		return kafka.KafkaStorageError
 	}
-	if p.placed[name] = at; d == p.first {
-		delete(p.placed, name)
+	for _, name := range names {
+		if p.placed[name] = at; d == p.first {
+			delete(p.placed, name)
+		}
 	}
 	return nil
 }
 
-// prepare writes and syncs a placement under a temporary name. The caller holds mu.
-func (p *placements) prepare(file string, at placement) error {
+// prepare writes and syncs placements under temporary names. The caller holds mu.
+func (p *placements) prepare(names []logName, at placement) error {
 	if len(p.placed) == 0 {
 		if err := p.first.fs.MkdirAll(p.directory()); err != nil {
 			return err
@@ -147,5 +163,9 @@ func (p *placements) prepare(file string, at placement) error {
 			return err
 		}
 	}
-	return vfs.ReplaceFile(p.first.fs, file, fmt.Appendf(nil, "%s %s\n", at.directory, at.path), true)
+	files := make([]vfs.FileContent, len(names))
+	for i, name := range names {
+		files[i] = vfs.FileContent{Name: p.file(name) + preparedSuffix, Data: fmt.Appendf(nil, "%s %s\n", at.directory, at.path)}
+	}
+	return vfs.WriteFiles(p.first.fs, files)
 }

@@ -68,6 +68,32 @@ func (d *Directory) openLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 	if d.IsOpen(tp) {
 		return nil, RecoveryReport{}, fmt.Errorf("partition %s is already open", tp)
 	}
+	r := d.newRecovery(tp, id, options)
+	err := r.open()
+	if err == nil {
+		err = r.settleRescan()
+	}
+	if err == nil {
+		return r.register(), r.report, nil
+	}
+	if r.log.segments.Load() != nil {
+		r.log.close()
+	}
+	if !errors.Is(err, ErrRecoveryStopped) {
+		err = fmt.Errorf("open %s in %s: %w", tp, d.path, err)
+		d.failToOpen(err)
+	}
+	return nil, r.report, err
+}
+
+// failToOpen takes the directory offline after an error from opening logs, unless the disk is not to blame.
+func (d *Directory) failToOpen(err error) {
+	if !errors.Is(err, ErrTopicIDMismatch) && !errors.Is(err, vfs.ErrNoSpace) && !vfs.IsTooManyFiles(err) {
+		d.health.fail(err)
+	}
+}
+
+func (d *Directory) newRecovery(tp kafka.TopicPartition, id kafka.TopicID, options Options) *recovery {
 	last := d.offsetsOf(tp)
 	l := &Log{dir: d, tp: tp, id: id, path: path.Join(d.path, tp.String())}
 	l.options.Store(&options)
@@ -79,24 +105,13 @@ func (d *Directory) openLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 	l.checkpointed.Store(durable)
 	l.recoverable.Store(durable)
 	l.stable.size = -1
-	r := recovery{log: l, durable: durable, promised: durable, start: last.logStart, report: RecoveryReport{Unclean: !d.identity.cleanStart}}
-	err := r.open()
-	if err == nil {
-		err = r.settleRescan()
-	}
-	if err != nil {
-		if l.segments.Load() != nil {
-			l.close()
-		}
-		if errors.Is(err, ErrRecoveryStopped) {
-			return nil, r.report, err
-		}
-		err = fmt.Errorf("open %s in %s: %w", tp, d.path, err)
-		if !errors.Is(err, ErrTopicIDMismatch) && !errors.Is(err, vfs.ErrNoSpace) && !vfs.IsTooManyFiles(err) {
-			d.health.fail(err)
-		}
-		return nil, r.report, err
-	}
+	return &recovery{log: l, last: last, durable: durable, promised: durable, start: last.logStart,
+		report: RecoveryReport{Unclean: !d.identity.cleanStart}}
+}
+
+// register adds the log to its directory, once it has been loaded or created.
+func (r *recovery) register() *Log {
+	l, d, tp, last := r.log, r.log.dir, r.log.tp, r.last
 	if r.report.Damaged && (last.hasRecoveryPoint || r.promised > r.durable) {
 		l.synced.Store(r.promised) // the next checkpoint records this, so the next start detects the damage again
 		l.durable.Store(r.promised)
@@ -119,12 +134,13 @@ func (d *Directory) openLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 	if r.flush {
 		d.Flush(l)
 	}
-	return l, r.report, nil
+	return l
 }
 
 // recovery holds the state of a single OpenLog call.
 type recovery struct {
 	log      *Log
+	last     lastOffsets
 	durable  int64 // the recovery point: everything below it was in the log's synced files
 	promised int64 // the offset below which everything was durable, according to the checkpoints and the journal
 	start    int64 // the log start offset from the last checkpoint
@@ -159,7 +175,10 @@ func (r *recovery) open() error {
 	l, fs := r.log, r.log.dir.fs
 	names, err := fs.List(l.path)
 	if errors.Is(err, vfs.ErrNotExist) {
-		return r.create()
+		return l.dir.create([]*recovery{r})
+	}
+	if err == nil && l.dir.leftovers.Load() {
+		err = fs.SyncDir(l.dir.path)
 	}
 	if err != nil {
 		return err
@@ -205,62 +224,17 @@ func (r *recovery) open() error {
 		return err
 	}
 	if len(list) == 0 {
-		return r.startEmpty(max(r.start, 0))
+		if err := r.startEmpty(max(r.start, 0)); err != nil {
+			return err
+		}
+		return fs.SyncDir(l.path)
 	}
 	l.segments.Store(&list)
 	return r.load(list)
 }
 
-// create creates the directory for a new log, and removes it again on failure.
-func (r *recovery) create() error {
-	err := r.tryCreate()
-	if err != nil {
-		_ = r.log.dir.fs.RemoveAll(r.log.path) // best effort: the disk may be broken
-	}
-	return err
-}
-
-func (r *recovery) tryCreate() error {
-	l, fs := r.log, r.log.dir.fs
-	if err := r.rewriteCheckpointsIfListed(); err != nil {
-		return err
-	}
-	if err := l.dir.journal.logCreated(l.tp); err != nil {
-		return err
-	}
-	l.dir.deletions.disown(l.path)
-	if err := fs.MkdirAll(l.path); err != nil {
-		return err
-	}
-	if err := writeTopicID(fs, l.path, l.id); err != nil {
-		return err
-	}
-	if err := r.startEmpty(0); err != nil {
-		return err
-	}
-	return fs.SyncDir(l.dir.path)
-}
-
-// rewriteCheckpointsIfListed ensures that the checkpoint files do not list a deleted log with the same name. Otherwise,
-// after a crash, the new log would appear to have lost the old log's records.
-func (r *recovery) rewriteCheckpointsIfListed() error {
-	d := r.log.dir
-	if !d.checkpoints.lists(r.log.tp) || r.durable > 0 || r.start > 0 {
-		// Either the log is not listed, or it had data but its directory is gone. startEmpty reports the latter.
-		return nil
-	}
-	d.checkpoints.writing.Lock()
-	defer d.checkpoints.writing.Unlock()
-	return d.checkpoint()
-}
-
-func writeTopicID(fs vfs.FS, directory string, id kafka.TopicID) error {
-	text := fmt.Appendf(nil, "version: 0\ntopic_id: %s\n", id)
-	return vfs.ReplaceFile(fs, path.Join(directory, topicIDFile), text, true)
-}
-
 // startEmpty creates the first segment of a log that has none. If the previous process reported data as durable,
-// startEmpty marks the log as damaged.
+// startEmpty marks the log as damaged. The caller must sync the log's directory.
 func (r *recovery) startEmpty(at int64) error {
 	l := r.log
 	if r.promised > at {
@@ -278,11 +252,10 @@ func (r *recovery) startEmpty(at int64) error {
 	l.durable.Store(at)
 	l.synced.Store(at)
 	l.stable = stablePart{at, 0}
-	err = l.dir.fs.SyncDir(l.path)
-	if err == nil && len(l.snapshots) == 0 {
+	if len(l.snapshots) == 0 {
 		l.flushedAt = l.version()
 	}
-	return err
+	return nil
 }
 
 func (r *recovery) markDamaged(reason string) {
