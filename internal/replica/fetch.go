@@ -211,7 +211,7 @@ func (r *FetchRequest) read() (complete bool) {
 		if result.Error != kafka.None || result.DivergingEpoch >= 0 || result.PreferredReplica >= 0 || want.Follows && result.HighWatermark > want.Watermark {
 			complete = true
 		}
-		if n := result.Records.Size; n > 0 {
+		if n := result.Size(); n > 0 {
 			first = false
 			total += n
 			left -= n
@@ -222,7 +222,7 @@ func (r *FetchRequest) read() (complete bool) {
 
 func (r *FetchRequest) dropResults() {
 	for i := range r.response.Results {
-		r.response.Results[i].Records.Release()
+		r.response.Results[i].Release()
 	}
 	r.response.Results = r.response.Results[:0]
 }
@@ -257,7 +257,7 @@ func (r *FetchRequest) count() {
 	m, bytes := r.manager, 0
 	for i := range r.response.Results {
 		result := &r.response.Results[i]
-		bytes += result.Records.Size
+		bytes += result.Size()
 		if r.Follower != nil && result.Records.Size > 0 && r.reading[i].partition.throttledAsLeader() {
 			m.sent.record(m.rt.Now(), result.Records.Size)
 		}
@@ -268,7 +268,7 @@ func (r *FetchRequest) count() {
 			}
 		}
 		if result.Records.Size > 0 && r.Follower == nil {
-			p.traffic.BytesOut.Add(int64(result.Records.Size))
+			p.traffic.BytesOut.Add(int64(result.Size()))
 		}
 	}
 	if r.Follower != nil {
@@ -469,16 +469,29 @@ func (p *Partition) sendRange(r *FetchRequest, log *storage.Log, want *FetchPart
 
 // lend prepares a result's records for the response, and reports whether it could; see storage.Range.Lend.
 func (r *FetchRequest) lend(result *wire.FetchResult) bool {
-	found := storage.Range{File: result.Records.File, Position: result.Records.Position, Size: result.Records.Size}
-	copied, err := found.Lend()
-	if result.Records = (wire.Range{File: found.File, Position: found.Position, Size: found.Size}); copied {
-		r.copied += found.Size
+	err := r.lendRange(&result.Records)
+	for i := 0; i < len(result.More) && err == nil; i++ {
+		err = r.lendRange(&result.More[i])
 	}
 	if err != nil {
+		result.Release()
 		result.Error = kafka.AsErrorCode(err)
 		clearBounds(result)
 	}
 	return err == nil
+}
+
+func (r *FetchRequest) lendRange(records *wire.Range) error {
+	found := storage.Range{File: records.File, Position: records.Position, Size: records.Size}
+	copied, err := found.Lend()
+	if *records = wireRange(found); copied {
+		r.copied += found.Size
+	}
+	return err
+}
+
+func wireRange(r storage.Range) wire.Range {
+	return wire.Range{File: r.File, Position: r.Position, Size: r.Size}
 }
 
 // beyondLogEnd returns the error for a consumer that seems to have read records that are not in this node's log. It
@@ -507,7 +520,7 @@ func (p *Partition) readRange(log *storage.Log, want *FetchPartition, result *wi
 		clearBounds(result)
 		return want.Offset
 	}
-	result.Records = wire.Range{File: found.File, Position: found.Position, Size: found.Size}
+	result.Records = wireRange(found)
 	for _, t := range aborted {
 		result.Aborted = append(result.Aborted, wire.AbortedTransaction(t))
 	}

@@ -259,7 +259,7 @@ func (s *fetchSession) dropUnchanged(r *FetchResponse) {
 			r.Partitions[kept], r.Results[kept] = *want, *result
 			kept++
 		} else {
-			result.Records.Release()
+			result.Release()
 		}
 	}
 	r.Partitions, r.Results = r.Partitions[:kept], r.Results[:kept]

@@ -90,19 +90,21 @@ func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPar
 	}
 	maxBytes = min(maxBytes, delay.MaxVisibleBytes, max(maxCopiedBytes-r.copied, 0))
 	next := p.readRange(log, &want, result, maxBytes, limit, atLeastOne)
-	stored := result.Records
-	found, err := p.manager.visible(log, stored, want.Offset)
-	result.Records = wire.Range{File: found.File, Position: found.Position, Size: found.Size}
+	var one [1]storage.Range
+	parts, copied, err := p.manager.visible(one[:0], log, result.Records, want.Offset)
+	result.Records = wire.Range{}
+	r.copied += copied
 	switch {
 	case err != nil:
 		result.Error = kafka.AsErrorCode(err)
 		clearBounds(result)
-	case found.File != stored.File:
-		if r.copied += stored.Size; old && delay.IsPlaceholder(found) {
-			result.Records = wire.Range{}
-			r.Connection.setHidden(id, hiddenRange{hidden, next})
-		}
+	case old && len(parts) == 1 && delay.IsPlaceholder(parts[0]):
+		r.Connection.setHidden(id, hiddenRange{hidden, next})
 	default:
+		result.Records = wireRange(parts[0])
+		for _, part := range parts[1:] {
+			result.More = append(result.More, wireRange(part))
+		}
 		r.lend(result)
 	}
 	if old && result.Error == kafka.None && result.Records.Size == 0 && max(next, want.Offset) > hidden.offset {
@@ -115,14 +117,14 @@ func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPar
 // so that large fetches cannot occupy all CPU cores.
 const largeCopy = 64 << 10
 
-// visible calls delay.Visible for the records that a fetch has found at an offset.
-func (m *Manager) visible(log *storage.Log, r wire.Range, offset int64) (storage.Range, error) {
+// visible calls delay.VisibleParts for the records that a fetch has found at an offset.
+func (m *Manager) visible(parts []storage.Range, log *storage.Log, r wire.Range, offset int64) (all []storage.Range, copied int, err error) {
 	if r.Size > largeCopy {
 		m.copying.Lock()
 		defer m.copying.Unlock()
 	}
-	return delay.Visible(log, storage.Range{File: r.File, Position: r.Position, Size: r.Size, FirstOffset: offset},
-		m.now())
+	found := storage.Range{File: r.File, Position: r.Position, Size: r.Size, FirstOffset: offset}
+	return delay.VisibleParts(parts, log, found, m.now())
 }
 
 // hiddenFrom is a consumer's fetch offset, together with the log's latest leader epoch at the time of the fetch.

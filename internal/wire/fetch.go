@@ -38,6 +38,8 @@ type FetchResult struct {
 	Aborted          []AbortedTransaction
 	PreferredReplica kafka.NodeID // -1 if the client should use this replica (KIP-392)
 	Records          Range
+	// More contains the ranges that follow Records, if the records are not in one piece. Records is then not empty.
+	More []Range
 	// DivergingEpoch and DivergingEnd tell a follower where its log diverges from the leader's (KIP-595). Both are -1
 	// if the logs do not diverge.
 	DivergingEpoch int32
@@ -45,6 +47,24 @@ type FetchResult struct {
 	// Leader and LeaderEpoch identify the current leader if it is another node (KIP-951). Otherwise, both are -1.
 	Leader      kafka.NodeID
 	LeaderEpoch int32
+}
+
+// Size returns the size of the records in bytes.
+func (r *FetchResult) Size() int {
+	size := r.Records.Size
+	for _, more := range r.More {
+		size += more.Size
+	}
+	return size
+}
+
+// Release drops the records, and the references to their files.
+func (r *FetchResult) Release() {
+	r.Records.Release()
+	for _, more := range r.More {
+		more.Release()
+	}
+	r.Records, r.More = Range{}, nil
 }
 
 // AbortedTransaction is the producer id and first offset of an aborted transaction.
@@ -92,7 +112,7 @@ func (w *FetchResponse) BeginTopic(b []byte, name string, id kafka.TopicID, part
 	return appendArrayLength(b, w.flexible(), partitions)
 }
 
-// Partition appends the result for one partition. It takes ownership of the reference to the file that holds the
+// Partition appends the result for one partition. It takes ownership of the references to the files that hold the
 // records.
 func (w *FetchResponse) Partition(b []byte, r *FetchResult) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Partition))
@@ -107,14 +127,18 @@ func (w *FetchResponse) Partition(b []byte, r *FetchResult) []byte {
 		b = binary.BigEndian.AppendUint32(b, uint32(r.PreferredReplica))
 	}
 	// Records are never null, because librdkafka reports null as an invalid message set.
+	size := r.Size()
 	if w.flexible() {
-		b = binary.AppendUvarint(b, uint64(r.Records.Size)+1)
+		b = binary.AppendUvarint(b, uint64(size)+1)
 	} else {
-		b = binary.BigEndian.AppendUint32(b, uint32(r.Records.Size))
+		b = binary.BigEndian.AppendUint32(b, uint32(size))
 	}
-	if r.Records.Size > 0 {
+	if size > 0 {
 		w.Splices = append(w.Splices, Splice{At: len(b), Range: r.Records})
-		w.extra += int64(r.Records.Size)
+		for _, more := range r.More {
+			w.Splices = append(w.Splices, Splice{At: len(b), Range: more})
+		}
+		w.extra += int64(size)
 	} else {
 		r.Records.Release()
 	}
