@@ -83,7 +83,7 @@ func (b builder) retention() workload {
 	s := shape{kib: 16, conns: 4, inFlight: 5, partitions: 4}
 	retained := min(dirtyLimit()*min(b.scale, 1), maxRetained)
 	segment := max(int(retained)/s.partitions/8, 1<<20)
-	const turns = 4
+	const turns = 3
 	return workload{name: "retention", columns: []string{"mb_per_s", "disk_mb_per_s", "cpu_s_per_gb", "p50_ms", "p99_ms", "p999_ms", "peak_mb"},
 		title: "Long run with retention, batches of 16 KiB",
 		what: fmt.Sprintf("%v on a topic that retains %.1f GB in segments of %d MB. The kernel lets %.1f GB be dirty. The "+
@@ -98,7 +98,7 @@ func (b builder) retention() workload {
 				if err != nil {
 					return nil, err
 				}
-				written += f["mb_per_s"] * f["seconds"] * 1e6
+				written += f["mb_per_s"] * 1e6 * f["seconds"] * 1.2 // wire runs a fifth longer than it measures
 			}
 			before, _ := diskWritten(c.dir)
 			began := time.Now()

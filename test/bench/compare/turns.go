@@ -137,7 +137,8 @@ func (b *bench) turn(w workload, e *entrant, turns *[]figures) error {
 		return err
 	}
 	b.settle()
-	prewarm.File(c.dir+".prewarm", min(b.writes*b.turnLength().Seconds()*1.3, maxPrewarm))
+	// Twice the size, because the warm-up ran without this help and was slower.
+	prewarm.File(c.dir+".prewarm", min(b.writes*b.turnLength().Seconds()*2, maxPrewarm))
 	c.resetPeak()
 	taken, compiling, began := measureOtherLoad(b.processes), b.measureCompiling(w, c), time.Now()
 	f, err := w.run(c, b.turnLength())
