@@ -57,7 +57,7 @@ func (b builder) partitions() workload {
 		_, err := c.createMany(topics)
 		return figures{"create_s": time.Since(began).Seconds(), "cpu_s": c.cpu() - before}, err
 	}
-	return workload{name: "partitions", columns: []string{"create_s", "cpu_s"}, skip: isVariant,
+	return workload{name: "partitions", columns: []string{"create_s", "cpu_s"}, skip: isVariant, newCode: true,
 		title: fmt.Sprintf("Create %d partitions", topics*100),
 		what: fmt.Sprintf("Creates %d partitions, in topics of 100, one request at a time. create_s is the time until "+
 			"each partition has acknowledged a record. The warm-up creates and deletes a tenth as many, again and again.", topics*100),

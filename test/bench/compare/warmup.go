@@ -40,10 +40,10 @@ func (b *bench) measureCompiling(w workload, c *cluster) func() float64 {
 }
 
 // warmUpRule returns the rule for a load in which a JVM takes part. brokerNeeds is how many seconds of load a new broker
-// JVM is still short of firstMin.
-func (c config) warmUpRule(brokerNeeds float64, newClient bool) steady.Rule {
+// JVM is still short of firstMin. newCode is set if a JVM has to compile much that no earlier workload has run.
+func (c config) warmUpRule(brokerNeeds float64, newCode bool) steady.Rule {
 	least, most := max(laterMin, brokerNeeds), float64(laterMax)
-	if brokerNeeds > 0 || newClient {
+	if brokerNeeds > 0 || newCode {
 		most = firstMax
 	}
 	if c.nodes() > 1 {
@@ -64,7 +64,7 @@ func (b *bench) warm(w workload, e *entrant) (err error) {
 		if e.jvm() {
 			needs = firstMin - c.warmed/min(b.warmUp, 1)
 		}
-		rule := b.warmUpRule(needs, w.java && b.java.warmed == 0)
+		rule := b.warmUpRule(needs, w.newCode || w.java && b.java.warmed == 0)
 		up, err = rule.Warm(func() (steady.Window, error) { return b.window(w, e) })
 	} else {
 		up.Seconds, err = b.runFor(w, e, native*min(b.warmUp, 1))

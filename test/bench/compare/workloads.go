@@ -23,6 +23,7 @@ type workload struct {
 	warm     load   // the load of the warm-up; nil for run
 	pace     string // the figure that has to become steady; "" for the main figure
 	rehearse bool   // a JVM also gets one turn that does not count, because warm differs from run
+	newCode  bool   // the load shares little of the broker's code with producing, so a JVM may need as long as a new one
 	java     bool   // the load uses the Java client
 
 	fresh bool                     // each turn needs a new cluster, which gets a warm-up only if warm is set
