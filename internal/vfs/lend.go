@@ -10,7 +10,12 @@ const lentShare = 4
 // Lend turns the caller's reference to a file into one that a response may keep for any time. If responses already keep
 // too many other files open, Lend returns false, and the caller still has its reference. Lend does not allocate.
 func Lend(file File) (lent File, ok bool) {
-	f, limited := file.(*osFile)
+	inner := file
+	tail, hasTail := file.(*Tail)
+	if hasTail {
+		inner = tail.File
+	}
+	f, limited := inner.(*osFile)
 	if !limited {
 		return file, true
 	}
@@ -18,6 +23,9 @@ func Lend(file File) (lent File, ok bool) {
 		return file, false
 	}
 	f.addLoans(1)
+	if hasTail {
+		return lentTail{tail}, true
+	}
 	return lentFile{f}, true
 }
 
@@ -48,3 +56,9 @@ func (f lentFile) Release() error {
 	f.addLoans(-1)
 	return f.osFile.Release()
 }
+
+// lentTail is lentFile for a file with a tail.
+type lentTail struct{ *Tail }
+
+func (t lentTail) Retain() bool   { return lentFile{t.File.(*osFile)}.Retain() }
+func (t lentTail) Release() error { return lentFile{t.File.(*osFile)}.Release() }

@@ -170,7 +170,8 @@ type osFile struct {
 	fs   *osFS
 	refs atomic.Int32
 	// loans counts the references that Lend has handed out.
-	loans atomic.Int32
+	loans  atomic.Int32
+	direct directFile
 }
 
 func (o *osFS) newFile(f *os.File, err error) (File, error) {
@@ -206,6 +207,7 @@ func (f *osFile) Retain() bool { return retain(&f.refs) }
 func (f *osFile) Release() error {
 	if f.refs.Add(-1) == 0 {
 		f.fs.files.opened(-1)
+		f.closeDirect()
 		return f.f.Close()
 	}
 	return nil

@@ -130,3 +130,30 @@ func onlyDescriptor(f *os.File) bool {
 	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
 	return err == nil
 }
+
+// writeDirect writes through a descriptor that bypasses the page cache. done is false if the file system does not
+// support that, or not for this write.
+func (f *osFile) writeDirect(p []byte, offset int64) (done bool, err error) {
+	d := &f.direct
+	d.open.Do(func() {
+		fd, err := unix.Open(f.name, unix.O_WRONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+		if d.fd, d.ok = fd, err == nil; d.ok {
+			f.fs.files.opened(1)
+		}
+	})
+	if !d.ok {
+		return false, nil
+	}
+	n, err := unix.Pwrite(d.fd, p, offset)
+	if err == nil || err == unix.EINVAL || err == unix.EINTR {
+		return n == len(p), nil
+	}
+	return true, &os.PathError{Op: "write", Path: f.name, Err: err}
+}
+
+func (f *osFile) closeDirect() {
+	if f.direct.ok {
+		_ = unix.Close(f.direct.fd) // nothing is buffered
+		f.fs.files.opened(-1)
+	}
+}

@@ -48,3 +48,6 @@ func writevPlain(w io.WriterAt, buffers [][]byte, offset int64) (int64, error) {
 	}
 	return written, err
 }
+
+func (f *osFile) writeDirect([]byte, int64) (done bool, err error) { return false, nil }
+func (f *osFile) closeDirect()                                     {}

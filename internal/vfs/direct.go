@@ -1,0 +1,34 @@
+package vfs
+
+import (
+	"sync"
+	"unsafe"
+)
+
+// DirectBlock is the unit of writes that bypass the page cache.
+const DirectBlock = 4096
+
+// Aligned returns the part of b that starts at a multiple of DirectBlock in memory. b must be at least that long.
+func Aligned(b []byte) []byte {
+	return b[-uintptr(unsafe.Pointer(unsafe.SliceData(b)))%DirectBlock:]
+}
+
+// WriteDirect is like file.WriteAt, but bypasses the page cache if it can, and then waits for the disk. That is faster
+// for data that is synced at once and not read again. The data still needs a Sync. To bypass the cache, p must be
+// Aligned, and its length and the offset must be multiples of DirectBlock.
+func WriteDirect(file File, p []byte, offset int64) error {
+	if f, ok := file.(*osFile); ok {
+		if done, err := f.writeDirect(p, offset); done {
+			return err
+		}
+	}
+	_, err := file.WriteAt(p, offset)
+	return err
+}
+
+// directFile is a file's second descriptor, for WriteDirect. It is opened by name, so the file must not be renamed.
+type directFile struct {
+	open sync.Once
+	fd   int
+	ok   bool // fd is open
+}
